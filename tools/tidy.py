@@ -9,8 +9,11 @@ import re
 import stat
 import tomllib
 from collections.abc import Iterator
+from graphlib import TopologicalSorter
 from pathlib import Path
 
+import grimp
+import pytest
 from tree import ROOT, files, is_text, lines_of, name_of, tracked
 
 # A file is as long as its idea: past 400 lines look again, but nobody finds his way in more than this.
@@ -158,6 +161,16 @@ def test_engine_is_called_from_its_callers_only() -> None:
             if any(str(name).startswith("raftkeeper._engine") for name in names):
                 found.append(f"{name_of(path)}:{node.lineno}")
     assert found == []
+
+
+def test_node_has_no_circle_of_imports(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Imports for types count too: a file in a circle can only be understood together with all the others."""
+    monkeypatch.syspath_prepend(ROOT / "node" / "python")
+    graph = grimp.build_graph("raftkeeper", cache_dir=None)  # the graph that import-linter works on
+    layers = tuple(f"raftkeeper.{layer}" for layer in ("raft", "storage", "server", "admin"))
+    modules = [module for module in graph.modules if module.startswith(layers)]
+    imports = {module: graph.find_modules_directly_imported_by(module) for module in modules}
+    TopologicalSorter(imports).prepare()  # raises CycleError, which names the files
 
 
 def test_leftovers_carry_an_issue_number() -> None:

@@ -11,8 +11,8 @@ from time import gmtime, strftime
 from raftkeeper.admin import monitoring, node_metrics
 from raftkeeper.admin.monitoring import describe_mode
 from raftkeeper.raft import NotLeader, Role, TimeoutNow, TransferRefused
-from raftkeeper.server.clients import FOUR_LETTER_WORDS
 from raftkeeper.server.logs import get_logger
+from raftkeeper.server.settings import FOUR_LETTER_WORDS
 from raftkeeper.server.view import NodeParts, NodeView
 
 log = get_logger(__name__)
@@ -315,7 +315,7 @@ def _request_leadership(parts: NodeParts) -> bool:
         return False
     log.info("leadership.requested", leader=core.leader_id)
     core.step(TimeoutNow(core.leader_id, me, core.term))
-    parts.driver.schedule_ready()
+    parts.driver.schedule()
     return True
 
 
@@ -326,7 +326,7 @@ def _yield_leadership(parts: NodeParts) -> bool:
     except (NotLeader, TransferRefused) as error:
         log.info("leadership.kept", reason=str(error))
         return False
-    parts.driver.schedule_ready()
+    parts.driver.schedule()
     return True
 
 

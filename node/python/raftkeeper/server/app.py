@@ -20,6 +20,7 @@ from raftkeeper.server.clients import Clients, FourLetterCommands
 from raftkeeper.server.clock import SystemClock
 from raftkeeper.server.ensemble.bootstrap import say_other_details
 from raftkeeper.server.ensemble.operations import Operations
+from raftkeeper.server.ensemble.peer_message_handler import PeerMessageHandler
 from raftkeeper.server.errors import EXIT_FAILED, EXIT_OK, DamagedData, NodeError
 from raftkeeper.server.listening import bind
 from raftkeeper.server.logins import ClientLogins, open_mechanisms
@@ -42,6 +43,7 @@ from raftkeeper.server.state.snapshot_installer import SnapshotsInThread
 from raftkeeper.server.state.snapshotter import Snapshotter
 from raftkeeper.server.view import NodeParts, NodeView
 from raftkeeper.server.write_path.driver import Driver
+from raftkeeper.server.write_path.ticker import Ticker
 from raftkeeper.storage import DataDirectory, StorageError, Writer
 
 if TYPE_CHECKING:
@@ -188,9 +190,8 @@ class Node:
         self._view.member_id = data.identity.member_id
         self._notify_fd = os.eventfd(0, os.EFD_NONBLOCK | os.EFD_CLOEXEC)
         writer = directory.start_writer(self._notify_fd)
-        driver = self._make_driver(directory, data, writer, stop, transport)
+        driver = self._make_driver(directory, data, writer, clients, stop=stop, transport=transport)
         driver.installer.remember(directory)
-        driver.clients = clients
         if self._surfaces.reconfig is not None:
             driver.reconfigs.on_request = self._surfaces.reconfig(self._view)
         if any(self._mechanisms):
@@ -199,14 +200,14 @@ class Node:
                 self._mechanisms,
                 self._clock,
                 super_user=self._config.auth.super_user,
-                on_work=driver.schedule_engine,
+                on_work=driver.schedule,
             )
             driver.take_login_tokens = self._logins.take_tokens
         snapshotter = self._make_snapshotter(directory, data, writer, driver)
         if transport is not None:
             transport.serve(
                 data.identity,
-                driver.peers,
+                PeerMessageHandler(driver),
                 directory.snapshots,
                 on_missing=snapshotter.start_for_another,
                 why_no_snapshot=lambda: driver.installer.diverged,
@@ -251,6 +252,8 @@ class Node:
         directory: DataDirectory,
         data: OpenData,
         writer: Writer,
+        clients: Clients,
+        *,
         stop: StopRequest,
         transport: PeerTransport | None,
     ) -> Driver:
@@ -264,6 +267,7 @@ class Node:
             engine=data.engine,
             core=data.core,
             writer=writer,
+            clients=clients,
             clock=clock,
             loop=asyncio.get_running_loop(),
             links=transport,
@@ -279,7 +283,7 @@ class Node:
         asyncio.get_running_loop().add_reader(
             self._notify_fd, parts.driver.guarded, parts.driver.on_durable
         )
-        parts.driver.start()
+        Ticker(parts.driver, asyncio.get_running_loop(), self._clock).start()
         if not await stop.wait_unless(parts.driver.serving):
             return False
         # A full collection walks everything that was imported, 13 ms in which nobody is served; none
@@ -292,7 +296,7 @@ class Node:
             parts.engine,
             self._surfaces.commands(self._view),
             connections_max=connections_max,
-            on_work=parts.driver.schedule_engine,
+            on_work=parts.driver.schedule,
         )
         self._view.state = "serving"
         self._view.serving_us = self._clock.now_us()

@@ -24,12 +24,6 @@ if TYPE_CHECKING:
 
 log = get_logger(__name__)
 
-FOUR_LETTER_WORDS = (
-    "apiv conf cons crst csnp dirs dump envi ftfl isro lgif mntr pfev rqld ruok srst srvr stat uptm wchc wchp "
-    "wchs ydld"
-).split()
-"""The commands that there are. What they say is the admin package's."""
-
 LOG_LINES_MAX = 20
 """Lines about single clients in a second: a fleet that cannot connect must not fill the disk."""
 

@@ -16,12 +16,14 @@ from typing import Any, ClassVar, cast
 from raftkeeper._engine import Engine
 from raftkeeper.raft import Membership, RaftConfig, RaftCore
 from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
+from raftkeeper.server.ensemble.peer_message_handler import PeerMessageHandler
 from raftkeeper.server.peers.handshake import Hello, LocalMember, Purpose
 from raftkeeper.server.peers.link import Link, LinkContext
 from raftkeeper.server.peers.peer_metrics import PeerMetrics
 from raftkeeper.server.state.recovered_state import initial_state_from
 from raftkeeper.server.write_path.driver import Driver
 from raftkeeper.server.write_path.interfaces import ForwardedBatch
+from raftkeeper.server.write_path.ticker import Ticker
 from raftkeeper.storage import DataDirectory, Identity, StorageOptions
 from raftkeeper.testing import client_wire as wire
 from raftkeeper.testing.faulty_files import InlineExecutor
@@ -51,14 +53,13 @@ class Loop:
 
     def __init__(self) -> None:
         self.soon: deque[tuple[Callable[..., object], tuple[object, ...]]] = deque()
-        self._later: list[Later] = []
+        self._later: list[tuple[Callable[..., object], tuple[object, ...]]] = []
 
     def call_soon(self, callback: Callable[..., object], *args: object) -> None:
         self.soon.append((callback, args))
 
-    def call_later(self, delay: float, callback: Callable[..., object], *args: object) -> "Later":
-        self._later.append(Later(callback, args))
-        return self._later[-1]
+    def call_later(self, delay: float, callback: Callable[..., object], *args: object) -> None:
+        self._later.append((callback, args))
 
     def turn(self) -> None:
         """Does what is due, and not what that adds."""
@@ -68,21 +69,8 @@ class Loop:
 
     def pass_time(self) -> None:
         """Everything that was due later is due."""
-        due, self._later = self._later, []
-        for later in due:
-            if later.callback is not None:
-                self.call_soon(later.callback, *later.arguments)
-
-
-class Later:
-    """A timer."""
-
-    def __init__(self, callback: Callable[..., object], arguments: tuple[object, ...]) -> None:
-        self.callback: Callable[..., object] | None = callback
-        self.arguments = arguments
-
-    def cancel(self) -> None:
-        self.callback = None
+        self.soon += self._later
+        self._later.clear()
 
 
 class Disk:
@@ -205,6 +193,7 @@ class Node:
             engine=self.engine,
             core=self.core,
             writer=self.writer,
+            clients=self,
             clock=self.clock,
             loop=self.loop,
             record_bytes_max=FRAME_BYTES_MAX,
@@ -212,7 +201,6 @@ class Node:
             on_fatal=_raise,
             links=cast("Any", self.links) if members > 1 else None,
         )
-        self.driver.clients = self
 
     # -- for the driver: its clients
 
@@ -242,7 +230,7 @@ class Node:
         if answer:
             self.answers.append(answer)
         if self.engine.wants:
-            self.driver.schedule_engine()
+            self.driver.schedule()
 
     # -- its process
 
@@ -285,10 +273,10 @@ class Nodes:
             for peer in self.all:
                 if peer is not node:
                     node.links.links[peer.member] = _link(node, peer)
-            node.driver.start()
+            Ticker(node.driver, node.loop, node.clock).start()
         if members > 1:
             self.leader.core.campaign()
-            self.leader.driver.schedule_ready()
+            self.leader.driver.schedule()
         for _ in range(TICKS_MAX):
             self.settle()
             if all(node.driver.serving.is_set() for node in self.all):
@@ -350,7 +338,7 @@ def _link(node: Node, peer: Node) -> Link:
     context = LinkContext(
         own_id=node.member,
         frame_bytes_max=FRAME_BYTES_MAX * 2,
-        handler=node.driver.peers,
+        handler=PeerMessageHandler(node.driver),
         metrics=PeerMetrics(),
         now_us=node.clock.now_us,
         on_lost=lambda _link, _loss: None,

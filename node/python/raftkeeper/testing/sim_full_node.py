@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 from raftkeeper._engine import Engine
 from raftkeeper.server.ensemble.feature_level import why_apart
+from raftkeeper.server.ensemble.peer_message_handler import PeerMessageHandler
 from raftkeeper.server.ensemble.settings import EnsembleSettings
 from raftkeeper.server.state.recovered_state import (
     check_not_alone,
@@ -16,6 +17,7 @@ from raftkeeper.server.state.recovered_state import (
     load_state,
 )
 from raftkeeper.server.write_path.driver import Driver
+from raftkeeper.server.write_path.ticker import Ticker
 from raftkeeper.storage import (
     DataDirectory,
     Identity,
@@ -145,11 +147,11 @@ class FullNode:
 
     def link_up(self, link: Link, member: int) -> None:
         if link.alive:
-            self.driver.peers.on_link_up(member)
+            self.peers.on_link_up(member)
 
     def link_lost(self, member: int, reset: bool) -> None:
         if not self.links.is_up(member):
-            self.driver.peers.on_link_lost(member, reset=reset)
+            self.peers.on_link_lost(member, reset=reset)
 
     def knows(self, other: "FullNode") -> bool:
         """Whether its members have the other in this incarnation."""
@@ -236,7 +238,7 @@ class FullNode:
         first = writer.purge(min(self.data.snapshots.purge_index(writer.before_tail), keep))
         if first:
             self.core.compact(first - 1)
-        self.driver.schedule_ready()
+        self.driver.schedule()
 
     def _follow_install(self, meta: SnapshotMeta) -> None:
         """The state is being replaced: a snapshot of the old one is of no use."""
@@ -277,12 +279,15 @@ class FullNode:
         return self.engine
 
     def _make_driver(self, engine: Engine, writer: Any) -> None:
+        self.sockets = SimSockets(self)
+        loop = LoopTwin(self.loop)
         driver = Driver(
             engine=engine,
             core=self.core,
             writer=writer,
+            clients=self.sockets,
             clock=self.machine.clock,
-            loop=LoopTwin(self.loop),
+            loop=loop,
             record_bytes_max=RECORD_BYTES_MAX,
             first_entry=self._first_entry,
             on_fatal=_raise,
@@ -303,10 +308,9 @@ class FullNode:
         self.driver = driver
         driver.installer.remember(self.data)
         driver.consistency.on_mismatch = self._on_contradicted
-        self.sockets = SimSockets(self)
-        driver.clients = self.sockets
+        self.peers = PeerMessageHandler(driver)
         driver.installer.on_replace = self._follow_install
-        self.loop.after(self.rng.below(TICK_US), driver.start)
+        self.loop.after(self.rng.below(TICK_US), Ticker(driver, loop, self.machine.clock).start)
         self.loop.after(TICK_US, self._maybe_snapshot)
 
     def _on_contradicted(self, right: frozenset[int]) -> None:

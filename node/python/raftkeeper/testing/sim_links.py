@@ -118,7 +118,7 @@ class LinkKeeper:
 
     def _arrive(self, link: Link, peer: "FullNode", what: str, arguments: tuple[Any, ...]) -> None:
         if link.alive:
-            getattr(peer.driver.peers, what)(*arguments)
+            getattr(peer.peers, what)(*arguments)
 
     def _look(self) -> None:
         world = self._world
@@ -246,7 +246,7 @@ class SimLinks:
         if peer is None or newest is None or newest.index < covers_index:
             if peer is not None:
                 peer.loop.soon(peer.look_at_snapshot)
-            self._node.driver.peers.on_snapshot(None)
+            self._node.peers.on_snapshot(None)
             return
         data = newest.read(0, newest.size)
         newest.close()
@@ -269,7 +269,7 @@ class SimLinks:
         if meta is None and cast("Any", sender.machine.node) is sender:
             sender.loop.soon(sender.look_at_snapshot)
         if number == self._fetch_number:
-            self._node.driver.peers.on_snapshot(meta)
+            self._node.peers.on_snapshot(meta)
 
     def _transmit(self, to: MemberId, what: str, *arguments: Any) -> None:
         link = self._link(to)

@@ -139,7 +139,7 @@ class Strangers:
                 Append(name, node.member, term, index - 1, last_term, (entry,), index, 1),
             ]
         )
-        node.loop.soon(node.driver.peers.on_message, lie)
+        node.loop.soon(node.peers.on_message, lie)
 
 
 def _self(member: int, incarnation: bytes) -> LocalMember:

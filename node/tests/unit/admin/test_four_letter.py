@@ -7,7 +7,7 @@ import pytest
 from tests.unit.admin.fake_node import build_view
 
 from raftkeeper.admin.four_letter import COMMANDS, FourLetter
-from raftkeeper.server.clients import FOUR_LETTER_WORDS
+from raftkeeper.server.settings import FOUR_LETTER_WORDS
 
 SERVER_BLOCK = """\
 Latency min/avg/max: 0/0.1234/12

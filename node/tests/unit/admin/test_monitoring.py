@@ -44,7 +44,7 @@ def view_of(ensemble: FakeEnsemble, **core: Any) -> NodeView:
         "refuses": False,
     }
     driver = parts.driver
-    driver.status, driver.members, driver.schedule_ready = (
+    driver.status, driver.members, driver.schedule = (
         ensemble.status,
         ensemble.members,
         lambda: None,

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from raftkeeper.server.clients import FOUR_LETTER_WORDS
+from raftkeeper.server.settings import FOUR_LETTER_WORDS
 from raftkeeper.server.settings.client_sections import FourLetter
 from raftkeeper.server.settings.config import Config, section_models
 from raftkeeper.server.settings.sources import ConfigError, load_config

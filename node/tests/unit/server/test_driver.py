@@ -12,6 +12,7 @@ from tests.unit.server.fakes import FakeEngine, FakeWriter
 
 from raftkeeper.raft import HardState, InitialState, Membership, RaftConfig, RaftCore
 from raftkeeper.server.write_path.driver import Driver
+from raftkeeper.server.write_path.ticker import Ticker
 from raftkeeper.storage import StorageFailed
 from raftkeeper.testing.memory_nodes import FakeClock
 
@@ -50,7 +51,9 @@ class Bench:
             RaftConfig(member_id=1, nonce=0), InitialState(hard_state=HardState(0, 0))
         )
         self.core.bootstrap(Membership.of(voters=[1]))
+        self.clients = FakeClients(self.engine)
         self.driver = Driver(
+            clients=self.clients,
             engine=self.engine,  # type: ignore[arg-type]
             core=self.core,
             writer=self.writer,  # type: ignore[arg-type]
@@ -60,8 +63,7 @@ class Bench:
             first_entry=lambda: b"bootstrap",
             on_fatal=self.fatal.append,
         )
-        self.clients = FakeClients(self.engine)
-        self.driver.clients = self.clients
+        self.ticker = Ticker(self.driver, asyncio.get_running_loop(), self.clock)
 
     async def fsync(self) -> None:
         """The disk finishes what it has, and the loop is told."""
@@ -81,7 +83,7 @@ class Bench:
         asyncio.get_running_loop().add_reader(
             self.notify_fd, self.driver.guarded, self.driver.on_durable
         )
-        self.driver.start()
+        self.ticker.start()
         for _ in range(4):
             if self.driver.serving.is_set():
                 return
@@ -91,7 +93,7 @@ class Bench:
     def write(self, name: bytes, conn: int = 1) -> None:
         """A client's write has come, and the threads wake the loop."""
         self.engine.feed(conn, name, self.clock.now_us())
-        self.driver.schedule_engine()
+        self.driver.schedule()
 
 
 @pytest.fixture
@@ -109,7 +111,7 @@ async def test_nothing_serves_before_the_first_entry_is_durable(bench: Bench) ->
     asyncio.get_running_loop().add_reader(
         bench.notify_fd, bench.driver.guarded, bench.driver.on_durable
     )
-    bench.driver.start()
+    bench.ticker.start()
     await bench.turn()
     assert not bench.driver.serving.is_set()
     for _ in range(3):
@@ -205,7 +207,7 @@ async def test_batch_that_had_to_wait_leaves_without_another_request(bench: Benc
     peering = bench.driver.peering
     peering.has_others, peering.batcher = True, batcher
     bench.engine.gathered.append((1, b"W1"))
-    bench.driver.schedule_engine()
+    bench.driver.schedule()
     await bench.turn()
     assert not batcher.proposed.is_set()
     batcher.idle = True
@@ -236,7 +238,7 @@ async def test_full_disk_refuses_writes_until_there_is_room(bench: Bench) -> Non
     assert bench.writer.idle
     bench.writer.full = ""
     bench.writer.room_bytes = 1 << 20
-    bench.driver.schedule_engine()
+    bench.driver.schedule()
     bench.engine.gathered.append((1, b"W2"))
     await bench.turn()
     await bench.fsync()
@@ -248,7 +250,7 @@ async def test_what_the_engine_wants_of_connections_is_delivered(bench: Bench) -
     await bench.serve()
     bench.engine.replies.append((7, b"an event"))
     bench.engine.actions.append((7, 1, ""))
-    bench.driver.schedule_engine()
+    bench.driver.schedule()
     await bench.turn()
     assert bench.clients.sent == {7: b"an event"}
 

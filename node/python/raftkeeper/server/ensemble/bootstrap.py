@@ -9,6 +9,7 @@ incarnation, so it is not the one that the first entry names.
 
 import asyncio
 import os
+from collections.abc import Callable
 from typing import TYPE_CHECKING, Protocol
 
 from raftkeeper.raft import Member, Membership
@@ -19,8 +20,6 @@ from raftkeeper.server.settings.recovery_setting import parse_recovery
 from raftkeeper.storage import DataDirectory, Identity
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from raftkeeper.server.settings.config import Config
 
 log = get_logger(__name__)

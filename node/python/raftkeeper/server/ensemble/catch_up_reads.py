@@ -27,7 +27,7 @@ class Host(Protocol):
     def guarded(self, step: Callable[..., object], *arguments: object) -> None:
         """Runs a step; its failure is the end of the node."""
 
-    def schedule_ready(self) -> None:
+    def schedule(self) -> None:
         """Does what the core has ready, at the end of the turn."""
 
 
@@ -90,7 +90,7 @@ class CatchUpReads:
             entries.clear()
         self._debt_bytes += cost
         core.entries_read(disk_read, tuple(entries))
-        self._host.schedule_ready()
+        self._host.schedule()
 
     def _pause_s(self) -> float:
         """How long to wait before the next read. No more than one of them can be saved up."""

@@ -6,18 +6,15 @@ The driver looks after each step whether they are done.
 
 import asyncio
 from collections.abc import Callable
-from typing import TYPE_CHECKING
 
 from raftkeeper.raft import NO_MEMBER, Change, MemberId, NotLeader
-
-if TYPE_CHECKING:
-    from raftkeeper.server.write_path.driver import Driver
+from raftkeeper.server.write_path.driver import Driver
 
 
 class Operations:
     """For the admin surfaces; on the loop's thread."""
 
-    def __init__(self, driver: "Driver") -> None:
+    def __init__(self, driver: Driver) -> None:
         self._driver = driver
 
     async def change(self, change: Change, config_index: int, *, timeout_s: float) -> int:
@@ -29,7 +26,7 @@ class Operations:
         core = self._driver.core
         index = core.change(change, config_index)
         term = core.term
-        self._driver.schedule_ready()
+        self._driver.schedule()
 
         def is_lost() -> bool:
             return core.commit_index >= index and core.term_at(index) not in {term, None}
@@ -47,7 +44,7 @@ class Operations:
         """Who leads now; 0 asks for the best one. Raises NotLeader, TransferRefused."""
         core = self._driver.core
         core.transfer(to)
-        self._driver.schedule_ready()
+        self._driver.schedule()
         me = core.config.member_id
         await self._wait(lambda: core.leader_id not in {me, NO_MEMBER}, timeout_s)
         return core.leader_id
@@ -61,7 +58,7 @@ class Operations:
                 answer.set_result(passed)
 
         self._driver.barriers.ask(on_passed)
-        self._driver.schedule_ready()
+        self._driver.schedule()
         async with asyncio.timeout(timeout_s):
             if not await answer:
                 raise NotLeader(self._driver.core.leader_id)
@@ -74,7 +71,7 @@ class Operations:
         driver.draining = True
         driver.leader_placement.drained = leadership
         driver.clients_left = driver.engine.drain(0)
-        driver.schedule_engine()
+        driver.schedule()
         try:
             await self._wait(lambda: driver.clients_left == 0, timeout_s)
         except TimeoutError:
@@ -90,7 +87,7 @@ class Operations:
         await wait_until(self._driver, done, timeout_s)
 
 
-async def wait_until(driver: "Driver", done: Callable[[], bool], timeout_s: float) -> None:
+async def wait_until(driver: Driver, done: Callable[[], bool], timeout_s: float) -> None:
     """Until the condition holds; TimeoutError when it does not in time."""
     future: asyncio.Future[None] = asyncio.get_running_loop().create_future()
 
@@ -99,6 +96,6 @@ async def wait_until(driver: "Driver", done: Callable[[], bool], timeout_s: floa
             future.set_result(None)
 
     driver.waiters.add(lambda: future.done() or done(), finish)
-    driver.schedule_ready()
+    driver.schedule()
     async with asyncio.timeout(timeout_s):
         await future

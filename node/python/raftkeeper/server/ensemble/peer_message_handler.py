@@ -4,16 +4,11 @@ Nothing is decided here. The driver does at once what the core answers to a mess
 does once for all calls of a loop turn.
 """
 
-from typing import TYPE_CHECKING
-
 from raftkeeper.raft import Append, InvalidMessage, MemberId, Message
 from raftkeeper.server.logs import get_logger
+from raftkeeper.server.write_path.driver import Driver
 from raftkeeper.server.write_path.interfaces import ForwardedBatch
 from raftkeeper.storage import SnapshotMeta
-
-if TYPE_CHECKING:
-    from raftkeeper.server.write_path.driver import Driver
-
 
 log = get_logger(__name__)
 
@@ -21,7 +16,7 @@ log = get_logger(__name__)
 class PeerMessageHandler:
     """The driver's side of the links; `write_path.interfaces.PeerHandler`."""
 
-    def __init__(self, driver: "Driver") -> None:
+    def __init__(self, driver: Driver) -> None:
         self._driver = driver
 
     def on_message(self, message: Message) -> None:
@@ -62,11 +57,11 @@ class PeerMessageHandler:
     ) -> None:
         reconfigs = self._driver.reconfigs
         self._driver.guarded(reconfigs.on_reconfig_result, sender, number, error, config_index)
-        self._driver.schedule_ready()
+        self._driver.schedule()
 
     def on_link_up(self, member: MemberId) -> None:
         self._driver.guarded(self._driver.peering.link_up, member)
-        self._driver.schedule_ready()
+        self._driver.schedule()
 
     def on_link_lost(self, member: MemberId, *, reset: bool) -> None:
         def lost() -> None:
@@ -74,12 +69,12 @@ class PeerMessageHandler:
             self._driver.reconfigs.link_lost(member)
 
         self._driver.guarded(lost)
-        self._driver.schedule_ready()
+        self._driver.schedule()
 
     def on_snapshot(self, meta: SnapshotMeta | None) -> None:
         self._driver.guarded(self._driver.installer.on_snapshot, meta)
-        self._driver.schedule_ready()
+        self._driver.schedule()
 
     def _take_batch(self, sender: MemberId, batch: ForwardedBatch) -> None:
         if self._driver.peering.on_batch(sender, batch):
-            self._driver.schedule_engine()
+            self._driver.schedule()

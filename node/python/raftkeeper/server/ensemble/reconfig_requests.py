@@ -5,16 +5,16 @@ results between the engine, the links and that package, and tells the engine eve
 """
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
-from raftkeeper.raft import NO_MEMBER, MemberId, Role
+from raftkeeper._engine import Engine
+from raftkeeper.raft import NO_MEMBER, MemberId, RaftCore, Role
 from raftkeeper.server import limits
 from raftkeeper.server.clock import Clock
 from raftkeeper.server.ensemble.member_bounds import is_address
 from raftkeeper.server.ensemble.zookeeper_config import render_config
-
-if TYPE_CHECKING:
-    from raftkeeper.server.write_path.driver import Driver
+from raftkeeper.server.write_path.condition_waiters import ConditionWaiters
+from raftkeeper.server.write_path.interfaces import PeerLinks
 
 WANTS_RECONFIGS = 8
 """The engine's bit."""
@@ -37,16 +37,25 @@ class _Asked(NamedTuple):
 class ReconfigRequests:
     """One node's."""
 
-    def __init__(self, driver: "Driver", clock: Clock) -> None:
+    def __init__(
+        self,
+        *,
+        engine: Engine,
+        core: RaftCore,
+        clock: Clock,
+        links: PeerLinks,
+        waiters: ConditionWaiters,
+        schedule: Callable[[], None],
+    ) -> None:
         self.on_request: Callable[[bytes, Reply], None] | None = None
         """(body of the request, whom to tell later)."""
         self.config = b""
         """The data of /zookeeper/config; empty while a member has no address for others."""
-        self._engine = driver.engine
-        self._core = driver.core
-        self._links = driver.links
-        self._waiters = driver.waiters
-        self._schedule_engine = driver.schedule_engine
+        self._engine = engine
+        self._core = core
+        self._links = links
+        self._waiters = waiters
+        self._schedule = schedule
         self._clock = clock
         self._told_index = 0
         self._number = 0
@@ -141,4 +150,4 @@ class ReconfigRequests:
 
     def _answer(self, conn: int, code: int) -> None:
         self._engine.answer_reconfig(conn, code, self._clock.now_us())
-        self._schedule_engine()
+        self._schedule()

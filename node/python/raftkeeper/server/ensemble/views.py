@@ -1,13 +1,9 @@
 """What the admin side sees of an ensemble: plain values, taken at one moment."""
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from raftkeeper.raft import Membership, RaftCore, Role
 from raftkeeper.server.write_path.interfaces import PeerLinks
-
-if TYPE_CHECKING:
-    from raftkeeper.server.write_path.driver import Driver
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,28 +51,6 @@ class MemberStatus:
     link_up: bool
     ineligible: str | None
     """Why it should not lead, '' when it may."""
-
-
-def view_status(driver: "Driver") -> EnsembleStatus:
-    """How a member sees itself."""
-    core = driver.core
-    return EnsembleStatus(
-        member_id=core.config.member_id,
-        role=describe_role(core),
-        leader_id=core.leader_id,
-        term=core.term,
-        commit_index=core.commit_index,
-        applied_index=core.applied_index,
-        last_index=core.last_index,
-        config_index=core.config_index,
-        level_in_use=core.membership.level,
-        is_joint=core.membership.is_joint,
-        transferring=core.transferee,
-        read_only=driver.engine.read_only,
-        diverged=driver.installer.diverged,
-        serving=driver.serving.is_set(),
-        waiting=driver.serving_gate.waits_for(),
-    )
 
 
 def list_members(

@@ -45,13 +45,13 @@ class Step(Enum):
 class Host(Protocol):
     """What the installer needs of the driver."""
 
-    clients: Clients | None
+    clients: Clients
     applier: Applier
 
     def guarded(self, step: Callable[..., object], *arguments: object) -> None:
         """Runs a step of a later turn."""
 
-    def schedule_ready(self) -> None:
+    def schedule(self) -> None:
         """The core got some input."""
 
 
@@ -284,8 +284,7 @@ class SnapshotInstaller:
         """Votes and heartbeats are answered between two slices."""
         if steps is not self._restoring:
             return
-        clients = self._host.clients
-        if clients is not None and clients.connected:
+        if self._host.clients.connected:
             # They are cut off, and gone a little later.
             pause_s = limits.CLIENTS_GONE_POLL_S
         elif self._run_for_a_slice(steps):
@@ -312,7 +311,7 @@ class SnapshotInstaller:
         if meta.index < applied_index:
             applier.put_first(meta.index + 1, applied_index)
         applier.block(blocked=False)
-        self._host.schedule_ready()
+        self._host.schedule()
 
 
 class SnapshotsInThread:

@@ -145,7 +145,7 @@ class LeaderBatcher:
         clock: Clock,
         links: PeerLinks,
         loop: Loop,
-        schedule_ready: Callable[[], None],
+        schedule: Callable[[], None],
         queue: ProposalQueue,
         batch_bytes_max: int,
         record_bytes_max: int,
@@ -156,7 +156,7 @@ class LeaderBatcher:
         self._clock = clock
         self._links = links
         self._loop = loop
-        self._schedule_ready = schedule_ready
+        self._schedule = schedule
         self._queue = queue
         self._batch_bytes_max = batch_bytes_max
         self._record_bytes_max = record_bytes_max
@@ -228,7 +228,7 @@ class LeaderBatcher:
     def _release_notices(self) -> None:
         self._release_due = False
         self._core.release_notices()
-        self._schedule_ready()
+        self._schedule()
 
 
 class ForwardingBatcher:

@@ -9,7 +9,6 @@ what is not durable on a majority, and never go on after a failed fsync. What a 
 there are others is in `ensemble`; a node that is alone passes it by.
 """
 
-import asyncio
 import random
 from collections import deque
 from collections.abc import Callable
@@ -21,15 +20,14 @@ from raftkeeper.server.clock import Clock
 from raftkeeper.server.ensemble.catch_up_reads import CatchUpReads
 from raftkeeper.server.ensemble.consistency_check import ConsistencyCheck
 from raftkeeper.server.ensemble.leader_placement import LeaderPlacement
-from raftkeeper.server.ensemble.peer_message_handler import PeerMessageHandler
 from raftkeeper.server.ensemble.peering import Peering
 from raftkeeper.server.ensemble.reconfig_requests import WANTS_RECONFIGS, ReconfigRequests
 from raftkeeper.server.ensemble.settings import EnsembleSettings
 from raftkeeper.server.ensemble.views import (
     EnsembleStatus,
     MemberStatus,
+    describe_role,
     list_members,
-    view_status,
 )
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.state.snapshot_installer import SnapshotInstaller
@@ -46,7 +44,6 @@ from raftkeeper.server.write_path.interfaces import (
     Snapshots,
 )
 from raftkeeper.server.write_path.serving_gate import ServingGate
-from raftkeeper.server.write_path.ticker import Ticker
 from raftkeeper.storage import Writer
 
 log = get_logger(__name__)
@@ -58,7 +55,7 @@ WANTS_LOGINS = 16
 
 
 class Driver:
-    """Drives one node. Give it its parts, call `start`, and `schedule_engine` whenever the engine has work."""
+    """Drives one node. It is called by a `Ticker`, by a `PeerMessageHandler`, and when a thread wakes the loop."""
 
     def __init__(
         self,
@@ -66,6 +63,7 @@ class Driver:
         engine: Engine,
         core: RaftCore,
         writer: Writer,
+        clients: Clients,
         clock: Clock,
         loop: Loop,
         record_bytes_max: int,
@@ -80,24 +78,20 @@ class Driver:
         self.core = core
         self.writer = writer
         self.metrics = DriverMetrics()
-        self.clients: Clients | None = None
+        self.clients = clients
         self.take_login_tokens: Callable[[], None] | None = None
         """Set where clients can log in by SASL."""
-        self.serving = asyncio.Event()
-        """Clients may be let in. It may be cleared again, while the state is replaced."""
         self.failed = False
         self.draining = False
         """Clients are moved to other members, a few with each slow tick."""
         self.clients_left = 0
         self.settings = settings or EnsembleSettings()
         self.links = links or NoLinks()
-        self.peers = PeerMessageHandler(self)
         self.waiters = ConditionWaiters()
         self._clock = clock
         self._loop = loop
         self._on_fatal = on_fatal
-        self._engine_due = False
-        self._ready_due = False
+        self._due = False
         self._next_batch_due = False
         self._refusing = ""
         self._proposed_us = 0
@@ -105,16 +99,11 @@ class Driver:
         """Whether the newest membership may not have been committed when this was looked at last."""
         self._messages_after_persist: deque[tuple[int, tuple[Message, ...]]] = deque()
         randint = randint or random.SystemRandom().randint
-        self._make_parts(first_entry, randint, snapshots, record_bytes_max)
+        self._make_stages(randint, record_bytes_max)
+        self._make_other_parts(first_entry, snapshots)
 
-    def _make_parts(
-        self,
-        first_entry: Callable[[], bytes],
-        randint: RandInt,
-        snapshots: Snapshots | None,
-        most: int,
-    ) -> None:
-        """What works on the driver's behalf, each in a file of its own."""
+    def _make_stages(self, randint: RandInt, record_bytes_max: int) -> None:
+        """What each write passes beside core and writer. `peering` has the batcher of the current role."""
         engine, core, writer = self.engine, self.core, self.writer
         loop, clock = self._loop, self._clock
         self.peering = Peering(
@@ -124,32 +113,14 @@ class Driver:
             clock=clock,
             links=self.links,
             loop=loop,
-            schedule_ready=self.schedule_ready,
+            schedule=self.schedule,
             randint=randint,
             settings=self.settings,
-            record_bytes_max=most,
-        )
-        self.catch_up_reads = CatchUpReads(self, loop, clock)
-        self.barriers = Barriers(engine, core)
-        self.reconfigs = ReconfigRequests(self, clock)
-        self.serving_gate = ServingGate(self, first_entry, clock)
-        self.ticker = Ticker(self, loop, clock)
-        self.leader_placement = LeaderPlacement(core, clock)
-        self.installer = SnapshotInstaller(
-            self,
-            engine=engine,
-            core=core,
-            writer=writer,
-            clock=clock,
-            loop=loop,
-            links=self.links,
-            snapshots=snapshots,
-            suspend=self.serving_gate.suspend,
+            record_bytes_max=record_bytes_max,
         )
         self.consistency = ConsistencyCheck(
             engine=engine, core=core, clock=clock, links=self.links, settings=self.settings
         )
-        self.consistency.on_mismatch = self.installer.on_mismatch
         self.applier = Applier(
             engine,
             loop,
@@ -161,42 +132,87 @@ class Driver:
             on_applied_later=self._on_applied_later,
         )
 
-    # ---- life ------------------------------------------------------------------------------------
+    def _make_other_parts(
+        self, first_entry: Callable[[], bytes], snapshots: Snapshots | None
+    ) -> None:
+        """What a stream of writes passes by."""
+        engine, core, loop, clock = self.engine, self.core, self._loop, self._clock
+        self.catch_up_reads = CatchUpReads(self, loop, clock)
+        self.barriers = Barriers(engine, core)
+        self.reconfigs = ReconfigRequests(
+            engine=engine,
+            core=core,
+            clock=clock,
+            links=self.links,
+            waiters=self.waiters,
+            schedule=self.schedule,
+        )
+        self.leader_placement = LeaderPlacement(core, clock)
+        self.installer = SnapshotInstaller(
+            self,
+            engine=engine,
+            core=core,
+            writer=self.writer,
+            clock=clock,
+            loop=loop,
+            links=self.links,
+            snapshots=snapshots,
+            suspend=lambda reason: self.serving_gate.suspend(reason),  # noqa: PLW0108  the gate is made next
+        )
+        self.consistency.on_mismatch = self.installer.on_mismatch
+        self.serving_gate: ServingGate = ServingGate(
+            engine=engine,
+            core=core,
+            clock=clock,
+            clients=self.clients,
+            peering=self.peering,
+            applier=self.applier,
+            barriers=self.barriers,
+            installer=self.installer,
+            consistency=self.consistency,
+            first_entry=first_entry,
+            schedule=self.schedule,
+        )
+        self.serving = self.serving_gate.serving
 
-    def start(self) -> None:
-        """Begins to tick. Whoever owns the loop runs `on_durable`, guarded, when the writer notifies."""
-        self.peering.start()
-        self.ticker.start()
+    # ---- life ------------------------------------------------------------------------------------
 
     def stop(self) -> None:
         """No more ticks; what is in flight is the writer's to finish."""
         self.failed = True
-        self.ticker.stop()
 
-    def schedule_engine(self) -> None:
-        """The engine has work for the driver: do it at the end of this loop turn.
-
-        Every socket that is readable in this turn is fed before, so they share a batch.
-        """
-        if not self._engine_due:
-            self._engine_due = True
+    def schedule(self) -> None:
+        """The core or the engine got some input: what follows from it is done at the end of this loop turn."""
+        if not self._due:
+            self._due = True
             self._loop.call_soon(self.guarded, self._serve_engine)
-
-    def schedule_ready(self) -> None:
-        """The core got some input: take its Ready at the end of this loop turn."""
-        if not self._ready_due:
-            self._ready_due = True
-            self._loop.call_soon(self.guarded, self.process_ready)
 
     def leave(self) -> None:
         """The node stops: leadership goes to another member first."""
         self.leader_placement.leaving = True
         self.leader_placement.tick(ineligible="")
-        self.schedule_ready()
+        self.schedule()
 
     def status(self) -> EnsembleStatus:
         """How this member sees itself."""
-        return view_status(self)
+        core = self.core
+        return EnsembleStatus(
+            member_id=core.config.member_id,
+            role=describe_role(core),
+            leader_id=core.leader_id,
+            term=core.term,
+            commit_index=core.commit_index,
+            applied_index=core.applied_index,
+            last_index=core.last_index,
+            config_index=core.config_index,
+            level_in_use=core.membership.level,
+            is_joint=core.membership.is_joint,
+            transferring=core.transferee,
+            read_only=self.engine.read_only,
+            diverged=self.installer.diverged,
+            serving=self.serving.is_set(),
+            waiting=self.serving_gate.waits_for(),
+        )
 
     def members(self) -> tuple[MemberStatus, ...]:
         """Everyone, as this member sees them."""
@@ -208,7 +224,7 @@ class Driver:
         leads = self.serving.is_set() and self.core.role is Role.LEADER
         goes_on = leads and self.engine.collect(self._clock.wall_ms())
         if self.engine.wants & WANTS_BATCH:
-            self.schedule_engine()
+            self.schedule()
         return goes_on
 
     def count_fsyncs(self) -> None:
@@ -229,7 +245,8 @@ class Driver:
 
     def _serve_engine(self) -> None:
         """Does what the engine wants, and lets a batch leave if it may."""
-        self._engine_due = False  # first: what is done below may schedule this again
+        self.process_ready()
+        self._due = False
         if self.engine.wants & WANTS_BARRIER:
             self.barriers.gather()
             self.process_ready()
@@ -237,7 +254,7 @@ class Driver:
             self.reconfigs.take_requests()
         if self.engine.wants & WANTS_LOGINS and self.take_login_tokens is not None:
             self.take_login_tokens()
-        if self.engine.wants & WANTS_ACTIONS and self.clients is not None:
+        if self.engine.wants & WANTS_ACTIONS:
             self.clients.deliver()
         batcher = self.peering.batcher
         if not (self.engine.wants & WANTS_BATCH or self.peering.queue.batches):
@@ -285,7 +302,6 @@ class Driver:
         """Takes Readys from the core, and does what they say, until there is no more. Each step of the driver ends with
         this: it also schedules what the engine wants by now.
         """
-        self._ready_due = False
         core = self.core
         while core.may_have_ready:
             ready = core.ready()
@@ -310,7 +326,7 @@ class Driver:
         if self.waiters.waiting:
             self.waiters.check()
         if self.engine.wants or self.peering.queue.batches:
-            self.schedule_engine()
+            self.schedule()
 
     def _handle_rare_parts(self, ready: Ready) -> None:
         """Handles what writes do not bring: reads, another role, leader, term or membership, a member far behind."""
@@ -339,8 +355,7 @@ class Driver:
 
     def _after_applied(self) -> None:
         """Sends the answers, and tells who waits for it how far the engine is."""
-        if self.clients is not None:
-            self.clients.deliver()
+        self.clients.deliver()
         applied_index = self.engine.applied_index
         if applied_index > self.core.applied_index:
             self.core.applied(applied_index)
@@ -365,7 +380,7 @@ class Driver:
                 log.error("storage.full", reason=full, effect="writes are refused, reads go on")
             else:
                 log.warning("storage.room_again", effect="writes are taken again")
-            self.schedule_engine()
+            self.schedule()
 
     def guarded(self, step: Callable[..., object], *arguments: object) -> None:
         """Runs one step; whatever fails in it is the end of this node, said once.

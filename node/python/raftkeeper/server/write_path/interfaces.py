@@ -25,20 +25,13 @@ class ForwardedBatch(NamedTuple):
     """Its clients ask again at once when they are answered."""
 
 
-class Timer(Protocol):
-    """A call that is due later."""
-
-    def cancel(self) -> object:
-        """It does not come any more."""
-
-
 class Loop(Protocol):
     """The two calls of an event loop that are needed. asyncio's fits."""
 
     def call_soon(self, callback: Callable[..., object], *args: object) -> object:
         """In the next turn."""
 
-    def call_later(self, delay: float, callback: Callable[..., object], *args: object) -> Timer:
+    def call_later(self, delay: float, callback: Callable[..., object], *args: object) -> object:
         """After so many seconds."""
 
 

@@ -5,28 +5,24 @@ machine neither starts an election by itself nor expires a session.
 """
 
 import math
-from typing import TYPE_CHECKING
 
 from raftkeeper.server import limits
 from raftkeeper.server.clock import Clock
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.write_path.disk_watch import DiskWatch
-from raftkeeper.server.write_path.interfaces import Loop, Timer
-
-if TYPE_CHECKING:
-    from raftkeeper.server.write_path.driver import Driver
+from raftkeeper.server.write_path.driver import Driver
+from raftkeeper.server.write_path.interfaces import Loop
 
 log = get_logger(__name__)
 
 
 class Ticker:
-    """Part of a driver."""
+    """Gives a driver its ticks, until the driver stops."""
 
-    def __init__(self, driver: "Driver", loop: Loop, clock: Clock) -> None:
+    def __init__(self, driver: Driver, loop: Loop, clock: Clock) -> None:
         self._driver = driver
         self._loop = loop
         self._clock = clock
-        self._timer: Timer | None = None
         self._due_us = 0
         self._slow_due_us = 0
         patience_s = limits.DISK_STALL_ELECTIONS * self._election_s
@@ -38,17 +34,15 @@ class Ticker:
         return settings.tick_s * settings.election_ticks
 
     def start(self) -> None:
-        """With a first tick at once."""
+        """Starts the driver, with a first tick at once."""
+        self._driver.peering.start()
         self._due_us = self._clock.now_us()
         self._tick()
 
-    def stop(self) -> None:
-        """No more ticks."""
-        if self._timer is not None:
-            self._timer.cancel()
-
     def _tick(self) -> None:
         driver, now_us = self._driver, self._clock.now_us()
+        if driver.failed:
+            return
         late_us = now_us - self._due_us
         if late_us > limits.LATE_TICK_S * 1_000_000:
             driver.metrics.late_ticks += 1
@@ -57,7 +51,7 @@ class Ticker:
             )
         delay_s = limits.SLOW_TICK_S if driver.peering.is_alone else driver.settings.tick_s
         self._due_us = now_us + int(delay_s * 1_000_000)
-        self._timer = self._loop.call_later(delay_s, self._tick)
+        self._loop.call_later(delay_s, self._tick)
         driver.guarded(self._on_tick, now_us)
 
     def _on_tick(self, now_us: int) -> None:
@@ -94,10 +88,8 @@ class Ticker:
         if not driver.peering.levels.tick():  # one change of the membership at a time
             driver.peering.client_addresses.tick()
         if driver.draining:
-            driver.clients_left = driver.engine.drain(limits.DRAIN_PER_TICK)
-            if (
-                driver.clients is not None
-            ):  # those whose sockets are still being closed are not gone either
-                driver.clients_left = max(driver.clients_left, driver.clients.connected)
+            # Those whose sockets are still being closed are not gone either.
+            left = driver.engine.drain(limits.DRAIN_PER_TICK)
+            driver.clients_left = max(left, driver.clients.connected)
         driver.count_fsyncs()
         driver.process_ready()

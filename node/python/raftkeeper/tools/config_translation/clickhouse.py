@@ -2,7 +2,7 @@
 
 from pathlib import Path, PurePosixPath
 
-from raftkeeper.server.clients import FOUR_LETTER_WORDS
+from raftkeeper.server.settings import FOUR_LETTER_WORDS
 from raftkeeper.server.settings.section import MIB
 from raftkeeper.tools.config_translation.members import ALL_ADDRESSES, Member, put_members
 from raftkeeper.tools.config_translation.translation import (

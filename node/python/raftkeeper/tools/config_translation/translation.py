@@ -9,7 +9,7 @@ import re
 from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
 
-from raftkeeper.server.clients import FOUR_LETTER_WORDS
+from raftkeeper.server.settings import FOUR_LETTER_WORDS
 from raftkeeper.server.settings.config import Config, section_models
 from raftkeeper.server.settings.section import MIB
 from raftkeeper.server.settings.sources import ConfigError, validate_settings

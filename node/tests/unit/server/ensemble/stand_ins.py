@@ -6,7 +6,7 @@ from types import SimpleNamespace
 from typing import Any
 
 from raftkeeper.raft import NO_MEMBER, Member, Membership, Message, NotLeader, RaftCore, Role
-from raftkeeper.server.write_path.interfaces import ForwardedBatch, Timer
+from raftkeeper.server.write_path.interfaces import ForwardedBatch
 
 
 class BatchEngine:
@@ -282,13 +282,6 @@ class StandInWriter:
         return {"log_first_index": self.first_index}
 
 
-class NoTimer:
-    """Of a call that comes when the test says."""
-
-    def cancel(self) -> None:
-        raise AssertionError("nobody cancels a call of these tests")
-
-
 class HandLoop:
     """Runs what was asked for when the test says."""
 
@@ -299,10 +292,9 @@ class HandLoop:
     def call_soon(self, callback: Callable[..., object], *args: object) -> None:
         self.soon.append((callback, args))
 
-    def call_later(self, delay: float, callback: Callable[..., object], *args: object) -> Timer:
+    def call_later(self, delay: float, callback: Callable[..., object], *args: object) -> None:
         self.soon.append((callback, args))
         self.delays.append(delay)
-        return NoTimer()
 
     def run(self) -> None:
         """Until nothing is due."""

@@ -60,7 +60,7 @@ class Bench:
     def guarded(self, step: Callable[..., object], *arguments: object) -> None:
         step(*arguments)
 
-    def schedule_ready(self) -> None:
+    def schedule(self) -> None:
         self.looks += 1
 
     def ask(self, *members: int, term: int = 4) -> None:

@@ -30,10 +30,7 @@ class Host:
         self.core.change = self.change
         self.core.config_index = 5
 
-    def schedule_ready(self) -> None:
-        self.looks += 1
-
-    def schedule_engine(self) -> None:
+    def schedule(self) -> None:
         self.looks += 1
 
     def ask(self, on_passed: Callable[[bool], None]) -> None:

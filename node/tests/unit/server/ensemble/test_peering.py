@@ -51,7 +51,7 @@ class Bench:
             clock=self.clock,
             links=self.links,
             loop=self.loop,
-            schedule_ready=self._count_ready,
+            schedule=self._count_ready,
             randint=lambda low, high: high,
             settings=EnsembleSettings(election_ticks=10, batch_bytes_max=100),
             record_bytes_max=200,

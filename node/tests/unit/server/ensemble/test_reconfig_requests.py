@@ -1,7 +1,6 @@
 """Reconfig at any member: carried out by the leader, answered where it was asked, once."""
 
 from collections.abc import Callable
-from types import SimpleNamespace
 
 import pytest
 from tests.unit.server.ensemble.stand_ins import RecordingLinks, StandInCore
@@ -43,14 +42,14 @@ class Bench:
         self.clock = FakeClock()
         self.waiters = ConditionWaiters()
         self.carried: list[tuple[bytes, Callable[[int], None]]] = []
-        driver = SimpleNamespace(
-            engine=self.engine,
-            core=self.core,
+        self.reconfigs = ReconfigRequests(
+            engine=self.engine,  # type: ignore[arg-type]
+            core=self.core,  # type: ignore[arg-type]
+            clock=self.clock,
             links=self.links,
             waiters=self.waiters,
-            schedule_engine=lambda: None,
+            schedule=lambda: None,
         )
-        self.reconfigs = ReconfigRequests(driver, self.clock)  # type: ignore[arg-type]
         self.reconfigs.on_request = lambda body, reply: self.carried.append((body, reply))
 
     def ask(self, *bodies: bytes) -> None:

@@ -84,7 +84,7 @@ class Bench:
     def guarded(self, step: Callable[..., object], *arguments: object) -> None:
         step(*arguments)
 
-    def schedule_ready(self) -> None:
+    def schedule(self) -> None:
         self.said.append("ready")
 
     # -- its apply queue
