@@ -10,7 +10,7 @@ use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 use pyo3::types::PyDict;
 use raftkeeper_clients::{
-    Certificate, ClientAuth, CommandId, ForAll, Notice, Served, Server, Settings,
+    Certificate, ClientAuth, CommandId, ForAll, LoopBells, Notice, Served, Server, Settings,
     threads_for_this_machine,
 };
 
@@ -61,8 +61,8 @@ impl ClientServer {
 impl ClientServer {
     #[new]
     #[pyo3(signature = (
-        engine, *, plain_fd, tls_fd, tls, wake_fd, now_us, connections_max, connections_per_address_max,
-        unsent_bytes_max, unsent_stall_ms, super_subject, threads = 0
+        engine, *, plain_fd, tls_fd, tls, work_fd, notice_fd, now_us, connections_max,
+        connections_per_address_max, unsent_bytes_max, unsent_stall_ms, super_subject, threads = 0
     ))]
     #[allow(clippy::too_many_arguments)] // keywords in Python
     fn new(
@@ -71,7 +71,8 @@ impl ClientServer {
         plain_fd: Option<RawFd>,
         tls_fd: Option<RawFd>,
         tls: Option<&Bound<'_, TlsConfig>>,
-        wake_fd: RawFd,
+        work_fd: RawFd,
+        notice_fd: RawFd,
         now_us: i64,
         connections_max: usize,
         connections_per_address_max: usize,
@@ -100,7 +101,10 @@ impl ClientServer {
             plain.into_iter().chain(secure).collect(),
             if threads > 0 { threads } else { threads_for_this_machine() },
             clock,
-            Arc::new(move || notify(wake_fd)),
+            LoopBells {
+                work: Box::new(move || notify(work_fd)),
+                notices: Box::new(move || notify(notice_fd)),
+            },
         )?;
         Ok(Self { engine, server })
     }

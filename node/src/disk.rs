@@ -199,6 +199,29 @@ fn write(write: &Write) -> Result<ManuallyDrop<File>> {
     Ok(file)
 }
 
+/// An eventfd that does not block. The driver owns and watches it.
+#[pyclass(frozen, module = "raftkeeper._engine")]
+pub struct EventFdWakeup(RawFd);
+
+#[pymethods]
+impl EventFdWakeup {
+    #[new]
+    const fn new(fd: RawFd) -> Self {
+        Self(fd)
+    }
+
+    fn notify(&self) {
+        notify(self.0);
+    }
+
+    /// The read fails only if nobody has notified since the last time.
+    fn drain(&self) {
+        let mut count = 0;
+        // SAFETY: eight bytes that outlive the call.
+        unsafe { libc::eventfd_read(self.0, &raw mut count) };
+    }
+}
+
 /// Wakes whoever watches the eventfd. It can only fail when its counter is full, and then the
 /// watcher is awake anyway.
 pub fn notify(fd: RawFd) {

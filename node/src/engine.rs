@@ -7,11 +7,10 @@ use std::sync::Arc;
 
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
-use pyo3::pybacked::PyBackedBytes;
 use pyo3::types::{PyBytes, PyDict};
 use raftkeeper_clients::{LoopKey, Served, SharedEngine};
 use raftkeeper_engine::front::limits::APPLY_STEPS_MAX;
-use raftkeeper_engine::front::{Config, DigestAlgorithm, Front, LoginStep};
+use raftkeeper_engine::front::{BatchRefused, Config, DigestAlgorithm, Front, LoginStep};
 
 use crate::errors::to_py;
 use crate::rows::{Row, Rows};
@@ -233,17 +232,33 @@ impl Engine {
         batches.into_iter().map(|(number, batch)| (number, PyBytes::new(py, &batch))).collect()
     }
 
-    #[allow(clippy::needless_pass_by_value)] // the extracted arguments own the bytes
-    fn build_entry<'py>(
+    fn queue_batch(
+        &mut self,
+        member: u32,
+        number: u64,
+        data: &[u8],
+        is_prompt: bool,
+    ) -> PyResult<()> {
+        self.with(|front| front.queue_batch(member, number, data, is_prompt)).map_err(|refused| {
+            PyValueError::new_err(match refused {
+                BatchRefused::Malformed => "a batch is malformed",
+                BatchRefused::Gap => "a batch before this one is missing",
+            })
+        })
+    }
+
+    fn forget_link(&mut self, member: u32) {
+        self.with(|front| front.forget_link(member));
+    }
+
+    fn next_entry<'py>(
         &mut self,
         py: Python<'py>,
         now_ms: i64,
-        batches: Vec<PyBackedBytes>,
-    ) -> PyResult<Option<Bound<'py, PyBytes>>> {
-        let batches: Vec<&[u8]> = batches.iter().map(AsRef::as_ref).collect();
-        let entry = self.with(|front| front.build_entry(now_ms, &batches));
-        let entry = entry.map_err(|_| PyValueError::new_err("a batch is malformed"))?;
-        Ok(entry.map(|entry| PyBytes::new(py, &entry)))
+        unsettled_bytes_max: usize,
+    ) -> Option<(Bound<'py, PyBytes>, Vec<u32>)> {
+        let proposal = self.with(|front| front.next_entry(now_ms, unsettled_bytes_max))?;
+        Some((PyBytes::new(py, &proposal.payload), proposal.followers))
     }
 
     fn lead(&mut self, leading: bool, now_us: i64) {

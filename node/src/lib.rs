@@ -1,5 +1,6 @@
 //! The engine's bindings for Python: they convert, and decide nothing.
 mod clients;
+mod clock;
 mod describe;
 mod disk;
 mod engine;
@@ -7,6 +8,7 @@ mod errors;
 mod histogram;
 mod log;
 mod log_writer;
+mod message_stream;
 mod peer_messages;
 mod rows;
 mod state_import;
@@ -18,6 +20,8 @@ use pyo3::prelude::*;
 fn _engine(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_function(wrap_pyfunction!(describe::describe_entry, module)?)?;
     module.add_function(wrap_pyfunction!(clients::certificate_dates, module)?)?;
+    module.add_function(wrap_pyfunction!(clock::monotonic_us, module)?)?;
+    module.add_function(wrap_pyfunction!(clock::wall_ms, module)?)?;
     module.add_function(wrap_pyfunction!(log::crc32c, module)?)?;
     module.add_function(wrap_pyfunction!(log::decode_mark, module)?)?;
     module.add_function(wrap_pyfunction!(log::encode_mark, module)?)?;
@@ -27,9 +31,11 @@ fn _engine(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_class::<clients::ClientServer>()?;
     module.add_class::<clients::TlsConfig>()?;
     module.add_class::<disk::DiskThread>()?;
+    module.add_class::<disk::EventFdWakeup>()?;
     module.add_class::<engine::Engine>()?;
     module.add_class::<histogram::Histogram>()?;
     module.add_class::<log_writer::LogWriter>()?;
+    module.add_class::<message_stream::MessageStream>()?;
     module.add_class::<peer_messages::FrameReader>()?;
     module.add_class::<peer_messages::MessageCodec>()?;
     module.add_class::<state_import::StateImport>()?;

@@ -3,6 +3,7 @@
 use std::os::fd::RawFd;
 
 use pyo3::exceptions::PyValueError;
+use pyo3::intern;
 use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedBytes;
 use pyo3::types::PyBytes;
@@ -31,6 +32,7 @@ impl From<SegmentFields> for Segment {
 pub struct LogWriter {
     log: log_writer::LogWriter<PyBackedBytes>,
     disk: Py<PyAny>,
+    wakeup: Py<PyAny>,
     hard_state: Py<PyAny>,
     hard_state_fd: RawFd,
     last_job: u64,
@@ -46,6 +48,7 @@ impl LogWriter {
     #[allow(clippy::too_many_arguments)] // each is another measure or file, and there is one caller
     fn new(
         disk: Py<PyAny>,
+        wakeup: Py<PyAny>,
         hard_state: Py<PyAny>,
         mark: (RawFd, u64, MarkFields),
         previous: u32,
@@ -65,6 +68,7 @@ impl LogWriter {
                 segment.into(),
             ),
             disk,
+            wakeup,
             hard_state,
             hard_state_fd: fd,
             last_job: 0,
@@ -93,6 +97,25 @@ impl LogWriter {
             PyValueError::new_err(format!("entry {index} fits no segment: {} bytes", payload.len()))
         })?;
         self.write_waiting(py)
+    }
+
+    /// What is rare goes to the subclass: a failure, and the next segment.
+    fn poll(slf: &Bound<'_, Self>) -> PyResult<Option<u64>> {
+        let (py, mut writer) = (slf.py(), slf.borrow_mut());
+        // First: a job that ends from here on wakes the loop again.
+        writer.wakeup.call_method0(py, intern!(py, "drain"))?;
+        let (done, failure, errno): (u64, String, i32) =
+            writer.disk.call_method0(py, intern!(py, "done"))?.extract(py)?;
+        if !failure.is_empty() {
+            drop(writer);
+            return slf.call_method1("_on_disk_failed", (failure, errno)).map(|_| None);
+        }
+        let durable = writer.advance(py, done)?;
+        if writer.log.needs_segment() {
+            drop(writer);
+            slf.call_method0("_on_segment_needed")?;
+        }
+        Ok(durable)
     }
 
     /// `done`: how many jobs the disk has done.
@@ -210,6 +233,7 @@ impl LogWriter {
         }
         let bytes = |write: Write| (write.fd, write.offset, PyBytes::new(py, &write.data));
         let (fd, offset, data) = bytes(job.write);
-        disk.call_method1("write_sync", (fd, offset, data, job.note.map(bytes)))?.extract()
+        disk.call_method1(intern!(py, "write_sync"), (fd, offset, data, job.note.map(bytes)))?
+            .extract()
     }
 }

@@ -20,6 +20,8 @@ use raftkeeper_engine::log_frame::crc32c;
 use rmp::{decode, encode};
 
 const HEAD_BYTES: usize = 8;
+/// Room for a frame with a few small writes, so that its buffer need not grow.
+const SHORT_FRAME_BYTES: usize = 512;
 /// Of an index, a term, a zxid: one more still fits everywhere.
 const COUNT_MAX: u64 = (1 << 63) - 1;
 
@@ -100,6 +102,8 @@ impl FrameReader {
 enum Field {
     /// A number that is counted with.
     Count,
+    /// The id of the sender or the receiver; on the wire it is a count.
+    Member,
     /// A number that is only compared: it has all 64 bits.
     Mark,
     Flag,
@@ -150,18 +154,17 @@ impl MessageCodec {
         Ok(Self { messages, entry, payload_checks, new_tuple })
     }
 
-    fn frame<'py>(&self, message: &Bound<'py, PyTuple>) -> PyResult<Bound<'py, PyBytes>> {
-        let class = message.get_type();
-        let known = self.messages.iter().find(|known| class.is(&known.class));
-        let known = known.ok_or_else(|| PyTypeError::new_err(format!("{class} is no message")))?;
-        let mut frame = vec![0; HEAD_BYTES];
+    pub fn frame<'py>(&self, message: &Bound<'py, PyTuple>) -> PyResult<Bound<'py, PyBytes>> {
+        let known = self.kind_of(message)?;
+        let mut frame = Vec::with_capacity(SHORT_FRAME_BYTES);
+        frame.resize(HEAD_BYTES, 0);
         write_length(&mut frame, 1 + known.fields.len())?;
         encode::write_uint(&mut frame, known.number).map_err(io::Error::from)?;
         write_fields(&mut frame, &known.fields, message)?;
         finish(message.py(), frame)
     }
 
-    fn read<'py>(
+    pub fn read<'py>(
         &self,
         py: Python<'py>,
         reader: &mut FrameReader,
@@ -179,6 +182,20 @@ impl MessageCodec {
 }
 
 impl MessageCodec {
+    /// Sender and receiver, if the message names them. Those of Raft do.
+    pub fn route_of(&self, message: &Bound<'_, PyTuple>) -> PyResult<Option<(u64, u64)>> {
+        let [Field::Member, Field::Member, ..] = self.kind_of(message)?.fields[..] else {
+            return Ok(None);
+        };
+        Ok(Some((message.get_item(0)?.extract()?, message.get_item(1)?.extract()?)))
+    }
+
+    fn kind_of(&self, message: &Bound<'_, PyTuple>) -> PyResult<&Message> {
+        let class = message.get_type();
+        let known = self.messages.iter().find(|known| class.is(&known.class));
+        known.ok_or_else(|| PyTypeError::new_err(format!("{class} is no message")))
+    }
+
     fn message<'py>(&self, py: Python<'py>, body: &[u8]) -> PyResult<Bound<'py, PyAny>> {
         let mut rest = body;
         let (Ok(length), Some(number)) = (decode::read_array_len(&mut rest), read_count(&mut rest))
@@ -264,6 +281,7 @@ impl MessageCodec {
 fn field_named(name: &str) -> PyResult<Field> {
     Ok(match name {
         "int" => Field::Count,
+        "member" => Field::Member,
         "mark" => Field::Mark,
         "bool" => Field::Flag,
         "bytes" => Field::Bytes,
@@ -276,7 +294,7 @@ fn field_named(name: &str) -> PyResult<Field> {
 fn write_fields(out: &mut Vec<u8>, fields: &[Field], row: &Bound<'_, PyTuple>) -> PyResult<()> {
     for (field, value) in fields.iter().zip(row) {
         match field {
-            Field::Count | Field::Mark => {
+            Field::Count | Field::Member | Field::Mark => {
                 encode::write_uint(out, value.extract()?).map_err(io::Error::from)?;
             }
             Field::Flag => encode::write_bool(out, value.extract()?)?,
@@ -306,7 +324,7 @@ fn write_length(out: &mut Vec<u8>, length: usize) -> PyResult<()> {
 /// The next field, if it is what it must be.
 fn read_field<'py>(py: Python<'py>, field: Field, rest: &mut &[u8]) -> Option<Bound<'py, PyAny>> {
     Some(match field {
-        Field::Count => PyInt::new(py, read_count(rest)?).into_any(),
+        Field::Count | Field::Member => PyInt::new(py, read_count(rest)?).into_any(),
         Field::Mark => PyInt::new(py, decode::read_int::<u64, _>(rest).ok()?).into_any(),
         Field::Flag => PyBool::new(py, decode::read_bool(rest).ok()?).to_owned().into_any(),
         Field::Bytes => PyBytes::new(py, read_bytes(rest)?).into_any(),

@@ -55,7 +55,7 @@ pub struct Common {
     limits: Mutex<ConnectionLimits>,
     tls: Mutex<Option<TlsConfig>>,
     notices: Notices,
-    loop_bell: Arc<dyn Fn() + Send + Sync>,
+    pub notice_bell: Bell,
     /// A moment, and what the clock of the loop's thread showed then.
     clock: (Instant, i64),
 }
@@ -79,7 +79,7 @@ impl Common {
     /// Tells the loop's thread.
     pub fn tell(&self, notice: Notice) {
         if self.notices.push(notice) {
-            (self.loop_bell)();
+            (self.notice_bell)();
         }
     }
 }
@@ -97,9 +97,17 @@ pub fn threads_for_this_machine() -> usize {
     processors.saturating_sub(1).clamp(1, THREADS_MAX)
 }
 
+/// The two reasons for which the loop's thread is woken.
+pub struct LoopBells {
+    /// The engine has work for the driver.
+    pub work: Bell,
+    /// There are notices, or the last client is gone.
+    pub notices: Bell,
+}
+
 impl Server {
     /// Serves on these listening sockets; with each goes whether it speaks TLS. `clock` is a moment, and what the clock
-    /// of the loop's thread showed then. `loop_bell` wakes that thread.
+    /// of the loop's thread showed then.
     pub fn start(
         engine: Arc<SharedEngine<Served>>,
         settings: Settings,
@@ -107,7 +115,7 @@ impl Server {
         listeners: Vec<(TcpListener, bool)>,
         threads: usize,
         clock: (Instant, i64),
-        loop_bell: Arc<dyn Fn() + Send + Sync>,
+        loop_bells: LoopBells,
     ) -> io::Result<Self> {
         let limits =
             ConnectionLimits::new(settings.connections_max, settings.connections_per_address_max);
@@ -118,13 +126,13 @@ impl Server {
             limits: Mutex::new(limits),
             tls: Mutex::new(tls),
             notices: Notices::default(),
-            loop_bell: Arc::clone(&loop_bell),
+            notice_bell: loop_bells.notices,
             clock,
         });
         let polls = (0..threads).map(|_| Poll::new()).collect::<io::Result<Vec<_>>>()?;
         let bells = polls.iter().map(bell_of).collect::<io::Result<Vec<_>>>()?;
         let mut acceptor = Some(Acceptor::new(polls[0].registry(), FIRST_PORT, listeners)?);
-        let keys = engine.add_threads(bells, Box::new(move || loop_bell()));
+        let keys = engine.add_threads(bells, loop_bells.work);
         if keys.is_empty() {
             return Err(io::Error::other("this engine has its threads already"));
         }

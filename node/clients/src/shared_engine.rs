@@ -208,14 +208,9 @@ impl<E: Routing> SharedEngine<E> {
 
     /// Wakes the loop's thread if there is work that it was not woken for.
     pub fn wake_loop(&self) {
-        if self.owes_wake.swap(false, Ordering::SeqCst) {
-            self.ring_loop();
-        }
-    }
-
-    /// Wakes the loop's thread.
-    pub fn ring_loop(&self) {
-        if let Some(threads) = self.threads.get() {
+        if self.owes_wake.swap(false, Ordering::SeqCst)
+            && let Some(threads) = self.threads.get()
+        {
             (threads.loop_bell)();
         }
     }

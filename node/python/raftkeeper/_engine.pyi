@@ -98,13 +98,13 @@ class Engine:
 
     @property
     def wants(self) -> int:
-        """What the driver should do at the end of this loop turn, as bits.
+        """What the driver should do, as bits.
 
         1: there is something for the log; 2: there are actions, or replies to be written; 4: a barrier can be
         taken; 8: a client asks for a change of the membership (`take_reconfigs`); 16: a client sent a token of a
-        login (`take_login_tokens`); 32: there is something for the log, and nearly all clients who were answered
-        have joined it; 64: there is something for the log, and most clients ask again at once when they are
-        answered.
+        login (`take_login_tokens`); 32: there is something for the log, and no prompt client is missing in it;
+        64: there is something for the log, and its clients are prompt: they ask again at once when they are answered.
+        On a leader the batches and clients of followers count too.
         """
 
     def take_actions(self) -> list[tuple[int, int, str]]:
@@ -126,12 +126,7 @@ class Engine:
     @property
     def bootstrapped(self) -> bool: ...
     def take_entry(self, now_ms: int) -> bytes | None:
-        """The payload of one log entry, made of the oldest gathered batch. Its time is the wall clock's; if that
-        was put back, time goes on slowly.
-
-        None when there is nothing. At most `batch_bytes_max` and a request long. This is for a node
-        that is alone; in an ensemble it is `next_batch` and `build_entry`.
-        """
+        """The payload of `next_entry`, for tools and tests that have neither followers nor a log."""
 
     def apply(self, index: int, payload: bytes, now_us: int) -> bool:
         """Applies one committed entry, in index order, or a part of it; returns whether the entry is finished.
@@ -202,22 +197,29 @@ class Engine:
         comes twice is applied once, on every node alike. A leader proposes its own ones again when it is elected.
         """
 
-    def build_entry(self, now_ms: int, batches: Sequence[bytes]) -> bytes | None:
-        """One entry of these batches, in order, and of what this engine decided as the leader.
+    def queue_batch(self, member: int, number: int, data: bytes, is_prompt: bool) -> None:
+        """For the leader: a follower's batch waits for the next entry. One that came before is passed over.
 
-        For the leader only; its own batches are handed in like the others. Decisions (expiry,
-        collection) that would make the entry longer than `batch_bytes_max` wait for a call without
-        batches. None when there is nothing.
+        Raises ValueError when it is malformed, or when one before it is missing: drop the link that it came by.
+        """
 
-        Raises ValueError when a batch is malformed: drop the connection it came by.
+    def forget_link(self, member: int) -> None:
+        """Drops the follower's batches that wait. Over a new link it sends all unsettled ones again."""
+
+    def next_entry(self, now_ms: int, unsettled_bytes_max: int) -> tuple[bytes, list[int]] | None:
+        """For the leader: the payload of one entry, and the followers whose clients wait for it. None without any.
+
+        The own `next_batch` joins the batches that wait. The entry has as many of them as fit into `batch_bytes_max`,
+        in order, and one at least. What this engine decided as the leader (expiry, collection) goes along if it fits.
+        The entry's time is `now_ms`; if that clock was put back, time goes on slowly.
         """
 
     # -- who decides, and who knows no leader
     def lead(self, leading: bool, now_us: int) -> None:
         """This node decides what a leader decides (as a new engine does), or stops to.
 
-        On becoming the leader every session gets its full timeout. What was decided and is in no entry
-        is dropped when it ceases to be one.
+        On becoming the leader every session gets its full timeout. Its own unsettled batches wait
+        for the next entry then. What is in no entry yet is dropped when it ceases to be the leader.
         """
 
     def follow_level(self, level: int, *, enforce_quotas: bool) -> None:
@@ -493,7 +495,8 @@ class ClientServer:
         plain_fd: int | None,
         tls_fd: int | None,
         tls: TlsConfig | None,
-        wake_fd: int,
+        work_fd: int,
+        notice_fd: int,
         now_us: int,
         connections_max: int,
         connections_per_address_max: int,
@@ -502,9 +505,9 @@ class ClientServer:
         super_subject: str,
         threads: int = 0,
     ) -> Self:
-        """Owns both descriptors from now on. `wake_fd` is an eventfd. It is written to when `Engine.wants` has
-        something new, and when there are notices. `now_us` is the clock that `Engine` is told. One engine has one
-        of these, once. `threads`: 0 for as many as fit the machine.
+        """Owns both sockets from now on. The eventfd `work_fd` is written to when `Engine.wants` has something new,
+        `notice_fd` when there are notices or the last client is gone. `now_us` is the clock that `Engine` is told.
+        One engine has one of these, once. `threads`: 0 for as many as fit the machine.
         """
 
     def set_tls(self, config: TlsConfig) -> None:
@@ -604,6 +607,7 @@ class LogWriter:
     def __new__(
         cls,
         disk: object,
+        wakeup: object,
         hard_state: _HardState,
         mark: tuple[int, int, _Mark],
         previous: int,
@@ -625,12 +629,19 @@ class LogWriter:
         *,
         restart: tuple[int, int] | None = None,
     ) -> None:
-        """Hands over what must become durable; `advance` tells when. Never waits.
+        """Hands over what must become durable; `poll` tells when. Never waits.
 
         In this order: hard state, `restart`, (index, term, kind, payload) records. The driver keeps it bounded: it
         looks at `room_bytes` before it proposes. `restart` is the (index, term) of another member's snapshot, which
         is durable: the log begins anew behind it. The snapshot may be of a newer term than the disk knows, and no start
         accepts a log of such a term. So the hard state goes first. ValueError for a record that fits no segment.
+        """
+
+    def poll(self) -> int | None:
+        """To be called when the loop is woken: drains `wakeup`, and does `advance` for the jobs that the disk has done.
+
+        Calls two methods of the subclass, which may raise: `_on_disk_failed(text, errno)`, and `_on_segment_needed()`
+        while `needs_segment`.
         """
 
     def advance(self, done: int) -> int | None:
@@ -673,6 +684,14 @@ class DiskThread:
     def close(self) -> None:
         """Finishes the jobs that it was given, then joins the thread."""
 
+@final
+class EventFdWakeup:
+    """Wakes the loop by an eventfd that does not block. The caller owns the descriptor."""
+
+    def __new__(cls, fd: int) -> Self: ...
+    def notify(self) -> None: ...
+    def drain(self) -> None: ...
+
 # ---- the links between members --------------------------------------------------------------------------------------
 
 def frame_body(body: bytes) -> bytes:
@@ -702,8 +721,8 @@ class MessageCodec:
         entry: type,
         payload_checks: Mapping[int, Callable[[bytes], object] | None],
     ) -> Self:
-        """`messages`: number, class, and what each field holds: int, mark, bool, bytes, str or entries. An int is not
-        negative and has 63 bits, a mark 64.
+        """`messages`: number, class, and what each field holds: int, member, mark, bool, bytes, str or entries. An int
+        is not negative and has 63 bits, a mark 64. A message that begins with two members names sender and receiver.
 
         Entries become tuples of the class `entry`. `payload_checks` names each kind that an entry may have, and
         what raises ValueError for a payload that is none of that kind.
@@ -717,6 +736,50 @@ class MessageCodec:
 
         Raises ValueError for what no member sends. Then none of them is returned, and all that follows is worthless.
         """
+
+@disjoint_base
+class MessageStream:
+    """Messages over one asyncio transport. What is unusual goes to methods of the subclass, which are named below."""
+
+    over: bool
+    """Once this is set, nothing is sent, and the rest of a read is not handed on."""
+    unsent_bytes: Final[int]
+    sent_bytes: Final[int]
+    received_bytes: Final[int]
+    received_us: Final[int]
+    """When something came last."""
+
+    def __new__(
+        cls,
+        codec: MessageCodec,
+        reader: FrameReader,
+        transport: object,
+        handler: object,
+        metrics: object,
+        now_us: Callable[[], int],
+        route: tuple[int, int],
+        frame_bytes_max: int,
+        unsent_bytes_max: int,
+    ) -> Self:
+        """`route`: sender and receiver of what comes in. `metrics` has the counters `messages_sent`,
+        `messages_received` and `messages_dropped`. Both bounds are for what is sent.
+        """
+
+    def send(self, message: tuple[Any, ...], may_drop: bool = True) -> None:
+        """Drops it when too much is unsent, if it may. A frame that is too long goes to `_on_too_long(length)`."""
+
+    def data_received(self, data: bytes) -> None:
+        """One socket read. Whole messages are handed on in order: to `handler.on_message` if they name `route`, all
+        others to `_on_other_message`. What is no message goes to `_on_garbage(reason)`.
+        """
+
+# ---- time -----------------------------------------------------------------------------------------------------------
+
+def monotonic_us() -> int:
+    """The clock of `time.monotonic`, in microseconds."""
+
+def wall_ms() -> int:
+    """Milliseconds since 1970."""
 
 @final
 class Histogram:
@@ -739,6 +802,16 @@ class Histogram:
         """For microseconds of disk and loop work: 0.1 ms to 5 s."""
 
     def add(self, value: int) -> None: ...
+    def begin(self, number: int, now_us: int) -> None:
+        """Begins to time the step of this number. Numbers ascend; only the newest 64 steps are remembered."""
+
+    def end(self, number: int, now_us: int) -> None:
+        """Adds the durations of all steps up to this number."""
+
+    @property
+    def under_way(self) -> int:
+        """How many steps are being timed."""
+
     @property
     def average(self) -> float:
         """The mean of the values, 0 without any."""

@@ -94,7 +94,9 @@ class Ensemble:
         """The follower's oldest batch through the leader's log."""
         taken = self.follower.engine.next_batch(BYTES_MAX)
         assert taken is not None
-        return self.commit(self.leader.engine.build_entry(NOW_MS, [taken[1]]))
+        self.leader.engine.forget_link(2)  # as over a new link, where a gap cannot be seen
+        self.leader.engine.queue_batch(2, *taken, False)
+        return self.commit(self.leader.engine.take_entry(NOW_MS))
 
     def client(self) -> int:
         conn = self.follower.engine.connect("127.0.0.1", 0)
@@ -119,7 +121,9 @@ def test_forwarded_batch_is_answered_by_its_node_once(ensemble: Ensemble) -> Non
     assert taken is not None
     number, batch = taken
     assert (number, engine.unsettled_batches(), engine.next_batch(BYTES_MAX)) == (2, [taken], None)
-    written = ensemble.commit(ensemble.leader.engine.build_entry(NOW_MS, [batch, batch]))
+    for place in (number, number + 1):
+        ensemble.leader.engine.queue_batch(2, place, batch, False)
+    written = ensemble.commit(ensemble.leader.engine.take_entry(NOW_MS))
     assert outcomes(written[conn]) == [(7, OK)]
     assert engine.batches_unsettled == 0
     assert engine.metrics()["batches_skipped"] == 1
@@ -142,10 +146,10 @@ def test_lost_batch_cuts_off_its_clients(ensemble: Ensemble) -> None:
 def test_malformed_batch_is_a_value_error(ensemble: Ensemble) -> None:
     """What a peer should not have sent costs the peer its connection, not the node."""
     with pytest.raises(ValueError, match="batch"):
-        ensemble.leader.engine.build_entry(NOW_MS, [b"\x01\x02"])
+        ensemble.leader.engine.queue_batch(2, 1, b"\x01\x02", False)
     with pytest.raises(ValueError, match="touches"):
         ensemble.leader.engine.merge_touches(b"\x01", 0)
-    assert ensemble.leader.engine.build_entry(NOW_MS, []) is None
+    assert ensemble.leader.engine.take_entry(NOW_MS) is None
 
 
 def test_entry_of_another_format_names_the_way_out(ensemble: Ensemble) -> None:
@@ -196,7 +200,7 @@ def test_leader_expires_by_what_others_heard(ensemble: Ensemble) -> None:
     leader.tick(103)
     assert leader.engine.wants == WANTS_BATCH | WANTS_WHOLE_BATCH
     assert leader.engine.next_batch(BYTES_MAX) is None
-    ensemble.commit(leader.engine.build_entry(NOW_MS, []))
+    ensemble.commit(leader.engine.take_entry(NOW_MS))
     assert [action[:2] for action in follower.engine.take_actions()] == [(conn, CLOSE)]
     assert list(leader.engine.sessions()) == []
 

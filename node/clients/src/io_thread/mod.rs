@@ -225,7 +225,7 @@ impl IoThread {
         requests.drain(..done);
         if has_emptied {
             // A node that stops waits for the last client.
-            self.engine.ring_loop();
+            (self.common.notice_bell)();
         }
     }
 

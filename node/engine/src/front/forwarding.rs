@@ -10,8 +10,7 @@ use std::sync::Arc;
 
 use super::connections::PendingKind;
 use super::{Action, Front};
-use crate::entry::{Batch, BatchId, Rules, begin_entry};
-use crate::jute::Malformed;
+use crate::entry::{BatchId, Rules};
 use crate::machine::Verdict;
 
 /// How far this process has numbered its batches.
@@ -92,54 +91,6 @@ impl Front {
     /// The time to write into the next entry. `wall_ms`: the wall clock.
     pub(super) fn time_of_entry(&mut self, wall_ms: i64) -> i64 {
         self.entry_time.now(wall_ms, self.machine.time_ms(), self.seen_us)
-    }
-
-    /// Builds one entry of these batches and of what this node decided as the leader. `Malformed` is a batch that
-    /// another node should not have sent; no entry is built then.
-    pub fn build_entry(
-        &mut self,
-        wall_ms: i64,
-        batches: &[&[u8]],
-    ) -> Result<Option<Vec<u8>>, Malformed> {
-        for batch in batches {
-            if Batch::check(batch)?.sequence == 0 {
-                return Err(Malformed);
-            }
-        }
-        let bytes: usize = batches.iter().map(|batch| batch.len()).sum();
-        // An entry has a longest size. Decisions that do not fit can wait for the next one.
-        let fits = batches.is_empty()
-            || bytes + self.decisions.finished_bytes() <= self.config.batch_bytes_max;
-        let decides = fits && !self.decisions.is_empty();
-        if batches.is_empty() && !decides {
-            return Ok(None);
-        }
-        let bytes = bytes + self.decisions.finished_bytes();
-        let time_ms = self.time_of_entry(wall_ms);
-        let mut entry = begin_entry(time_ms, self.rules, bytes);
-        if decides {
-            self.decisions.finish(BatchId::of_leader(self.config.origin), &mut entry);
-        }
-        for batch in batches {
-            entry.extend_from_slice(batch);
-        }
-        Ok(Some(entry))
-    }
-
-    /// Does the same for a node that is alone. The entry has what the node decided, or else its oldest gathered
-    /// writes.
-    pub fn take_entry(&mut self, wall_ms: i64) -> Option<Vec<u8>> {
-        if !self.decisions.is_empty() {
-            return self.build_entry(wall_ms, &[]).ok().flatten();
-        }
-        if self.batches.is_empty() {
-            return None;
-        }
-        let bytes = self.batches.next_bytes();
-        let time_ms = self.time_of_entry(wall_ms);
-        let mut entry = begin_entry(time_ms, self.rules, bytes);
-        self.finish_own(&mut entry);
-        Some(entry)
     }
 
     fn finish_own(&mut self, out: &mut Vec<u8>) {

@@ -38,6 +38,7 @@ mod logins;
 mod metrics;
 mod outcomes;
 mod prompt_clients;
+mod proposals;
 mod reconfig;
 mod replies;
 mod requests;
@@ -63,6 +64,8 @@ use keyed_hash::KeyedState;
 use leaderless::Leaderless;
 use limits::{SHARE_OF_ANSWERS, SHARE_OF_INPUT, SHARE_OF_WATCHES};
 use metrics::Metrics;
+use proposals::ProposalQueue;
+pub use proposals::{BatchRefused, Proposal};
 use session_tracker::SessionTracker;
 use touches::Touches;
 use watches::Watches;
@@ -145,6 +148,7 @@ pub struct Front {
     batches: Batches,
     numbering: Numbering,
     unsettled: PendingBatches,
+    proposals: ProposalQueue,
     barriers: Barriers,
     /// What this node decided as the leader, for its next entry.
     decisions: BatchBuilder,
@@ -216,6 +220,7 @@ impl Front {
             batches: Batches::new(config.batch_bytes_max),
             numbering: Numbering::default(),
             unsettled: PendingBatches::default(),
+            proposals: ProposalQueue::default(),
             barriers: Barriers::default(),
             decisions: BatchBuilder::default(),
             leading: true,
@@ -256,21 +261,6 @@ impl Front {
     /// The replicated state, to be read.
     pub const fn machine(&self) -> &Machine {
         &self.machine
-    }
-
-    /// There is a batch, or a decision of the leader, for the next entry.
-    pub fn wants_batch(&self) -> bool {
-        !self.batches.is_empty() || !self.decisions.is_empty()
-    }
-
-    /// Whether there is a batch that has no reason to wait for more.
-    pub fn wants_whole_batch(&self) -> bool {
-        self.wants_batch() && self.batches.is_whole()
-    }
-
-    /// Whether there is a batch, and most clients ask again at once when they are answered.
-    pub fn wants_prompt_batch(&self) -> bool {
-        self.wants_batch() && self.batches.clients.are_prompt()
     }
 
     /// `take_barrier` has something.

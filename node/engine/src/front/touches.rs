@@ -36,6 +36,7 @@ impl Front {
             self.collecting = 0;
         }
         self.leading = leading;
+        self.reset_proposals();
         self.touches = Touches::default();
     }
 

@@ -78,7 +78,7 @@ class Surfaces:
 
 def run(config: "Config", surfaces: Surfaces) -> int:
     """Runs a node until it is told to stop; the exit code of the process."""
-    set_up_logging(config.log)
+    set_up_logging(config.log.level, config.log.format)
     try:
         with open_audit_log(config.log.audit_file) as audit:
             return _run_loop(Node(config, surfaces, audit).run())
@@ -281,7 +281,7 @@ class Node:
     async def _serve(self, parts: NodeParts, connections_max: int, stop: StopRequest) -> bool:
         """Replays the log, then lets clients in; False when it was stopped before."""
         asyncio.get_running_loop().add_reader(
-            self._notify_fd, parts.driver.guarded, parts.driver.on_durable
+            self._notify_fd, parts.driver.guarded, parts.driver.on_wake
         )
         Ticker(parts.driver, asyncio.get_running_loop(), self._clock).start()
         if not await stop.wait_unless(parts.driver.serving):
@@ -296,7 +296,7 @@ class Node:
             parts.engine,
             self._surfaces.commands(self._view),
             connections_max=connections_max,
-            on_work=parts.driver.schedule,
+            work_fd=self._notify_fd,
         )
         self._view.state = "serving"
         self._view.serving_us = self._clock.now_us()

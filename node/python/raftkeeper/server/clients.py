@@ -1,8 +1,8 @@
 """The clients of this node: the ports where they come in, and what Python does for them.
 
-Their sockets belong to threads in Rust (`node/clients`), which answer reads without Python. One descriptor wakes the
-loop when clients' writes are to be taken, when a four-letter command is to be answered, or when something is to be
-logged.
+Their sockets belong to threads in Rust (`node/clients`), which answer reads without Python. They wake the driver when
+clients' writes are to be taken. They wake this file when a four-letter command is to be answered, or when something is
+to be logged.
 """
 
 import asyncio
@@ -41,6 +41,8 @@ class Clients:
     def __init__(self, config: "Config", clock: Clock) -> None:
         """NodeError when a port is taken or a certificate cannot be used."""
         settings = config.client
+        self.deliver: Callable[[], None] = _deliver_nothing
+        """Sends what the engine has for clients."""
         self._config = config
         self._clock = clock
         self._tls = ClientTls(settings) if settings.tls_port else None
@@ -49,7 +51,7 @@ class Clients:
         """Plain and TLS, until they are served on."""
         self._server: ClientServer | None = None
         self._admits = False
-        self._wake_fd = -1
+        self._notice_fd = -1
         self._woken = asyncio.Event()
         self._answers: dict[int, Iterator[bytes]] = {}
         """What is left of the answers to four-letter commands, by the command's number."""
@@ -69,20 +71,21 @@ class Clients:
         commands: FourLetterCommands,
         *,
         connections_max: int,
-        on_work: Callable[[], None],
+        work_fd: int,
     ) -> None:
-        """Starts the threads; from here on clients come in. `on_work`: the engine has something to be done."""
+        """Starts the threads; from here on clients come in. `work_fd` is the eventfd that wakes the driver."""
         client = self._config.client
-        self._engine, self._commands, self._on_work = engine, commands, on_work
-        self._wake_fd = os.eventfd(0, os.EFD_NONBLOCK | os.EFD_CLOEXEC)
-        asyncio.get_running_loop().add_reader(self._wake_fd, self._on_wake)
+        self._commands = commands
+        self._notice_fd = os.eventfd(0, os.EFD_NONBLOCK | os.EFD_CLOEXEC)
+        asyncio.get_running_loop().add_reader(self._notice_fd, self._on_notices)
         plain_fd, tls_fd = (self._detach(place) for place in range(2))
         self._server = ClientServer(
             engine,
             plain_fd=plain_fd,
             tls_fd=tls_fd,
             tls=self._tls_config,
-            wake_fd=self._wake_fd,
+            work_fd=work_fd,
+            notice_fd=self._notice_fd,
             now_us=self._clock.now_us(),
             connections_max=connections_max,
             connections_per_address_max=client.connections_per_address_max,
@@ -90,6 +93,7 @@ class Clients:
             unsent_stall_ms=client.unsent_stall_ms,
             super_subject=self._config.auth.super_subject,
         )
+        self.deliver = self._server.deliver
         if self._admits:
             self._server.admit()
 
@@ -99,11 +103,6 @@ class Clients:
     def connected(self) -> int:
         """How many clients there are."""
         return self._server.connected if self._server is not None else 0
-
-    def deliver(self) -> None:
-        """Sends what the engine has for clients."""
-        if self._server is not None:
-            self._server.deliver()
 
     def admit(self) -> None:
         """Lets clients in. Until then only four-letter commands are answered."""
@@ -159,9 +158,9 @@ class Clients:
         """Ends the threads, and closes the ports."""
         if self._server is not None:
             self._server.stop()
-            asyncio.get_running_loop().remove_reader(self._wake_fd)
-            os.close(self._wake_fd)
-            self._server = None
+            asyncio.get_running_loop().remove_reader(self._notice_fd)
+            os.close(self._notice_fd)
+            self._server, self.deliver = None, _deliver_nothing
         self._close_sockets()
 
     def _detach(self, place: int) -> int | None:
@@ -179,11 +178,9 @@ class Clients:
 
     # ---- what the threads tell -------------------------------------------------------------------
 
-    def _on_wake(self) -> None:
-        os.eventfd_read(self._wake_fd)
+    def _on_notices(self) -> None:
+        os.eventfd_read(self._notice_fd)
         self._woken.set()
-        if self._engine.wants:
-            self._on_work()
         if self._server is None:
             return
         for kind, command, who, what in self._server.take_notices():
@@ -237,6 +234,10 @@ class Clients:
             log.warning("client.refused", address=who, reason=reason, suppressed=suppressed)
         else:
             log.error("accept.failed", port="client", reason=reason, suppressed=suppressed)
+
+
+def _deliver_nothing() -> None:
+    """Without threads there are no clients."""
 
 
 def cut_answer(pieces: Iterable[str]) -> Iterator[bytes]:

@@ -4,8 +4,9 @@ Wall time is stamped into log entries (ctime, mtime, TTLs); monotonic time drive
 latencies. Everything else gets its time handed in, so that tests can hold the clock.
 """
 
-import time
 from typing import Protocol
+
+from raftkeeper._engine import monotonic_us, wall_ms
 
 
 class Clock(Protocol):
@@ -21,12 +22,5 @@ class Clock(Protocol):
 class SystemClock:
     """The machine's clocks."""
 
-    @staticmethod
-    def now_us() -> int:
-        """Monotonic microseconds."""
-        return time.monotonic_ns() // 1000
-
-    @staticmethod
-    def wall_ms() -> int:
-        """Milliseconds since 1970."""
-        return time.time_ns() // 1_000_000
+    now_us = staticmethod(monotonic_us)
+    wall_ms = staticmethod(wall_ms)

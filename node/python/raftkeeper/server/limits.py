@@ -111,14 +111,14 @@ of thirty clients takes two milliseconds."""
 THINKERS_SPACING_US: Final = 1_000
 """The same where clients think between two requests. There is nobody to wait for, only the batches under way."""
 
-BATCH_LOOK_S: Final = 0.001
-"""How soon it is looked again whether a batch that waits may leave. Loops count in milliseconds."""
+TIMER_US_MIN: Final = 1_000
+"""Loops count in milliseconds. A shorter timer would be due at once, again and again."""
 
 STREAM_GAP_US: Final = 2_000
 """Entries that follow each other as soon are a stream, in which the next one is about to come. One
 client that waits for each answer makes one in 0.5 to 1 ms."""
 
-COMMIT_NOTICE_WAIT_S: Final = 0.002
+COMMIT_NOTICE_WAIT_US: Final = 2_000
 """How long a notice of a commit may wait for the next append, within a stream. Watches of another
 member's clients fire that much later at most."""
 

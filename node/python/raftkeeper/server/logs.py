@@ -7,11 +7,7 @@ of the standard library's loggers, ours below storage among them, come out in th
 import logging
 import sys
 from collections.abc import Callable, MutableMapping
-from typing import TYPE_CHECKING, Any
-
-if TYPE_CHECKING:
-    from raftkeeper.server.settings.config import Log
-
+from typing import Any
 
 # structlog's console module loads rich when it finds it, 4 MB that a server never uses: it is hidden
 # for the length of this import, and structlog falls back to its plain traceback.
@@ -57,9 +53,9 @@ class LogBudget:
         return count
 
 
-def set_up_logging(settings: "Log") -> None:
+def set_up_logging(level: str, form: str) -> None:
     """Sends every log line of this process to standard error in the configured form."""
-    console = settings.format == "console" or (settings.format == "auto" and sys.stderr.isatty())
+    console = form == "console" or (form == "auto" and sys.stderr.isatty())
     shared: list[Processor] = [
         structlog.stdlib.add_log_level,
         structlog.processors.TimeStamper(fmt="iso", utc=True),
@@ -82,7 +78,7 @@ def set_up_logging(settings: "Log") -> None:
     handler.setFormatter(formatter)
     root = logging.getLogger()
     root.handlers[:] = [handler]
-    root.setLevel(settings.level.upper())
+    root.setLevel(level.upper())
     logging.getLogger("aiohttp.access").setLevel(logging.WARNING)
     structlog.configure(
         processors=[

@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import Executor, ThreadPoolExecutor
 from pathlib import Path
 
-from raftkeeper._engine import DiskThread
+from raftkeeper._engine import DiskThread, EventFdWakeup
 from raftkeeper.storage.data_faults import DataFault, drop_fault, read_fault, write_fault
 from raftkeeper.storage.directory_swap import DirectorySwap, finish_swap
 from raftkeeper.storage.errors import DAMAGE_WAY_OUT, StorageError
@@ -31,7 +31,7 @@ from raftkeeper.storage.recovery import (
 )
 from raftkeeper.storage.segments import SegmentMaker
 from raftkeeper.storage.snapshots import SnapshotStore
-from raftkeeper.storage.threads import Disk, EventFdWakeup, Wakeup
+from raftkeeper.storage.threads import Disk, Wakeup
 from raftkeeper.storage.wal import Record, read_entries
 from raftkeeper.storage.writer import Writer
 

@@ -46,11 +46,13 @@ class Writer(LogWriter):
         log: LogImage,
         hard_state: HardStateFile,
         disk: Disk,
+        wakeup: Wakeup,
         **_: object,
     ) -> Self:
         return super().__new__(
             cls,
             disk,
+            wakeup,
             hard_state,
             (hard_state.fd, MARK_OFFSET, hard_state.mark),
             log.last_crc,
@@ -91,24 +93,18 @@ class Writer(LogWriter):
         self._failure: StorageFailed | None = None
         self._make_spare()
 
-    def poll(self) -> int | None:
-        """Looks at what the threads have done: the highest number that became durable, or None.
+    # -- what `LogWriter.poll` calls
 
-        To be called when the eventfd wakes the loop. Raises StorageFailed when the node must stop.
-        """
-        self._wakeup.drain()
-        if self._making or self._removing or self._failure:
-            self._check_threads()
-        done, text, number = self._disk.done()
-        if text:
-            self._failure = StorageFailed(
-                self._directory, f"writing the log failed: {text} (errno {number})", _STOP
-            )
-            raise self._failure
-        durable = self.advance(done)
-        if self.needs_segment and not self.shortage:  # otherwise the next tick tries again
+    def _on_disk_failed(self, text: str, errno: int) -> None:
+        self._failure = StorageFailed(
+            self._directory, f"writing the log failed: {text} (errno {errno})", _STOP
+        )
+        raise self._failure
+
+    def _on_segment_needed(self) -> None:
+        self._check_threads()
+        if not self.shortage:  # otherwise the next tick tries again
             self._make_spare()
-        return durable
 
     # -- housekeeping
 

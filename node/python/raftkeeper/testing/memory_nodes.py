@@ -20,9 +20,9 @@ from raftkeeper.server.ensemble.peer_message_handler import PeerMessageHandler
 from raftkeeper.server.peers.handshake import Hello, LocalMember, Purpose
 from raftkeeper.server.peers.link import Link, LinkContext
 from raftkeeper.server.peers.peer_metrics import PeerMetrics
+from raftkeeper.server.peers.transport import PeerTransport
 from raftkeeper.server.state.recovered_state import initial_state_from
 from raftkeeper.server.write_path.driver import Driver
-from raftkeeper.server.write_path.interfaces import ForwardedBatch
 from raftkeeper.server.write_path.ticker import Ticker
 from raftkeeper.storage import DataDirectory, Identity, StorageOptions
 from raftkeeper.testing import client_wire as wire
@@ -127,6 +127,7 @@ class PeerLinks:
 
     def __init__(self) -> None:
         self.links: dict[int, Link] = {}
+        self._link_table = self
 
     def is_up(self, member: int) -> bool:
         return member in self.links
@@ -137,15 +138,9 @@ class PeerLinks:
     def client_address_of(self, member: int) -> str:
         return ""
 
-    def send(self, message: Any) -> None:
-        link = self.links.get(message.to)
-        if link is not None:
-            link.send(message)
-
-    def send_batch(self, to: int, batch: ForwardedBatch) -> None:
-        link = self.links.get(to)
-        if link is not None:
-            link.send_batch(batch)
+    # The real ones, so that a trace counts them.
+    send = PeerTransport.send
+    send_batch = PeerTransport.send_batch
 
     def __getattr__(self, name: str) -> Callable[..., None]:
         """What a write has no part in is lost: digests, touches, eligibility, snapshots."""
@@ -230,7 +225,7 @@ class Node:
         if answer:
             self.answers.append(answer)
         if self.engine.wants:
-            self.driver.schedule()
+            self.disk.is_due = True  # the same eventfd
 
     # -- its process
 
@@ -243,7 +238,7 @@ class Node:
             self.links.links[sender].data_received(data)
         if self.disk.is_due:
             self.disk.is_due = False
-            self.driver.guarded(self.driver.on_durable)
+            self.driver.guarded(self.driver.on_wake)
         self.loop.turn()
         return had_work
 

@@ -112,7 +112,7 @@ class FullNode:
             load_state(engine, self.data.snapshots.read(snapshot))
             self._snapshot_index = snapshot.index
         self.executor = SimExecutor(self.loop, self.rng, lambda: world.disk_options)
-        wakeup = SimWakeup(self.loop, self._on_durable)
+        wakeup = self.wakeup = SimWakeup(self.loop, self._on_wake)
         writer = self.data.start_writer(
             wakeup=wakeup,
             disk=SimDisk(
@@ -297,7 +297,6 @@ class FullNode:
             settings=EnsembleSettings(
                 tick_s=TICK_US / 1_000_000,
                 election_ticks=ELECTION_TICKS,
-                batch_bytes_max=BATCH_BYTES_MAX,
                 catch_up_bytes_per_s=self.world.options.catch_up_bytes_per_s,
                 enforce_quotas=True,
                 client_address=self.machine.client_address,
@@ -327,9 +326,9 @@ class FullNode:
             now_ms=clock.wall_ms(),
         )
 
-    def _on_durable(self) -> None:
+    def _on_wake(self) -> None:
         """The driver is made after the writer that wakes it."""
-        self.driver.guarded(self.driver.on_durable)
+        self.driver.guarded(self.driver.on_wake)
 
     def _maybe_snapshot(self) -> None:
         self.loop.after(4 * TICK_US, self._maybe_snapshot)

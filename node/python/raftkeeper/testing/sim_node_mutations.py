@@ -34,16 +34,22 @@ def dedupe_table_dropped(replace: Replace) -> None:
 
     def renumber(batch: bytes) -> bytes:
         member, run, origin, sequence = _GROUP.unpack_from(batch)
-        if sequence > proposed.get((member, run, origin), 0):
+        if sequence == 0 or sequence > proposed.get((member, run, origin), 0):
             proposed[member, run, origin] = sequence
             return batch
         # As the first batch of a new run it is taken, whatever was taken before.
         return _GROUP.pack(member, run + 1, origin, 1) + batch[_GROUP.size :]
 
-    def propose(self: WatchedEngine, now_ms: int, batches: list[bytes]) -> bytes | None:
-        return self._engine.build_entry(now_ms, [renumber(batch) for batch in batches])
+    def propose(self: WatchedEngine, now_ms: int, bytes_max: int) -> tuple[bytes, list[int]] | None:
+        entry = self._engine.next_entry(now_ms, bytes_max)
+        if entry is None:
+            return None
+        payload, followers = entry
+        return payload[:_ENTRY_HEADER_BYTES] + b"".join(
+            map(renumber, _cut_groups(payload))
+        ), followers
 
-    replace(WatchedEngine, "build_entry", propose)
+    replace(WatchedEngine, "next_entry", propose)
 
 
 @mutation("a sync is served by a node that asks nobody whether it is up to date", level="node")

@@ -103,7 +103,7 @@ class SimConnection:
         if replies:
             self.write(replies)
         if driver.engine.wants:
-            driver.schedule()
+            self._node.wakeup.notify()
 
     def _end(self, reason: str) -> None:
         """What is written arrives before the end does."""
@@ -121,7 +121,7 @@ class SimConnection:
             driver = self._node.driver
             driver.engine.disconnect(self.conn)
             if driver.engine.wants:
-                driver.schedule()
+                self._node.wakeup.notify()
 
     def _arrive(self, data: bytes) -> None:
         if self.open:

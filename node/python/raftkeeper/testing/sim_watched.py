@@ -71,8 +71,8 @@ class WatchedEngine:
     def disconnect(self, conn: int) -> None:
         self._engine.disconnect(conn)
 
-    def build_entry(self, now_ms: int, batches: list[bytes]) -> bytes | None:
-        return self._engine.build_entry(now_ms, batches)
+    def next_entry(self, now_ms: int, unsettled_bytes_max: int) -> tuple[bytes, list[int]] | None:
+        return self._engine.next_entry(now_ms, unsettled_bytes_max)
 
     def lead(self, leading: bool, now_us: int) -> None:
         self._engine.lead(leading, now_us)

@@ -30,7 +30,6 @@ class FakeEngine:
         self.leaderless = False
         self.enforces = False
         self.level = 0
-        self._batches = 0
 
     @property
     def wants(self) -> int:
@@ -49,19 +48,11 @@ class FakeEngine:
 
     batches_unsettled = 0
 
-    def next_batch(self, unsettled_bytes_max: int) -> tuple[int, bytes] | None:
+    def next_entry(self, now_ms: int, unsettled_bytes_max: int) -> tuple[bytes, list[int]] | None:
         if not self.gathered or not unsettled_bytes_max:
             return None
-        batch = b";".join(b"%d=%b" % item for item in self.gathered)
-        self.gathered = []
-        self._batches += 1
-        return self._batches, batch
-
-    def build_entry(self, now_ms: int, batches: Sequence[bytes]) -> bytes | None:
-        return b";".join(batches) or None
-
-    def unsettled_batches(self) -> list[tuple[int, bytes]]:
-        return []
+        gathered, self.gathered = self.gathered, []
+        return b";".join(b"%d=%b" % item for item in gathered), []
 
     def apply(self, index: int, payload: bytes, now_us: int) -> bool:
         assert index == self.applied_index + 1, "entries are applied in order"

@@ -34,6 +34,7 @@ class Bench:
             read=self.read,
             consistency=self,  # type: ignore[arg-type]
             metrics=DriverMetrics(),
+            clients=self,  # type: ignore[arg-type]
             on_applied_later=self.count,
         )
 
@@ -47,6 +48,9 @@ class Bench:
     def read_one(self, index: int) -> tuple[int, int, int, bytes]:
         self.clock.us += limits.REPLAY_SLICE_US // 2
         return index, 1, 2, b""
+
+    def deliver(self) -> None:
+        """There are no clients."""
 
     def count(self) -> None:
         self.slices += 1

@@ -81,7 +81,7 @@ class Bench:
     async def serve(self) -> None:
         """From an empty log to serving: hard state and no-op, then the first entry."""
         asyncio.get_running_loop().add_reader(
-            self.notify_fd, self.driver.guarded, self.driver.on_durable
+            self.notify_fd, self.driver.guarded, self.driver.on_wake
         )
         self.ticker.start()
         for _ in range(4):
@@ -109,7 +109,7 @@ async def bench() -> AsyncIterator[Any]:
 async def test_nothing_serves_before_the_first_entry_is_durable(bench: Bench) -> None:
     """A vote, a no-op and the cluster's secret are on disk before a client is let in."""
     asyncio.get_running_loop().add_reader(
-        bench.notify_fd, bench.driver.guarded, bench.driver.on_durable
+        bench.notify_fd, bench.driver.guarded, bench.driver.on_wake
     )
     bench.ticker.start()
     await bench.turn()
@@ -184,34 +184,6 @@ async def test_next_batch_fills_while_one_block_is_under_way(bench: Bench) -> No
     assert len(bench.writer.written) == under_way + 1
     await bench.fsync()
     assert bench.clients.sent == {1: b"w1w2w3"}
-
-
-class SpacedBatcher:
-    """Lets a batch leave when the test says so."""
-
-    has_queued = False
-
-    def __init__(self) -> None:
-        self.idle = False
-        self.proposed = asyncio.Event()
-
-    def propose(self, _now_us: int) -> bool:
-        self.proposed.set()
-        return False
-
-
-async def test_batch_that_had_to_wait_leaves_without_another_request(bench: Bench) -> None:
-    """In an ensemble a batch keeps a distance to the one before it."""
-    await bench.serve()
-    batcher: Any = SpacedBatcher()
-    peering = bench.driver.peering
-    peering.has_others, peering.batcher = True, batcher
-    bench.engine.gathered.append((1, b"W1"))
-    bench.driver.schedule()
-    await bench.turn()
-    assert not batcher.proposed.is_set()
-    batcher.idle = True
-    await asyncio.wait_for(batcher.proposed.wait(), 10)
 
 
 async def test_failed_disk_stops_the_driver_for_good(bench: Bench) -> None:

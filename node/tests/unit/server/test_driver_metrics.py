@@ -24,9 +24,9 @@ def test_leader_that_takes_over_at_once_was_elected_too() -> None:
 def test_proposal_takes_until_its_entry_is_applied() -> None:
     """Also where several are under way; those of others are not timed."""
     metrics = DriverMetrics()
-    metrics.proposed.append((7, 1 * MS))
-    metrics.proposed.append((8, 2 * MS))
-    metrics.count_committed(6, 3 * MS)
+    metrics.commit.begin(7, 1 * MS)
+    metrics.commit.begin(8, 2 * MS)
+    metrics.commit.end(6, 3 * MS)
     assert metrics.commit.count == 0
-    metrics.count_committed(8, 5 * MS)
+    metrics.commit.end(8, 5 * MS)
     assert (metrics.commit.count, metrics.commit.total) == (2, 7 * MS)

@@ -8,7 +8,7 @@ from raftkeeper.storage.hard_state import MARK_OFFSET, UNKNOWN_END, HardStateFil
 from raftkeeper.storage.log_scan import LogImage, LogScan
 from raftkeeper.storage.segments import SegmentMaker
 from raftkeeper.storage.wal import Record, Wal
-from raftkeeper.testing.faulty_files import FaultyDisk, FaultyFiles
+from raftkeeper.testing.faulty_files import CountingWakeup, FaultyDisk, FaultyFiles
 
 LOG = Path("/log")
 CLUSTER = b"cluster-of-tests"
@@ -52,6 +52,7 @@ class LogBench:
         self.disk = FaultyDisk(self.files)
         self.log = LogWriter(
             self.disk,
+            CountingWakeup(),
             hard_state,
             (hard_state.fd, MARK_OFFSET, hard_state.mark),
             image.last_crc,

@@ -10,8 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from raftkeeper._engine import DiskThread
-from raftkeeper.storage.threads import EventFdWakeup
+from raftkeeper._engine import DiskThread, EventFdWakeup
 
 SCHED_GETATTR = {"x86_64": 315, "aarch64": 275}.get(os.uname().machine, 0)
 KERNEL = tuple(int(number) for number in re.findall(r"\d+", os.uname().release)[:2])

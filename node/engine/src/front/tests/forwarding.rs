@@ -6,15 +6,15 @@ use crate::entry::FORMAT_MAX;
 
 /// The leader's entry of these batches.
 fn entry_of(leader: &mut Node, batches: &[&[u8]]) -> Vec<u8> {
-    leader.front.build_entry(5000, batches).ok().flatten().unwrap_or_default()
+    leader.front.build_entry(5000, batches).unwrap_or_default()
 }
 
-fn batch_of(node: &mut Node) -> Vec<u8> {
+pub fn batch_of(node: &mut Node) -> Vec<u8> {
     node.front.next_batch(usize::MAX).map(|(_, batch)| batch.to_vec()).unwrap_or_default()
 }
 
 /// A client of `node` whose session comes through `leader`.
-fn client_of(node: &mut Node, leader: &mut Node) -> Client {
+pub fn client_of(node: &mut Node, leader: &mut Node) -> Client {
     let conn = node.front.connect("127.0.0.1", node.now_us);
     node.feed_raw(conn, &connect_request(0, [0; 16], 10_000));
     let batch = batch_of(node);
@@ -230,7 +230,7 @@ fn decisions_are_in_no_batch() {
     let entry = entry_of(&mut leader, &[]);
     leader.apply(&entry);
     assert_eq!(leader.front.sessions(), []);
-    assert_eq!(leader.front.build_entry(1, &[]), Ok(None));
+    assert_eq!(leader.front.build_entry(1, &[]), None);
 }
 
 /// Decisions go along with batches while there is room, and else alone.
@@ -293,11 +293,11 @@ fn malformed_batch_is_refused() {
     follower.feed(client.conn, &create(1, "/a", b""));
     let batch = batch_of(&mut follower);
     for length in 0..batch.len() {
-        assert!(leader.front.build_entry(1, &[&batch, &batch[..length]]).is_err());
+        assert!(leader.front.queue_batch(2, 2, &batch[..length], false).is_err());
     }
     let mut uncounted = batch.clone();
     uncounted[16..24].fill(0);
-    assert!(leader.front.build_entry(1, &[&uncounted]).is_err(), "that is for leaders only");
+    assert!(leader.front.queue_batch(2, 2, &uncounted, false).is_err(), "that is for leaders only");
     let entry = entry_of(&mut leader, &[&batch]);
     assert_eq!(follower.apply(&entry).len(), 1);
 }

@@ -14,6 +14,7 @@ mod leaderless;
 mod limits;
 mod logins;
 mod ordering;
+mod proposals;
 mod reconfig;
 mod robustness;
 mod sessions;

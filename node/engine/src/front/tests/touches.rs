@@ -33,8 +33,8 @@ impl Pair {
         let batches: Vec<&[u8]> = batches.iter().map(|(_, batch)| &**batch).collect();
         let leader = usize::from(!self.0[0].front.leading);
         match self.0[leader].front.build_entry(1, &batches) {
-            Ok(Some(entry)) => self.0.each_mut().map(|node| node.apply(&entry)),
-            _ => Default::default(),
+            Some(entry) => self.0.each_mut().map(|node| node.apply(&entry)),
+            None => Default::default(),
         }
     }
 

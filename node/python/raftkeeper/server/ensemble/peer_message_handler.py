@@ -1,7 +1,7 @@
 """What the links call when something arrives: it goes to the part of the driver that handles it.
 
-Nothing is decided here. The driver does at once what the core answers to a message. What follows from other calls it
-does once for all calls of a loop turn.
+Nothing is decided here. The driver does at once what follows from a message or a batch. What follows from other calls
+it does once for all calls of a loop turn.
 """
 
 from raftkeeper.raft import Append, InvalidMessage, MemberId, Message
@@ -29,7 +29,7 @@ class PeerMessageHandler:
         try:
             driver.core.step(message)
             if driver.core.may_have_ready:
-                driver.process_ready()
+                driver.advance()
         except InvalidMessage as error:
             log.error("peer.invalid_message", member=message.sender, reason=str(error))
             driver.links.drop(message.sender, str(error))
@@ -77,4 +77,4 @@ class PeerMessageHandler:
 
     def _take_batch(self, sender: MemberId, batch: ForwardedBatch) -> None:
         if self._driver.peering.on_batch(sender, batch):
-            self._driver.schedule()
+            self._driver.advance()

@@ -27,10 +27,8 @@ from raftkeeper.server.write_path.batchers import (
     ForwardingBatcher,
     LeaderBatcher,
     NoBatcher,
-    ProposalQueue,
-    QueuedBatch,
 )
-from raftkeeper.server.write_path.driver_metrics import Elections
+from raftkeeper.server.write_path.driver_metrics import DriverMetrics, Elections
 from raftkeeper.server.write_path.interfaces import ForwardedBatch, Loop, PeerLinks, RandInt
 from raftkeeper.storage import Writer
 
@@ -51,11 +49,11 @@ class Peering:
         loop: Loop,
         schedule: Callable[[], None],
         randint: RandInt,
+        metrics: DriverMetrics,
         settings: EnsembleSettings,
         record_bytes_max: int,
     ) -> None:
         self.links = links
-        self.queue = ProposalQueue()
         self.levels = LevelInUse(
             engine=engine,
             core=core,
@@ -79,17 +77,23 @@ class Peering:
         self._clock = clock
         self._randint = randint
         self._settings = settings
-        self._following = ForwardingBatcher(engine, core, clock, links)
+        self._following = ForwardingBatcher(
+            engine=engine,
+            core=core,
+            links=links,
+            clock=clock,
+            loop=loop,
+            schedule=schedule,
+            metrics=metrics,
+        )
         self._leading = LeaderBatcher(
             engine=engine,
             core=core,
             writer=writer,
             clock=clock,
-            links=links,
             loop=loop,
             schedule=schedule,
-            queue=self.queue,
-            batch_bytes_max=settings.batch_bytes_max,
+            metrics=metrics,
             record_bytes_max=record_bytes_max,
         )
         self._followed: tuple[Role, MemberId, int] | None = None
@@ -145,7 +149,7 @@ class Peering:
             self.elections.follow(core.leader_id, core.term, self._clock.now_us())
         leads = core.role is Role.LEADER
         if leads != led:
-            self._on_leading(leads=leads)
+            self._engine.lead(leads, self._clock.now_us())
         if core.leader_id != NO_MEMBER:
             self._on_leader_known()
             if told != now[1:] and not self.is_alone:
@@ -204,9 +208,11 @@ class Peering:
         core = self._core
         if core.role is not Role.LEADER or batch.term != core.term:
             return False  # it goes to the right one when its node hears who that is
-        if not self.queue.add(sender, batch):
-            log.error("batch.gap", member=sender, number=batch.number)
-            self.links.drop(sender, "a batch before this one is missing")
+        try:
+            self._engine.queue_batch(sender, batch.number, batch.data, batch.is_prompt)
+        except ValueError as error:
+            log.error("batch.refused", member=sender, number=batch.number, reason=str(error))
+            self.links.drop(sender, str(error))
             return False
         return True
 
@@ -227,13 +233,13 @@ class Peering:
 
     def link_up(self, member: MemberId) -> None:
         """It knows nothing of what was sent over an earlier one."""
-        self.queue.forget_link(member)
+        self._engine.forget_link(member)
         if member == self._core.leader_id and self.batcher is self._following:
             self._following.send_again()
 
     def link_lost(self, member: MemberId, *, reset: bool) -> None:
         """A process that is gone is no reason to wait for a timeout."""
-        self.queue.forget_link(member)
+        self._engine.forget_link(member)
         if reset:
             self._core.leader_unreachable(member)
 
@@ -245,16 +251,6 @@ class Peering:
         return (
             self._core.role is not Role.LEADER and leader != NO_MEMBER and self.links.is_up(leader)
         )
-
-    def _on_leading(self, *, leads: bool) -> None:
-        self._engine.lead(leads, self._clock.now_us())
-        self.queue.clear()
-        if leads:
-            me = self._core.config.member_id
-            self.queue.batches += [
-                QueuedBatch(me, data, is_prompt=False)
-                for _, data in self._engine.unsettled_batches()
-            ]
 
     def _on_leader_known(self) -> None:
         self._leaderless_ticks = 0
@@ -276,8 +272,6 @@ class Peering:
         self.has_others = self._leading.has_followers = bool(others)
         self.levels.follow(membership)
         self._follow_links()
-        for member in [known for known in self.queue.expected if known not in others]:
-            self.queue.forget_link(member)
         self._choose_batcher()
 
     def _choose_told(self) -> dict[MemberId, Member]:
@@ -290,6 +284,7 @@ class Peering:
         told = self._choose_told()
         until_us = self._clock.now_us() + int(limits.DEPARTED_LINK_S * 1_000_000)
         for member in self._told.keys() - told.keys():
+            self._engine.forget_link(member)
             self._departed[member] = (self._told[member], until_us)
         for member in told.keys() & self._departed.keys():
             del self._departed[member]

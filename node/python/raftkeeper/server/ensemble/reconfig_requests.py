@@ -16,9 +16,6 @@ from raftkeeper.server.ensemble.zookeeper_config import render_config
 from raftkeeper.server.write_path.condition_waiters import ConditionWaiters
 from raftkeeper.server.write_path.interfaces import PeerLinks
 
-WANTS_RECONFIGS = 8
-"""The engine's bit."""
-
 UNIMPLEMENTED = -6
 RECONFIG_IN_PROGRESS = -14
 

@@ -20,9 +20,6 @@ class EnsembleSettings:
     unsettled_bytes_max: int = 4 * 1024 * 1024
     """Own batches that the ensemble has not answered yet; then clients wait."""
 
-    batch_bytes_max: int = 1024 * 1024
-    """Batches that share one entry, beyond the first of them."""
-
     catch_up_bytes_per_s: int = 16 * 1024 * 1024
     """Old entries of the log sent to members that are far behind, in all; 0 for no bound."""
 

@@ -75,7 +75,13 @@ that is new needs a new protocol version, because what is not known ends a link.
 """
 
 FRAME_HEAD_BYTES: Final = len(frame_body(b""))
-_FIELDS = {"context": "mark", "digest": "mark", "entries": "entries"}
+_FIELDS = {
+    "sender": "member",
+    "to": "member",
+    "context": "mark",
+    "digest": "mark",
+    "entries": "entries",
+}
 """What fields hold whose type does not tell it. A mark is not counted with, and has all 64 bits."""
 
 

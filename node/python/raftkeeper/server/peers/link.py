@@ -1,17 +1,17 @@
 """An established connection to one member: messages in, messages out, and bounds in both directions.
 
-`send` and `data_received` are the hot path between members: one pass, nothing waits, one socket
-write for all that is sent within a turn of the loop (uvloop gathers them). Raft's messages may be
-dropped; batches of requests never are, silently: the link ends instead. It must not decide whether
-there should be a link.
+`send` and `data_received` only move bytes, so they are in Rust (`node/src/message_stream.rs`). Raft's messages may
+be dropped. A batch of requests is never dropped: the link ends instead. This file must not decide whether there should
+be a link.
 """
 
 import asyncio
 import errno
 from collections.abc import Callable
 from dataclasses import dataclass
+from typing import Self
 
-from raftkeeper._engine import FrameReader
+from raftkeeper._engine import FrameReader, MessageStream
 from raftkeeper.raft import Message
 from raftkeeper.server.peers import link_limits
 from raftkeeper.server.peers.codec import (
@@ -54,28 +54,25 @@ class LinkContext:
     on_lost: Callable[["Link", "Loss"], None]
 
 
-class Link(asyncio.Protocol):
+class Link(MessageStream, asyncio.Protocol):
     """One connection after its handshake. `transport` takes no other writer."""
 
-    __slots__ = (
-        "_context",
-        "_frame_bytes_max",
-        "_handler",
-        "_own_id",
-        "_reader",
-        "_reason",
-        "_transport",
-        "_unsent",
-        "_write",
-        "dialed_by_us",
-        "hello",
-        "made_us",
-        "member_id",
-        "over",
-        "received_bytes",
-        "received_us",
-        "sent_bytes",
-    )
+    # What is in Rust has to be made first.
+    def __new__(
+        cls, context: LinkContext, transport: asyncio.Transport, hello: Hello, **_: bool
+    ) -> Self:
+        return super().__new__(
+            cls,
+            codec=MESSAGE_CODEC,
+            reader=FrameReader(context.frame_bytes_max),
+            transport=transport,
+            handler=context.handler,
+            metrics=context.metrics,
+            now_us=context.now_us,
+            route=(hello.member_id, context.own_id),
+            frame_bytes_max=hello.frame_bytes_max + FRAME_HEAD_BYTES,
+            unsent_bytes_max=link_limits.MESSAGE_QUEUE_BYTES_MAX,
+        )
 
     def __init__(
         self,
@@ -88,80 +85,23 @@ class Link(asyncio.Protocol):
         self.hello = hello
         self.member_id = hello.member_id
         self.dialed_by_us = dialed_by_us
-        self.over = False
-        self.made_us = self.received_us = context.now_us()
-        self.sent_bytes = 0
-        self.received_bytes = 0
+        self.made_us = self.received_us
         self._context = context
-        self._frame_bytes_max = hello.frame_bytes_max + FRAME_HEAD_BYTES
-        self._handler = context.handler
-        self._own_id = context.own_id
         self._reason = ""
-        self._reader = FrameReader(context.frame_bytes_max)
         self._transport = transport
-        self._write = transport.write
-        self._unsent = transport.get_write_buffer_size
-
-    # ---- the hot path ----------------------------------------------------------------------------
-
-    def send(self, message: Message | NodeMessage) -> None:
-        """At the end of this turn; dropped when too much is unsent already."""
-        if self.over:
-            return
-        metrics = self._context.metrics
-        if self._unsent() > link_limits.MESSAGE_QUEUE_BYTES_MAX:
-            metrics.messages_dropped += 1
-            return
-        frame = MESSAGE_CODEC.frame(message)
-        if len(frame) > self._frame_bytes_max:
-            metrics.frames_too_long += 1
-            self.end(_too_long(frame, self.hello))
-            return
-        self._write(frame)
-        self.sent_bytes += len(frame)
-        metrics.messages_sent += 1
 
     def send_batch(self, batch: ForwardedBatch) -> None:
         """In order with other batches, or the end of the link."""
-        if self.over:
-            return
-        frame = MESSAGE_CODEC.frame(batch)
-        if len(frame) > self._frame_bytes_max:
-            self._context.metrics.frames_too_long += 1
-            self.end(_too_long(frame, self.hello))
-        elif self._unsent() + len(frame) > link_limits.BATCH_QUEUE_BYTES_MAX:
+        if self.unsent_bytes + len(batch.data) > link_limits.BATCH_QUEUE_BYTES_MAX:
             self._context.metrics.links_reset_full += 1
             self.end("takes no more batches")
         else:
-            self._write(frame)
-            self.sent_bytes += len(frame)
-            self._context.metrics.messages_sent += 1
+            self.send(batch, may_drop=False)
 
-    def data_received(self, data: bytes) -> None:
-        """One socket read: everything that is whole in it goes to the handler, in order."""
-        self.received_us = self._context.now_us()
-        self.received_bytes += len(data)
-        try:
-            messages: list[Message | NodeMessage] = MESSAGE_CODEC.read(self._reader, data)
-        except ValueError as error:
-            self._end_for_garbage(str(error))
-            return
-        for message in messages:
-            self._context.metrics.messages_received += 1
-            if isinstance(message, NodeMessage):
-                self._deliver_node_message(message)
-            elif message.sender == self.member_id and message.to == self._own_id:
-                self._handler.on_message(message)
-            else:
-                self._end_for_garbage(
-                    f"a message from {message.sender} to {message.to} on the link of"
-                    f" {self.member_id} to {self._own_id}"
-                )
-            if self.over:
-                return
+    # ---- what `MessageStream` calls --------------------------------------------------------------
 
-    def _deliver_node_message(self, message: NodeMessage) -> None:
-        handler = self._handler
+    def _on_other_message(self, message: Message | NodeMessage) -> None:
+        handler = self._context.handler
         match message:
             case ForwardedBatch():
                 handler.on_batch(self.member_id, message)
@@ -175,6 +115,23 @@ class Link(asyncio.Protocol):
                 handler.on_reconfig_request(self.member_id, number, body)
             case ReconfigResult(number, error, config_index):
                 handler.on_reconfig_result(self.member_id, number, error, config_index)
+            case _:
+                self._on_garbage(
+                    f"a message from {message.sender} to {message.to} on the link of"
+                    f" {self.member_id} to {self._context.own_id}"
+                )
+
+    def _on_garbage(self, reason: str) -> None:
+        self._context.metrics.links_reset_garbage += 1
+        self.end(reason)
+
+    def _on_too_long(self, frame_bytes: int) -> None:
+        self._context.metrics.frames_too_long += 1
+        self.end(
+            f"a frame of {frame_bytes - FRAME_HEAD_BYTES} bytes is longer than member {self.member_id} takes"
+            f" ({self.hello.frame_bytes_max}); set client.frame_bytes_max and storage.batch_bytes_max alike"
+            " on all members"
+        )
 
     # ---- its end ---------------------------------------------------------------------------------
 
@@ -183,21 +140,12 @@ class Link(asyncio.Protocol):
         """The version that both ends speak."""
         return protocol_of(self.hello) or 0
 
-    @property
-    def unsent_bytes(self) -> int:
-        """What waits to go out."""
-        return 0 if self.over else self._unsent()
-
     def end(self, reason: str) -> None:
         """Ends it at once; `on_lost` follows in a later turn."""
         if not self.over:
             self.over = True
             self._reason = reason
             self._transport.abort()
-
-    def _end_for_garbage(self, reason: str) -> None:
-        self._context.metrics.links_reset_garbage += 1
-        self.end(reason)
 
     def leave(self) -> None:
         """Ends it after what was sent; `on_lost` follows."""
@@ -229,12 +177,4 @@ def is_reset(error: BaseException | None) -> bool:
     return not (
         isinstance(error, TimeoutError)
         or (isinstance(error, OSError) and error.errno in _NOT_A_RESET)
-    )
-
-
-def _too_long(frame: bytes, hello: Hello) -> str:
-    return (
-        f"a frame of {len(frame) - FRAME_HEAD_BYTES} bytes is longer than member {hello.member_id} takes"
-        f" ({hello.frame_bytes_max}); set client.frame_bytes_max and storage.batch_bytes_max alike"
-        " on all members"
     )

@@ -1,4 +1,4 @@
-"""Committed entries go in here, and become answers of the engine. Each entry is applied once, in the order of the log.
+"""Committed entries go in here, and become answers to clients. Each entry is applied once, in the order of the log.
 
 Most are applied at once. Some have to wait: the log that is read at a start, an entry that takes several turns of
 the loop, and everything behind these. They get a slice of time in each turn, so that health is told and votes are
@@ -15,13 +15,14 @@ from dataclasses import dataclass
 from itertools import chain
 
 from raftkeeper._engine import Engine
-from raftkeeper.raft import Entry, EntryKind, Index
+from raftkeeper.raft import Entry, Index
+from raftkeeper.raft.messages import BATCH
 from raftkeeper.server import limits
 from raftkeeper.server.clock import Clock
 from raftkeeper.server.ensemble.consistency_check import ConsistencyCheck
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.write_path.driver_metrics import DriverMetrics
-from raftkeeper.server.write_path.interfaces import Loop
+from raftkeeper.server.write_path.interfaces import Clients, Loop
 from raftkeeper.storage import StorageFull
 
 log = get_logger(__name__)
@@ -53,10 +54,14 @@ class Applier:
         read: Callable[[Index, Index], Iterator[LogRecord]],
         consistency: ConsistencyCheck,
         metrics: DriverMetrics,
+        clients: Clients,
         on_applied_later: Callable[[], None],
     ) -> None:
         """`read` reads entries of the log; `on_applied_later` is called after each slice of those that waited."""
         self.blocked = False
+        self.applied_index: Index = 0
+        """How far the engine was when entries were applied last."""
+        self._clients = clients
         self._engine = engine
         self._loop = loop
         self._clock = clock
@@ -74,23 +79,27 @@ class Applier:
         return not self._waiting and not self.blocked
 
     def apply(self, entries: tuple[Entry, ...]) -> None:
-        """Applies entries that are committed: now, or behind those that wait."""
+        """Applies entries that are committed, and sends the answers: now, or behind those that wait."""
         if self._waiting or self.blocked:
             self.add(entries[0].index, entries[-1].index)
             return
         engine, consistency, metrics = self._engine, self._consistency, self._metrics
         began_us = self._clock.now_us()
         for position, (index, _, kind, payload) in enumerate(entries):
-            if not engine.apply(index, payload if kind == EntryKind.BATCH else b"", began_us):
+            if not engine.apply(index, payload if kind == BATCH else b"", began_us):
                 # Nothing waits before the rest.
                 rest = entries[position:]
                 self._waiting.append(_Stretch(index, rest[-1].index, iter(rest)))
                 self._work_soon()
                 break
+            self.applied_index = index
             metrics.entry_bytes.add(len(payload))
             if index == consistency.at:
                 consistency.pass_index()
-        metrics.apply.add(self._clock.now_us() - began_us)
+        ended_us = self._clock.now_us()
+        self._clients.deliver()
+        metrics.apply.add(ended_us - began_us)
+        metrics.commit.end(self.applied_index, ended_us)
 
     def replay(self, first: Index, last: Index) -> None:
         """Committed entries that are on disk only, as at a start."""
@@ -144,6 +153,9 @@ class Applier:
                 self._loop.call_later(limits.READ_RETRY_S, self._guarded, self._work)
                 break
         self._work_soon()
+        self._clients.deliver()
+        self.applied_index = self._engine.applied_index
+        self._metrics.commit.end(self.applied_index, self._clock.now_us())
         self._on_applied_later()
 
     def _apply_stretch(self, stretch: _Stretch, now_us: int, until_us: int) -> bool:
@@ -156,7 +168,7 @@ class Applier:
             index, _, kind, payload = record
             if index <= engine.applied_index:
                 continue
-            if not engine.apply(index, payload if kind == EntryKind.BATCH else b"", now_us):
+            if not engine.apply(index, payload if kind == BATCH else b"", now_us):
                 stretch.unfinished = (record,)
                 return False
             self._metrics.replayed += 1

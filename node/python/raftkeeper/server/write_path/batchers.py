@@ -3,15 +3,14 @@
 The engine keeps each batch of this node until it is settled: applied or given up. All unsettled ones go again, in
 order, to every new leader; the state machine applies each once. Nothing here looks into a batch.
 
-There is one batcher for each role. The driver asks the current one whether a batch may leave now (`idle`),
-and then lets it leave (`propose`).
+There is one batcher for each role. The driver calls the current one whenever the engine has something for the log.
 
 When does a batch leave?
 ------------------------
 It costs nearly the same with one write in it as with a hundred, and each entry is work for all members. So where
 clients are *prompt*, which means that they ask again at once, one batch is under way, and the next one waits for all
 who were answered. Each member waits for its clients (`engine/src/front/prompt_clients.rs`). The leader also waits for
-the batches of those members whose prompt clients were in the last entry.
+the batches of those members whose prompt clients were in the last entry (`engine/src/front/proposals.rs`).
 
 Where most clients think between two requests, waiting is in vain: a batch leaves at once, while fewer than
 `BATCHES_UNDER_WAY` are under way.
@@ -20,113 +19,62 @@ In both cases the next batch leaves anyway some time after the last one, `BATCH_
 some client is slow, or what the batches wait for is a long way or a slow disk, and not the processor.
 """
 
-from collections import deque
-from collections.abc import Callable, Iterable
-from dataclasses import dataclass, field
-from typing import NamedTuple, Protocol
+from collections.abc import Callable
+from typing import Protocol
 
 from raftkeeper._engine import Engine
-from raftkeeper.raft import NO_MEMBER, MemberId, RaftCore
+from raftkeeper.raft import NO_MEMBER, RaftCore
 from raftkeeper.server import limits
 from raftkeeper.server.clock import Clock
-from raftkeeper.server.logs import get_logger
-from raftkeeper.server.write_path.interfaces import ForwardedBatch, Loop, PeerLinks
+from raftkeeper.server.write_path.driver_metrics import DriverMetrics
+from raftkeeper.server.write_path.interfaces import (
+    WANTS_PROMPT_BATCH,
+    WANTS_WHOLE_BATCH,
+    ForwardedBatch,
+    Loop,
+    PeerLinks,
+)
 from raftkeeper.storage import Writer
-
-log = get_logger(__name__)
-
-
-WANTS_WHOLE_BATCH = 32
-WANTS_PROMPT_BATCH = 64
 
 
 class Batcher(Protocol):
     """What the driver asks of the current one."""
 
-    @property
-    def idle(self) -> bool:
-        """Whether a batch may leave now."""
-
-    def propose(self, now_us: int) -> bool:
-        """Lets one batch leave; whether there was one."""
+    def propose(self) -> bool:
+        """Lets one batch leave, if there is one and it may. Returns whether one has left."""
 
 
-class QueuedBatch(NamedTuple):
-    """A batch that waits to be proposed, and whose it is."""
+class Pace:
+    """Keeps a distance between two batches."""
 
-    member: MemberId
-    data: bytes
-    is_prompt: bool
-    """Its clients ask again at once when they are answered."""
-
-
-@dataclass(slots=True)
-class ProposalQueue:
-    """On a leader: batches that wait for the next entry. Bounded by what each member may keep unsettled."""
-
-    batches: deque[QueuedBatch] = field(default_factory=deque)
-    """The leader's own ones are put in here too."""
-    awaited: set[MemberId] = field(default_factory=set)
-    """Members with prompt clients in the last entry, of whom nothing has come since."""
-    is_prompt: bool = False
-    """Whether there were any in the last entry."""
-    expected: dict[MemberId, int] = field(default_factory=dict)
-    """The number that comes next over each member's link."""
-
-    def add(self, member: MemberId, batch: ForwardedBatch) -> bool:
-        """Adds a follower's batch. Returns False when one before it is missing: the link is broken then."""
-        _, number, data, is_prompt = batch
-        expected = self.expected.get(member)
-        if expected is not None and number != expected:
-            return number < expected  # one that went twice: the first is in the log already
-        self.expected[member] = number + 1
-        self.awaited.discard(member)
-        self.batches.append(QueuedBatch(member, data, is_prompt))
-        return True
-
-    def forget_link(self, member: MemberId) -> None:
-        """Its link is gone: over the next one it begins again with its first unsettled batch."""
-        self.expected.pop(member, None)
-        self.awaited.discard(member)
-        self.batches = deque(queued for queued in self.batches if queued.member != member)
-
-    def clear(self) -> None:
-        """The term is over; each member sends to the next leader what is unsettled."""
-        self.batches.clear()
-        self.expected.clear()
-        self.awaited.clear()
-
-    def take(self, bytes_max: int) -> tuple[list[MemberId], list[bytes]]:
-        """What fits into one entry, in order; one batch at least. Whose the batches are, and the batches."""
-        members: list[MemberId] = []
-        batches: list[bytes] = []
-        queue = self.batches
-        self.awaited.clear()
-        while queue and (not batches or len(queue[0].data) <= bytes_max):
-            member, data, is_prompt = queue.popleft()
-            if is_prompt:
-                self.awaited.add(member)
-            members.append(member)
-            batches.append(data)
-            bytes_max -= len(data)
-        self.is_prompt = bool(self.awaited)
-        return members, batches
-
-
-class _Pace:
-    """Whether the next batch may leave."""
-
-    def __init__(self, clock: Clock) -> None:
-        self._clock = clock
+    def __init__(self, clock: Clock, loop: Loop, schedule: Callable[[], None]) -> None:
+        """`schedule` makes the driver call its batcher again."""
         self.left_us = 0
         """When the last batch left."""
+        self._clock = clock
+        self._loop = loop
+        self._schedule = schedule
+        self._has_timer = False
 
-    def allows(self, under_way: int, *, is_prompt: bool, is_whole: bool) -> bool:
-        if under_way < (is_whole if is_prompt else limits.BATCHES_UNDER_WAY):
+    def holds_back(self, under_way: int, wants: int) -> bool:
+        """Whether the next batch waits. To be asked when others are under way, or prompt clients are missing in it."""
+        if under_way >= limits.BATCHES_UNDER_WAY_MAX:
             return True
-        spacing_us = limits.BATCH_SPACING_US if is_prompt else limits.THINKERS_SPACING_US
-        waited_us = self._clock.now_us() - self.left_us
-        return under_way < limits.BATCHES_UNDER_WAY_MAX and waited_us >= spacing_us
+        if wants & WANTS_PROMPT_BATCH:
+            spacing_us = limits.BATCH_SPACING_US
+        elif under_way >= limits.BATCHES_UNDER_WAY:
+            spacing_us = limits.THINKERS_SPACING_US
+        else:
+            return False
+        wait_us = self.left_us + spacing_us - self._clock.now_us()
+        if wait_us > 0 and not self._has_timer:
+            self._has_timer = True  # perhaps nothing else wakes the loop
+            self._loop.call_later(max(wait_us, limits.TIMER_US_MIN) / 1e6, self._on_timer)
+        return wait_us > 0
+
+    def _on_timer(self) -> None:
+        self._has_timer = False
+        self._schedule()
 
 
 class LeaderBatcher:
@@ -143,126 +91,96 @@ class LeaderBatcher:
         core: RaftCore,
         writer: Writer,
         clock: Clock,
-        links: PeerLinks,
         loop: Loop,
         schedule: Callable[[], None],
-        queue: ProposalQueue,
-        batch_bytes_max: int,
+        metrics: DriverMetrics,
         record_bytes_max: int,
     ) -> None:
+        self.has_followers = False
+        self.unsettled_bytes_max = 0
         self._engine = engine
         self._core = core
         self._writer = writer
         self._clock = clock
-        self._links = links
         self._loop = loop
         self._schedule = schedule
-        self._queue = queue
-        self._batch_bytes_max = batch_bytes_max
+        self._metrics = metrics
         self._record_bytes_max = record_bytes_max
-        self._pace = _Pace(clock)
-        self._release_due = False
-        self.has_followers = False
-        self.unsettled_bytes_max = 0
+        self._pace = Pace(clock, loop, schedule)
+        self._has_notice_timer = False
 
-    @property
-    def idle(self) -> bool:
-        core = self._core
+    def propose(self) -> bool:
+        core, pace, wants = self._core, self._pace, self._engine.wants
+        if not core.may_propose or self._writer.room_bytes < self._record_bytes_max:
+            return False
         under_way = core.log.last_index - core.commit_index
         if under_way and not self.has_followers:
             return False
-        queue = self._queue
-        if not under_way and self._engine.wants & WANTS_WHOLE_BATCH:
-            queue.awaited.discard(core.config.member_id)
-        return core.may_propose and self._pace.allows(
-            under_way, is_prompt=queue.is_prompt, is_whole=not queue.awaited
-        )
-
-    def propose(self, now_us: int) -> bool:
-        if self._writer.room_bytes < self._record_bytes_max:
+        if (under_way or not wants & WANTS_WHOLE_BATCH) and pace.holds_back(under_way, wants):
             return False
-        is_prompt = bool(self._engine.wants & WANTS_PROMPT_BATCH)
-        own = self._engine.next_batch(self.unsettled_bytes_max)
-        if own is not None:
-            me = self._core.config.member_id
-            self._queue.batches.append(QueuedBatch(me, own[1], is_prompt))
-        members, batches = self._queue.take(self._batch_bytes_max)
-        now_ms = self._clock.wall_ms()
-        try:
-            payload = self._engine.build_entry(now_ms, batches)
-        except ValueError:
-            return self._propose_one_by_one(now_us, now_ms, zip(members, batches, strict=True))
-        if payload is None:
+        entry = self._engine.next_entry(self._clock.wall_ms(), self.unsettled_bytes_max)
+        if entry is None:
             return False
-        in_stream = self.has_followers and now_us - self._pace.left_us <= limits.STREAM_GAP_US
-        self._pace.left_us = now_us
-        self._core.propose(payload, members, in_stream=in_stream)
-        if in_stream and not self._release_due:
-            self._release_due = True
-            self._loop.call_later(limits.COMMIT_NOTICE_WAIT_S, self._release_notices)
+        payload, awaited_by = entry
+        now_us = self._clock.now_us()
+        in_stream = self.has_followers and now_us - pace.left_us <= limits.STREAM_GAP_US
+        pace.left_us = now_us
+        index = core.propose(payload, awaited_by, in_stream=in_stream)
+        self._metrics.batches += 1
+        self._metrics.commit.begin(index, now_us)
+        if in_stream and not self._has_notice_timer:
+            self._release_notices_in_time()
         return True
 
-    def _propose_one_by_one(
-        self, now_us: int, now_ms: int, batches: Iterable[tuple[MemberId, bytes]]
-    ) -> bool:
-        """One batch is malformed: its sender loses the link, the others lose nothing."""
-        proposed = False
-        bad: set[MemberId] = set()
-        for member, data in batches:
-            if member in bad:
-                continue
-            try:
-                payload = self._engine.build_entry(now_ms, [data])
-            except ValueError as error:
-                bad.add(member)
-                self._queue.forget_link(member)
-                log.error("batch.malformed", member=member, reason=str(error))
-                self._links.drop(member, f"sent a malformed batch: {error}")
-                continue
-            if payload is not None:
-                self._core.propose(payload, [member])
-                proposed = True
-        self._pace.left_us = now_us
-        return proposed
-
-    def _release_notices(self) -> None:
-        self._release_due = False
-        self._core.release_notices()
-        self._schedule()
+    def _release_notices_in_time(self) -> None:
+        """While the stream of entries goes on, each append tells what is committed. When it ends, notices must."""
+        wait_us = self._pace.left_us + limits.COMMIT_NOTICE_WAIT_US - self._clock.now_us()
+        self._has_notice_timer = wait_us >= limits.TIMER_US_MIN
+        if self._has_notice_timer:
+            self._loop.call_later(wait_us / 1e6, self._release_notices_in_time)
+        else:
+            self._core.release_notices()
+            self._schedule()
 
 
 class ForwardingBatcher:
     """A follower: its batches go to the leader, in order, with the term they are meant for."""
 
-    def __init__(self, engine: Engine, core: RaftCore, clock: Clock, links: PeerLinks) -> None:
+    def __init__(
+        self,
+        *,
+        engine: Engine,
+        core: RaftCore,
+        links: PeerLinks,
+        clock: Clock,
+        loop: Loop,
+        schedule: Callable[[], None],
+        metrics: DriverMetrics,
+    ) -> None:
         self.unsettled_bytes_max = 0
         self._engine = engine
         self._core = core
         self._links = links
-        self._pace = _Pace(clock)
+        self._clock = clock
+        self._metrics = metrics
+        self._pace = Pace(clock, loop, schedule)
         self._followed = (NO_MEMBER, 0)
         """The leader that has all unsettled batches, and its term."""
 
-    @property
-    def idle(self) -> bool:
-        # A new leader has to get the older batches first: it refuses them behind a newer one.
-        core = self._core
-        has_older = self._followed == (core.leader_id, core.term)
-        wants = self._engine.wants
-        return has_older and self._pace.allows(
-            self._engine.batches_unsettled,
-            is_prompt=bool(wants & WANTS_PROMPT_BATCH),
-            is_whole=bool(wants & WANTS_WHOLE_BATCH),
-        )
-
-    def propose(self, now_us: int) -> bool:
-        is_prompt = bool(self._engine.wants & WANTS_PROMPT_BATCH)
+    def propose(self) -> bool:
+        core, pace, wants = self._core, self._pace, self._engine.wants
+        if self._followed != (core.leader_id, core.term):
+            return False  # a new leader has to get the older batches first
+        under_way = self._engine.batches_unsettled
+        if (under_way or not wants & WANTS_WHOLE_BATCH) and pace.holds_back(under_way, wants):
+            return False
         batch = self._engine.next_batch(self.unsettled_bytes_max)
         if batch is None:
             return False
-        core = self._core
+        is_prompt = bool(wants & WANTS_PROMPT_BATCH)
         self._links.send_batch(core.leader_id, ForwardedBatch(core.term, *batch, is_prompt))
-        self._pace.left_us = now_us
+        pace.left_us = self._clock.now_us()
+        self._metrics.batches += 1
         return True
 
     def send_again(self) -> None:
@@ -276,7 +194,5 @@ class ForwardingBatcher:
 class NoBatcher:
     """No leader is known: requests gather in the engine, which stops reading when it has enough."""
 
-    idle = False
-
-    def propose(self, now_us: int) -> bool:
+    def propose(self) -> bool:
         return False

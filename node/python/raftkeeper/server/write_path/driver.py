@@ -15,13 +15,12 @@ from collections.abc import Callable
 
 from raftkeeper._engine import Engine
 from raftkeeper.raft import Message, RaftCore, Ready, Role
-from raftkeeper.server import limits
 from raftkeeper.server.clock import Clock
 from raftkeeper.server.ensemble.catch_up_reads import CatchUpReads
 from raftkeeper.server.ensemble.consistency_check import ConsistencyCheck
 from raftkeeper.server.ensemble.leader_placement import LeaderPlacement
 from raftkeeper.server.ensemble.peering import Peering
-from raftkeeper.server.ensemble.reconfig_requests import WANTS_RECONFIGS, ReconfigRequests
+from raftkeeper.server.ensemble.reconfig_requests import ReconfigRequests
 from raftkeeper.server.ensemble.settings import EnsembleSettings
 from raftkeeper.server.ensemble.views import (
     EnsembleStatus,
@@ -36,6 +35,11 @@ from raftkeeper.server.write_path.barriers import Barriers
 from raftkeeper.server.write_path.condition_waiters import ConditionWaiters
 from raftkeeper.server.write_path.driver_metrics import DriverMetrics
 from raftkeeper.server.write_path.interfaces import (
+    WANTS_ACTIONS,
+    WANTS_BARRIER,
+    WANTS_BATCH,
+    WANTS_LOGINS,
+    WANTS_RECONFIGS,
     Clients,
     Loop,
     NoLinks,
@@ -48,10 +52,8 @@ from raftkeeper.storage import Writer
 
 log = get_logger(__name__)
 
-WANTS_BATCH = 1
-WANTS_ACTIONS = 2
-WANTS_BARRIER = 4
-WANTS_LOGINS = 16
+WANTS_SERVICE = WANTS_ACTIONS | WANTS_BARRIER | WANTS_RECONFIGS | WANTS_LOGINS
+"""What the engine may want apart from writes."""
 
 
 class Driver:
@@ -92,9 +94,7 @@ class Driver:
         self._loop = loop
         self._on_fatal = on_fatal
         self._due = False
-        self._next_batch_due = False
         self._refusing = ""
-        self._proposed_us = 0
         self._config_is_new = True
         """Whether the newest membership may not have been committed when this was looked at last."""
         self._messages_after_persist: deque[tuple[int, tuple[Message, ...]]] = deque()
@@ -115,6 +115,7 @@ class Driver:
             loop=loop,
             schedule=self.schedule,
             randint=randint,
+            metrics=self.metrics,
             settings=self.settings,
             record_bytes_max=record_bytes_max,
         )
@@ -129,7 +130,8 @@ class Driver:
             read=writer.read,
             consistency=self.consistency,
             metrics=self.metrics,
-            on_applied_later=self._on_applied_later,
+            clients=self.clients,
+            on_applied_later=self.advance,
         )
 
     def _make_other_parts(
@@ -243,96 +245,73 @@ class Driver:
 
     # ---- one turn of the loop --------------------------------------------------------------------
 
+    def on_wake(self) -> None:
+        """Another thread has woken the loop: clients have sent writes, or the disk has finished something."""
+        number = self.writer.poll()
+        if number is not None:
+            self.core.persisted(number)
+            while self._messages_after_persist and self._messages_after_persist[0][0] <= number:
+                for message in self._messages_after_persist.popleft()[1]:
+                    self.links.send(message)
+            self.metrics.block.end(number, self._clock.now_us())
+        if self.writer.full != self._refusing:
+            self.check_disk_full()
+        self.advance()
+
+    def advance(self) -> None:
+        """Moves all writes on as far as they can go now. Each step of the driver ends with this.
+
+        A batch leaves only when the core has no Ready left. So the batcher is always the one of the current role.
+        """
+        core, engine, applier = self.core, self.engine, self.applier
+        while core.may_have_ready or (
+            engine.wants & WANTS_BATCH and self.peering.batcher.propose()
+        ):
+            ready = core.ready()
+            for message in ready.messages:
+                self.links.send(message)
+            if ready.entries or ready.hard_state or ready.snapshot:
+                restart = self.installer.install(ready.snapshot) if ready.snapshot else None
+                self.metrics.block.begin(ready.number, self._clock.now_us())
+                self.writer.write(ready.number, ready.hard_state, ready.entries, restart=restart)
+            if ready.messages_after_persist:
+                self._messages_after_persist.append((ready.number, ready.messages_after_persist))
+            if ready.committed_on_disk is not None:
+                applier.replay(*ready.committed_on_disk)
+            if ready.committed:
+                applier.apply(ready.committed)
+            if ready.has_rare_parts or ready.hard_state:
+                self._handle_rare_parts(ready)
+        if applier.applied_index > core.applied_index:
+            core.applied(applier.applied_index)
+        if (
+            self.barriers.granted
+            or self.waiters.waiting
+            or self._config_is_new
+            or not self.peering.may_serve
+        ):
+            self._tell_who_waits()
+        if engine.wants & WANTS_SERVICE:
+            self.schedule()
+
     def _serve_engine(self) -> None:
-        """Does what the engine wants, and lets a batch leave if it may."""
-        self.process_ready()
-        self._due = False
+        """Does what the engine wants apart from writes."""
+        self._due = False  # first: what is done below may schedule this again
+        self.check_disk_full()
         if self.engine.wants & WANTS_BARRIER:
             self.barriers.gather()
-            self.process_ready()
         if self.engine.wants & WANTS_RECONFIGS:
             self.reconfigs.take_requests()
         if self.engine.wants & WANTS_LOGINS and self.take_login_tokens is not None:
             self.take_login_tokens()
         if self.engine.wants & WANTS_ACTIONS:
             self.clients.deliver()
-        batcher = self.peering.batcher
-        if not (self.engine.wants & WANTS_BATCH or self.peering.queue.batches):
-            return
-        if not batcher.idle:
-            # A node that is alone is woken by its disk, if that has something to do.
-            if self.peering.has_others or self.writer.idle:
-                self._schedule_next_batch()
-            return
-        if batcher.propose(now_us := self._clock.now_us()):
-            self.metrics.batches += 1
-            if self.core.role is Role.LEADER:
-                self._proposed_us = now_us
-                self.metrics.proposed.append((self.core.log.last_index, now_us))
-            self.process_ready()
-        else:
-            self.check_disk_full()
-
-    def _schedule_next_batch(self) -> None:
-        """Looks again soon whether a batch may leave that waits now: perhaps nothing else wakes the loop."""
-        if not self._next_batch_due:
-            self._next_batch_due = True
-            self._loop.call_later(limits.BATCH_LOOK_S, self.guarded, self._serve_next_batch)
-
-    def _serve_next_batch(self) -> None:
-        self._next_batch_due = False
-        self.process_ready()
-
-    def on_durable(self) -> None:
-        """The writer finished something: commit, apply, answer, and propose what has gathered."""
-        number = self.writer.poll()
-        if number is not None:
-            if self._proposed_us:
-                self.metrics.block.add(self._clock.now_us() - self._proposed_us)
-                self._proposed_us = 0
-            self.core.persisted(number)
-            while self._messages_after_persist and self._messages_after_persist[0][0] <= number:
-                for message in self._messages_after_persist.popleft()[1]:
-                    self.links.send(message)
-        if self.writer.full != self._refusing:
-            self.check_disk_full()
-        self.process_ready()
-
-    def process_ready(self) -> None:
-        """Takes Readys from the core, and does what they say, until there is no more. Each step of the driver ends with
-        this: it also schedules what the engine wants by now.
-        """
-        core = self.core
-        while core.may_have_ready:
-            ready = core.ready()
-            for message in ready.messages:
-                self.links.send(message)
-            if ready.entries or ready.hard_state or ready.snapshot:
-                restart = self.installer.install(ready.snapshot) if ready.snapshot else None
-                self.writer.write(ready.number, ready.hard_state, ready.entries, restart=restart)
-            if ready.messages_after_persist:
-                self._messages_after_persist.append((ready.number, ready.messages_after_persist))
-            if ready.committed_on_disk is not None:
-                self.applier.replay(*ready.committed_on_disk)
-            if ready.committed:
-                self.applier.apply(ready.committed)
-                self._after_applied()
-            if ready.has_rare_parts or ready.hard_state:
-                self._handle_rare_parts(ready)
-        if self._config_is_new:
-            self._follow_commit_of_config()
-        if not self.peering.may_serve and self.applier.is_empty:
-            self.serving_gate.begin()
-        if self.waiters.waiting:
-            self.waiters.check()
-        if self.engine.wants or self.peering.queue.batches:
-            self.schedule()
+        self.advance()
 
     def _handle_rare_parts(self, ready: Ready) -> None:
         """Handles what writes do not bring: reads, another role, leader, term or membership, a member far behind."""
         if ready.reads:
             self.barriers.on_grants(ready.reads)
-            self.barriers.pass_applied()
         if ready.reads_failed:
             self.barriers.on_failed(ready.reads_failed)
         if ready.snapshot_fetch is not None:
@@ -346,27 +325,19 @@ class Driver:
             self._config_is_new = True
             self.consistency.follow(ready.membership)
 
-    def _follow_commit_of_config(self) -> None:
-        """The newest membership counts for the core at once, and for others when it is committed."""
-        self.peering.connect_new_members()
-        self.reconfigs.publish()
-        core = self.core
-        self._config_is_new = core.commit_index < core.config_index
-
-    def _after_applied(self) -> None:
-        """Sends the answers, and tells who waits for it how far the engine is."""
-        self.clients.deliver()
-        applied_index = self.engine.applied_index
-        if applied_index > self.core.applied_index:
-            self.core.applied(applied_index)
-        if self.metrics.proposed:
-            self.metrics.count_committed(applied_index, self._clock.now_us())
-        if self.barriers.granted:
+    def _tell_who_waits(self) -> None:
+        """These parts wait until some entry is committed or applied."""
+        if self.barriers.granted and not self.applier.blocked:
             self.barriers.pass_applied()
-
-    def _on_applied_later(self) -> None:
-        self._after_applied()
-        self.process_ready()
+        if self._config_is_new:
+            # The newest membership counts for the core at once, and for others when it is committed.
+            self.peering.connect_new_members()
+            self.reconfigs.publish()
+            self._config_is_new = self.core.commit_index < self.core.config_index
+        if not self.peering.may_serve and self.applier.is_empty:
+            self.serving_gate.begin()
+        if self.waiters.waiting:
+            self.waiters.check()
 
     # ---- trouble ---------------------------------------------------------------------------------
 

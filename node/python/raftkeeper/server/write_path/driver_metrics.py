@@ -1,6 +1,5 @@
 """What the driver counts, for the admin views. Nothing is decided by it."""
 
-from collections import deque
 from dataclasses import dataclass, field
 
 from raftkeeper._engine import Histogram
@@ -11,9 +10,6 @@ from raftkeeper.server.logs import get_logger
 __all__ = ["DriverMetrics", "Elections", "Histogram"]
 
 log = get_logger(__name__)
-
-PROPOSED_MAX = 64
-"""More entries than are ever proposed and not yet applied."""
 
 
 class Elections:
@@ -52,29 +48,23 @@ class DriverMetrics:
     late_ticks: int = 0
     fsync: Histogram = field(default_factory=Histogram.of_durations)
     block: Histogram = field(default_factory=Histogram.of_durations)
+    """From the moment at which the writer gets a Ready until it is durable."""
     apply: Histogram = field(default_factory=Histogram.of_durations)
     """All entries that a Ready has brought to be applied."""
     commit: Histogram = field(default_factory=Histogram.of_durations)
     """From a leader's proposal to the moment it is committed and applied."""
     entry_bytes: Histogram = field(default_factory=lambda: Histogram(()))
     """Of each entry that was applied at once."""
-    proposed: deque[tuple[int, int]] = field(default_factory=lambda: deque(maxlen=PROPOSED_MAX))
-    """(index, time of the proposal) of entries that are not applied yet."""
 
     @property
     def entries_proposed(self) -> int:
         """By this member, as the leader."""
-        return self.commit.count + len(self.proposed)
+        return self.commit.count + self.commit.under_way
 
     @property
     def bytes_applied(self) -> int:
         """Of all entries."""
         return self.entry_bytes.total + self.bytes_replayed
-
-    def count_committed(self, index: int, now_us: int) -> None:
-        """The entries up to `index` that this member has proposed are committed and applied."""
-        while self.proposed and self.proposed[0][0] <= index:
-            self.commit.add(now_us - self.proposed.popleft()[1])
 
     def count_fsyncs(self, durations_us: list[int]) -> None:
         """Takes the durations in; says which were too long."""

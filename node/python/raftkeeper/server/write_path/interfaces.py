@@ -10,6 +10,15 @@ from typing import NamedTuple, Protocol
 from raftkeeper.raft import Member, MemberId, Message
 from raftkeeper.storage import DataFault, SnapshotMeta
 
+# The bits of `Engine.wants`, which explains them.
+WANTS_BATCH = 1
+WANTS_ACTIONS = 2
+WANTS_BARRIER = 4
+WANTS_RECONFIGS = 8
+WANTS_LOGINS = 16
+WANTS_WHOLE_BATCH = 32
+WANTS_PROMPT_BATCH = 64
+
 RandInt = Callable[[int, int], int]
 """A random whole number from the first to the second, both possible."""
 

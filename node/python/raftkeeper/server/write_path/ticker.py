@@ -61,7 +61,7 @@ class Ticker:
         driver.serving_gate.follow_removal()
         driver.barriers.ask_again()
         driver.reconfigs.tick()
-        driver.process_ready()
+        driver.advance()
         # A little early rather than a whole Raft tick late.
         if now_us + driver.settings.tick_s * 500_000 >= self._slow_due_us:
             self._slow_due_us = now_us + int(limits.SLOW_TICK_S * 1_000_000)
@@ -92,4 +92,4 @@ class Ticker:
             left = driver.engine.drain(limits.DRAIN_PER_TICK)
             driver.clients_left = max(left, driver.clients.connected)
         driver.count_fsyncs()
-        driver.process_ready()
+        driver.advance()

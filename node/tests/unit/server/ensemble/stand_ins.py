@@ -17,7 +17,7 @@ class BatchEngine:
         self.unsettled: list[tuple[int, bytes]] = []
         self.applied_index = 0
         self.amid_entry = False
-        self.decided: bytes | None = None
+        self.queued: list[tuple[int, bytes]] = []
         self.barriers: list[int] = []
         self.passed: list[tuple[int, int]] = []
         self.led: list[bool] = []
@@ -32,7 +32,7 @@ class BatchEngine:
 
     @property
     def wants(self) -> int:
-        return 1 | self.prompt_bits if self.gathered or self.decided else 0
+        return 1 | self.prompt_bits if self.gathered or self.queued else 0
 
     def next_batch(self, unsettled_bytes_max: int) -> tuple[int, bytes] | None:
         if not self.gathered or not unsettled_bytes_max:
@@ -48,12 +48,19 @@ class BatchEngine:
     def unsettled_batches(self) -> list[tuple[int, bytes]]:
         return self.unsettled
 
-    def build_entry(self, now_ms: int, batches: Sequence[bytes]) -> bytes | None:
-        if b"malformed" in batches:
+    def queue_batch(self, member: int, number: int, data: bytes, is_prompt: bool) -> None:
+        if data == b"malformed":
             raise ValueError("no batch")
-        parts = [*batches, self.decided] if self.decided else [*batches]
-        self.decided = None
-        return b"+".join(parts) if parts else None
+        self.queued.append((member, data))
+
+    def forget_link(self, member: int) -> None:
+        self.queued = [queued for queued in self.queued if queued[0] != member]
+
+    def next_entry(self, now_ms: int, unsettled_bytes_max: int) -> tuple[bytes, list[int]] | None:
+        queued, self.queued = self.queued, []
+        own = self.next_batch(unsettled_bytes_max)
+        batches = [data for _, data in queued] + ([own[1]] if own else [])
+        return (b"+".join(batches), [member for member, _ in queued]) if batches else None
 
     def take_barrier(self) -> int | None:
         return self.barriers.pop(0) if self.barriers else None

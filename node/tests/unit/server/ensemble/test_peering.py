@@ -25,8 +25,12 @@ from raftkeeper.server import limits
 from raftkeeper.server.ensemble.peer_message_handler import PeerMessageHandler
 from raftkeeper.server.ensemble.peering import Peering
 from raftkeeper.server.ensemble.settings import EnsembleSettings
-from raftkeeper.server.write_path.batchers import WANTS_PROMPT_BATCH, WANTS_WHOLE_BATCH
-from raftkeeper.server.write_path.interfaces import ForwardedBatch
+from raftkeeper.server.write_path.driver_metrics import DriverMetrics
+from raftkeeper.server.write_path.interfaces import (
+    WANTS_PROMPT_BATCH,
+    WANTS_WHOLE_BATCH,
+    ForwardedBatch,
+)
 from raftkeeper.testing.memory_nodes import FakeClock
 
 
@@ -53,7 +57,8 @@ class Bench:
             loop=self.loop,
             schedule=self._count_ready,
             randint=lambda low, high: high,
-            settings=EnsembleSettings(election_ticks=10, batch_bytes_max=100),
+            settings=EnsembleSettings(election_ticks=10),
+            metrics=DriverMetrics(),
             record_bytes_max=200,
         )
         self.peering.start()
@@ -76,7 +81,7 @@ class Bench:
             core=self.core,
             writer=self.writer,
             links=self.links,
-            process_ready=self._count_ready,
+            advance=self._count_ready,
         )
         PeerMessageHandler(driver).on_message(message)
 
@@ -95,7 +100,7 @@ class Bench:
     def propose(self, *words: bytes) -> bool:
         """What the driver does at the end of a turn."""
         self.engine.gathered.extend(words)
-        return self.peering.batcher.idle and self.peering.batcher.propose(self.clock.us)
+        return self.peering.batcher.propose()
 
 
 @pytest.fixture
@@ -163,17 +168,6 @@ def test_new_link_to_the_leader_gets_them_again(bench: Bench) -> None:
     assert bench.links.batches[1:] == [(2, ForwardedBatch(5, 1, b"a"))]
 
 
-def test_new_leader_proposes_its_own_unsettled_batches_first(bench: Bench) -> None:
-    """Before newer ones, or its clients' order would break."""
-    bench.core.follow(2, term=5)
-    bench.peering.follow_role()
-    bench.propose(b"a")
-    bench.core.lead(term=6)
-    bench.peering.follow_role()
-    assert bench.propose(b"b")
-    assert bench.core.proposed == [b"a+b"]
-
-
 def test_leader_proposes_batches_of_all_in_one_entry(bench: Bench) -> None:
     """One fsync for the whole ensemble."""
     bench.core.lead(term=6)
@@ -192,39 +186,40 @@ def test_batch_of_another_term_is_dropped(bench: Bench) -> None:
     bench.core.follow(3, term=7)
     bench.peering.follow_role()
     assert not bench.peering.on_batch(2, ForwardedBatch(7, 1, b"lost"))
-    assert not bench.peering.queue.batches
+    assert not bench.engine.queued
 
 
-def test_deposed_leader_forgets_what_arrived(bench: Bench) -> None:
-    """The nodes that own it keep it."""
+def test_engine_hears_when_a_leadership_begins_and_ends(bench: Bench) -> None:
+    """It forgets what has arrived then, and queues its own unsettled batches."""
     bench.core.lead(term=6)
     bench.peering.follow_role()
     bench.peering.on_batch(2, ForwardedBatch(6, 1, b"two"))
     bench.core.follow(3, term=7)
     bench.peering.follow_role()
-    assert not bench.peering.queue.batches
     assert bench.engine.led == [False, True, False]
 
 
-def test_malformed_batch_costs_its_sender_the_link_and_nobody_else(bench: Bench) -> None:
+def test_refused_batch_costs_its_sender_the_link_and_nobody_else(bench: Bench) -> None:
     """The others' batches are proposed all the same."""
     bench.core.lead(term=6)
     bench.peering.follow_role()
     bench.peering.on_batch(2, ForwardedBatch(6, 1, b"good"))
     bench.peering.on_batch(3, ForwardedBatch(6, 1, b"malformed"))
-    bench.peering.on_batch(3, ForwardedBatch(6, 2, b"behind"))
     assert bench.propose()
     assert bench.core.proposed == [b"good"]
     assert bench.links.dropped == [3]
 
 
-def test_gap_costs_the_link(bench: Bench) -> None:
-    """The next one brings everything again."""
+def test_batches_go_with_their_link(bench: Bench) -> None:
+    """The next link brings everything again."""
     bench.core.lead(term=6)
     bench.peering.follow_role()
-    bench.peering.on_batch(2, ForwardedBatch(6, 1, b"one"))
-    assert not bench.peering.on_batch(2, ForwardedBatch(6, 3, b"three"))
-    assert bench.links.dropped == [2]
+    for member in (2, 3):
+        bench.peering.on_batch(member, ForwardedBatch(6, 1, b"one"))
+    bench.peering.link_lost(2, reset=False)
+    assert bench.engine.queued == [(3, b"one")]
+    bench.peering.link_up(3)
+    assert bench.engine.queued == []
 
 
 def test_batches_grow_while_two_are_under_way(bench: Bench) -> None:
@@ -241,23 +236,20 @@ def test_batches_grow_while_two_are_under_way(bench: Bench) -> None:
     assert not bench.propose(b"d")
 
 
-def test_entry_waits_for_members_whose_clients_ask_again_at_once(bench: Bench) -> None:
-    """For a moment only, and not for members whose clients think."""
+def test_batch_that_had_to_wait_leaves_without_another_request(bench: Bench) -> None:
+    """A prompt client that does not come back is awaited for a moment only."""
     bench.core.lead(term=6)
     bench.peering.follow_role()
-    bench.peering.on_batch(2, ForwardedBatch(6, 1, b"a", is_prompt=True))
-    bench.peering.on_batch(3, ForwardedBatch(6, 1, b"b"))
-    assert bench.propose(b"c")
-    assert not bench.propose(b"d")  # the entry is under way
+    assert bench.propose(b"a")
     bench.core.commit_index = bench.core.last_index
+    bench.engine.prompt_bits = WANTS_PROMPT_BATCH
+    assert not bench.propose(b"b")
     assert not bench.propose()
-    bench.peering.on_batch(2, ForwardedBatch(6, 2, b"e", is_prompt=True))
-    assert bench.propose()
-    bench.core.commit_index = bench.core.last_index
-    assert not bench.propose(b"f")
+    assert bench.loop.delays == [limits.BATCH_SPACING_US / 1e6]
     bench.clock.us += limits.BATCH_SPACING_US
+    bench.loop.run()
+    assert bench.readys == 1
     assert bench.propose()
-    assert bench.core.proposed == [b"a+b+c", b"e+d", b"f"]
 
 
 def test_leader_waits_for_its_own_clients_once_they_are_answered(bench: Bench) -> None:
@@ -293,11 +285,17 @@ def test_notices_of_commits_wait_in_a_stream_of_batches(bench: Bench) -> None:
     bench.peering.follow_role()
     bench.peering.on_batch(2, ForwardedBatch(6, 1, b"a"))
     assert bench.propose(b"b")
-    assert (bench.core.awaited_by, bench.core.holds_notices) == ([[2, 1]], False)
+    assert (bench.core.awaited_by, bench.core.holds_notices) == ([[2]], False)
     bench.clock.us += limits.STREAM_GAP_US
     assert bench.propose(b"c")
     assert bench.core.holds_notices
-    assert bench.loop.delays == [limits.COMMIT_NOTICE_WAIT_S]
+    assert bench.loop.delays == [limits.COMMIT_NOTICE_WAIT_US / 1e6]
+    bench.clock.us += limits.COMMIT_NOTICE_WAIT_US
+    assert bench.propose(b"d")
+    timer, _ = bench.loop.soon.popleft()
+    timer()
+    assert bench.core.holds_notices, "the stream goes on"
+    bench.clock.us += limits.COMMIT_NOTICE_WAIT_US
     bench.loop.run()
     assert (bench.core.holds_notices, bench.readys) == (False, 1)
 

@@ -108,7 +108,7 @@ impl World {
         let batches: Vec<Vec<u8>> = self.inbox.drain(..count).collect();
         let batches: Vec<&[u8]> = batches.iter().map(Vec::as_slice).collect();
         let entry = self.nodes[self.leader].front.build_entry(5000, &batches);
-        self.proposed.extend(entry.ok().flatten());
+        self.proposed.extend(entry);
     }
 
     pub fn commit_some(&mut self, numbers: &mut Numbers) {
@@ -231,7 +231,7 @@ impl World {
             let batches: Vec<Vec<u8>> = self.inbox.drain(..).collect();
             let batches: Vec<&[u8]> = batches.iter().map(Vec::as_slice).collect();
             let entry = self.nodes[self.leader].front.build_entry(5000, &batches);
-            self.proposed.extend(entry.ok().flatten());
+            self.proposed.extend(entry);
             self.log.extend(self.proposed.drain(..));
             for at in 0..NODES {
                 while (self.nodes[at].index as usize) < self.log.len() {

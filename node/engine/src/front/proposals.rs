@@ -1,0 +1,171 @@
+//! On a leader: the batches that wait for the next entry, its own and those that followers have forwarded.
+//!
+//! They leave in the order in which they came. The queue is bounded by what each member may keep unsettled. The driver
+//! decides when an entry leaves (`server/write_path/batchers.py`); this file tells it whether anybody is missing.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use super::Front;
+use super::forwarding::BatchBytes;
+use crate::entry::{Batch, BatchId, begin_entry};
+
+/// Why a follower's batch is not taken. No sound member sends such a batch, so its link should end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BatchRefused {
+    Malformed,
+    /// A batch before this one is missing.
+    Gap,
+}
+
+/// The payload of an entry, and the followers whose clients wait for it.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Proposal {
+    pub payload: Vec<u8>,
+    pub followers: Vec<u32>,
+}
+
+#[derive(Debug)]
+struct Queued {
+    member: u32,
+    bytes: BatchBytes,
+    /// Its clients ask again at once when they are answered.
+    is_prompt: bool,
+}
+
+#[derive(Debug, Default)]
+pub struct ProposalQueue {
+    batches: VecDeque<Queued>,
+    /// The number that comes next over each follower's link.
+    expected: BTreeMap<u32, u64>,
+    /// Members with prompt clients in the last entry, of whom no further batch is here.
+    awaited: Vec<u32>,
+    /// Whether the last entry had prompt clients.
+    was_prompt: bool,
+}
+
+impl ProposalQueue {
+    /// What fits into one entry; one batch at least, if there is any.
+    fn take(&mut self, bytes_max: usize) -> Vec<Queued> {
+        let mut bytes = 0;
+        let fits = |queued: &&Queued| {
+            let is_first = bytes == 0;
+            bytes += queued.bytes.len();
+            is_first || bytes <= bytes_max
+        };
+        let count = self.batches.iter().take_while(fits).count();
+        let taken: Vec<Queued> = self.batches.drain(..count).collect();
+        self.awaited.clear();
+        self.awaited.extend(taken.iter().filter(|one| one.is_prompt).map(|one| one.member));
+        self.was_prompt = !self.awaited.is_empty();
+        if !self.batches.is_empty() {
+            self.awaited.clear(); // entries are full: there is no room for more
+        }
+        taken
+    }
+}
+
+impl Front {
+    /// Takes a follower's batch. One that has come over this link before is passed over.
+    pub fn queue_batch(
+        &mut self,
+        member: u32,
+        number: u64,
+        bytes: &[u8],
+        is_prompt: bool,
+    ) -> Result<(), BatchRefused> {
+        let queue = &mut self.proposals;
+        let expected = queue.expected.entry(member).or_insert(number);
+        if number != *expected {
+            return if number < *expected { Ok(()) } else { Err(BatchRefused::Gap) };
+        }
+        // Sequence 0 marks what a leader has decided: no follower may send that.
+        if !Batch::check(bytes).is_ok_and(|id| id.sequence != 0) {
+            return Err(BatchRefused::Malformed);
+        }
+        *expected = number.saturating_add(1);
+        queue.awaited.retain(|&awaited| awaited != member);
+        queue.batches.push_back(Queued { member, bytes: bytes.into(), is_prompt });
+        Ok(())
+    }
+
+    /// The link to a follower is gone. Over the next one it begins again with its first unsettled batch.
+    pub fn forget_link(&mut self, member: u32) {
+        let queue = &mut self.proposals;
+        queue.expected.remove(&member);
+        queue.awaited.retain(|&awaited| awaited != member);
+        queue.batches.retain(|queued| queued.member != member);
+    }
+
+    /// A leadership begins or ends. Each member gives the next leader what is unsettled, and so does that leader itself.
+    pub(super) fn reset_proposals(&mut self) {
+        self.proposals = ProposalQueue::default();
+        if self.leading {
+            let member = self.config.member;
+            let unsettled = self.unsettled_batches().iter().cloned();
+            self.proposals.batches =
+                unsettled.map(|(_, bytes)| Queued { member, bytes, is_prompt: false }).collect();
+        }
+    }
+
+    /// The next entry: what this node has decided as the leader, and the batches that wait. The gathered writes of its
+    /// own clients join these first, unless so many bytes are unsettled.
+    pub fn next_entry(&mut self, wall_ms: i64, unsettled_bytes_max: usize) -> Option<Proposal> {
+        let (member, is_prompt) = (self.config.member, self.batches.clients.are_prompt());
+        if let Some((_, bytes)) = self.next_batch(unsettled_bytes_max) {
+            self.proposals.batches.push_back(Queued { member, bytes, is_prompt });
+        }
+        let taken = self.proposals.take(self.config.batch_bytes_max);
+        let batches: Vec<&[u8]> = taken.iter().map(|queued| &*queued.bytes).collect();
+        let payload = self.build_entry(wall_ms, &batches)?;
+        let members = taken.iter().map(|queued| queued.member);
+        Some(Proposal { payload, followers: members.filter(|&one| one != member).collect() })
+    }
+
+    /// The payload of `next_entry`, for tools and tests that have neither followers nor a log.
+    pub fn take_entry(&mut self, wall_ms: i64) -> Option<Vec<u8>> {
+        self.next_entry(wall_ms, usize::MAX).map(|proposal| proposal.payload)
+    }
+
+    pub(super) fn build_entry(&mut self, wall_ms: i64, batches: &[&[u8]]) -> Option<Vec<u8>> {
+        let bytes = batches.iter().map(|batch| batch.len()).sum::<usize>()
+            + self.decisions.finished_bytes();
+        // An entry has a longest size. Decisions that do not fit can wait for the next one.
+        let fits = batches.is_empty() || bytes <= self.config.batch_bytes_max;
+        let decides = fits && !self.decisions.is_empty();
+        if batches.is_empty() && !decides {
+            return None;
+        }
+        let mut entry = begin_entry(self.time_of_entry(wall_ms), self.rules, bytes);
+        if decides {
+            self.decisions.finish(BatchId::of_leader(self.config.origin), &mut entry);
+        }
+        for batch in batches {
+            entry.extend_from_slice(batch);
+        }
+        Some(entry)
+    }
+
+    /// There is something for the log: for `next_entry` on a leader, for `next_batch` on a follower.
+    pub fn wants_batch(&self) -> bool {
+        !(self.batches.is_empty() && self.decisions.is_empty() && self.proposals.batches.is_empty())
+    }
+
+    /// There is something for the log, and its clients ask again at once when they are answered.
+    pub fn wants_prompt_batch(&self) -> bool {
+        let clients = &self.batches.clients;
+        self.wants_batch()
+            && if self.leading { self.proposals.was_prompt } else { clients.are_prompt() }
+    }
+
+    /// There is something for the log, and no prompt client is missing in it. A leader also misses those of followers.
+    pub fn wants_whole_batch(&self) -> bool {
+        let own_have_returned = !self.batches.is_empty() && self.batches.is_whole();
+        let is_back = |&member: &u32| member == self.config.member && own_have_returned;
+        self.wants_batch()
+            && if self.leading {
+                self.proposals.awaited.iter().all(is_back)
+            } else {
+                own_have_returned || !self.batches.clients.are_prompt()
+            }
+    }
+}

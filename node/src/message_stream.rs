@@ -1,0 +1,158 @@
+//! What each message passes on a link between members: it is framed and written, or cut out and handed on.
+//!
+//! Whatever is not the usual case goes to a method of the subclass, `Link` in `server/peers/link.py`, which decides. A
+//! handler may send or end the link while a message is handed on. So nothing is borrowed during a call into Python.
+
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize};
+
+use pyo3::prelude::*;
+use pyo3::types::{PyString, PyTuple};
+use pyo3::{PyTraverseError, PyVisit, intern};
+
+use crate::peer_messages::{FrameReader, MessageCodec};
+
+#[pyclass(subclass, frozen, module = "raftkeeper._engine")]
+pub struct MessageStream {
+    codec: Py<MessageCodec>,
+    reader: Py<FrameReader>,
+    transport: Py<PyAny>,
+    handler: Py<PyAny>,
+    metrics: Py<PyAny>,
+    now_us: Py<PyAny>,
+    /// Sender and receiver of what comes in.
+    route: (u64, u64),
+    frame_bytes_max: usize,
+    unsent_bytes_max: usize,
+    over: AtomicBool,
+    received_us: AtomicI64,
+    received_bytes: AtomicUsize,
+    sent_bytes: AtomicUsize,
+}
+
+#[pymethods]
+impl MessageStream {
+    #[new]
+    #[allow(clippy::too_many_arguments)] // keywords in Python
+    fn new(
+        py: Python<'_>,
+        codec: Py<MessageCodec>,
+        reader: Py<FrameReader>,
+        transport: Py<PyAny>,
+        handler: Py<PyAny>,
+        metrics: Py<PyAny>,
+        now_us: Py<PyAny>,
+        route: (u64, u64),
+        frame_bytes_max: usize,
+        unsent_bytes_max: usize,
+    ) -> PyResult<Self> {
+        Ok(Self {
+            received_us: AtomicI64::new(now_us.call0(py)?.extract(py)?),
+            codec,
+            reader,
+            transport,
+            handler,
+            metrics,
+            now_us,
+            route,
+            frame_bytes_max,
+            unsent_bytes_max,
+            over: AtomicBool::new(false),
+            received_bytes: AtomicUsize::new(0),
+            sent_bytes: AtomicUsize::new(0),
+        })
+    }
+
+    #[pyo3(signature = (message, may_drop = true))]
+    fn send(slf: &Bound<'_, Self>, message: &Bound<'_, PyTuple>, may_drop: bool) -> PyResult<()> {
+        let (py, stream) = (slf.py(), slf.get());
+        if stream.over() {
+            return Ok(());
+        }
+        if may_drop && stream.unsent_bytes(py)? > stream.unsent_bytes_max {
+            return stream.count(intern!(py, "messages_dropped"), 1);
+        }
+        let frame = stream.codec.get().frame(message)?;
+        let length = frame.as_bytes().len();
+        if length > stream.frame_bytes_max {
+            return slf.call_method1("_on_too_long", (length,)).map(drop);
+        }
+        stream.transport.call_method1(py, intern!(py, "write"), (frame,))?;
+        stream.sent_bytes.fetch_add(length, Relaxed);
+        stream.count(intern!(py, "messages_sent"), 1)
+    }
+
+    fn data_received(slf: &Bound<'_, Self>, data: &[u8]) -> PyResult<()> {
+        let (py, stream) = (slf.py(), slf.get());
+        stream.received_us.store(stream.now_us.call0(py)?.extract(py)?, Relaxed);
+        stream.received_bytes.fetch_add(data.len(), Relaxed);
+        let codec = stream.codec.get();
+        let read = codec.read(py, &mut stream.reader.borrow_mut(py), data);
+        let messages = match read {
+            Ok(messages) => messages,
+            Err(error) if error.is_instance_of::<pyo3::exceptions::PyValueError>(py) => {
+                return slf.call_method1("_on_garbage", (error.value(py).str()?,)).map(drop);
+            }
+            Err(error) => return Err(error),
+        };
+        stream.count(intern!(py, "messages_received"), messages.len())?;
+        for message in messages {
+            if codec.route_of(message.cast()?)? == Some(stream.route) {
+                stream.handler.call_method1(py, intern!(py, "on_message"), (message,))?;
+            } else {
+                slf.call_method1(intern!(py, "_on_other_message"), (message,))?;
+            }
+            if stream.over() {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    #[getter]
+    fn unsent_bytes(&self, py: Python<'_>) -> PyResult<usize> {
+        if self.over() {
+            return Ok(0);
+        }
+        self.transport.call_method0(py, intern!(py, "get_write_buffer_size"))?.extract(py)
+    }
+
+    #[getter]
+    fn over(&self) -> bool {
+        self.over.load(Relaxed)
+    }
+
+    #[setter]
+    fn set_over(&self, over: bool) {
+        self.over.store(over, Relaxed);
+    }
+
+    #[getter]
+    fn received_us(&self) -> i64 {
+        self.received_us.load(Relaxed)
+    }
+
+    #[getter]
+    fn received_bytes(&self) -> usize {
+        self.received_bytes.load(Relaxed)
+    }
+
+    #[getter]
+    fn sent_bytes(&self) -> usize {
+        self.sent_bytes.load(Relaxed)
+    }
+
+    /// The transport and the handler refer to the link again, so Python's collector has to see them.
+    #[allow(clippy::needless_pass_by_value)] // the signature is that of pyo3
+    fn __traverse__(&self, visit: PyVisit<'_>) -> Result<(), PyTraverseError> {
+        visit.call(&self.transport)?;
+        visit.call(&self.handler)
+    }
+}
+
+impl MessageStream {
+    fn count(&self, name: &Bound<'_, PyString>, more: usize) -> PyResult<()> {
+        let metrics = self.metrics.bind(name.py());
+        metrics.setattr(name, metrics.getattr(name)?.add(more)?)
+    }
+}
