@@ -3,8 +3,8 @@
 `check_core` reads everything, so it is too slow for every message in production. There the core checks only
 what it is about to rely on. The simulator and the tests call `check_core` after every step.
 
-A number is the name of an invariant, and says nothing about order. 12 to 16 and 26 are about the log alone, so they
-stand in `RaftLog.check`. All others are here. The next new one is 28.
+A number is the name of an invariant, and says nothing about order. 12 to 15 are about the log alone, so they
+stand in `RaftLog.check`. All others are here. The next new one is 29.
 """
 
 from raftkeeper.raft.core import RaftCore
@@ -25,15 +25,23 @@ def _check_indexes(core: RaftCore) -> None:
     log = core.log
     invariant(core.applied_index <= core.commit_index, "1: only committed entries are applied")
     invariant(core.commit_index <= log.last_index, "2: only entries of the log are committed")
-    invariant(log.persisted_index <= log.last_index, "3: only entries of the log are durable")
-    invariant(core.applied_index <= log.persisted_index, "4: only durable entries are applied")
+    invariant(core.persisted_index <= log.last_index, "3: only entries of the log are durable")
+    invariant(core.applied_index <= core.persisted_index, "4: only durable entries are applied")
     invariant(log.first_index <= log.last_index + 1, "5: the log has no negative length")
     invariant(core.applied_index >= log.first_index - 1, "6: nothing unapplied is compacted")
     invariant(
-        core.applied_index <= core.applying_index <= min(core.commit_index, log.persisted_index),
+        core.applied_index <= core.applying_index <= min(core.commit_index, core.persisted_index),
         "25: only what is committed and durable is given out to be applied",
     )
     invariant((log.term_at(log.last_index) or 0) <= core.term, "7: no entry is of a term to come")
+    invariant(
+        log.first_index <= log.first_cached <= core.persisted_index + 1,
+        "16: what is not durable is in memory",
+    )
+    invariant(
+        core.persisted_index <= core.persisting_index <= log.last_index,
+        "26: only what was given out for the disk is durable",
+    )
 
 
 def _check_role(core: RaftCore) -> None:
@@ -54,6 +62,10 @@ def _check_role(core: RaftCore) -> None:
     invariant(core.term > 0 or core.vote == NO_MEMBER, "11: there is no vote in term 0")
     invariant(is_leader == (core.leader is not None), "17: a leadership ends with its term")
     invariant(is_candidate == (core.candidate is not None), "24: an election ends with its role")
+    invariant(
+        core.may_propose == (is_leader and not core.transferee),
+        "28: a leader proposes unless it hands over",
+    )
 
 
 def _check_ready(core: RaftCore) -> None:
@@ -67,8 +79,8 @@ def _check_ready(core: RaftCore) -> None:
     waits = (
         core.messages
         or core.messages_after_persist
-        or core.log.persisting_index < core.log.last_index
-        or core.applying_index < min(core.commit_index, core.log.persisted_index)
+        or core.persisting_index < core.log.last_index
+        or core.applying_index < min(core.commit_index, core.persisted_index)
         or core.reads_granted
         or core.reads_failed
         or core.disk_reads

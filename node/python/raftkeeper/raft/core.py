@@ -4,7 +4,6 @@ This file takes the calls of the driver, gives each message to the role that it 
 the driver was given. It must not know time, randomness, disk or network.
 """
 
-from collections import deque
 from collections.abc import Iterable
 from typing import assert_never
 
@@ -60,14 +59,8 @@ class RaftCore(Elections):
         self._ready_number = 0
         """Of the newest Ready with anything for the disk."""
         self._persisted_number = 0
-        self._persisting_hard_states: deque[tuple[int, HardState]] = deque()
-        """Those that are not durable yet, each with the number of its Ready."""
 
     # -- what can be read, beside the fields of `RaftState` and `Elections`
-
-    @property
-    def may_propose(self) -> bool:
-        return self.leader is not None and self.leader.transfer.to == NO_MEMBER
 
     @property
     def transferee(self) -> MemberId:
@@ -261,21 +254,24 @@ class RaftCore(Elections):
         if number <= self._persisted_number:
             return
         self._persisted_number = number
-        log = self.log
-        was_behind = self.candidate is not None and not log.is_durable
-        log.mark_persisted(number)
-        while self._persisting_hard_states and self._persisting_hard_states[0][0] <= number:
-            _, hard_state = self._persisting_hard_states.popleft()
+        was_behind = self.candidate is not None and not self.is_log_durable
+        hard_state = None
+        while self._persisting and self._persisting[0][0] <= number:
+            _, newer, last_index = self._persisting.popleft()
+            hard_state = newer or hard_state
+            if last_index > self.persisted_index:
+                self.persisted_index = last_index
+        if hard_state is not None:
             self.may_have_ready = True
             self.durable_term = hard_state.term
             if hard_state == (self.term, self.config.member_id):
                 self._count_vote(self.config.member_id, granted=True)
         if self.leader is not None:
-            if log.persisted_index > self.commit_index:
+            if self.persisted_index > self.commit_index:
                 self.leader.advance_commit()
             if self.leader.step_down_due:
                 self._resign(self.leader)
-        elif was_behind and log.is_durable and self.candidate and self.role is Role.CANDIDATE:
+        elif was_behind and self.is_log_durable and self.candidate and self.role is Role.CANDIDATE:
             self.candidate.ask_for_votes()  # now it may say that it has all of its log
             self.may_have_ready = True
         if self.applying_index < self.commit_index:
@@ -314,16 +310,16 @@ class RaftCore(Elections):
                 leader.begin_reads()
             if leader.appends_due:
                 leader.send_appends()
-        number = self._ready_number + 1
         if self._given_hard_state != (self.term, self.vote):
             ready.hard_state = self._given_hard_state = HardState(self.term, self.vote)
-            self._persisting_hard_states.append((number, ready.hard_state))
         if self.restored_snapshot is not None:
             ready.snapshot, self.restored_snapshot = self.restored_snapshot, None
-        if log.persisting_index < log.last_index:
-            ready.entries = log.take_entries_to_persist(number)
+        if self.persisting_index < log.last_index:
+            ready.entries = log.entries(self.persisting_index + 1, log.last_index)
+            self.persisting_index = log.last_index
         if ready.entries or ready.hard_state or ready.snapshot:
-            self._ready_number = number
+            self._ready_number += 1
+            self._persisting.append((self._ready_number, ready.hard_state, log.last_index))
         ready.number = self._ready_number
         if self.messages:
             ready.messages = tuple(self.messages)
@@ -335,11 +331,15 @@ class RaftCore(Elections):
                 ready.messages += held
             else:
                 ready.messages_after_persist = held
-        if self.applying_index < self.commit_index and self.applying_index < log.persisted_index:
+        if self.applying_index < self.commit_index and self.applying_index < self.persisted_index:
             # Only what is durable here too: a snapshot must never be ahead of the own log.
-            last = min(self.commit_index, log.persisted_index)
+            last = min(self.commit_index, self.persisted_index)
             first, self.applying_index = self.applying_index + 1, last
-            ready.committed_on_disk, ready.committed = log.split_cached(first, last)
+            if first < log.first_cached:
+                ready.committed_on_disk = (first, min(last, log.first_cached - 1))
+                first = log.first_cached
+            if first <= last:
+                ready.committed = log.entries(first, last)
             if log.cached_bytes > self.config.cache_bytes_max:
                 log.evict(last)
         given = self._given_soft_state

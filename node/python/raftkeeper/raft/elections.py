@@ -128,6 +128,7 @@ class Elections(RaftState):
         if self.leader is not None:
             self.leader.reads.fail()
             self.leader = None
+            self.allow_proposals(allowed=False)
             self.follower.timer.hear_leader()
         self.candidate = None
         self.role = Role.FOLLOWER
@@ -157,6 +158,7 @@ class Elections(RaftState):
         self.role = Role.LEADER
         self._set_leader(self.config.member_id)
         self.leader = Leader(self)
+        self.allow_proposals(allowed=True)
 
     def _set_leader(self, leader_id: MemberId) -> None:
         """Reads that wait for an answer of the former leader fail."""

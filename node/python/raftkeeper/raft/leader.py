@@ -125,7 +125,7 @@ class Leader(Replication):
     def advance_commit(self) -> None:
         """Commits what a quorum holds, from the first entry of the own term on."""
         state = self._state
-        self.match[state.config.member_id] = state.log.persisted_index
+        self.match[state.config.member_id] = state.persisted_index
         index = decide_commit_index(state.memberships.current, self.match)
         if index <= state.commit_index or index < self.noop_index:
             return

@@ -6,11 +6,10 @@ for entries that are not durable or not in a Ready as committed yet, and beyond 
 Whether an entry is applied does not matter here: while a snapshot is loaded, no entry is applied for a long time.
 
     compacted │ on disk only          │ cached (in memory too)         │
-              first_index             first_cached      persisted_index    last_index
+              first_index             first_cached                     last_index
 """
 
 from bisect import bisect_right
-from collections import deque
 from collections.abc import Iterable
 
 from raftkeeper.raft.errors import broken, invariant
@@ -18,24 +17,19 @@ from raftkeeper.raft.messages import Entry, Index, Term
 
 
 class RaftLog:
-    """Indexes are contiguous from `first_index` to `last_index`; terms never fall.
-
-    Invariants: first_index <= first_cached <= persisted_index + 1, and persisted_index <= persisting_index
-    <= last_index, where `persisting_index` is the last entry that a Ready has brought for the disk.
+    """Indexes are contiguous from `first_index` to `last_index`; terms never fall. How far it is durable,
+    committed and applied is in `RaftState`.
     """
 
     __slots__ = (
         "_cache_bytes_max",
         "_cached",
-        "_persisting",
         "_run_starts",
         "_run_terms",
         "cached_bytes",
         "first_cached",
         "first_index",
         "last_index",
-        "persisted_index",
-        "persisting_index",
     )
 
     def __init__(
@@ -56,14 +50,6 @@ class RaftLog:
         self._run_starts = [start for start, _ in runs]
         self._run_terms = [term for _, term in runs]
         self.last_index: Index = last_index
-        # What was found on disk is durable, and no Ready has to bring it.
-        self.persisted_index: Index = last_index
-        self.persisting_index = last_index
-        self._persisting: deque[tuple[int, Index]] = deque()
-        """For each Ready that is not durable yet: its number, and the last entry that it has brought. If entries were
-        replaced since, it is the last one that was not. Otherwise an entry that comes back later would count as durable
-        before it is.
-        """
         self._cached: list[Entry] = []
         self.first_cached: Index = last_index + 1
         self.cached_bytes = 0
@@ -85,11 +71,6 @@ class RaftLog:
     @property
     def last_term(self) -> Term:
         return self._run_terms[-1]
-
-    @property
-    def is_durable(self) -> bool:
-        """Whether the whole log is durable."""
-        return self.persisted_index >= self.last_index
 
     @property
     def base_index(self) -> Index:
@@ -140,61 +121,37 @@ class RaftLog:
         del self._cached[kept_cached:]
         self.first_cached = min(self.first_cached, index)
         self.last_index = index - 1
-        self.persisted_index = min(self.persisted_index, self.last_index)
-        self.persisting_index = min(self.persisting_index, self.last_index)
-        self._persisting = deque(
-            (number, min(last, self.last_index)) for number, last in self._persisting
-        )
 
-    def take_entries_to_persist(self, number: int) -> tuple[Entry, ...]:
-        """Entries that no Ready has brought for the disk yet. The Ready of this number brings them."""
-        first = self.persisting_index + 1 - self.first_cached
-        self.persisting_index = self.last_index
-        self._persisting.append((number, self.last_index))
-        return tuple(self._cached[first:])
-
-    def mark_persisted(self, number: int) -> None:
-        """Everything is durable that the Readys up to this number have brought."""
-        while self._persisting and self._persisting[0][0] <= number:
-            self.persisted_index = self._persisting.popleft()[1]
-
-    def split_cached(
-        self, first: Index, last: Index
-    ) -> tuple[tuple[Index, Index] | None, tuple[Entry, ...]]:
-        """Entries first..last: the range that must be read from disk, and the rest."""
-        start, stop = first - self.first_cached, last + 1 - self.first_cached
-        if start >= 0:
-            return None, tuple(self._cached[start:stop])
-        return (first, min(last, self.first_cached - 1)), tuple(self._cached[: max(stop, 0)])
-
-    def cached_batch(self, first: Index, bytes_max: int) -> tuple[tuple[Entry, ...], int]:
-        """Entries from `first` on, at least one, until `bytes_max` are gathered; and their size."""
-        cached = self._cached
+    def entries(self, first: Index, last: Index, bytes_max: int = 0) -> tuple[Entry, ...]:
+        """The entries first..last, which must be in memory. With `bytes_max` only as many as fit, but one at least."""
         start = first - self.first_cached
-        stop = start + 1
-        size = len(cached[start].payload)
-        while stop < len(cached) and size + len(cached[stop].payload) <= bytes_max:
-            size += len(cached[stop].payload)
-            stop += 1
-        return tuple(cached[start:stop]), size
+        if start < 0:
+            broken(f"entry {first} is in memory")
+        stop = last + 1 - self.first_cached
+        if bytes_max and first < last:
+            for position in range(start, stop):
+                bytes_max -= len(self._cached[position].payload)
+                if bytes_max < 0:
+                    stop = max(position, start + 1)
+                    break
+        return tuple(self._cached[start:stop])
 
     def restore(self, index: Index, term: Term) -> None:
         """Nothing is left: a snapshot that ends with this entry stands for all."""
         self._run_starts = [index]
         self._run_terms = [term]
         self.first_index = index + 1
-        self.last_index = self.persisted_index = self.persisting_index = index
-        self._persisting.clear()
+        self.last_index = index
         self._cached = []
         self.first_cached = index + 1
         self.cached_bytes = 0
 
     def evict(self, applying_index: Index) -> None:
-        """Forgets payloads that are durable and were given out to be applied. To be called once `cached_bytes`
+        """Forgets payloads that were given out to be applied, and so are durable. To be called once `cached_bytes`
         is above the bound; it goes down to half of it, so this happens rarely and in bulk.
         """
         # Below zero after a restart, while entries that are on disk only are given out to be applied.
-        evictable = max(min(applying_index, self.persisted_index) + 1 - self.first_cached, 0)
+        evictable = max(applying_index + 1 - self.first_cached, 0)
         count = 0
         for entry in self._cached[:evictable]:
             if self.cached_bytes <= self._cache_bytes_max // 2:
@@ -228,12 +185,4 @@ class RaftLog:
         invariant(
             self.first_cached + len(self._cached) == self.last_index + 1,
             "15: what is in memory ends where the log ends",
-        )
-        invariant(
-            self.first_index <= self.first_cached <= self.persisted_index + 1,
-            "16: what is not durable is in memory",
-        )
-        invariant(
-            self.persisted_index <= self.persisting_index <= self.last_index,
-            "26: only what was given out for the disk is durable",
         )

@@ -33,7 +33,7 @@ from collections import deque
 from enum import Enum
 from typing import NamedTuple
 
-from raftkeeper.raft.messages import DiskRead, Index, MemberId
+from raftkeeper.raft.messages import DiskRead, Entry, Index, MemberId
 
 CAUGHT_UP_ROUNDS = 3
 """So many short rounds in a row are needed. A single one could be luck."""
@@ -77,7 +77,6 @@ class Progress:
         "_round_ticks",
         "_rounds",
         "_window",
-        "_window_bytes",
         "disk_read",
         "first_awaited",
         "ineligible",
@@ -87,12 +86,14 @@ class Progress:
         "paused",
         "pending_index",
         "probe_due",
+        "room_bytes",
+        "room_count",
         "sent_commit",
         "state",
         "ticks_silent",
     )
 
-    def __init__(self, next_index: Index) -> None:
+    def __init__(self, next_index: Index, window_count: int, window_bytes: int) -> None:
         self.state = PROBE
         self.match_index: Index = 0
         self.next_index = next_index
@@ -118,7 +119,9 @@ class Progress:
         """`match_index` when `allow_resend` was called last. If it is the same the next time, nothing arrives."""
         self._window: deque[tuple[Index, int]] = deque()
         """Last index and bytes of each message in flight."""
-        self._window_bytes = 0
+        self.room_count = window_count
+        self.room_bytes = window_bytes
+        """What is left of the window. One more message may go while both are above 0, however long it is."""
         # A round of catching up ends when `match_index` is at the target: where the log ended at its start.
         self._round_target = next_index - 1
         self._round_ticks = 0
@@ -128,17 +131,15 @@ class Progress:
     def in_flight(self) -> int:
         return len(self._window)
 
-    def has_room(self, count_max: int, bytes_max: int) -> bool:
-        """Whether one more message may be under way; the first may, however long."""
-        return not self._window or (
-            len(self._window) < count_max and self._window_bytes < bytes_max
-        )
-
-    def sent(self, last_index: Index, size: int, commit_index: Index) -> None:
-        """Entries up to `last_index` are under way, and the commit index with them; they are taken to arrive."""
+    def sent(self, entries: tuple[Entry, ...], commit_index: Index) -> None:
+        """These entries are under way in one message, and the commit index with them; they are taken to arrive."""
+        last_index, size = entries[-1].index, 0
+        for entry in entries:
+            size += len(entry.payload)
         self.next_index = last_index + 1
         self._window.append((last_index, size))
-        self._window_bytes += size
+        self.room_count -= 1
+        self.room_bytes -= size
         if commit_index > self.sent_commit:
             self.sent_commit = max(self.sent_commit, min(commit_index, last_index))
 
@@ -152,7 +153,8 @@ class Progress:
         """The follower has everything up to `match_index`. Returns whether the leader did not know that."""
         window = self._window
         while window and window[0][0] <= match_index:
-            self._window_bytes -= window.popleft()[1]
+            self.room_count += 1
+            self.room_bytes += window.popleft()[1]
         if match_index <= self.match_index:
             return False
         self.match_index = match_index
@@ -197,5 +199,6 @@ class Progress:
         self.state = state
         self.paused = self.probe_due = False
         self.disk_read = None
+        self.room_count += len(self._window)
+        self.room_bytes += sum(size for _, size in self._window)
         self._window.clear()
-        self._window_bytes = 0

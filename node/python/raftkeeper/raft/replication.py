@@ -42,7 +42,7 @@ class Replication:
         self._state = state
         self.followers: dict[MemberId, Progress] = {}
         """All other members: voters, learners, and those whose removal is not committed."""
-        self.match: dict[MemberId, Index] = {state.config.member_id: state.log.persisted_index}
+        self.match: dict[MemberId, Index] = {state.config.member_id: state.persisted_index}
         """What each is known to have on disk, this member included."""
         self.sequence = 1
         """The newest round of confirmation. 0 would mean that nobody has to answer."""
@@ -56,8 +56,9 @@ class Replication:
         """New members are probed from the end of the log. A member that is being removed gets entries until its
         removal is committed. So it learns of its removal; otherwise it would campaign for ever.
         """
+        config, next_index = self._state.config, self._state.log.last_index + 1
         for member in sorted(self._state.members - self.followers.keys()):
-            self.followers[member] = Progress(self._state.log.last_index + 1)
+            self.followers[member] = Progress(next_index, config.window_count, config.window_bytes)
         self.appends_due = bool(self.followers)
 
     def drop_removed_followers(self) -> None:
@@ -161,8 +162,7 @@ class Replication:
         )
         if progress.next_index == disk_read.first > self._state.log.base_index:
             self._send_append(disk_read.to, disk_read.first, found)
-            size = sum(len(entry.payload) for entry in found)
-            progress.sent(found[-1].index, size, self._state.commit_index)
+            progress.sent(found, self._state.commit_index)
 
     def list_followers(self) -> tuple[FollowerStatus, ...]:
         """For the administration."""
@@ -202,7 +202,8 @@ class Replication:
             progress.next_index <= log.last_index
             and not progress.paused
             and progress.disk_read is None
-            and progress.has_room(config.window_count, config.window_bytes)
+            and progress.room_count > 0
+            and progress.room_bytes > 0
         ):
             first = progress.next_index
             if first < log.first_cached:
@@ -210,9 +211,9 @@ class Replication:
                 progress.disk_read = DiskRead(member, state.term, first, last)
                 state.disk_reads.append(progress.disk_read)
             else:
-                entries, size = log.cached_batch(first, config.append_bytes_max)
+                entries = log.entries(first, log.last_index, config.append_bytes_max)
                 self._send_append(member, first, entries)
-                progress.sent(entries[-1].index, size, state.commit_index)
+                progress.sent(entries, state.commit_index)
             probe_due = False
         if probe_due:
             self._send_append(member, progress.next_index, ())
@@ -228,7 +229,7 @@ class Replication:
         progress.paused = True
         entries: tuple[Entry, ...] = ()
         if log.first_cached <= first <= log.last_index:
-            entries, _ = log.cached_batch(first, self._state.config.append_bytes_max)
+            entries = log.entries(first, log.last_index, self._state.config.append_bytes_max)
         self._send_append(member, first, entries)
 
     def _offer_snapshot(self, member: MemberId, progress: Progress) -> None:

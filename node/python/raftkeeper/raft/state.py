@@ -8,6 +8,8 @@ driver is given. They are subclasses because the server reads these fields for e
 `RaftState` instead, each read would cost one more call.
 """
 
+from collections import deque
+
 from raftkeeper.raft.errors import broken, invariant
 from raftkeeper.raft.log import RaftLog
 from raftkeeper.raft.membership import Membership, MembershipHistory
@@ -18,6 +20,7 @@ from raftkeeper.raft.messages import (
     DiskRead,
     Entry,
     EntryKind,
+    HardState,
     Index,
     MemberId,
     Message,
@@ -30,7 +33,11 @@ from raftkeeper.raft.ready import SnapshotMeta
 
 
 class RaftState:
-    """Invariant: applied_index <= applying_index <= min(commit_index, log.persisted_index)."""
+    """Invariants:
+
+    applied_index <= applying_index <= commit_index <= log.last_index
+    applying_index <= persisted_index <= persisting_index <= log.last_index
+    """
 
     def __init__(self, config: RaftConfig, initial: InitialState) -> None:
         self.config = config
@@ -38,6 +45,8 @@ class RaftState:
         self.durable_term: Term = initial.hard_state.term
         self.role = Role.FOLLOWER
         self.leader_id: MemberId = NO_MEMBER
+        self.may_propose = False
+        """This member leads, and does not hand the leadership over."""
         self.log = RaftLog(
             snapshot=(initial.snapshot_index, initial.snapshot_term),
             term_starts=initial.term_starts,
@@ -45,6 +54,12 @@ class RaftState:
             cache_bytes_max=config.cache_bytes_max,
         )
         self.lost_end = initial.lost_end
+        self.persisted_index: Index = initial.last_index
+        """The last entry that is durable here."""
+        self.persisting_index: Index = initial.last_index
+        """The last entry that a Ready has brought for the disk."""
+        self._persisting: deque[tuple[int, HardState | None, Index]] = deque()
+        """For each Ready that is not durable yet: its number, its hard state, and where the log ended."""
         self.commit_index: Index = initial.snapshot_index
         self.applying_index: Index = initial.snapshot_index
         """The last entry that a Ready has brought to be applied."""
@@ -101,8 +116,8 @@ class RaftState:
         return self.log.last_index
 
     @property
-    def persisted_index(self) -> Index:
-        return self.log.persisted_index
+    def is_log_durable(self) -> bool:
+        return self.persisted_index >= self.log.last_index
 
     @property
     def has_lost_entries(self) -> bool:
@@ -133,6 +148,10 @@ class RaftState:
 
     # -- how the roles change it
 
+    def allow_proposals(self, *, allowed: bool) -> None:
+        """A leadership or its transfer begins or ends."""
+        self.may_propose = allowed
+
     def append(self, kind: EntryKind, payload: bytes) -> Index:
         """Appends an entry of the current term."""
         index = self.log.last_index + 1
@@ -157,16 +176,29 @@ class RaftState:
         invariant(index > self.commit_index, f"entry {index} to be cut off is not committed")
         self._drop_acknowledgements(index)
         self.log.truncate_from(index)
+        self._forget_persisted_behind(index - 1)
         self.memberships.truncate_from(index)
 
     def replace_log(self, meta: SnapshotMeta) -> None:
         """The snapshot takes the place of the whole log."""
         self._drop_acknowledgements(1)
         self.log.restore(meta.index, meta.term)
+        self._forget_persisted_behind(0)
+        self.persisted_index = self.persisting_index = meta.index
         base_index = meta.config_index or meta.index
         self.memberships = MembershipHistory(base_index, meta.membership, self.config.level_max)
         self.commit_index = self.applied_index = self.applying_index = meta.index
         self.restored_snapshot = meta
+
+    def _forget_persisted_behind(self, index: Index) -> None:
+        """The entries behind `index` are cut off. A Ready that has brought them may become durable later. That must
+        not count for the entries which take their place.
+        """
+        self.persisted_index = min(self.persisted_index, index)
+        self.persisting_index = min(self.persisting_index, index)
+        self._persisting = deque(
+            (number, hard_state, min(last, index)) for number, hard_state, last in self._persisting
+        )
 
     def _drop_acknowledgements(self, index: Index) -> None:
         """The entries from `index` on are cut off. Acknowledgements of them must not be sent.

@@ -38,6 +38,7 @@ class Transfer:
             raise TransferRefused(f"leadership is on its way to member {self.to}")
         if self.to == NO_MEMBER:
             self.to, self._ticks = to, 0
+            self._state.allow_proposals(allowed=False)
             self.send_timeout_now()
 
     def send_timeout_now(self) -> None:
@@ -55,6 +56,7 @@ class Transfer:
         self._ticks += 1
         if self._ticks >= self._state.config.election_ticks:
             self.to = NO_MEMBER
+            self._state.allow_proposals(allowed=True)
         else:
             self.send_timeout_now()
 

@@ -74,6 +74,5 @@ class FolderFaults:
         forgotten = machine.node.core.last_index
         cores = [other.node.core for other in self._world.machines if other.node is not None]
         return all(
-            core.leader_id == leader.member and core.log.persisted_index >= forgotten
-            for core in cores
+            core.leader_id == leader.member and core.persisted_index >= forgotten for core in cores
         )

@@ -28,6 +28,7 @@ from raftkeeper.raft.leader import Leader
 from raftkeeper.raft.log import RaftLog
 from raftkeeper.raft.messages import NO_MEMBER
 from raftkeeper.raft.quorum import decide_commit_index, majority
+from raftkeeper.raft.state import RaftState
 from raftkeeper.server.state.recovered_state import initial_state_from
 from raftkeeper.storage import Recovered, Writer
 from raftkeeper.storage.log_scan import LogScan
@@ -122,7 +123,7 @@ def forgotten_entries_ignored(replace: Replace) -> None:
 
 @mutation("a candidate says that it has entries which are not on its disk yet")
 def undurable_entries_claimed(replace: Replace) -> None:
-    replace(RaftLog, "is_durable", True)
+    replace(RaftState, "is_log_durable", True)
 
 
 @mutation("the id of the newest member is given out again once that is gone")
@@ -219,6 +220,7 @@ def committed_entries_cut_off(replace: Replace) -> None:
     def cut_first(self: Follower, entries: Any) -> None:
         if entries[0].index <= self._state.last_index:
             self._state.log.truncate_from(entries[0].index)
+            self._state._forget_persisted_behind(entries[0].index - 1)
         take(self, entries)
 
     replace(Follower, "_take", cut_first)

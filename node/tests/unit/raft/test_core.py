@@ -14,7 +14,9 @@ from raftkeeper.raft import (
     NotLeader,
     RaftConfig,
     RaftCore,
+    Ready,
     Role,
+    SnapshotMeta,
     check_core,
 )
 
@@ -182,9 +184,9 @@ def test_what_waits_to_be_applied_is_not_kept_in_memory() -> None:
         while core.may_have_ready:
             core.persisted(core.ready().number)
         check_core(core)
-    disk_read, cached = core.log.split_cached(1, core.last_index)
+    cached = core.log.entries(core.log.first_cached, core.last_index)
     assert core.applied_index == 0
-    assert disk_read is not None
+    assert core.log.first_cached > 1
     assert sum(len(entry.payload) for entry in cached) <= core.config.cache_bytes_max
 
 
@@ -228,3 +230,60 @@ def test_an_entry_of_an_earlier_term_is_not_committed_by_counting() -> None:
     assert (core.persisted_index, core.commit_index) == (3, 0)
     core.persisted(2)
     assert core.ready().committed_on_disk == (1, 3)
+
+
+def hand_over(core: RaftCore, *indexes: int) -> Ready:
+    """The Ready behind these entries of term 1."""
+    for index in indexes:
+        core.log.append(Entry(index, 1, 2, bytes(100)))
+    return core.ready()
+
+
+def follower() -> RaftCore:
+    return RaftCore(
+        RaftConfig(1, cache_bytes_max=10, nonce=0), InitialState(hard_state=HardState(4, 0))
+    )
+
+
+def test_each_entry_is_handed_over_once() -> None:
+    """And what is truncated and written again, again."""
+    core = follower()
+    assert [entry.index for entry in hand_over(core, 1, 2).entries] == [1, 2]
+    assert hand_over(core).entries == ()
+    core.truncate_from(2)
+    assert [entry.index for entry in hand_over(core, 2).entries] == [2]
+
+
+def test_durable_is_only_what_is_still_there() -> None:
+    """A late word about an entry that was replaced says nothing about its successor, even if that is the same again."""
+    core = follower()
+    first = hand_over(core, 1, 2, 3)
+    core.truncate_from(2)
+    second = hand_over(core, 2)
+    core.persisted(first.number)
+    assert core.persisted_index == 1
+    core.persisted(second.number)
+    assert core.persisted_index == 2
+    core.truncate_from(2)
+    assert core.persisted_index == 1
+
+
+def test_one_number_speaks_for_all_before_it() -> None:
+    """And for none of a log that was replaced."""
+    core = follower()
+    _, second, third = hand_over(core, 1), hand_over(core, 2), hand_over(core, 3, 4, 5)
+    core.persisted(second.number)
+    assert core.persisted_index == 2
+    core.replace_log(SnapshotMeta(4, 4, Membership.of([1, 2, 3])))
+    core.persisted(third.number)
+    assert core.persisted_index == 4
+
+
+def test_what_is_not_durable_stays_in_memory() -> None:
+    """Even if it is committed, and the cache is full."""
+    core = follower()
+    first, _ = hand_over(core, 1), hand_over(core, 2, 3)
+    core.commit(3)
+    core.persisted(first.number)
+    assert [entry.index for entry in core.ready().committed] == [1]
+    assert core.log.first_cached == 2

@@ -28,7 +28,7 @@ def test_terms_are_known_for_every_index_of_the_log() -> None:
 def test_a_log_that_starts_before_the_snapshot_keeps_its_tail() -> None:
     """The tail is for followers that lag a little."""
     log = RaftLog(snapshot=(5, 2), term_starts=[(3, 1), (5, 2)], last_index=8, cache_bytes_max=9)
-    assert (log.first_index, log.last_index, log.persisted_index) == (3, 8, 8)
+    assert (log.first_index, log.last_index) == (3, 8)
     assert [log.term_at(index) for index in (2, 3, 5, 8)] == [None, 1, 2, 2]
 
 
@@ -59,44 +59,13 @@ def test_entries_are_appended_without_gap_and_in_terms_that_never_fall() -> None
         log.append(Entry(2, 1, 2, b""))
 
 
-def test_each_entry_is_handed_over_once() -> None:
-    """And what is truncated and written again, again."""
-    log = log_of((1, 1), (2, 1))
-    assert [entry.index for entry in log.take_entries_to_persist(1)] == [1, 2]
-    assert log.persisting_index == log.last_index
-    log.truncate_from(2)
-    log.append(Entry(2, 3, 2, b"other"))
-    assert [entry[:2] for entry in log.take_entries_to_persist(2)] == [(2, 3)]
-
-
-def test_durable_is_only_what_is_still_there() -> None:
-    """A late word about an entry that was replaced says nothing about its successor, even if that is the same again."""
-    log = log_of((1, 1), (2, 1), (3, 1))
-    log.take_entries_to_persist(1)
-    log.truncate_from(2)
-    log.append(Entry(2, 1, 2, b""))
-    log.take_entries_to_persist(2)
-    log.mark_persisted(1)
-    assert log.persisted_index == 1
-    log.mark_persisted(2)
-    assert log.persisted_index == 2
-    log.truncate_from(2)
-    assert log.persisted_index == 1
-
-
-def test_one_number_speaks_for_all_before_it() -> None:
-    """And for none of a log that was replaced."""
-    log = log_of((1, 1))
-    log.take_entries_to_persist(1)
-    log.append(Entry(2, 1, 2, b""))
-    log.take_entries_to_persist(2)
-    log.append(Entry(3, 1, 2, b""))
-    log.take_entries_to_persist(3)
-    log.mark_persisted(2)
-    assert log.persisted_index == 2
-    log.restore(9, 4)
-    log.mark_persisted(3)
-    assert log.persisted_index == 9
+def test_entries_come_as_far_as_they_fit_and_one_at_least() -> None:
+    """And only from memory."""
+    log = log_of((6, 2), (7, 2), (8, 2), snapshot=(5, 2))
+    counts = [len(log.entries(6, 8, bytes_max)) for bytes_max in (1, 199, 200, 300, 0)]
+    assert counts == [1, 1, 2, 3, 3]
+    with pytest.raises(InvariantBroken, match="in memory"):
+        log.entries(5, 8)
 
 
 def test_truncating_forgets_terms_and_payloads() -> None:
@@ -107,41 +76,24 @@ def test_truncating_forgets_terms_and_payloads() -> None:
     log.check()
     assert [log.term_at(index) for index in (3, 4)] == [1, None]
     log.append(Entry(4, 3, 2, b"y"))
-    assert log.split_cached(3, 4) == ((3, 3), (Entry(4, 3, 2, b"y"),))
+    assert (log.first_cached, log.entries(4, 4)) == (4, (Entry(4, 3, 2, b"y"),))
     with pytest.raises(InvariantBroken, match="not compacted"):
         log.truncate_from(0)
 
 
-def test_eviction_spares_what_is_not_durable_or_not_handed_over() -> None:
+def test_eviction_spares_what_is_not_handed_over() -> None:
     """The bound is for the rest."""
-    log = log_of(*((index, 1) for index in range(1, 6)), cache_bytes_max=1000)
-    log.take_entries_to_persist(1)
-    for index in range(6, 21):
-        log.append(Entry(index, 1, 2, log.cached_batch(1, 0)[0][0].payload))
-    log.take_entries_to_persist(2)
-    log.evict(20)
-    assert log.split_cached(1, 20)[0] is None
-    log.mark_persisted(1)
-    log.evict(20)
-    assert log.split_cached(1, 20)[0] == (1, 5)
-    log.mark_persisted(2)
-    log.evict(8)
-    assert log.split_cached(1, 20)[0] == (1, 8)
-    log.evict(20)
-    disk_read, cached = log.split_cached(1, 20)
-    assert disk_read == (1, 15)
-    assert [entry.index for entry in cached] == [16, 17, 18, 19, 20]
-    assert log.split_cached(2, 4) == ((2, 4), ())
-    log.evict(20)
-    assert log.split_cached(1, 20)[0] == (1, 15)
+    log = log_of(*((index, 1) for index in range(1, 21)), cache_bytes_max=1000)
+    for applying_index, first_cached in ((0, 1), (8, 9), (20, 16), (20, 16)):
+        log.evict(applying_index)
+        assert log.first_cached == first_cached
+    assert [entry.index for entry in log.entries(16, 20)] == [16, 17, 18, 19, 20]
     log.check()
 
 
 def test_compaction_keeps_the_term_of_the_last_one() -> None:
     """The next follower that asks needs it."""
     log = log_of((1, 1), (2, 2), (3, 2), (4, 3))
-    log.take_entries_to_persist(1)
-    log.mark_persisted(1)
     log.compact(2)
     assert log.first_index == 3
     assert [log.term_at(index) for index in (1, 2, 3, 4)] == [None, 2, 2, 3]

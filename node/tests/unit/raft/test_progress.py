@@ -1,27 +1,32 @@
 """What a leader keeps about one follower."""
 
+from raftkeeper.raft import Entry
 from raftkeeper.raft.progress import CAUGHT_UP_ROUNDS, FollowerState, Progress
+
+
+def has_room(progress: Progress) -> bool:
+    return progress.room_count > 0 and progress.room_bytes > 0
 
 
 def test_the_window_is_bounded_by_count_and_bytes() -> None:
     """The first message may always go, however long it is."""
-    progress = Progress(1)
-    assert progress.has_room(2, 100)
-    progress.sent(1, 1000, commit_index=0)
-    assert not progress.has_room(2, 100)
+    progress = Progress(1, 2, 100)
+    assert has_room(progress)
+    progress.sent((Entry(1, 1, 2, bytes(1000)),), commit_index=0)
+    assert not has_room(progress)
     assert progress.accepted(1)
-    progress.sent(2, 10, commit_index=0)
-    assert progress.has_room(2, 100)
-    progress.sent(3, 10, commit_index=0)
-    assert not progress.has_room(2, 100)
+    progress.sent((Entry(2, 1, 2, bytes(10)),), commit_index=0)
+    assert has_room(progress)
+    progress.sent((Entry(3, 1, 2, bytes(10)),), commit_index=0)
+    assert not has_room(progress)
     assert (progress.in_flight, progress.next_index) == (2, 4)
     progress.accepted(3)
-    assert progress.in_flight == 0
+    assert (progress.in_flight, progress.room_count, progress.room_bytes) == (0, 2, 100)
 
 
 def test_old_news_is_no_news() -> None:
     """A match never goes back."""
-    progress = Progress(1)
+    progress = Progress(1, 2, 100)
     assert progress.accepted(5)
     assert (progress.match_index, progress.next_index) == (5, 6)
     assert not progress.accepted(5)
@@ -31,20 +36,20 @@ def test_old_news_is_no_news() -> None:
 
 def test_a_probe_never_asks_before_what_is_known() -> None:
     """And forgets what was under way."""
-    progress = Progress(9)
+    progress = Progress(9, 2, 100)
     progress.accepted(4)
     progress.become_replicate()
-    progress.sent(7, 10, commit_index=0)
+    progress.sent((Entry(7, 1, 2, bytes(10)),), commit_index=0)
     progress.become_probe(2)
     assert (progress.state, progress.next_index) == (FollowerState.PROBE, 5)
-    assert progress.in_flight == 0
+    assert (progress.in_flight, progress.room_count, progress.room_bytes) == (0, 2, 100)
 
 
 def test_what_is_stuck_is_asked_about_once_between_two_reminders() -> None:
     """Not what moves, and not what has everything."""
-    progress = Progress(1)
+    progress = Progress(1, 2, 100)
     progress.become_replicate()
-    progress.sent(3, 10, commit_index=0)
+    progress.sent((Entry(3, 1, 2, bytes(10)),), commit_index=0)
     progress.allow_resend()
     assert not progress.probe_due
     progress.allow_resend()
@@ -58,7 +63,7 @@ def test_what_is_stuck_is_asked_about_once_between_two_reminders() -> None:
 
 def test_a_learner_has_caught_up_after_some_short_rounds() -> None:
     """A long one begins the count anew, and so does one that takes too long already."""
-    progress = Progress(11)
+    progress = Progress(11, 2, 100)
     assert not progress.is_caught_up(5)
     progress.accepted(10)
     for _ in range(CAUGHT_UP_ROUNDS):
@@ -76,7 +81,7 @@ def test_a_learner_has_caught_up_after_some_short_rounds() -> None:
 
 def test_who_is_silent_has_not_caught_up() -> None:
     """Even if nothing was written meanwhile."""
-    progress = Progress(11)
+    progress = Progress(11, 2, 100)
     progress.accepted(10)
     for _ in range(5):
         progress.tick(10, 5)
