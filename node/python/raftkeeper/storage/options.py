@@ -15,6 +15,10 @@ ZERO_CHUNK_BYTES = 1 * MIB
 """A new segment is filled with zeros in steps of this size, each synced, so that the writes of the
 log never queue behind a whole segment of zeros."""
 
+ZERO_WRITE_BYTES = MIB // 16
+"""One write of these zeros. Linux caches a file in pieces as long as the write that has made them, and each later fsync
+looks at a whole piece. Measured on ext4: a block takes 52 µs of CPU in pieces of 1 MiB, and 42 µs in small ones."""
+
 SNAPSHOT_SYNC_BYTES = 4 * MIB
 """A snapshot is synced after every so many bytes, for the same reason."""
 

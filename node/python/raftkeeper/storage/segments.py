@@ -19,7 +19,7 @@ from raftkeeper._engine import crc32c
 from raftkeeper.storage.errors import DAMAGE_WAY_OUT, StorageError
 from raftkeeper.storage.files import Files
 from raftkeeper.storage.layout import FORMAT_VERSION, SECTOR_BYTES, aside, segment_name
-from raftkeeper.storage.options import ZERO_CHUNK_BYTES
+from raftkeeper.storage.options import ZERO_CHUNK_BYTES, ZERO_WRITE_BYTES
 
 HEADER_BYTES = SECTOR_BYTES
 _HEADER = struct.Struct("<4sIQQQ16s")
@@ -81,10 +81,11 @@ class SegmentMaker:
         fd = files.create(temporary)
         try:
             files.preallocate(fd, self._segment_bytes)
-            for offset in range(0, self._segment_bytes, ZERO_CHUNK_BYTES):
-                length = min(ZERO_CHUNK_BYTES, self._segment_bytes - offset)
-                files.write(fd, bytes(length), offset)
-                files.sync(fd)
+            for offset in range(0, self._segment_bytes, ZERO_WRITE_BYTES):
+                end = min(offset + ZERO_WRITE_BYTES, self._segment_bytes)
+                files.write(fd, bytes(end - offset), offset)
+                if end % ZERO_CHUNK_BYTES == 0 or end == self._segment_bytes:
+                    files.sync(fd)
             header = _HEADER.pack(
                 _MAGIC, FORMAT_VERSION, sequence, salt, self._segment_bytes, self._cluster_id
             ).ljust(HEADER_BYTES - 4, b"\0")
