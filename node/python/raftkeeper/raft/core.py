@@ -46,6 +46,15 @@ from raftkeeper.raft.ready import Ready, SnapshotMeta
 class RaftCore(Elections):
     """One member. Others only read its attributes; `raftkeeper.raft` says how to drive it."""
 
+    __slots__ = (
+        "_given_hard_state",
+        "_given_membership",
+        "_given_soft_state",
+        "_persisted_number",
+        "_ready_number",
+        "may_have_ready",
+    )
+
     def __init__(self, config: RaftConfig, initial: InitialState) -> None:
         super().__init__(config, initial)
         self.may_have_ready = False

@@ -80,6 +80,8 @@ would take an election every second for eight years, or 268 forced recoveries, w
 class Elections(RaftState):
     """A member with its role. `candidate` and `leader` are there as long as it is one."""
 
+    __slots__ = ("_is_told_removed", "candidate", "follower", "leader", "reset_election_timeout")
+
     def __init__(self, config: RaftConfig, initial: InitialState) -> None:
         super().__init__(config, initial)
         self.follower = Follower(self)

@@ -39,6 +39,32 @@ class RaftState:
     applying_index <= persisted_index <= persisting_index <= log.last_index
     """
 
+    # A core has more than 30 fields. Without slots Python keeps so many in a dictionary, which is slower.
+    __slots__ = (
+        "_persisting",
+        "applied_index",
+        "applying_index",
+        "commit_index",
+        "config",
+        "disk_reads",
+        "durable_term",
+        "leader_id",
+        "log",
+        "lost_end",
+        "may_propose",
+        "memberships",
+        "messages",
+        "messages_after_persist",
+        "persisted_index",
+        "persisting_index",
+        "reads_failed",
+        "reads_granted",
+        "restored_snapshot",
+        "role",
+        "term",
+        "vote",
+    )
+
     def __init__(self, config: RaftConfig, initial: InitialState) -> None:
         self.config = config
         self.term, self.vote = initial.hard_state
