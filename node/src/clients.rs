@@ -10,7 +10,7 @@ use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 use pyo3::types::PyDict;
 use raftkeeper_clients::{
-    Certificate, ClientAuth, CommandId, ForAll, LoopBells, Notice, Served, Server, Settings,
+    Certificate, ClientAuth, CommandId, ForAll, LoopWakeups, Notice, Served, Server, Settings,
     threads_for_this_machine,
 };
 
@@ -101,7 +101,7 @@ impl ClientServer {
             plain.into_iter().chain(secure).collect(),
             if threads > 0 { threads } else { threads_for_this_machine() },
             clock,
-            LoopBells {
+            LoopWakeups {
                 work: Box::new(move || notify(work_fd)),
                 notices: Box::new(move || notify(notice_fd)),
             },

@@ -118,18 +118,6 @@ impl LogWriter {
         Ok(durable)
     }
 
-    /// `done`: how many jobs the disk has done.
-    fn advance(&mut self, py: Python<'_>, done: u64) -> PyResult<Option<u64>> {
-        let mut durable = None;
-        while done >= self.last_job
-            && let Some(number) = self.log.end_round()
-        {
-            durable = Some(number);
-            self.write_waiting(py)?;
-        }
-        Ok(durable)
-    }
-
     #[pyo3(signature = (closed = false))]
     fn sync_mark(&mut self, py: Python<'_>, closed: bool) -> PyResult<()> {
         if closed {
@@ -202,6 +190,18 @@ impl LogWriter {
 }
 
 impl LogWriter {
+    /// `done`: how many jobs the disk has done.
+    fn advance(&mut self, py: Python<'_>, done: u64) -> PyResult<Option<u64>> {
+        let mut durable = None;
+        while done >= self.last_job
+            && let Some(number) = self.log.end_round()
+        {
+            durable = Some(number);
+            self.write_waiting(py)?;
+        }
+        Ok(durable)
+    }
+
     fn encode_hard_state(&self, py: Python<'_>, state: (u64, u64)) -> PyResult<Vec<Write>> {
         let writes = self
             .hard_state

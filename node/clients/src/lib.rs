@@ -43,7 +43,7 @@ mod sync {
 
 pub use notices::{CommandId, Notice};
 pub use served::{ForAll, Served};
-pub use server::{LoopBells, Metrics, Server, Settings, threads_for_this_machine};
+pub use server::{LoopWakeups, Metrics, Server, Settings, threads_for_this_machine};
 pub use shared_engine::{LoopKey, SharedEngine};
 pub use tls::certificate::Certificate;
 pub use tls::{ClientAuth, TlsConfig, Unusable};

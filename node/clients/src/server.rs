@@ -98,7 +98,7 @@ pub fn threads_for_this_machine() -> usize {
 }
 
 /// The two reasons for which the loop's thread is woken.
-pub struct LoopBells {
+pub struct LoopWakeups {
     /// The engine has work for the driver.
     pub work: Bell,
     /// There are notices, or the last client is gone.
@@ -115,7 +115,7 @@ impl Server {
         listeners: Vec<(TcpListener, bool)>,
         threads: usize,
         clock: (Instant, i64),
-        loop_bells: LoopBells,
+        wakeups: LoopWakeups,
     ) -> io::Result<Self> {
         let limits =
             ConnectionLimits::new(settings.connections_max, settings.connections_per_address_max);
@@ -126,13 +126,13 @@ impl Server {
             limits: Mutex::new(limits),
             tls: Mutex::new(tls),
             notices: Notices::default(),
-            notice_bell: loop_bells.notices,
+            notice_bell: wakeups.notices,
             clock,
         });
         let polls = (0..threads).map(|_| Poll::new()).collect::<io::Result<Vec<_>>>()?;
         let bells = polls.iter().map(bell_of).collect::<io::Result<Vec<_>>>()?;
         let mut acceptor = Some(Acceptor::new(polls[0].registry(), FIRST_PORT, listeners)?);
-        let keys = engine.add_threads(bells, loop_bells.work);
+        let keys = engine.add_threads(bells, wakeups.work);
         if keys.is_empty() {
             return Err(io::Error::other("this engine has its threads already"));
         }

@@ -96,17 +96,15 @@ class Engine:
     def disconnect(self, conn: int) -> None:
         """The socket is gone. Watches go with it; the session stays until its deadline."""
 
-    @property
-    def wants(self) -> int:
-        """What the driver should do, as bits.
+    wants: Final[int]
+    """What the driver should do, as bits.
 
-        1: there is something for the log; 2: there are actions, or replies to be written; 4: a barrier can be
-        taken; 8: a client asks for a change of the membership (`take_reconfigs`); 16: a client sent a token of a
-        login (`take_login_tokens`); 32: there is something for the log, and no prompt client is missing in it;
-        64: there is something for the log, and its clients are prompt: they ask again at once when they are answered.
-        On a leader the batches and clients of followers count too.
-        """
-
+    1: there is something for the log; 2: there are actions, or replies to be written; 4: a barrier can be
+    taken; 8: a client asks for a change of the membership (`take_reconfigs`); 16: a client sent a token of a
+    login (`take_login_tokens`); 32: there is something for the log, and no prompt client is missing in it;
+    64: there is something for the log, and its clients are prompt: they ask again at once when they are answered.
+    On a leader the batches and clients of followers count too.
+    """
     def take_actions(self) -> list[tuple[int, int, str]]:
         """What is to be done with connections: (conn, action, reason). Write `take_replies` first.
 
@@ -123,8 +121,7 @@ class Engine:
         16 bytes of id, 32 bytes of the secret behind session passwords.
         """
 
-    @property
-    def bootstrapped(self) -> bool: ...
+    bootstrapped: Final[bool]
     def take_entry(self, now_ms: int) -> bytes | None:
         """The payload of `next_entry`, for tools and tests that have neither followers nor a log."""
 
@@ -144,14 +141,11 @@ class Engine:
     def take_replies(self) -> list[tuple[int, bytes]]:
         """(conn, bytes) of every connection that has something to be written; one write each."""
 
-    @property
-    def applied_index(self) -> int:
-        """The last entry that is finished."""
-    @property
-    def amid_entry(self) -> bool:
-        """An entry is applied in part: the state belongs to no index, so `snapshot_begin` is refused."""
-    @property
-    def last_zxid(self) -> int: ...
+    applied_index: Final[int]
+    """The last entry that is finished."""
+    amid_entry: Final[bool]
+    """An entry is applied in part: the state belongs to no index, so `snapshot_begin` is refused."""
+    last_zxid: Final[int]
 
     # -- sessions and housekeeping
     def tick(self, now_us: int) -> None:
@@ -188,10 +182,8 @@ class Engine:
         so that no later write of a session is carried out without an earlier one.
         """
 
-    @property
-    def batches_unsettled(self) -> int:
-        """How many there are."""
-
+    batches_unsettled: Final[int]
+    """How many there are."""
     def unsettled_batches(self) -> list[tuple[int, bytes]]:
         """All of them, in order, to be sent again to every new leader and over every new connection to it. A batch that
         comes twice is applied once, on every node alike. A leader proposes its own ones again when it is elected.
@@ -243,9 +235,8 @@ class Engine:
         answered NOT_READ_ONLY. Those are closed when there is a leader again.
         """
 
-    @property
-    def read_only(self) -> bool:
-        """Without a leader for so long that nobody gets a session here."""
+    read_only: Final[bool]
+    """Without a leader for so long that nobody gets a session here."""
 
     # -- barriers: sync, and reads that must see what others wrote
     def take_barrier(self) -> int | None:
@@ -519,10 +510,8 @@ class ClientServer:
     def cut_off(self) -> None:
         """Closes all clients at once, and lets none in until `admit`."""
 
-    @property
-    def connected(self) -> int:
-        """How many clients there are."""
-
+    connected: Final[int]
+    """How many clients there are."""
     def deliver(self) -> None:
         """Sends what the engine has for clients. The threads do so themselves after each use of the engine."""
 
@@ -638,15 +627,11 @@ class LogWriter:
         """
 
     def poll(self) -> int | None:
-        """To be called when the loop is woken: drains `wakeup`, and does `advance` for the jobs that the disk has done.
+        """To be called when the loop is woken: drains `wakeup`, and looks at what the disk has done. Returns the
+        highest number that became durable by that, and lets go what has gathered.
 
         Calls two methods of the subclass, which may raise: `_on_disk_failed(text, errno)`, and `_on_segment_needed()`
         while `needs_segment`.
-        """
-
-    def advance(self, done: int) -> int | None:
-        """The disk has done so many jobs. Returns the highest number that became durable by that, and lets go what has
-        gathered.
         """
 
     def add_segment(self, segment: _Segment) -> None:
@@ -808,13 +793,9 @@ class Histogram:
     def end(self, number: int, now_us: int) -> None:
         """Adds the durations of all steps up to this number."""
 
-    @property
-    def under_way(self) -> int:
-        """How many steps are being timed."""
-
-    @property
-    def average(self) -> float:
-        """The mean of the values, 0 without any."""
-
+    under_way: Final[int]
+    """How many steps are being timed."""
+    average: Final[float]
+    """The mean of the values, 0 without any."""
     def quantile(self, share: float) -> int:
         """The upper bound of the bucket in which this share of the values is reached."""

@@ -11,7 +11,7 @@ use raftkeeper_engine::front::{Config, DigestAlgorithm, Front};
 
 use crate::notices::Notice;
 use crate::served::Served;
-use crate::server::{LoopBells, Server, Settings};
+use crate::server::{LoopWakeups, Server, Settings};
 use crate::shared_engine::bugs::Bug;
 use crate::shared_engine::{LoopKey, SharedEngine};
 
@@ -121,7 +121,7 @@ impl Node {
             listeners,
             threads,
             (Instant::now(), 1),
-            LoopBells { work: Box::new(bell.clone()), notices: Box::new(bell) },
+            LoopWakeups { work: Box::new(bell.clone()), notices: Box::new(bell) },
         );
         let server = server.unwrap_or_else(|why| unreachable!("{why}"));
         thread::spawn(move || drive(&engine, key, &received));

@@ -96,7 +96,7 @@ impl Front {
         queue.batches.retain(|queued| queued.member != member);
     }
 
-    /// A leadership begins or ends. Each member gives the next leader what is unsettled, and so does that leader itself.
+    /// A leadership begins or ends. Each member gives the next leader what is unsettled, that leader too.
     pub(super) fn reset_proposals(&mut self) {
         self.proposals = ProposalQueue::default();
         if self.leading {

@@ -11,8 +11,8 @@ from raftkeeper.testing.memory_nodes import Nodes, running_nodes
 ARCHITECTURE = Path(__file__).resolve().parents[4] / "ARCHITECTURE.md"
 STEP = re.compile(r"^\| \d+ \| (leader|follower) \| `([\w/]+\.py)` `([\w.]+)` \|", re.MULTILINE)
 
-LEADER_FUNCTIONS_MAX = 39
-FOLLOWER_FUNCTIONS_MAX = 24
+LEADER_FUNCTIONS_MAX = 25
+FOLLOWER_FUNCTIONS_MAX = 19
 """As many as there are. Whoever takes steps out of the way lowers them."""
 
 

@@ -23,6 +23,13 @@ def end_of(wal: Wal) -> LogEnd:
     return LogEnd(segment.sequence, segment.end)
 
 
+class BareWriter(LogWriter):
+    """Without the thread that makes segments."""
+
+    def _on_segment_needed(self) -> None:
+        """The bench makes it before the next block."""
+
+
 class LogBench:
     """Writes blocks straight to the disk and scans what is there."""
 
@@ -50,7 +57,7 @@ class LogBench:
         image = self.scan()
         hard_state = HardStateFile.open(self.files, HARD_STATE)
         self.disk = FaultyDisk(self.files)
-        self.log = LogWriter(
+        self.log = BareWriter(
             self.disk,
             CountingWakeup(),
             hard_state,
@@ -70,7 +77,7 @@ class LogBench:
             self.wal.add_spare(self.maker.make(self.wal.next_sequence))
         before = self.log.bytes_written
         self.log.write(1, None, records)
-        self.log.advance(self.disk.done()[0])
+        self.log.poll()
         end = end_of(self.wal)
         return end.segment, end.offset - (self.log.bytes_written - before)
 

@@ -78,13 +78,7 @@ class Peering:
         self._randint = randint
         self._settings = settings
         self._following = ForwardingBatcher(
-            engine=engine,
-            core=core,
-            links=links,
-            clock=clock,
-            loop=loop,
-            schedule=schedule,
-            metrics=metrics,
+            engine, core, links, clock, loop, schedule=schedule, metrics=metrics
         )
         self._leading = LeaderBatcher(
             engine=engine,

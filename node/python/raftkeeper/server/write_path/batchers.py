@@ -44,7 +44,7 @@ class Batcher(Protocol):
         """Lets one batch leave, if there is one and it may. Returns whether one has left."""
 
 
-class Pace:
+class _Pace:
     """Keeps a distance between two batches."""
 
     def __init__(self, clock: Clock, loop: Loop, schedule: Callable[[], None]) -> None:
@@ -106,7 +106,7 @@ class LeaderBatcher:
         self._schedule = schedule
         self._metrics = metrics
         self._record_bytes_max = record_bytes_max
-        self._pace = Pace(clock, loop, schedule)
+        self._pace = _Pace(clock, loop, schedule)
         self._has_notice_timer = False
 
     def propose(self) -> bool:
@@ -148,12 +148,12 @@ class ForwardingBatcher:
 
     def __init__(
         self,
-        *,
         engine: Engine,
         core: RaftCore,
         links: PeerLinks,
         clock: Clock,
         loop: Loop,
+        *,
         schedule: Callable[[], None],
         metrics: DriverMetrics,
     ) -> None:
@@ -163,7 +163,7 @@ class ForwardingBatcher:
         self._links = links
         self._clock = clock
         self._metrics = metrics
-        self._pace = Pace(clock, loop, schedule)
+        self._pace = _Pace(clock, loop, schedule)
         self._followed = (NO_MEMBER, 0)
         """The leader that has all unsettled batches, and its term."""
 
