@@ -103,7 +103,7 @@ impl IoThread {
                 Ok((has_moved, buffer)) => {
                     let next = connection.after_write(has_moved, self.now_us, &mut self.requests);
                     self.recycle(buffer);
-                    self.go_on(socket, next);
+                    self.resume(socket, next);
                 }
                 Err(error) => self.fail(socket, &error),
             }
@@ -112,7 +112,7 @@ impl IoThread {
         self.dirty = dirty;
     }
 
-    fn go_on(&mut self, socket: u32, next: Next) {
+    fn resume(&mut self, socket: u32, next: Next) {
         match next {
             Next::Nothing => self.watch(socket),
             Next::Close => self.remove(socket, Reason::default()),

@@ -59,7 +59,7 @@ impl Front {
             return;
         }
         for id in core::mem::take(&mut self.postponed) {
-            self.go_on(id, now_us);
+            self.resume(id, now_us);
             self.answer_waiting(id, now_us);
             self.consume_held(id, now_us);
         }

@@ -48,7 +48,7 @@ impl Front {
         // What is written now is fetched with this call: it need not be listed as dirty.
         let was_dirty = core::mem::replace(&mut connection.dirty, true);
         if connection.pause != Pause::Not {
-            self.go_on(id, now_us);
+            self.resume(id, now_us);
             let Some(again) = self.connections.get_mut(id) else { return };
             connection = again;
         }

@@ -38,7 +38,7 @@ impl Front {
     }
 
     /// The feed that a paused connection waited for.
-    pub(super) fn go_on(&mut self, id: u64, now_us: i64) {
+    pub(super) fn resume(&mut self, id: u64, now_us: i64) {
         let Some(connection) = self.connections.get_mut(id) else { return };
         let pause = core::mem::replace(&mut connection.pause, Pause::Not);
         if pause == Pause::Answers {

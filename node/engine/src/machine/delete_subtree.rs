@@ -38,7 +38,7 @@ impl<'a> DeleteSubtree<'a> {
 
     /// Does as much as is `left` for this turn, and at least one step. Returns whether it is finished. If not,
     /// `progress` tells where to go on.
-    pub fn go_on(
+    pub fn resume(
         &self,
         tree: &mut Tree,
         context: &Context<'_>,

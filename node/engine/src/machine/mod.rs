@@ -286,7 +286,7 @@ impl Machine {
             ops::SET_ACL => set::SetAcl::read(body)?.run(tree, &context, effects)?,
             ops::MULTI | ops::MULTI_WITHOUT_TTL => {
                 let multi = &mut self.multi;
-                return match multi.go_on(tree, request.body, &context, effects, left) {
+                return match multi.resume(tree, request.body, &context, effects, left) {
                     Ok(finished) => Ok(finished),
                     Err(multi::Failure::Refused(error)) => Err(error),
                     Err(multi::Failure::Stuck) => {

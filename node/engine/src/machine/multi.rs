@@ -87,7 +87,7 @@ impl<'a> Operation<'a> {
             Self::CheckStat(check) => check.run(tree, context),
             Self::TryDelete(delete) => delete.run_if_possible(tree, context, effects),
             Self::DeleteSubtree(delete) => {
-                return delete.go_on(tree, context, effects, subtree, left);
+                return delete.resume(tree, context, effects, subtree, left);
             }
         }
         .map(|()| true)
@@ -123,7 +123,7 @@ struct LastApplied {
 impl Multi {
     /// Carries out as many operations as are `left` for this turn. Returns whether the multi is finished. That one of
     /// its operations failed is a success: the body of the answer tells.
-    pub fn go_on(
+    pub fn resume(
         &mut self,
         tree: &mut Tree,
         body: &[u8],

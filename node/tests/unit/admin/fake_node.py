@@ -8,7 +8,7 @@ from raftkeeper._engine import Histogram
 from raftkeeper.raft import Membership, Role
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.view import NodeParts, NodeView
-from raftkeeper.server.write_path.driver_metrics import DriverMetrics, Elections
+from raftkeeper.server.write_path.driver_metrics import DriverMetrics, ElectionMetrics
 from raftkeeper.testing.memory_nodes import FakeClock
 
 ROW = {
@@ -119,7 +119,7 @@ def build_view(**four_letter: Any) -> NodeView:
         members=tuple,
         count_fsyncs=lambda: None,
         reconfigs=SimpleNamespace(config=b""),
-        peering=SimpleNamespace(elections=Elections()),
+        peering=SimpleNamespace(elections=ElectionMetrics()),
         consistency=SimpleNamespace(mismatches=0),
         serving_gate=SimpleNamespace(times=Histogram.of_durations()),
         leader_placement=SimpleNamespace(leader_age_ms=5_000),

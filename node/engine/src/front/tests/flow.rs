@@ -27,7 +27,7 @@ fn xids(answers: &[Reply]) -> Vec<i32> {
 }
 
 /// Feeds nothing for as long as the engine asks for it; the answers, and how often that was.
-fn go_on(node: &mut Node, conn: u64) -> (Vec<Reply>, usize) {
+fn resume(node: &mut Node, conn: u64) -> (Vec<Reply>, usize) {
     let (mut answers, mut feeds) = (Vec::new(), 0);
     while node.actions() == [(conn, Action::StopReading)] {
         let bytes = node.feed_raw(conn, &[]);
@@ -47,7 +47,7 @@ fn reads_behind_a_write_come_in_portions() {
     let mut answers = node.commit().remove(&client.conn).unwrap_or_default();
     assert_eq!(xids(&answers), [1, 2, 3, 4, 5]);
     assert_eq!(node.front.outstanding, 0, "what waits for its client does not wait for the log");
-    let (more, feeds) = go_on(&mut node, client.conn);
+    let (more, feeds) = resume(&mut node, client.conn);
     answers.extend(more);
     assert_eq!(feeds, 4);
     assert_eq!(xids(&answers), (1..=20).chain([PING_XID]).collect::<Vec<_>>());
@@ -66,7 +66,7 @@ fn reads_behind_a_barrier_come_in_portions() {
     let mut answers = replies(&node.written()[&client.conn]);
     assert_eq!(xids(&answers), [1, 2, 3, 4]);
     assert_eq!(node.commit(), BTreeMap::new());
-    answers.extend(go_on(&mut node, client.conn).0);
+    answers.extend(resume(&mut node, client.conn).0);
     assert_eq!(xids(&answers), (1..=10).collect::<Vec<_>>());
     assert_eq!(node.front.outstanding, 0);
 }
@@ -88,7 +88,7 @@ fn others_do_not_hurry_a_paused_client() {
         }
         assert_eq!(node.actions(), [], "it is asked for once");
         answers.extend(node.feed(client.conn, &[]));
-        answers.extend(go_on(&mut node, client.conn).0);
+        answers.extend(resume(&mut node, client.conn).0);
         assert_eq!(xids(&answers), (1..=20).collect::<Vec<_>>());
     }
 }
@@ -103,7 +103,7 @@ fn reads_between_writes_keep_their_order() {
     node.feed(client.conn, &frames.map(Vec::as_slice).concat());
     let mut answers = node.commit().remove(&client.conn).unwrap_or_default();
     assert_eq!(xids(&answers), (1..=23).collect::<Vec<_>>());
-    answers.extend(go_on(&mut node, client.conn).0);
+    answers.extend(resume(&mut node, client.conn).0);
     assert_eq!(xids(&answers), (1..=40).collect::<Vec<_>>());
     for (written, read) in [(1, 2..12), (12, 13..23), (23, 24..41)] {
         assert!(read.into_iter().all(|xid: usize| data_of(&answers[xid - 1]) == big(written)));
@@ -247,7 +247,7 @@ fn much_work_is_done_in_turns() {
     let counts: Vec<u8> = (1..=10).flat_map(count).collect();
     let mut answers = node.feed(client.conn, &counts);
     assert_eq!(xids(&answers), [1, 2, 3]);
-    let (more, feeds) = go_on(&mut node, client.conn);
+    let (more, feeds) = resume(&mut node, client.conn);
     answers.extend(more);
     assert_eq!((feeds, xids(&answers)), (3, (1..=10).collect::<Vec<_>>()));
 
@@ -257,7 +257,7 @@ fn much_work_is_done_in_turns() {
     assert_eq!(node.front.outstanding, 1 + 31);
     assert_eq!(node.actions(), [(client.conn, Action::StopReading)]);
     let mut answers = node.commit().remove(&client.conn).unwrap_or_default();
-    answers.extend(go_on(&mut node, client.conn).0);
+    answers.extend(resume(&mut node, client.conn).0);
     answers.extend(node.commit().remove(&client.conn).unwrap_or_default());
     assert_eq!(answers.len(), 102);
 }

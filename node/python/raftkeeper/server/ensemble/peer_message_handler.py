@@ -22,7 +22,7 @@ class PeerMessageHandler:
     def on_message(self, message: Message) -> None:
         """For the core. A full disk takes no entries: they count as lost on their way."""
         driver = self._driver
-        if driver.failed or (
+        if driver.stopped or (
             driver.writer.full and isinstance(message, Append) and message.entries
         ):
             return

@@ -28,7 +28,7 @@ from raftkeeper.server.write_path.batchers import (
     LeaderBatcher,
     NoBatcher,
 )
-from raftkeeper.server.write_path.driver_metrics import DriverMetrics, Elections
+from raftkeeper.server.write_path.driver_metrics import DriverMetrics, ElectionMetrics
 from raftkeeper.server.write_path.interfaces import ForwardedBatch, Loop, PeerLinks, RandInt
 from raftkeeper.storage import Writer
 
@@ -69,8 +69,8 @@ class Peering:
         """This node's state is known to be as new as it must be; then its batches may go out."""
         self.has_others = False
         """Whether there are other members, kept because it is asked with every batch."""
-        self.elections = Elections()
-        self.lost = False
+        self.elections = ElectionMetrics()
+        self.leaderless = False
         """No leader was heard of for an election timeout."""
         self._engine = engine
         self._core = core
@@ -92,7 +92,7 @@ class Peering:
         )
         self._followed: tuple[Role, MemberId, int] | None = None
         self._leaderless_ticks = 0
-        self._told: dict[MemberId, Member] = {}
+        self._linked: dict[MemberId, Member] = {}
         self._joining = False
         self._departed: dict[MemberId, tuple[Member, int]] = {}
 
@@ -111,7 +111,7 @@ class Peering:
             self._engine.lead(False, self._clock.now_us())
         self.follow_role()
 
-    def allow_proposals(self, *, allowed: bool) -> None:
+    def allow_own_batches(self, *, allowed: bool) -> None:
         """This node's state is new enough for clients, or (False) is being replaced. Then its batches must wait: the
         node does not know the number of its run.
         """
@@ -159,7 +159,7 @@ class Peering:
             return
         self._leaderless_ticks += 1
         if self._leaderless_ticks == self._settings.election_ticks and not self.is_alone:
-            self.lost = True
+            self.leaderless = True
             log.warning("ensemble.no_leader", effect="no writes until there is one again")
             self._engine.no_leader(True, self._clock.now_us())
 
@@ -182,7 +182,7 @@ class Peering:
         """After each Ready: connects to a new member as soon as its id is final. The first message binds a
         waiting node to its id, and that cannot be taken back if the entry with the id is cut off.
         """
-        if self._joining and self._choose_told() != self._told:
+        if self._joining and self._choose_linked() != self._linked:
             self._follow_links()
 
     def drop_removed_links(self) -> None:
@@ -248,7 +248,7 @@ class Peering:
 
     def _on_leader_known(self) -> None:
         self._leaderless_ticks = 0
-        self.lost = False
+        self.leaderless = False
         self._engine.no_leader(False, self._clock.now_us())
 
     def _choose_batcher(self) -> None:
@@ -268,28 +268,28 @@ class Peering:
         self._follow_links()
         self._choose_batcher()
 
-    def _choose_told(self) -> dict[MemberId, Member]:
+    def _choose_linked(self) -> dict[MemberId, Member]:
         """All others, but for those that are not certain to become members under their ids."""
         core = self._core
         known = core.confirmed_members() - {core.config.member_id}
         return {member.id: member for member in core.membership.members if member.id in known}
 
     def _follow_links(self) -> None:
-        told = self._choose_told()
+        linked = self._choose_linked()
         until_us = self._clock.now_us() + int(limits.DEPARTED_LINK_S * 1_000_000)
-        for member in self._told.keys() - told.keys():
+        for member in self._linked.keys() - linked.keys():
             self._engine.forget_link(member)
-            self._departed[member] = (self._told[member], until_us)
-        for member in told.keys() & self._departed.keys():
+            self._departed[member] = (self._linked[member], until_us)
+        for member in linked.keys() & self._departed.keys():
             del self._departed[member]
-        self._told = told
-        self._joining = told.keys() != self._core.members
+        self._linked = linked
+        self._joining = linked.keys() != self._core.members
         self._tell_links()
 
     def _tell_links(self) -> None:
         """A leader that is removed leads until that is committed, so its link must stay."""
         departed = {member: known for member, (known, _) in self._departed.items()}
-        self.links.set_members(self._told | departed, self._core.membership.level)
+        self.links.set_members(self._linked | departed, self._core.membership.level)
 
     def _reset_election_timeout(self) -> None:
         shortest, longest = self._settings.election_ticks, self._settings.election_ticks_longest

@@ -83,7 +83,7 @@ class Driver:
         self.clients = clients
         self.take_login_tokens: Callable[[], None] | None = None
         """Set where clients can log in by SASL."""
-        self.failed = False
+        self.stopped = False
         self.draining = False
         """Clients are moved to other members, a few with each slow tick."""
         self.clients_left = 0
@@ -95,7 +95,7 @@ class Driver:
         self._on_fatal = on_fatal
         self._due = False
         self._refusing = ""
-        self._config_is_new = True
+        self._membership_uncommitted = True
         """Whether the newest membership may not have been committed when this was looked at last."""
         self._messages_after_persist: deque[tuple[int, tuple[Message, ...]]] = deque()
         randint = randint or random.SystemRandom().randint
@@ -181,7 +181,7 @@ class Driver:
 
     def stop(self) -> None:
         """No more ticks; what is in flight is the writer's to finish."""
-        self.failed = True
+        self.stopped = True
 
     def schedule(self) -> None:
         """The core or the engine got some input: what follows from it is done at the end of this loop turn."""
@@ -287,7 +287,7 @@ class Driver:
         if (
             self.barriers.granted
             or self.waiters.waiting
-            or self._config_is_new
+            or self._membership_uncommitted
             or not self.peering.may_serve
         ):
             self._tell_who_waits()
@@ -322,18 +322,18 @@ class Driver:
         if self.peering.follow_role():
             self.barriers.ask_again()
         if ready.membership is not None:
-            self._config_is_new = True
+            self._membership_uncommitted = True
             self.consistency.follow(ready.membership)
 
     def _tell_who_waits(self) -> None:
         """These parts wait until some entry is committed or applied."""
         if self.barriers.granted and not self.applier.blocked:
             self.barriers.pass_applied()
-        if self._config_is_new:
+        if self._membership_uncommitted:
             # The newest membership counts for the core at once, and for others when it is committed.
             self.peering.connect_new_members()
             self.reconfigs.publish()
-            self._config_is_new = self.core.commit_index < self.core.config_index
+            self._membership_uncommitted = self.core.commit_index < self.core.config_index
         if not self.peering.may_serve and self.applier.is_empty:
             self.serving_gate.begin()
         if self.waiters.waiting:
@@ -359,7 +359,7 @@ class Driver:
         A lost leadership is not caught on its way: who proposes is asked first, in the same turn, and a
         batch that was taken out of the engine must be in the log or the node's last one.
         """
-        if self.failed:
+        if self.stopped:
             return
         try:
             step(*arguments)
@@ -368,6 +368,6 @@ class Driver:
 
     def fail(self, error: BaseException) -> None:
         """The end of this node, said once."""
-        if not self.failed:
-            self.failed = True
+        if not self.stopped:
+            self.stopped = True
             self._on_fatal(error)

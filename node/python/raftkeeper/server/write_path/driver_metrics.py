@@ -7,12 +7,12 @@ from raftkeeper.raft import NO_MEMBER, MemberId
 from raftkeeper.server import limits
 from raftkeeper.server.logs import get_logger
 
-__all__ = ["DriverMetrics", "Elections", "Histogram"]
+__all__ = ["DriverMetrics", "ElectionMetrics", "Histogram"]
 
 log = get_logger(__name__)
 
 
-class Elections:
+class ElectionMetrics:
     """Counts elections, and measures how long this member knew no leader in each."""
 
     def __init__(self) -> None:

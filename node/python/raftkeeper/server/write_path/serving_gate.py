@@ -77,7 +77,7 @@ class ServingGate:
             self._barrier_asked = True
             self._barriers.ask(self._on_caught_up)
             self._schedule()
-        elif self._peering.lost and not self.serving.is_set():
+        elif self._peering.leaderless and not self.serving.is_set():
             self._serve(proven=False)
 
     def waits_for(self) -> str:
@@ -120,7 +120,7 @@ class ServingGate:
         log.warning("node.not_serving", reason=reason)
         self.serving.clear()
         self._behind_since_us = self._clock.now_us()
-        self._peering.allow_proposals(allowed=False)
+        self._peering.allow_own_batches(allowed=False)
         self._consistency.stop()
         self._clients.cut_off()
 
@@ -144,7 +144,7 @@ class ServingGate:
             self._consistency.start()
             if self._installer.diverged:
                 return  # what the others have said of this very index is heard already
-            self._peering.allow_proposals(allowed=True)
+            self._peering.allow_own_batches(allowed=True)
             if self._peering.has_others:
                 self.times.add(self._clock.now_us() - self._behind_since_us)
         self.serving.set()

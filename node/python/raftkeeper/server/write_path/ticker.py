@@ -41,7 +41,7 @@ class Ticker:
 
     def _tick(self) -> None:
         driver, now_us = self._driver, self._clock.now_us()
-        if driver.failed:
+        if driver.stopped:
             return
         late_us = now_us - self._due_us
         if late_us > limits.LATE_TICK_S * 1_000_000:

@@ -62,7 +62,7 @@ class Bench:
             record_bytes_max=200,
         )
         self.peering.start()
-        self.peering.allow_proposals(allowed=True)
+        self.peering.allow_own_batches(allowed=True)
 
     def change(self, membership: Membership) -> None:
         """The log's last entry holds it from now on."""
@@ -77,7 +77,7 @@ class Bench:
     def hear(self, message: Message) -> None:
         """A link has brought it."""
         driver: Any = SimpleNamespace(
-            failed=False,
+            stopped=False,
             core=self.core,
             writer=self.writer,
             links=self.links,
@@ -324,10 +324,10 @@ def test_engine_hears_of_a_lost_leader_after_an_election_timeout_once(bench: Ben
     assert bench.engine.lost == []
     for _ in range(20):
         bench.peering.tick()
-    assert (bench.engine.lost, bench.peering.lost) == ([True], True)
+    assert (bench.engine.lost, bench.peering.leaderless) == ([True], True)
     bench.core.follow(2, term=3)
     bench.peering.follow_role()
-    assert (bench.engine.lost, bench.peering.lost) == ([True, False], False)
+    assert (bench.engine.lost, bench.peering.leaderless) == ([True, False], False)
 
 
 def test_touches_wait_for_a_link_to_the_leader(bench: Bench) -> None:
