@@ -5,7 +5,7 @@ the driver was given. It must not know time, randomness, disk or network.
 """
 
 from collections.abc import Iterable
-from typing import assert_never
+from typing import NoReturn, assert_never
 
 from raftkeeper.raft.elections import Elections
 from raftkeeper.raft.errors import NotLeader, TransferInProgress, broken, invariant
@@ -206,8 +206,8 @@ class RaftCore(Elections):
     def release_notices(self) -> None:
         """No append has come soon enough: every follower hears now what is committed."""
         if self.leader is not None and self.leader.holds_notices:
-            self.leader.holds_notices = False
-            self.leader.appends_due = self.may_have_ready = True
+            self.leader.release_notices()
+            self.may_have_ready = True
 
     def change(self, change: Change, config_index: Index) -> Index:
         """Begins a change of the membership that `config_index` stands for."""
@@ -223,9 +223,8 @@ class RaftCore(Elections):
         """A follower has said why it should not lead for now; '' when it may. This leader then prefers
         others to take over, but `transfer` to that very member still works.
         """
-        progress = self.leader.followers.get(member) if self.leader else None
-        if progress is not None:
-            progress.ineligible = ineligible
+        if self.leader is not None:
+            self.leader.mark_ineligible(member, ineligible)
 
     def read_index(self, token: int) -> None:
         """Asks for a linearizable read; the token comes back in a Ready, perhaps much later."""
@@ -298,7 +297,7 @@ class RaftCore(Elections):
         self.log.compact(index)
         self.memberships.compact(index)
 
-    def _refuse(self) -> Leader:
+    def _refuse(self) -> NoReturn:
         raise NotLeader(self.leader_id)
 
     def _resign(self, leader: Leader) -> None:

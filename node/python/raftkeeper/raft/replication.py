@@ -95,6 +95,11 @@ class Replication:
             ):
                 self._notify_commit(member, progress)
 
+    def release_notices(self) -> None:
+        """The stream of writes has ended."""
+        self.holds_notices = False
+        self.appends_due = True
+
     def _notify_commit(self, member: MemberId, progress: Progress) -> None:
         """Tells a follower how much of what it has is committed."""
         state = self._state
@@ -163,6 +168,11 @@ class Replication:
         if progress.next_index == disk_read.first > self._state.log.base_index:
             self._send_append(disk_read.to, disk_read.first, found)
             progress.sent(found, self._state.commit_index)
+
+    def mark_ineligible(self, member: MemberId, ineligible: str) -> None:
+        """Keeps why a follower should not lead; '' when it may."""
+        if member in self.followers:
+            self.followers[member].ineligible = ineligible
 
     def list_followers(self) -> tuple[FollowerStatus, ...]:
         """For the administration."""

@@ -31,9 +31,8 @@ from raftkeeper.storage.recovery import (
 )
 from raftkeeper.storage.segments import SegmentMaker
 from raftkeeper.storage.snapshots import SnapshotStore
-from raftkeeper.storage.threads import Disk, Wakeup
 from raftkeeper.storage.wal import Record, read_entries
-from raftkeeper.storage.writer import Writer
+from raftkeeper.storage.writer import Disk, Wakeup, Writer
 
 _CONFIG_KIND = 3
 """The kind of records that carry memberships (EntryKind.CONFIG; storage does not know Raft)."""

@@ -13,16 +13,15 @@ import logging
 from collections.abc import Callable, Iterator
 from concurrent.futures import Executor, Future
 from pathlib import Path
-from typing import ParamSpec, Self, TypeVar
+from typing import ParamSpec, Protocol, Self, TypeVar
 
 from raftkeeper._engine import LogWriter
 from raftkeeper.storage.errors import StorageFailed
-from raftkeeper.storage.files import NO_DESCRIPTOR, Files, is_shortage
+from raftkeeper.storage.files import NO_DESCRIPTOR, DiskWrite, Files, is_shortage
 from raftkeeper.storage.hard_state import MARK_OFFSET, HardStateFile
 from raftkeeper.storage.log_scan import LogImage
 from raftkeeper.storage.options import BLOCK_BYTES_MAX, StorageOptions
 from raftkeeper.storage.segments import Segment, SegmentMaker, remove_segments
-from raftkeeper.storage.threads import Disk, Wakeup
 from raftkeeper.storage.wal import Record, Wal
 
 _log = logging.getLogger("raftkeeper.storage")
@@ -31,6 +30,24 @@ P = ParamSpec("P")
 R = TypeVar("R")
 
 _STOP = "The node stops, because nobody knows what is on the disk now. Check the disk, start again"
+
+
+class Wakeup(Protocol):
+    """How other threads wake the loop; the engine's `EventFdWakeup` or a twin of it."""
+
+    def notify(self) -> None: ...
+    def drain(self) -> None: ...
+
+
+class Disk(Protocol):
+    """What the engine's DiskThread does, and its faulty twin."""
+
+    def write_sync(
+        self, fd: int, offset: int, data: bytes, note: DiskWrite | None = None
+    ) -> int: ...
+    def done(self) -> tuple[int, str, int]: ...
+    def fsync_us(self) -> list[int]: ...
+    def close(self) -> None: ...
 
 
 class Writer(LogWriter):

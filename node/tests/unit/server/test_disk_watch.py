@@ -1,6 +1,6 @@
 """A disk that hangs is noticed, and one that is only slow is not blamed."""
 
-from raftkeeper.server.write_path.disk_watch import DiskWatch
+from raftkeeper.server.write_path.ticker import DiskWatch
 
 
 def test_a_write_that_does_not_end_is_noticed_and_its_end_too() -> None:
