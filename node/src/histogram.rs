@@ -83,11 +83,6 @@ impl Histogram {
     }
 
     #[getter]
-    fn under_way(&self) -> usize {
-        self.begun.len()
-    }
-
-    #[getter]
     fn average(&self) -> f64 {
         if self.count == 0 { 0.0 } else { self.total as f64 / self.count as f64 }
     }

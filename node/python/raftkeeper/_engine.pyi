@@ -793,8 +793,6 @@ class Histogram:
     def end(self, number: int, now_us: int) -> None:
         """Adds the durations of all steps up to this number."""
 
-    under_way: Final[int]
-    """How many steps are being timed."""
     average: Final[float]
     """The mean of the values, 0 without any."""
     def quantile(self, share: float) -> int:

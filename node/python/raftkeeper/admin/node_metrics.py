@@ -255,7 +255,7 @@ def read_zookeeper_numbers(
         ("snap_count", "diff_count", "ensemble_auth_success", "ensemble_auth_fail"), 0
     )
     if parts.core.members:
-        received = driver.entry_bytes.count - driver.entries_proposed
+        received = max(driver.entry_bytes.count + driver.replayed - driver.commit.count, 0)
         numbers["learner_commit_received_count"] = received
         numbers["learner_proposal_received_count"] = received
     if parts.links is not None:

@@ -57,11 +57,6 @@ class DriverMetrics:
     """Of each entry that was applied at once."""
 
     @property
-    def entries_proposed(self) -> int:
-        """By this member, as the leader."""
-        return self.commit.count + self.commit.under_way
-
-    @property
     def bytes_applied(self) -> int:
         """Of all entries."""
         return self.entry_bytes.total + self.bytes_replayed
