@@ -6,40 +6,35 @@ from pathlib import Path
 import pytest
 
 from raftkeeper.testing import client_wire as wire
-from raftkeeper.testing.memory_nodes import Nodes, running_nodes
+from raftkeeper.testing.memory_nodes import running_nodes
 
 ARCHITECTURE = Path(__file__).resolve().parents[4] / "ARCHITECTURE.md"
 STEP = re.compile(r"^\| \d+ \| (leader|follower) \| `([\w/]+\.py)` `([\w.]+)` \|", re.MULTILINE)
 
-LEADER_FUNCTIONS_MAX = 25
-FOLLOWER_FUNCTIONS_MAX = 19
-"""As many as there are. Whoever takes steps out of the way lowers them."""
 
-
-@pytest.fixture
-def calls() -> dict[int, list[str]]:
-    """The functions of each member that a create at the leader calls. The fourth one: by then nothing is done for the
-    first time.
+def trace_create(member: int) -> dict[int, list[str]]:
+    """The functions of each member that a create at this member calls; member 1 leads. It is the fourth create: by then
+    nothing is done for the first time.
     """
     with running_nodes(3) as nodes:
-        conn = nodes.leader.connect()
+        node = nodes.all[member - 1]
+        conn = node.connect()
         nodes.settle()
-        for number in range(3):
-            create(nodes, conn, number)
-        return nodes.trace(lambda: create(nodes, conn, 3))
+
+        def create(xid: int) -> None:
+            node.answers.clear()
+            node.feed(conn, wire.request(xid, wire.CREATE, wire.create_body(f"/n{xid}", b"x")))
+            nodes.settle()
+            assert [reply.error for reply in wire.parse_replies(b"".join(node.answers))] == [0]
+
+        for xid in (1, 2, 3):
+            create(xid)
+        return nodes.trace(lambda: create(4))
 
 
-def create(nodes: Nodes, conn: int, number: int) -> None:
-    """Creates a znode, and waits for the answer."""
-    nodes.leader.answers.clear()
-    request = wire.request(number + 1, wire.CREATE, wire.create_body(f"/n{number}", b"x"))
-    nodes.leader.feed(conn, request)
-    nodes.settle()
-    assert [reply.error for reply in wire.parse_replies(b"".join(nodes.leader.answers))] == [0]
-
-
-def test_architecture_tells_the_life_of_a_write(calls: dict[int, list[str]]) -> None:
+def test_architecture_tells_the_life_of_a_write() -> None:
     """Each member comes through the functions of the table, in their order."""
+    calls = trace_create(1)
     steps = STEP.findall(ARCHITECTURE.read_text())
     assert len(steps) > 10
     for member, calls_of_member in ((1, calls[1]), (2, calls[2])):
@@ -49,10 +44,17 @@ def test_architecture_tells_the_life_of_a_write(calls: dict[int, list[str]]) -> 
                 assert f"{path}:{function}" in rest, f"{function} is not where the table says"
 
 
-def test_write_passes_through_few_functions(calls: dict[int, list[str]]) -> None:
-    """What a write costs is mostly their number."""
-    leader, follower = (
-        {call for call in calls[member] if "<locals>" not in call} for member in (1, 2)
-    )
-    assert len(leader) <= LEADER_FUNCTIONS_MAX
-    assert len(follower) <= FOLLOWER_FUNCTIONS_MAX
+@pytest.mark.parametrize(
+    ("row", "client_at", "member"),
+    [
+        ("the leader, for its own client", 1, 1),
+        ("a follower, for that client", 1, 2),
+        ("a follower, for its own client", 2, 2),
+        ("the leader, for that client", 2, 1),
+    ],
+)
+def test_write_passes_through_few_functions(row: str, client_at: int, member: int) -> None:
+    """What a write costs is mostly their number. So whoever adds one has to say it in ARCHITECTURE.md."""
+    functions = {call for call in trace_create(client_at)[member] if "<locals>" not in call}
+    files = {call.partition(":")[0] for call in functions}
+    assert f"| {row} | {len(functions)} | {len(files)} |" in ARCHITECTURE.read_text().splitlines()
