@@ -315,7 +315,7 @@ def _reading(parts: dict[str, Measured]) -> str:
         "- mixed: create 1 %, delete 1 %, set 8 %, get 45 %, list 45 % of 100 children whose names"
         " have 50 bytes. Gets and sets choose among 1,000 znodes.\n"
         "- All servers and the load share the machine's processors; all sync every batch to the"
-        " same disk. ZooKeeper runs with its defaults but for the heap and the limit of connections.\n"
+        " same disk. ZooKeeper runs with its defaults except for the heap and the limit of connections.\n"
         "- Three nodes: connections go to each of the three in turn, leader or not.\n"
         "- CPU is that of the server's process, user and system, all threads; of three, the sum.\n"
         "- How long writes stand still when the leader goes is in [failover.md](failover.md).\n"

@@ -1,4 +1,4 @@
-//! The engine's bindings for Python: they convert, and decide nothing.
+//! The engine's bindings for Python: they convert and move bytes, and decide nothing.
 mod clients;
 mod clock;
 mod describe;

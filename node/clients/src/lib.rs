@@ -29,7 +29,7 @@ mod shared_engine;
 mod stream;
 mod tls;
 
-/// The model check of `shared_engine.rs` puts other ones in their place.
+/// The model check of `shared_engine.rs` replaces these locks and atomics by those of loom.
 mod sync {
     pub use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
     pub use std::sync::{Mutex, MutexGuard};

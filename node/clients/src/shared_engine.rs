@@ -4,6 +4,15 @@
 //! cause an answer: the loop's thread applies the writes of all clients. Each client must get its answers in the order
 //! in which the engine made them, and no thread may wait for a socket while it holds the engine.
 //!
+//! **The obvious way fails.** It is to hold the lock for the engine alone, and to hand the answers over afterwards:
+//!
+//! ```text
+//! loop's thread   [ applies write 1 ]                            puts answer 1 into the mailbox
+//! I/O thread                          [ does read 2 ] sends answer 2                            sends answer 1
+//! ```
+//!
+//! The same happens if answer 1 is in the mailbox in time, and the I/O thread looks there too late.
+//!
 //! **Two rules keep the order.**
 //! 1. A thread that takes answers out of the engine holds the lock. It puts answers for other threads into their
 //!    mailboxes before it releases the lock. So each mailbox has the order of the engine.
@@ -19,7 +28,8 @@
 //! `io_turn`, then `next`, then the engine. The loop's thread needs only the last two. While an I/O thread has the
 //! engine, all other I/O threads wait at `io_turn`, and the loop's thread waits alone at the engine.
 //!
-//! The model check in `tests/model.rs` runs this file with all orders of a few threads.
+//! The model check in `tests/model.rs` runs this file with all orders of a few threads. `tests/bugs.rs` has both
+//! mistakes. Source: ADR 12, and "Consistency Guarantees" in ZooKeeper's guide for programmers.
 
 use std::process::abort;
 use std::sync::OnceLock;

@@ -1,7 +1,9 @@
 """The Rust engine's bindings for Python (documentation for Python readers; checked by stubtest).
 
 Calls are few and coarse: whole socket reads and whole batches go in, whole replies come out.
-Nothing here reads a clock or a random number: time and secrets are passed in.
+The engine reads no clock and no random number: time and secrets are passed in.
+
+An attribute that is `Final` cannot be set from Python. Its value may change.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -71,7 +73,7 @@ class Engine:
     def feed(self, conn: int, data: bytes, now_us: int) -> bytes:
         """Takes one socket read; returns the replies that are ready now (may be empty).
 
-        Reads that wait for nothing are answered here; writes are gathered for `take_entry`; reads
+        Reads that wait for nothing are answered here; writes are gathered for `next_batch`; reads
         behind a write of the same connection wait for it. `now_us` is a monotonic clock.
         Look at `wants` afterwards. A malformed frame closes its connection, through `take_actions`.
 
@@ -760,11 +762,8 @@ class MessageStream:
 
 # ---- time -----------------------------------------------------------------------------------------------------------
 
-def monotonic_us() -> int:
-    """The clock of `time.monotonic`, in microseconds."""
-
-def wall_ms() -> int:
-    """Milliseconds since 1970."""
+def monotonic_us() -> int: ...
+def wall_ms() -> int: ...
 
 @final
 class Histogram:

@@ -96,7 +96,7 @@ def test_stories_cover_every_opcode() -> None:
 
 
 def test_stories_cover_every_error_a_client_can_get() -> None:
-    """ZooKeeper gave each of its error codes, but for those that have a reason above."""
+    """ZooKeeper gave each of its error codes, except for those that have a reason above."""
     seen = {code for story in read_coverage().values() for code in story["errors"]}
     assert seen == set(ERRORS) - set(UNREACHABLE)
 

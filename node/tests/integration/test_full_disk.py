@@ -83,7 +83,7 @@ def test_node_without_descriptors_refuses_writes_and_heals(tmp_path: Path) -> No
 
 
 def fill(ballast: Path, disk: Path) -> None:
-    """Takes what is free, but for less than a segment."""
+    """Takes what is free, except for less than a segment."""
     with ballast.open("wb") as file:
         free = os.statvfs(disk).f_bavail * os.statvfs(disk).f_frsize
         file.write(b"\0" * max(0, free - 4 * MIB))

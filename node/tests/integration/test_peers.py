@@ -120,7 +120,7 @@ async def test_a_name_is_looked_up_at_every_attempt(monkeypatch: pytest.MonkeyPa
     asked = []
 
     class Resolving:
-        """The loop, but for names."""
+        """The loop, except for names."""
 
         def __getattr__(self, name: str) -> object:
             return getattr(loop, name)

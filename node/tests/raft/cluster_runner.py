@@ -26,7 +26,7 @@ from=M to=M kind=Name.
     crash M / restart M        what was not persisted is gone
     copy M / put_back M        of its disk / M, which has crashed, starts on that copy
     lose M 7                   M's disk, while it is crashed, loses its entries from 7 on, and it knows
-    snapshot M keep=2          of the applied state; the log before goes, but for `keep` entries
+    snapshot M keep=2          of the applied state; the log before goes, except for `keep` entries
     fetch M                    the snapshot M was told to fetch arrives, is durable and offered to it
     state M… / log M           the numbers / the entries
     followers M                what M, which leads, knows of the others

@@ -13,7 +13,7 @@ harness plays disk and state machine of one member by hand, so that every order 
     apply                       all that Readys have brought as committed is applied; the core is told
     run                         ready, persist and apply until nothing more comes up
     crash                       memory is gone; what `persist` did not cover too
-    snapshot keep=2             of the applied state, durable; the log before it is purged but for `keep`
+    snapshot keep=2             of the applied state, durable; the log before it is purged except for `keep`
     state                       the core's numbers
 """
 

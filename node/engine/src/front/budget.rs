@@ -25,6 +25,8 @@
 //! | answers that clients have not taken | 1/4 | the first in the queue is closed, if the whole bound is used up too |
 //! | input: unfinished requests, and requests behind such answers | 1/8 | the same, with a queue of its own |
 //! | requests that wait for the log | 1/8 | requests are left in their sockets until the log has taken some |
+//!
+//! Source: the queue is the rule *least recently used* of caches, with progress in the place of use.
 
 use std::collections::BTreeSet;
 

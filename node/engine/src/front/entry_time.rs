@@ -17,6 +17,8 @@
 //! ```
 //!
 //! If the two are more than an hour apart, one clock is wrong, and nobody knows which. Then the wall clock is taken.
+//!
+//! Source: NTP corrects a clock in the same two ways. It *slews* a small error and *steps* a large one (RFC 5905).
 
 use crate::machine::BEHIND_MS_MAX;
 

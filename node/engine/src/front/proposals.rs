@@ -1,6 +1,6 @@
 //! On a leader: the batches that wait for the next entry, its own and those that followers have forwarded.
 //!
-//! They leave in the order in which they came. The queue is bounded by what each member may keep unsettled. The driver
+//! They leave in the order in which they came. The queue is bounded by what each member may keep unsettled. The batcher
 //! decides when an entry leaves (`server/write_path/batchers.py`); this file tells it whether anybody is missing.
 
 use std::collections::{BTreeMap, VecDeque};

@@ -35,7 +35,7 @@ impl<'a> CheckNotExists<'a> {
     }
 }
 
-/// A check that compares the whole `Stat`, but for the fields that are −1.
+/// A check that compares the whole `Stat`, except for the fields that are −1.
 #[derive(Clone, Copy, Debug)]
 pub struct CheckStat<'a> {
     check: Check<'a>,

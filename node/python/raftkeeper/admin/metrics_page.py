@@ -114,7 +114,7 @@ OWN = {
     "held_requests_bytes": "Requests that wait for the log",
     "held_watches_bytes": "Memory of watches",
     "http_connections_evicted": "Sockets of the HTTP and admin ports closed because too many were open",
-    "log_block_seconds": "Time from the proposal of a batch to its durability",
+    "log_block_seconds": "Time from handing entries to the log until they are durable",
     "log_fsync_seconds": "Time of one fdatasync of the log",
     "loop_stalls": "Ticks of the event loop that came more than a second late",
     "memory_bytes": "Memory of the engine's tables",

@@ -4,7 +4,7 @@
     request = session i64, length i32 and, on the wire's terms: xid i32, op i32, body;
               then, in newer releases: time i64, zxid i64, digest version u8, digest u64, more
 
-Numbers are little-endian but for those of the wire. A record with an index that was there before replaces it and
+Numbers are little-endian except for those of the wire. A record with an index that was there before replaces it and
 everything behind it: a leader had other entries. So the files are read twice, first to learn which records count.
 """
 

@@ -4,7 +4,7 @@
     entry   = term u64, index u64, length u32, CRC u32, kind u8, content
     request = session i64, then, on the wire's terms: length i32, xid i32, op i32, body, time i64
 
-Numbers are little-endian but for those of the wire and the time.
+Numbers are little-endian except for those of the wire and the time.
 """
 
 import struct

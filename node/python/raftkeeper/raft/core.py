@@ -58,8 +58,8 @@ class RaftCore(Elections):
     def __init__(self, config: RaftConfig, initial: InitialState) -> None:
         super().__init__(config, initial)
         self.may_have_ready = False
-        """The next Ready may bring something. Most calls say so without looking. In a stream of writes each member
-        acknowledges each entry, and not all of that changes anything: `step` and `persisted` look.
+        """False: the next Ready is empty. Most calls always set it. `persisted` and replies to appends set it only
+        when there may be work, because most of them change nothing.
         """
         # What the driver has been given already.
         self._given_hard_state = initial.hard_state

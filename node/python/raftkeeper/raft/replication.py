@@ -14,8 +14,13 @@ The other simple way is to tell it with appends and heartbeats only. But then a 
 answer until somebody else writes.
 
 So in a stream of writes only those followers get notices whose clients wait for the entry. The others hear with the
-next append. The driver says what is a stream, and ends the wait if no append comes (`RaftCore.release_notices`).
+next append. The batcher says what is a stream, and ends the wait if no append comes (`RaftCore.release_notices`).
 Notices are never needed: Raft allows every message to be lost.
+
+    leader     append 7 ──► 7 is committed ──► append 8, "7 is committed" ──► 8 is committed ── no append comes
+    follower                hears nothing      applies 7                      hears nothing      notice: applies 8
+
+Source: Raft, section 5.3, where appends and heartbeats carry the commit index. The wait is our own addition.
 """
 
 from collections.abc import Iterable

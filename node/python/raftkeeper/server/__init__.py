@@ -1,7 +1,8 @@
-"""The running node. The event loop, sockets, timers and threads live here and nowhere else.
+"""The running node. It has the event loop and its timers. The sockets of clients are in `node/clients`.
 
     settings     the configuration file, and what each part of a node takes of it
     clients      the way to the threads that serve clients
+    logins       who a client is, by SASL
     write_path   what a write passes, from a client's request to its answer
     ensemble     what a node does because there are other members
     peers        the links to them

@@ -1,4 +1,4 @@
-"""The only place of the node that asks what time it is.
+"""The only place of the node's Python that asks what time it is.
 
 Wall time is stamped into log entries (ctime, mtime, TTLs); monotonic time drives timeouts and
 latencies. Everything else gets its time handed in, so that tests can hold the clock.

@@ -77,7 +77,7 @@ SNAPSHOT_RETRY_S: Final = 60.0
 
 RESTORE_SLICE_US: Final = 5_000
 RESTORE_PAUSE_S: Final = 0.005
-"""Another member's snapshot is loaded in slices of the one with pauses of the other: at most half of
+"""Another member's snapshot is loaded in slices, with a pause behind each. That takes at most half of
 a processor, which the members that serve may share, and votes are answered in between."""
 
 RESTORE_CHECK_ZNODES: Final = 5_000
@@ -115,7 +115,7 @@ TIMER_US_MIN: Final = 1_000
 """Loops count in milliseconds. A shorter timer would be due at once, again and again."""
 
 STREAM_GAP_US: Final = 2_000
-"""Entries that follow each other as soon are a stream, in which the next one is about to come. One
+"""Entries at most this far apart are a stream, in which the next one is about to come. One
 client that waits for each answer makes one in 0.5 to 1 ms."""
 
 COMMIT_NOTICE_WAIT_US: Final = 2_000

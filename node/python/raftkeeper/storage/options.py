@@ -20,7 +20,7 @@ ZERO_WRITE_BYTES = MIB // 16
 looks at a whole piece. Measured on ext4: a block takes 52 µs of CPU in pieces of 1 MiB, and 42 µs in small ones."""
 
 SNAPSHOT_SYNC_BYTES = 4 * MIB
-"""A snapshot is synced after every so many bytes, for the same reason."""
+"""A snapshot is synced after every so many bytes, so that writes of the log never wait behind all of it."""
 
 SNAPSHOT_PIECE_BYTES_MAX = 256 * MIB
 """The longest piece that a snapshot may claim to hold; a length beyond it is damage."""

@@ -191,7 +191,7 @@ class Machine:
     def _stop_on_disk_error(self, error: Exception) -> None:
         """A process that stops on an error of the disk does as it should, if there was one.
 
-        A full disk is none, but for a process that only starts.
+        A full disk is none, except for a process that only starts.
         """
         is_starting = getattr(self.node, "core", None) is None
         if is_starting and self.files_before_loss is not None and WAY_BACK in str(error):

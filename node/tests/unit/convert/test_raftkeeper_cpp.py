@@ -145,7 +145,7 @@ def test_log_that_lacks_a_committed_entry_is_refused(tmp_path: Path) -> None:
 
 
 def test_damaged_log_is_refused(tmp_path: Path) -> None:
-    """Whatever bit changes in a committed entry, but for its term, which nothing guards."""
+    """Whatever bit changes in a committed entry, except for its term, which nothing guards."""
     file, chance = tmp_path / "log_1_open_20260102030405", random.Random(3)
     whole = writer.LOG_HEAD + entry(1) + entry(2) + entry(3)
     for _ in range(200):

@@ -169,7 +169,7 @@ class Member:
         self.alive.entries_read(disk_read, found)
 
     def snapshot(self) -> None:
-        """Of the applied state; the log goes, but for a tail that a living follower needs."""
+        """Of the applied state; the log goes, except for a tail that a living follower needs."""
         core = self.alive
         index = core.applied_index
         if index > self.disk.snapshot.index:

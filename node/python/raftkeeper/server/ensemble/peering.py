@@ -68,7 +68,7 @@ class Peering:
         self.may_serve = False
         """This node's state is known to be as new as it must be; then its batches may go out."""
         self.has_others = False
-        """Whether there are other members, kept because it is asked with every batch."""
+        """Whether there are other members."""
         self.elections = ElectionMetrics()
         self.leaderless = False
         """No leader was heard of for an election timeout."""
@@ -179,7 +179,7 @@ class Peering:
             self.links.send_eligibility(self._core.leader_id, self._core.term, ineligible)
 
     def connect_new_members(self) -> None:
-        """After each Ready: connects to a new member as soon as its id is final. The first message binds a
+        """Connects to a new member as soon as its id is final. The first message binds a
         waiting node to its id, and that cannot be taken back if the entry with the id is cut off.
         """
         if self._joining and self._choose_linked() != self._linked:
@@ -226,7 +226,7 @@ class Peering:
             self._core.mark_ineligible(sender, ineligible)
 
     def link_up(self, member: MemberId) -> None:
-        """It knows nothing of what was sent over an earlier one."""
+        """A link is new. All unsettled batches must be sent over it again."""
         self._engine.forget_link(member)
         if member == self._core.leader_id and self.batcher is self._following:
             self._following.send_again()
@@ -269,7 +269,7 @@ class Peering:
         self._choose_batcher()
 
     def _choose_linked(self) -> dict[MemberId, Member]:
-        """All others, but for those that are not certain to become members under their ids."""
+        """All others, except for those that are not certain to become members under their ids."""
         core = self._core
         known = core.confirmed_members() - {core.config.member_id}
         return {member.id: member for member in core.membership.members if member.id in known}

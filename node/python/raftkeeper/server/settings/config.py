@@ -2,7 +2,7 @@
 
 Every key has a default, a range and a sentence that says why; the reference page and
 `raftkeeper server --help` are printed from here. This module reads nothing: see `sources`.
-The serving process must not import it but for annotations: see `handover`.
+The serving process must not import it except for annotations: see `handover`.
 """
 
 import ipaddress

@@ -141,7 +141,7 @@ def begin_successor(
     """The engine's state takes the place of all data in the directory, as if applied up to an entry of `term`.
 
     Returns where the old data are now; the directory's own path where there were none. The engine must not be
-    used afterwards, but for metrics. Raises EngineError when it holds no state.
+    used afterwards, except for metrics. Raises EngineError when it holds no state.
     """
     engine.become_successor(
         cluster_id=identity.cluster_id,

@@ -87,7 +87,7 @@ class Applier:
         began_us = self._clock.now_us()
         for position, (index, _, kind, payload) in enumerate(entries):
             if not engine.apply(index, payload if kind == BATCH else b"", began_us):
-                # Nothing waits before the rest.
+                # This entry needs more turns. It waits, and so do those behind it.
                 rest = entries[position:]
                 self._waiting.append(_Stretch(index, rest[-1].index, iter(rest)))
                 self._work_soon()

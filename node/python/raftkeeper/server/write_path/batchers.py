@@ -98,6 +98,7 @@ class LeaderBatcher:
     ) -> None:
         self.has_followers = False
         self.unsettled_bytes_max = 0
+        """0 while the batches of this node's own clients must wait."""
         self._engine = engine
         self._core = core
         self._writer = writer
@@ -158,6 +159,7 @@ class ForwardingBatcher:
         metrics: DriverMetrics,
     ) -> None:
         self.unsettled_bytes_max = 0
+        """0 while the batches of this node's own clients must wait."""
         self._engine = engine
         self._core = core
         self._links = links

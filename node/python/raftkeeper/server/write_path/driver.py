@@ -1,4 +1,4 @@
-"""The only caller of the Raft core, the log's writer and `Engine.apply`: it decides what comes when.
+"""Joins the stages of a write, and decides what comes when. Only this file takes Readys from the core.
 
     requests gathered → a batch → proposed (a follower forwards it to the leader) → written and fsynced
     → committed → applied → one write for each socket
@@ -6,7 +6,7 @@
 What arrives while a batch is under way is the next batch. Everything here is synchronous and runs on
 the loop's thread; it suspends nothing, so no state is ever half changed. It must never acknowledge
 what is not durable on a majority, and never go on after a failed fsync. What a node does because
-there are others is in `ensemble`; a node that is alone passes it by.
+there are others is in `ensemble`.
 """
 
 import random
@@ -103,7 +103,7 @@ class Driver:
         self._make_other_parts(first_entry, snapshots)
 
     def _make_stages(self, randint: RandInt, record_bytes_max: int) -> None:
-        """What each write passes beside core and writer. `peering` has the batcher of the current role."""
+        """Makes the stages that every write goes through. `peering` has the batcher of the current role."""
         engine, core, writer = self.engine, self.core, self.writer
         loop, clock = self._loop, self._clock
         self.peering = Peering(
@@ -137,7 +137,7 @@ class Driver:
     def _make_other_parts(
         self, first_entry: Callable[[], bytes], snapshots: Snapshots | None
     ) -> None:
-        """What a stream of writes passes by."""
+        """Makes the parts that ordinary writes do not use."""
         engine, core, loop, clock = self.engine, self.core, self._loop, self._clock
         self.catch_up_reads = CatchUpReads(self, loop, clock)
         self.barriers = Barriers(engine, core)
@@ -184,7 +184,7 @@ class Driver:
         self.stopped = True
 
     def schedule(self) -> None:
-        """The core or the engine got some input: what follows from it is done at the end of this loop turn."""
+        """The core or the engine got some input: what follows from it is done in the next turn of the loop."""
         if not self._due:
             self._due = True
             self._loop.call_soon(self.guarded, self._serve_engine)
@@ -259,9 +259,10 @@ class Driver:
         self.advance()
 
     def advance(self) -> None:
-        """Moves all writes on as far as they can go now. Each step of the driver ends with this.
+        """Moves all writes on as far as they can go now.
 
-        A batch leaves only when the core has no Ready left. So the batcher is always the one of the current role.
+        When the core has no Ready left, the batcher may let the next batch leave, which brings another Ready. So
+        every change of the role is handled before a batcher is called.
         """
         core, engine, applier = self.core, self.engine, self.applier
         while core.may_have_ready or (
@@ -356,8 +357,7 @@ class Driver:
     def guarded(self, step: Callable[..., object], *arguments: object) -> None:
         """Runs one step; whatever fails in it is the end of this node, said once.
 
-        A lost leadership is not caught on its way: who proposes is asked first, in the same turn, and a
-        batch that was taken out of the engine must be in the log or the node's last one.
+        The batcher looks at `may_propose` first. So NotLeader is a bug here, and stops the node too.
         """
         if self.stopped:
             return

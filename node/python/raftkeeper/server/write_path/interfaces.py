@@ -90,7 +90,7 @@ class DataFaults(Protocol):
 
 
 class PeerLinks(Protocol):
-    """The connections to the other members. What cannot be sent is dropped, but for batches."""
+    """The connections to the other members. What cannot be sent is dropped, except for batches."""
 
     def set_members(self, members: Mapping[MemberId, Member], level: int) -> None:
         """Everyone to talk to, without this member. New ones are dialled, others dropped. Who speaks

@@ -62,7 +62,7 @@ class ServingGate:
         """Why this member will never serve again; '' while it belongs to the ensemble."""
 
     def begin(self) -> None:
-        """Once the state is as new as it was anywhere when this was asked, and has its secret."""
+        """Lets clients in when this node has caught up. A new ensemble's leader first proposes the bootstrap entry."""
         core, engine = self._core, self._engine
         if self.removed:
             return

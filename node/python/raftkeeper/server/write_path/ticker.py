@@ -1,6 +1,6 @@
 """The ticks of a node: short ones for the Raft core, and every quarter of a second the rest.
 
-A node that is alone needs the long ones only. A tick that comes late counts once, so a stall of the
+A node that is alone needs the slow ones only. A tick that comes late counts once, so a stall of the
 machine neither starts an election by itself nor expires a session.
 """
 

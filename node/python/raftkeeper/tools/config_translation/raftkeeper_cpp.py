@@ -17,7 +17,7 @@ from raftkeeper.tools.config_translation.translation import (
 SETTINGS = "keeper.raft_settings"
 
 WORDS = "conf cons crst envi ruok srst srvr stat wchs dirs mntr isro lgif rqld ydld uptm csnp"
-"""Four-letter words that it answers unless told otherwise, but for those about its memory allocator."""
+"""Four-letter words that it answers unless told otherwise, except for those about its memory allocator."""
 
 UNUSED: UnusedTable = (
     (

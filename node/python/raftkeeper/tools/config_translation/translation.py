@@ -183,5 +183,5 @@ def _on_one_line(text: str) -> str:
 
 
 def _toml(value: object) -> str:
-    """JSON's strings, numbers and lists are TOML's too, but for one character."""
+    """JSON's strings, numbers and lists are TOML's too, except for one character."""
     return json.dumps(value, ensure_ascii=False).replace("\x7f", "\\u007f")

@@ -146,7 +146,7 @@ def _put_storage(translation: Translation, reader: SettingReader, data_dir: Path
     if reader.number("autopurge.purgeInterval", 0) <= 0:
         translation.changes.append(
             "autopurge.purgeInterval is not set: ZooKeeper kept all snapshots and logs; here old ones "
-            "are always removed, but for the last snapshot.retain"
+            "are always removed, except for the last snapshot.retain"
         )
 
 

@@ -12,7 +12,7 @@ USERS = {"chris": "secret", "zoë": "œuf"}
 
 
 def answer(exchange: PasswordExchange, user: str, password: str, **changed: str) -> bytes:
-    """What an honest client sends, but for `changed`."""
+    """What an honest client sends, except for `changed`."""
     nonce = re.search(rb'nonce="([^"]+)"', exchange.step(b"").token)
     assert nonce
     fields = {

@@ -23,7 +23,7 @@ class Ensemble:
         self._capsys = capsys
 
     def translate(self, text: str, own_number: int = 0) -> Translated:
-        """The text is zoo.cfg but for dataDir."""
+        """The text is zoo.cfg except for dataDir."""
         if own_number:
             (self.data / "myid").write_text(f"{own_number}\n")
         file = self.folder / "zoo.cfg"
