@@ -223,6 +223,11 @@ impl Engine {
     }
 
     #[getter]
+    fn has_own_writes(&mut self) -> bool {
+        self.with(Front::has_own_writes)
+    }
+
+    #[getter]
     fn batches_unsettled(&mut self) -> usize {
         self.with(|front| front.unsettled_batches().len())
     }

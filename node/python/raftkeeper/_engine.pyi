@@ -185,7 +185,7 @@ class Engine:
         """
 
     batches_unsettled: Final[int]
-    """How many there are."""
+    has_own_writes: Final[bool]  # gathered, or in an unsettled batch
     def unsettled_batches(self) -> list[tuple[int, bytes]]:
         """All of them, in order, to be sent again to every new leader and over every new connection to it. A batch that
         comes twice is applied once, on every node alike. A leader proposes its own ones again when it is elected.

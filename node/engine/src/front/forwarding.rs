@@ -70,6 +70,11 @@ impl Front {
         &self.unsettled.batches
     }
 
+    /// Whether writes of this node's clients are gathered or under way.
+    pub fn has_own_writes(&mut self) -> bool {
+        !(self.batches.is_empty() && self.unsettled_batches().is_empty())
+    }
+
     fn forget_settled(&mut self) {
         let settled = self.batches_settled();
         let Self { unsettled: PendingBatches { batches, bytes }, .. } = self;

@@ -261,6 +261,8 @@ class Node:
 
         def on_fatal(error: BaseException) -> None:
             self._fatal = error
+            # A driver that has stopped does not drain the eventfd, so the loop would spin.
+            asyncio.get_running_loop().remove_reader(self._notify_fd)
             stop.request("failure")
 
         return Driver(
@@ -355,10 +357,10 @@ class Node:
     async def _end(self, parts: NodeParts) -> int:
         """Stops in order; what is acknowledged is durable by then in any case."""
         self._view.stopping = "stopping"
-        failure = self._fatal
-        if failure is None:
+        if self._fatal is None:
             await drain(parts, snapshot=self._config.snapshot.on_exit)
-        else:
+        failure = self._fatal  # it may have come during the drain
+        if failure is not None:
             self._view.failure = str(failure)
             parts.clients.cut_off()
             if isinstance(failure, AcknowledgedEntryLost):

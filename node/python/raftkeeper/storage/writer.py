@@ -128,8 +128,8 @@ class Writer(LogWriter):
     # -- housekeeping
 
     def tick(self) -> None:
-        """Tries again what the files thread could not do, and now and then makes the mark of the log's
-        end durable.
+        """Takes over what the files thread has removed, tries again what it could not do, and now and then makes
+        the mark of the log's end durable.
         """
         self._check_threads()
         self._make_spare()

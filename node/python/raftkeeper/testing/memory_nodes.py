@@ -53,13 +53,13 @@ class Loop:
 
     def __init__(self) -> None:
         self.soon: deque[tuple[Callable[..., object], tuple[object, ...]]] = deque()
-        self._later: list[tuple[Callable[..., object], tuple[object, ...]]] = []
+        self.later: list[tuple[Callable[..., object], tuple[object, ...]]] = []
 
     def call_soon(self, callback: Callable[..., object], *args: object) -> None:
         self.soon.append((callback, args))
 
     def call_later(self, delay: float, callback: Callable[..., object], *args: object) -> None:
-        self._later.append((callback, args))
+        self.later.append((callback, args))
 
     def turn(self) -> None:
         """Does what is due, and not what that adds."""
@@ -69,8 +69,8 @@ class Loop:
 
     def pass_time(self) -> None:
         """Everything that was due later is due."""
-        self.soon += self._later
-        self._later.clear()
+        self.soon += self.later
+        self.later.clear()
 
 
 class Disk:

@@ -48,9 +48,14 @@ class FakeEngine:
 
     batches_unsettled = 0
 
+    @property
+    def has_own_writes(self) -> bool:
+        return bool(self.gathered or self.batches_unsettled)
+
     def next_entry(self, now_ms: int, unsettled_bytes_max: int) -> tuple[bytes, list[int]] | None:
         if not self.gathered or not unsettled_bytes_max:
             return None
+        self.batches_unsettled += 1
         gathered, self.gathered = self.gathered, []
         return b";".join(b"%d=%b" % item for item in gathered), []
 
@@ -65,6 +70,7 @@ class FakeEngine:
         if payload == b"bootstrap":
             self.bootstrapped = True
         elif payload:
+            self.batches_unsettled -= 1
             for item in payload.split(b";"):
                 conn, _, data = item.partition(b"=")
                 self.replies.append((int(conn), data.lower()))

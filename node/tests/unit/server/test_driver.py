@@ -11,10 +11,12 @@ import pytest
 from tests.unit.server.fakes import FakeEngine, FakeWriter
 
 from raftkeeper.raft import HardState, InitialState, Membership, RaftConfig, RaftCore
+from raftkeeper.server import limits
 from raftkeeper.server.write_path.driver import Driver
 from raftkeeper.server.write_path.ticker import Ticker
 from raftkeeper.storage import StorageFailed
-from raftkeeper.testing.memory_nodes import FakeClock
+from raftkeeper.testing import client_wire as wire
+from raftkeeper.testing.memory_nodes import FakeClock, running_nodes
 
 
 class FakeClients:
@@ -236,3 +238,44 @@ async def test_quiet_means_nothing_gathered_and_nothing_under_way(bench: Bench) 
     assert not bench.driver.is_idle
     await bench.fsync()
     assert bench.driver.is_idle
+
+
+WRITE = wire.request(1, wire.SET_DATA, wire.set_body("/", b""))
+
+
+@pytest.mark.parametrize("member", [1, 2])
+def test_batch_that_had_to_wait_leaves_without_another_request(member: int) -> None:
+    """And without a tick, on the leader and on a follower: one of two prompt clients does not come back."""
+    with running_nodes(3) as nodes:
+        node = nodes.all[member - 1]
+        node.loop.later.clear()  # no more ticks
+        conns = [node.connect(), node.connect()]
+        for _ in range(200):
+            nodes.settle()
+            for conn in conns:
+                node.feed(conn, WRITE)
+        nodes.settle()
+        node.answers.clear()
+        node.feed(conns[0], WRITE)
+        nodes.settle()
+        assert not node.answers
+        node.clock.us += limits.BATCH_SPACING_US
+        node.loop.pass_time()
+        nodes.settle()
+        assert len(node.answers) == 1
+
+
+def test_leader_that_stops_does_not_wait_for_writes_of_followers() -> None:
+    """Their clients go on writing, and the next leader takes what is left."""
+    with running_nodes(3) as nodes:
+        nodes.all[1].connect()
+        nodes.all[1].wake()
+        nodes.leader.wake()
+        assert nodes.leader.core.commit_index < nodes.leader.core.last_index
+        nodes.leader.core.transfer(3)
+        nodes.all[2].connect()
+        nodes.all[2].wake()
+        nodes.leader.wake()
+        assert nodes.leader.engine.wants
+        assert nodes.leader.driver.is_idle
+        assert not nodes.all[2].driver.is_idle

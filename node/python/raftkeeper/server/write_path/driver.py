@@ -235,13 +235,8 @@ class Driver:
 
     @property
     def is_idle(self) -> bool:
-        """Whether nothing is gathered or under way."""
-        return (
-            self.writer.idle
-            and not self.engine.wants & WANTS_BATCH
-            and self.applier.is_empty
-            and not self.engine.batches_unsettled
-        )
+        """Whether no write of this node's clients is gathered or under way. Those of other members may never end."""
+        return not self.engine.has_own_writes and self.applier.is_empty
 
     # ---- one turn of the loop --------------------------------------------------------------------
 

@@ -236,7 +236,7 @@ def test_batches_grow_while_two_are_under_way(bench: Bench) -> None:
     assert not bench.propose(b"d")
 
 
-def test_batch_that_had_to_wait_leaves_without_another_request(bench: Bench) -> None:
+def test_batch_that_waits_has_one_timer(bench: Bench) -> None:
     """A prompt client that does not come back is awaited for a moment only."""
     bench.core.lead(term=6)
     bench.peering.follow_role()
