@@ -7,7 +7,8 @@ from contextlib import asynccontextmanager, suppress
 
 from raftkeeper._engine import Engine
 from raftkeeper.migrate import wire
-from raftkeeper.migrate.session import Server
+from raftkeeper.migrate.session import Reply, Server
+from raftkeeper.migrate.wire import OPEN_ACL, Znode
 from raftkeeper.tools.tree_walk import EngineClient, empty_engine
 
 SESSION = wire.buffer(struct.pack(">iiq", 0, 30_000, 1) + wire.buffer(bytes(16)))
@@ -25,6 +26,18 @@ def begun() -> Engine:
     return engine
 
 
+def create(client: EngineClient, path: str, data: bytes) -> None:
+    assert client.call(wire.create_request(path, Znode(data, OPEN_ACL))).error == wire.OK
+
+
+def write(client: EngineClient, path: str, data: bytes) -> None:
+    assert client.call(wire.set_data_request(path, data, -1)).error == wire.OK
+
+
+def read(client: EngineClient, path: str) -> bytes:
+    return wire.parse_data(client.call(wire.read_request(wire.GET_DATA, path)).body)
+
+
 class OldServer:
     """Serves an engine. Like ZooKeeper 3.4 it ends a connection that asks for what it does not know."""
 
@@ -37,6 +50,8 @@ class OldServer:
         """Of each answer."""
         self.watches: Callable[[], bool] = lambda: False
         """Whether it knows recursive watches, asked each time. They tell nothing."""
+        self.call: Callable[[bytes], Reply] = self.client.call
+        """What answers a request for a znode."""
         self._listener: asyncio.Server | None = None
         self._writers: set[asyncio.StreamWriter] = set()
 
@@ -73,7 +88,7 @@ class OldServer:
         if operation == wire.ADD_WATCH and not self.watches():
             return b""
         if operation not in (wire.ADD_WATCH, wire.PING, wire.SYNC, wire.CLOSE_SESSION):
-            error, body = self.client.call(frame[4:])
+            error, body = self.call(frame[4:])
         return struct.pack(">iqi", xid, self.engine.last_zxid, error) + body
 
     @staticmethod

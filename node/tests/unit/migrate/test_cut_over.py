@@ -1,46 +1,17 @@
 """Claims about the cut-over and what comes after it, between servers in this process."""
 
 import asyncio
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import Sequence
 
 import pytest
-from tests.unit.migrate.old_server import OldServer, begun
+from tests.unit.migrate.old_server import OldServer, begun, create, read, write
 
-from raftkeeper.migrate import wire
 from raftkeeper.migrate.findings import Findings
 from raftkeeper.migrate.ledger import Ledger
 from raftkeeper.migrate.migration import Migration, Plan
 from raftkeeper.migrate.session import Reply
 from raftkeeper.migrate.tree_copy import TreeCopy
-from raftkeeper.migrate.wire import OPEN_ACL, Znode
 from raftkeeper.tools.tree_walk import EngineClient
-
-
-def create(client: EngineClient, path: str, data: bytes) -> None:
-    assert client.call(wire.create_request(path, Znode(data, OPEN_ACL))).error == wire.OK
-
-
-def write(client: EngineClient, path: str, data: bytes) -> None:
-    assert client.call(wire.set_data_request(path, data, -1)).error == wire.OK
-
-
-def read(client: EngineClient, path: str) -> bytes:
-    return wire.parse_data(client.call(wire.read_request(wire.GET_DATA, path)).body)
-
-
-@pytest.fixture
-async def source() -> AsyncIterator[OldServer]:
-    """With one znode."""
-    async with OldServer(begun()).serving() as server:
-        create(server.client, "/a", b"1")
-        yield server
-
-
-@pytest.fixture
-async def target() -> AsyncIterator[OldServer]:
-    """An empty one."""
-    async with OldServer(begun()).serving() as server:
-        yield server
 
 
 async def test_a_source_that_is_switched_off_too_early_is_no_reason_to_resume(
