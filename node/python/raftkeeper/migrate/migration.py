@@ -19,6 +19,7 @@ from raftkeeper.migrate.preparation import check_free, check_path, prepare
 from raftkeeper.migrate.reading import Head, read_heads
 from raftkeeper.migrate.session import (
     CannotReach,
+    CannotWrite,
     ConnectionLost,
     MigrationError,
     Readers,
@@ -143,6 +144,10 @@ class Migration:
             elif isinstance(error, CannotReach) and self.outcome.findings.created:
                 raise MigrationError(
                     f"{error}. When it is there again, the same command with --resume goes on"
+                ) from error
+            elif isinstance(error, CannotWrite):
+                raise MigrationError(
+                    f"{error}. When it has room, the same command with --resume goes on"
                 ) from error
             else:
                 raise

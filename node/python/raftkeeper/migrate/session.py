@@ -40,6 +40,10 @@ class CannotReach(MigrationError):
     """No address of a side has given a session in time."""
 
 
+class CannotWrite(MigrationError):
+    """The target takes no znodes at present, whichever they are."""
+
+
 class ConnectionLost(Exception):
     """The session is gone, with whatever was unanswered."""
 

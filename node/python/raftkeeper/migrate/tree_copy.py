@@ -21,7 +21,7 @@ from raftkeeper.migrate.reading import (
     read_heads,
     read_names,
 )
-from raftkeeper.migrate.session import AnswerSource, ConnectionLost, MigrationError
+from raftkeeper.migrate.session import AnswerSource, CannotWrite, ConnectionLost, MigrationError
 from raftkeeper.migrate.walk import CHUNK_ZNODES, EXCLUDED, Visit, Walk, parent_of, visit_all
 from raftkeeper.migrate.wire import Znode
 
@@ -241,6 +241,7 @@ class TreeCopy:
             raise
         failed = set()
         for (path, request), reply in zip(writes, replies, strict=False):
+            _check_room(path, reply.error)
             if reply.error == wire.OK:
                 self._findings.data_bytes += len(request)
                 self._findings.unwritten.drop(path)
@@ -295,6 +296,7 @@ class TreeCopy:
                 self._findings.numbers_skipped += count
             for reply in await self._target.ask(requests):
                 if error := wire.parse_multi_error(*reply):
+                    _check_room(path, error)
                     self._findings.uncounted.add(path, wire.explain(error))
                     return
 
@@ -309,6 +311,12 @@ def requests_for(path: str, source: Znode, target: Head | None, data: bytes) -> 
     if target.acl != source.acl:
         requests.append(wire.set_acl_request(path, source.acl, target.stat.acl_version))
     return requests
+
+
+def _check_room(path: str, error: int) -> None:
+    """All that follows would be refused too, and a person would stop the writers for a copy that is not there."""
+    if error == wire.SYSTEM_ERROR:
+        raise CannotWrite(f"{path} cannot be written to the target: {wire.explain(error)}")
 
 
 def _length(head: Head | None) -> int:

@@ -13,8 +13,9 @@ XID_EVENT, XID_PING, XID_AUTH = -1, -2, -4
 PERSISTENT_RECURSIVE = 1
 
 OK, NO_NODE, NO_AUTH, BAD_VERSION, NODE_EXISTS, NOT_EMPTY = 0, -101, -102, -103, -110, -111
+SYSTEM_ERROR = -1
 ERRORS: Final = {
-    -1: "the server refuses to write, as with a full disk: its log says why",
+    SYSTEM_ERROR: "the server refuses to write, as with a full disk: its log says why",
     -4: "the connection was lost",
     -5: "the server could not read the request",
     -6: "the server does not know this operation",
