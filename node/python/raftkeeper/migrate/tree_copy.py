@@ -182,7 +182,7 @@ class TreeCopy:
             if pair.source is None and pair.target is not None:
                 await self._delete_tree(pair.path)
             elif pair.source is None and not is_first:
-                self._ledger.note(pair.path, 0, 0)
+                self._note_deletion(pair.path, wire.NO_NODE)
         wanted = [pair for pair in pairs if pair.source is not None]
         lengths = [_length(pair.source) + _length(pair.target) for pair in wanted]
         for piece in cut(lengths):
@@ -281,8 +281,18 @@ class TreeCopy:
             chunk = found[start : start + CHUNK_ZNODES]
             replies = await self._target.ask([wire.delete_request(name) for name in chunk])
             for name, reply in zip(chunk, replies, strict=True):
-                self._findings.deleted += reply.error == wire.OK
-                self._ledger.note(name, 0, 0)
+                self._note_deletion(name, reply.error)
+
+    def _note_deletion(self, path: str, error: int) -> None:
+        self._findings.deleted += error == wire.OK
+        if error in (wire.OK, wire.NO_NODE):
+            self._findings.unwritten.drop(path)
+            self._ledger.note(path, 0, 0)
+            return
+        _check_room(path, error)
+        self._findings.unwritten.add(path, f"it cannot be deleted: {wire.explain(error)}")
+        # Whatever it holds, that it is there makes the trees differ.
+        self._ledger.note(path, 0, digest_of(path, b"", b""))
 
     async def _pass_over(self, path: str, numbers: int) -> None:
         """Each child that is created and deleted takes a number."""

@@ -1,7 +1,7 @@
 """Claims about a migration whose requests are refused: it never takes that for a result."""
 
 import pytest
-from tests.unit.migrate.old_server import OldServer
+from tests.unit.migrate.old_server import OldServer, create
 
 from raftkeeper.migrate import wire
 from raftkeeper.migrate.migration import Migration, Plan
@@ -25,3 +25,17 @@ async def test_a_full_disk_ends_it_before_writers_are_stopped(
         await Migration(plan, print).run()
     target.call = target.client.call
     assert (await Migration(plan, print).run()).is_done
+
+
+async def test_a_znode_that_cannot_be_deleted_is_a_difference(
+    source: OldServer, target: OldServer
+) -> None:
+    """Its parent's ACL may forbid it."""
+    create(target.client, "/left", b"")
+    refuse(target, wire.delete_request("/left"), wire.NO_AUTH)
+    said: list[str] = []
+    plan = Plan(source.server, target.server, is_resumed=True, cuts_over=True)
+    outcome = await Migration(plan, said.append).run()
+    assert not outcome.is_done
+    assert "/left: it cannot be deleted" in outcome.as_text()
+    assert not any("writers may start" in line for line in said)
