@@ -100,6 +100,8 @@ def pick_copied(
 def _why_hidden(head: Head | int) -> str:
     if head == wire.NO_AUTH:
         return CLOSED
+    if isinstance(head, int) and head != wire.NO_NODE:
+        return wire.explain(head)
     if isinstance(head, Head) and head.acl != wire.OPEN_ACL and _is_masked(head.acl):
         return "the given identities may not read the digests in its ACL"
     return ""

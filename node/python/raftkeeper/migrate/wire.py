@@ -19,6 +19,7 @@ ERRORS: Final = {
     -4: "the connection was lost",
     -5: "the server could not read the request",
     -6: "the server does not know this operation",
+    -7: "the server has not done it in time",
     -8: "the server does not take these arguments",
     NO_NODE: "there is no such znode",
     NO_AUTH: "this identity may not do it",

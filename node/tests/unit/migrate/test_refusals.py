@@ -39,3 +39,13 @@ async def test_a_znode_that_cannot_be_deleted_is_a_difference(
     assert not outcome.is_done
     assert "/left: it cannot be deleted" in outcome.as_text()
     assert not any("writers may start" in line for line in said)
+
+
+async def test_a_read_that_fails_does_not_mean_that_the_znode_is_gone(
+    source: OldServer, target: OldServer
+) -> None:
+    """ClickHouse Keeper and RaftKeeper 2.x (C++) answer with a timeout where ZooKeeper ends the connection."""
+    refuse(source, wire.path_request(wire.GET_ACL, "/a"), -7)
+    outcome = await Migration(Plan(source.server, target.server, cuts_over=True), print).run()
+    assert not outcome.is_done
+    assert "/a" in outcome.findings.unreadable
