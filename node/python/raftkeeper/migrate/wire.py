@@ -33,6 +33,7 @@ ERRORS: Final = {
 }
 
 OPEN_ACL: Final = struct.pack(">iii5si6s", 1, 31, 5, b"world", 6, b"anyone")
+_EMPTY_ACL: Final = bytes(4)
 NO_PASSWORD: Final = bytes(16)
 
 _STAT = struct.Struct(">8xq16xiiiqiiq")
@@ -145,8 +146,9 @@ def parse_data(body: bytes) -> bytes:
 
 
 def parse_acl(body: bytes) -> bytes:
-    """The list in getACL's reply, unread."""
-    return body[:-STAT_BYTES]
+    """The list in getACL's reply, unread. ClickHouse Keeper has an empty one for a znode that is open to all."""
+    acl = body[:-STAT_BYTES]
+    return OPEN_ACL if acl == _EMPTY_ACL else acl
 
 
 def parse_identities(acl: bytes) -> list[tuple[str, str]]:

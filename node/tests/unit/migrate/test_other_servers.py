@@ -1,0 +1,43 @@
+"""Claims about sources that answer otherwise than ZooKeeper: ClickHouse Keeper, and RaftKeeper 2.x (C++)."""
+
+from collections.abc import Callable
+
+from tests.unit.migrate.old_server import OldServer, read
+
+from raftkeeper.migrate import wire
+from raftkeeper.migrate.findings import Outcome
+from raftkeeper.migrate.migration import Migration, Plan
+from raftkeeper.migrate.session import Reply
+
+
+def change_heads(server: OldServer, change: Callable[[bytes, bytes], bytes]) -> None:
+    """Its answers to getACL are made of the true list and Stat."""
+
+    def call(request: bytes) -> Reply:
+        error, body = server.client.call(request)
+        if error == wire.OK and request.startswith(wire.request(wire.GET_ACL, b"")):
+            body = change(body[: -wire.STAT_BYTES], body[-wire.STAT_BYTES :])
+        return Reply(error, body)
+
+    server.call = call
+
+
+async def migrate(
+    source: OldServer, target: OldServer, meanwhile: Callable[[], object] = lambda: None
+) -> Outcome:
+    """`meanwhile` happens when all is copied, before the cut-over."""
+
+    def tell(line: str) -> None:
+        if "changes are followed" in line:
+            meanwhile()
+            migration.changes.cut_over()
+
+    migration = Migration(Plan(source.server, target.server), tell)
+    return await migration.run()
+
+
+async def test_an_empty_acl_is_open_to_everybody(source: OldServer, target: OldServer) -> None:
+    """ClickHouse Keeper shows it for nearly every znode, and nothing can be created with it here."""
+    change_heads(source, lambda _, stat: bytes(4) + stat)
+    assert (await migrate(source, target)).is_done
+    assert read(target.client, "/a") == b"1"
