@@ -338,7 +338,10 @@ def _children(head: Head | None) -> int:
 
 
 def _is_changed(head: Head | None, since: int) -> bool:
-    """A change of the ACL alone leaves no zxid behind, but counts."""
+    """A change of the ACL alone leaves no zxid behind, nor does the deletion of a child in ClickHouse Keeper."""
+    if head is None:
+        return True
+    stat = head.stat
     return (
-        head is None or max(head.stat.mzxid, head.stat.pzxid) > since or head.stat.acl_version > 0
+        max(stat.mzxid, stat.pzxid) > since or stat.acl_version > 0 or stat.may_have_lost_children
     )

@@ -55,6 +55,11 @@ class Stat(NamedTuple):
     pzxid: int
 
     @property
+    def may_have_lost_children(self) -> bool:
+        """At any time. Servers count the version in different ways, and each of them counts creations."""
+        return self.children_version != self.children
+
+    @property
     def creations(self) -> int:
         """How many children were ever created, which is what the next sequential one is numbered by.
 

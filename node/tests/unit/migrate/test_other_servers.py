@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 
-from tests.unit.migrate.old_server import OldServer, read
+from tests.unit.migrate.old_server import OldServer, create, read
 
 from raftkeeper.migrate import wire
 from raftkeeper.migrate.findings import Outcome
@@ -41,3 +41,14 @@ async def test_an_empty_acl_is_open_to_everybody(source: OldServer, target: OldS
     change_heads(source, lambda _, stat: bytes(4) + stat)
     assert (await migrate(source, target)).is_done
     assert read(target.client, "/a") == b"1"
+
+
+async def test_a_deletion_that_leaves_no_zxid_is_followed(
+    source: OldServer, target: OldServer
+) -> None:
+    """In ClickHouse Keeper the parent's pzxid stays as it was."""
+    change_heads(source, lambda acl, stat: acl + stat[:-8] + (1).to_bytes(8))
+    create(source.client, "/a/b", b"")
+    outcome = await migrate(source, target, lambda: source.client.call(wire.delete_request("/a/b")))
+    assert outcome.is_done
+    assert target.client.call(wire.read_request(wire.EXISTS, "/a/b")).error == wire.NO_NODE
