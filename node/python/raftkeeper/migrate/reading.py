@@ -35,6 +35,19 @@ async def read_heads(session: AnswerSource, paths: Sequence[str]) -> list[Head |
     ]
 
 
+async def read_counters(session: AnswerSource, paths: Sequence[str]) -> dict[str, int]:
+    """The next sequential number of each that is there.
+
+    Not from a Head: in its answer to getACL alone, RaftKeeper 2.x (C++) does not count deletions.
+    """
+    replies = await session.ask([wire.read_request(wire.EXISTS, path) for path in paths])
+    return {
+        path: wire.parse_stat(reply.body).creations
+        for path, reply in zip(paths, replies, strict=True)
+        if reply.error == wire.OK
+    }
+
+
 async def read_data(
     session: AnswerSource, heads: Sequence[tuple[str, Head]], hidden: Named
 ) -> dict[str, bytes]:

@@ -17,6 +17,7 @@ from raftkeeper.migrate.reading import (
     cut,
     names_in,
     pick_copied,
+    read_counters,
     read_data,
     read_heads,
     read_names,
@@ -130,11 +131,11 @@ class TreeCopy:
         for at in range(0, len(waiting), CHUNK_ZNODES):
             chunk = waiting[at : at + CHUNK_ZNODES]
             sources, targets = await asyncio.gather(
-                read_heads(self._source, chunk), read_heads(self._target, chunk)
+                read_counters(self._source, chunk), read_counters(self._target, chunk)
             )
-            for path, source, target in zip(chunk, sources, targets, strict=True):
-                if isinstance(source, Head) and isinstance(target, Head):
-                    await self._pass_over(path, source.stat.creations - target.stat.creations)
+            for path in chunk:
+                if path in sources and path in targets:
+                    await self._pass_over(path, sources[path] - targets[path])
 
     # -- looking
 
@@ -157,7 +158,7 @@ class TreeCopy:
         for path, head in heads.items():
             if head is None:
                 self.touched.add(parent_of(path))
-            elif head.stat.creations > (head.stat.children if path in created else 0):
+            elif head.stat.may_have_lost_children or (head.stat.children and path not in created):
                 self.touched.add(path)
 
     async def _delete_others(self, pairs: Sequence[Pair], names: dict[str, list[str]]) -> None:

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 
+import pytest
 from tests.unit.migrate.old_server import OldServer, create, read
 
 from raftkeeper.migrate import wire
@@ -52,3 +53,18 @@ async def test_a_deletion_that_leaves_no_zxid_is_followed(
     outcome = await migrate(source, target, lambda: source.client.call(wire.delete_request("/a/b")))
     assert outcome.is_done
     assert target.client.call(wire.read_request(wire.EXISTS, "/a/b")).error == wire.NO_NODE
+
+
+@pytest.mark.parametrize("deleted", [1, 10])
+async def test_counters_are_not_taken_from_the_answer_to_get_acl(
+    source: OldServer, target: OldServer, deleted: int
+) -> None:
+    """There, and only there, RaftKeeper 2.x (C++) leaves deletions out of the version of the children."""
+    change_heads(
+        source,
+        lambda acl, stat: acl + stat[:36] + wire.parse_stat(stat).creations.to_bytes(4) + stat[40:],
+    )
+    source.client.call(wire.counting_request("/a/item", deleted))
+    assert (await migrate(source, target)).is_done
+    found = target.client.call(wire.read_request(wire.EXISTS, "/a"))
+    assert wire.parse_stat(found.body).creations == deleted
