@@ -12,6 +12,7 @@ import json
 import os
 import re
 import shutil
+import sys
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import asdict, dataclass
 from pathlib import Path
@@ -34,6 +35,10 @@ _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,200}")
 
 class BackupError(Exception):
     """It cannot be done; the sentence says why and what helps."""
+
+
+class BrokenRecord(BackupError):
+    """It was read, and says nothing. Another try would find the same."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,10 +79,17 @@ class BackupRecord:
         try:
             fields = json.loads(data)
             if fields.pop("record") != RECORD_VERSION:
-                raise ValueError("its version is not known here")
+                raise BackupError(
+                    f"{where} is no record of a backup: its version is not known here"
+                )
+            if not isinstance(fields["taken_at"], str) or not isinstance(fields["index"], int):
+                raise TypeError("it does not say when it was taken")
             return cls(file_bytes=fields.pop("bytes"), **fields)
         except (ValueError, TypeError, KeyError, AttributeError) as error:
-            raise BackupError(f"{where} is no record of a backup: {error}") from error
+            raise BrokenRecord(
+                f"{where} is no record of a backup: {error}. To restore that backup, move the record away and name"
+                " the .snap file"
+            ) from error
 
 
 class Place(Protocol):
@@ -102,8 +114,17 @@ class Place(Protocol):
 
 
 def read_records(place: Place) -> dict[str, BackupRecord]:
-    """Of all that are complete, by name; the oldest first."""
-    found = [(name, record) for name in place.names() if (record := place.record(name))]
+    """Of all that are complete, by name; the oldest first. One with a broken record is named on standard error."""
+    found = []
+    for name in place.names():
+        try:
+            if record := place.record(name):
+                found.append((name, record))
+        except BrokenRecord as error:
+            print(
+                f"raftkeeper: {name} is passed over, and may be the newest: {error}",
+                file=sys.stderr,
+            )
     return dict(sorted(found, key=lambda pair: (pair[1].taken_at, pair[1].index)))
 
 

@@ -63,6 +63,31 @@ def test_the_newest_is_the_one_that_was_taken_last(tmp_path: Path, file: Path) -
     assert find_backup(str(tmp_path), {})[1] == "hourly-2"
 
 
+@pytest.mark.parametrize("broken", [b"", b"\xff{", b"[]", RECORD.encode().replace(b'"t"', b"7")])
+def test_a_broken_record_is_passed_over_and_named(
+    tmp_path: Path, file: Path, broken: bytes, capsys: pytest.CaptureFixture[str]
+) -> None:
+    """The other backups are still of use."""
+    place, _ = open_place(str(tmp_path), {})
+    for name in ("a", "b"):
+        place.store(replace(RECORD, name=name), file)
+    (tmp_path / "b.snap.json").write_bytes(broken)
+    assert find_backup(str(tmp_path), {})[1] == "a"
+    assert "b.snap.json is no record of a backup" in capsys.readouterr().err
+    assert main(["backups", "prune", str(tmp_path), "--keep", "1"]) == 0
+    assert place.names() == ["a", "b"]
+
+
+def test_a_record_of_a_later_release_is_not_passed_over(tmp_path: Path, file: Path) -> None:
+    """It is whole, and most likely that of the newest backup."""
+    place, _ = open_place(str(tmp_path), {})
+    for name in ("a", "b"):
+        place.store(replace(RECORD, name=name), file)
+    (tmp_path / "b.snap.json").write_bytes(b'{"record": 2}')
+    with pytest.raises(BackupError, match="its version is not known here"):
+        find_backup(str(tmp_path), {})
+
+
 def test_backup_is_never_replaced(place: Place, file: Path) -> None:
     """Two Jobs of one name: the second fails."""
     place.store(RECORD, file)
