@@ -110,6 +110,8 @@ def take_version(content: Content, magic: bytes, version_max: int) -> int:
 def _read_batches(path: Path, progress: Progress) -> Iterator[tuple[int, int, list[bytes], int]]:
     """(kind, version, elements, offset) of each."""
     content = Content(path, read_pieces(path, progress))
+    if content.is_at_end():
+        raise content.damaged("it is empty")
     version, checksum = take_version(content, HEAD, VERSION_MAX), 0
     while not content.is_at_end():
         if version > 0 and content.peek(len(TAIL)) == TAIL:

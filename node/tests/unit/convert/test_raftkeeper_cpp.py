@@ -87,6 +87,15 @@ def test_snapshot_with_an_object_missing_is_refused(tmp_path: Path) -> None:
         list(read_snapshot(objects[:-1], 77, 2))
 
 
+@pytest.mark.parametrize("length", [0, 4096])
+def test_object_that_has_lost_its_content_is_refused(tmp_path: Path, length: int) -> None:
+    """A machine that lost its power leaves such files. Without a head it is no object of version 0."""
+    objects = write_snapshot(tmp_path, 2)
+    objects[-1].write_bytes(bytes(length))
+    with pytest.raises(DamagedFile, match=f"{objects[-1].name} at byte 0"):
+        list(read_snapshot(objects, 77, 2))
+
+
 @pytest.mark.parametrize("version", [1, 2, 3])
 def test_damaged_snapshot_is_refused(tmp_path: Path, version: int) -> None:
     """Any changed byte of any object, and any cut."""
