@@ -104,6 +104,16 @@ class _RaftkeeperReader:
     ) -> Iterator[LogRequest]:
         last = read_last_committed(files.committed) if files.committed else None
         yield from read_log(files.logs, after, last, needed=files.needed, progress=progress)
+        if last is None:
+            return
+        taken = max(last, files.needed)
+        written = next(filter(None, map(self.last_entry, reversed(files.logs))), 0)
+        if written > taken:
+            remarks.append(
+                f"entries {taken + 1} to {written} are left out: {files.committed} does not call them committed."
+                " Clients may have been told that they are; to keep them, start the old servers, stop them in order,"
+                " and convert again"
+            )
 
 
 class KeeperSource:

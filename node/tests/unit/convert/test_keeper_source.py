@@ -1,8 +1,10 @@
 """Claims about the state that the files of ClickHouse Keeper and RaftKeeper 2.x (C++) become."""
 
+import random
 import re
 import struct
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -182,3 +184,33 @@ def test_znode_without_its_parent_is_refused(tmp_path: Path) -> None:
     (tmp_path / f"snapshot_{INDEX}.bin.zstd").write_bytes(clickhouse_writer.zstd(body))
     with pytest.raises(ConversionError, match="has children, and is not there itself"):
         convert(tmp_path)
+
+
+def test_entries_behind_the_note_of_the_last_commit_are_named(tmp_path: Path) -> None:
+    """Nothing guards that note, and a killed server has answered writes since it wrote it."""
+    write_raftkeeper(tmp_path)
+    (tmp_path / "last_committed_index.bin").write_bytes((INDEX + 1).to_bytes(8, "little"))
+    remarks = recognise(tmp_path).load(lambda _: None, checks_digest=True).remarks
+    assert any(f"entries {INDEX + 2} to {INDEX + 3} are left out" in line for line in remarks)
+
+
+@pytest.mark.parametrize("write", [write_clickhouse, write_raftkeeper])
+def test_damaged_folder_is_refused_or_right_or_says_what_is_missing(
+    tmp_path: Path, write: Callable[[Path], None]
+) -> None:
+    """500 variants, of whichever file: a changed bit, or some bytes of something else."""
+    write(tmp_path)
+    right, chance = convert(tmp_path), random.Random(4)
+    for _ in range(500):
+        path = chance.choice(sorted(tmp_path.iterdir()))
+        whole = path.read_bytes()
+        at = chance.randrange(len(whole))
+        other = chance.choice(
+            [bytes([whole[at] ^ 1 << chance.randrange(8)]), bytes(16), chance.randbytes(16)]
+        )
+        path.write_bytes((whole[:at] + other + whole[at + len(other) :])[: len(whole)])
+        with suppress(ConversionError):
+            remarks = recognise(tmp_path).load(lambda _: None, checks_digest=True).remarks
+            is_said = any("left out" in line for line in remarks)
+            assert is_said or convert(tmp_path) == right, f"{path.name} at {at}"
+        path.write_bytes(whole)
