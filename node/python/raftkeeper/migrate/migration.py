@@ -218,9 +218,15 @@ class Migration:
         self.outcome.verdict = await self._cut_over(copy, source)
 
     async def _watch(self, source: Session) -> None:
-        """ZooKeeper before 3.6 refuses, and ends the connection. One that is lost only once had another reason."""
+        """ZooKeeper before 3.6 refuses, and ends the connection. One that is lost only once had another reason.
+
+        RaftKeeper 2.x (C++) gives no answer. That to a request behind it shows this, and we end the connection.
+        """
+        top = self._plan.top
         try:
-            (reply,) = await source.ask([wire.watch_request(self._plan.top)])
+            reply, _ = await source.ask(
+                [wire.watch_request(top), wire.read_request(wire.EXISTS, top)]
+            )
             self._can_watch = reply.error == wire.OK
             self._watches_lost = 0
         except ConnectionLost:

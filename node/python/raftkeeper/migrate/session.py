@@ -88,6 +88,7 @@ class Session(asyncio.Protocol):
         self._on_event = on_event
         self._held = bytearray()
         self._xid = 0
+        self._answered_xid = 0
         self._asked: deque[tuple[int, list[Reply], asyncio.Future[list[Reply]]]] = deque()
         """(how many answers, those that came, whom to tell), in the order of asking."""
         self._first: asyncio.Future[list[Reply]] | None = None
@@ -193,6 +194,11 @@ class Session(asyncio.Protocol):
         if xid == wire.XID_EVENT:
             self._on_event(*wire.parse_event(frame[16:]))
         elif xid != wire.XID_PING and self._asked:
+            # A request was dropped. Each answer from here on would be taken for that of another.
+            if xid != (self._answered_xid + 1) & 0x7FFFFFFF:
+                self.abort()
+                return
+            self._answered_xid = xid
             count, replies, future = self._asked[0]
             replies.append(Reply(int.from_bytes(frame[12:16], "big", signed=True), frame[16:]))
             if len(replies) == count:

@@ -52,6 +52,8 @@ class OldServer:
         """Whether it knows recursive watches, asked each time. They tell nothing."""
         self.call: Callable[[bytes], Reply] = self.client.call
         """What answers a request for a znode."""
+        self.ignores_watches = False
+        """Like RaftKeeper 2.x (C++), it gives no answer at all to such a request, and goes on with the next."""
         self._listener: asyncio.Server | None = None
         self._writers: set[asyncio.StreamWriter] = set()
 
@@ -77,7 +79,7 @@ class OldServer:
         with suppress(OSError, asyncio.IncompleteReadError):
             await self._take(reader)
             writer.write(SESSION)
-            while answer := self._answer(await self._take(reader)):
+            while answer := self._answer(await self._take_request(reader)):
                 await asyncio.sleep(self.delay_s)
                 writer.write(wire.buffer(answer))
         writer.close()
@@ -90,6 +92,12 @@ class OldServer:
         if operation not in (wire.ADD_WATCH, wire.PING, wire.SYNC, wire.CLOSE_SESSION):
             error, body = self.call(frame[4:])
         return struct.pack(">iqi", xid, self.engine.last_zxid, error) + body
+
+    async def _take_request(self, reader: asyncio.StreamReader) -> bytes:
+        frame = await self._take(reader)
+        if self.ignores_watches and int.from_bytes(frame[4:8]) == wire.ADD_WATCH:
+            return await self._take(reader)
+        return frame
 
     @staticmethod
     async def _take(reader: asyncio.StreamReader) -> bytes:

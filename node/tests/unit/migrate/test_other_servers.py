@@ -1,5 +1,6 @@
 """Claims about sources that answer otherwise than ZooKeeper: ClickHouse Keeper, and RaftKeeper 2.x (C++)."""
 
+import asyncio
 from collections.abc import Callable
 
 import pytest
@@ -68,3 +69,12 @@ async def test_counters_are_not_taken_from_the_answer_to_get_acl(
     assert (await migrate(source, target)).is_done
     found = target.client.call(wire.read_request(wire.EXISTS, "/a"))
     assert wire.parse_stat(found.body).creations == deleted
+
+
+async def test_a_request_for_a_watch_that_gets_no_answer_is_not_waited_for(
+    source: OldServer, target: OldServer
+) -> None:
+    """RaftKeeper 2.x (C++) drops what it does not know, and keeps the connection."""
+    source.ignores_watches = True
+    async with asyncio.timeout(20):
+        assert (await migrate(source, target)).is_done
