@@ -194,6 +194,10 @@ class Migration:
         if not self._since:  # the first time, or again after a connection was lost too early
             await prepare(source, target, self._plan.top, self._option)
             self._ledger = Ledger()
+        elif not self._can_watch:
+            # RaftKeeper 2.x (C++) counts our reads as transactions, on that member alone and until it restarts. So
+            # new writes may have lower zxids than we have seen, and everything is compared again.
+            self._since = 1
         copy = TreeCopy(readers, target, self._ledger, self.outcome.findings)
         await self._look_through(copy, source)
         self._phase = "following"

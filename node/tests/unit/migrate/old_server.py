@@ -54,6 +54,8 @@ class OldServer:
         """What answers a request for a znode."""
         self.ignores_watches = False
         """Like RaftKeeper 2.x (C++), it gives no answer at all to such a request, and goes on with the next."""
+        self.zxids_ahead = 0
+        """By how many its answers say more than the last transaction."""
         self._listener: asyncio.Server | None = None
         self._writers: set[asyncio.StreamWriter] = set()
 
@@ -71,6 +73,10 @@ class OldServer:
         """As when it is switched off."""
         assert self._listener is not None
         self._listener.close()
+        self.hang_up()
+
+    def hang_up(self) -> None:
+        """Ends all connections."""
         for writer in self._writers:
             writer.transport.abort()
 
@@ -91,7 +97,7 @@ class OldServer:
             return b""
         if operation not in (wire.ADD_WATCH, wire.PING, wire.SYNC, wire.CLOSE_SESSION):
             error, body = self.call(frame[4:])
-        return struct.pack(">iqi", xid, self.engine.last_zxid, error) + body
+        return struct.pack(">iqi", xid, self.engine.last_zxid + self.zxids_ahead, error) + body
 
     async def _take_request(self, reader: asyncio.StreamReader) -> bytes:
         frame = await self._take(reader)

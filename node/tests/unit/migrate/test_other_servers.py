@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Callable
 
 import pytest
-from tests.unit.migrate.old_server import OldServer, create, read
+from tests.unit.migrate.old_server import OldServer, create, read, write
 
 from raftkeeper.migrate import wire
 from raftkeeper.migrate.findings import Outcome
@@ -78,3 +78,19 @@ async def test_a_request_for_a_watch_that_gets_no_answer_is_not_waited_for(
     source.ignores_watches = True
     async with asyncio.timeout(20):
         assert (await migrate(source, target)).is_done
+
+
+async def test_zxids_of_an_earlier_connection_are_not_relied_on(
+    source: OldServer, target: OldServer
+) -> None:
+    """RaftKeeper 2.x (C++) gives one to each getACL. Its other members do not know that, nor it after a restart."""
+    source.zxids_ahead = 1000
+
+    def restart() -> None:
+        source.hang_up()
+        source.zxids_ahead = 0
+        write(source.client, "/a", b"2")
+
+    verdict = (await migrate(source, target, restart)).verdict
+    assert verdict is not None
+    assert (verdict.amended, read(target.client, "/a")) == (0, b"2")
