@@ -65,6 +65,7 @@ class _Reader(Protocol):
     """What differs between the two servers."""
 
     server: str
+    first_zxid: int
 
     def snapshot(self, files: SnapshotFiles, progress: Progress) -> Iterator[Record]: ...
 
@@ -77,6 +78,7 @@ class _Reader(Protocol):
 
 class _ClickhouseReader:
     server = "ClickHouse Keeper"
+    first_zxid = 1
 
     def snapshot(self, files: SnapshotFiles, progress: Progress) -> Iterator[Record]:
         return clickhouse_snapshot.read_snapshot(files.files[0], progress)
@@ -92,6 +94,7 @@ class _ClickhouseReader:
 
 class _RaftkeeperReader:
     server = "RaftKeeper 2.x (C++)"
+    first_zxid = 0
 
     def snapshot(self, files: SnapshotFiles, progress: Progress) -> Iterator[Record]:
         return raftkeeper_cpp_snapshot.read_snapshot(files.files, files.index, files.term, progress)
@@ -159,6 +162,7 @@ class KeeperSource:
         requests = self._reader.log(self._files, after, remarks, progress)
         with _translated():
             replay.take_log(requests)
+        state.zxid = max(state.zxid, 0)  # of a RaftKeeper that never had a client
         files = [*(snapshot.files if snapshot else ()), *self._files.logs]
         try:
             state.finish()
@@ -190,6 +194,7 @@ class KeeperSource:
             )
         state = new_state("keeper", checks_digest=False)
         state.begin_empty()
+        state.zxid = self._reader.first_zxid - 1
         return state, Replay(state), None
 
 

@@ -214,3 +214,22 @@ def test_damaged_folder_is_refused_or_right_or_says_what_is_missing(
             is_said = any("left out" in line for line in remarks)
             assert is_said or convert(tmp_path) == right, f"{path.name} at {at}"
         path.write_bytes(whole)
+
+
+def creation(path: str, *who: bytes) -> bytes:
+    """Open to all, or to this scheme and id."""
+    acl = struct.pack(">ii", 1, 31) + b"".join(map(text, who or (b"world", b"anyone")))
+    return text(path.encode()) + text(b"") + acl + bytes(4)
+
+
+def test_first_transaction_of_raftkeeper_is_zero(tmp_path: Path) -> None:
+    """Without a snapshot nothing else says where its zxids begin."""
+    log = tmp_path / "log_1_open_20260102030405"
+    log.write_bytes(raftkeeper_cpp_writer.LOG_HEAD)
+    convert(tmp_path)
+    entries = [
+        LogRequest(1, TERM, None, 9_000, 0, 0, -10, struct.pack(">qii", 1, 4000, 1)),
+        LogRequest(2, TERM, None, 9_000, 1, 1, 1, creation("/a")),
+    ]
+    log.write_bytes(log.read_bytes() + b"".join(map(raftkeeper_cpp_writer.log_entry, entries)))
+    assert convert(tmp_path)[0]["/a"].czxid == 1
