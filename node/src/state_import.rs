@@ -78,12 +78,12 @@ impl StateImport {
         auth: Vec<(String, String)>,
         zxid: i64,
         time_ms: i64,
-    ) {
+    ) -> i32 {
         let auth = auth.into_iter();
         let auth: Vec<AuthId> =
             auth.map(|(scheme, id)| AuthId { scheme: scheme.into(), id: id.into() }).collect();
         let request = Request { origin: 0, conn: 0, session, xid: 0, op, auth: 0, body };
-        self.state.request(&request, &auth, zxid, time_ms);
+        self.state.request(&request, &auth, zxid, time_ms).0
     }
 
     #[getter]

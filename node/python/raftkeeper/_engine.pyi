@@ -424,8 +424,11 @@ class StateImport:
         auth: Sequence[tuple[str, str]],
         zxid: int,
         time_ms: int,
-    ) -> None:
-        """Carries out a client's request as our machine does, as that transaction. Identities are (scheme, id)."""
+    ) -> int:
+        """Carries out a client's request as our machine does, as that transaction. Identities are (scheme, id).
+
+        Returns its error code; for a multi that of the operation that failed.
+        """
 
     def need(self, zxid: int) -> None:
         """`finish` refuses a state that does not reach this transaction."""

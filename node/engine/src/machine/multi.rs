@@ -94,6 +94,18 @@ impl<'a> Operation<'a> {
     }
 }
 
+/// Why the multi with this answer has failed. Such an answer has an error for each operation, OK before the failed one.
+pub fn failure_in(answer: &[u8]) -> Option<ErrorCode> {
+    let mut reader = Reader::new(answer);
+    while reader.i32().ok()? == ops::ERROR && !reader.bool().ok()? {
+        let (error, _again) = (ErrorCode(reader.i32().ok()?), reader.i32().ok()?);
+        if error != ErrorCode::OK {
+            return Some(error);
+        }
+    }
+    None
+}
+
 /// How a multi ended when it did not end well.
 pub enum Failure {
     /// It has this answer instead of results.

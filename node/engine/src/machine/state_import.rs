@@ -7,7 +7,9 @@ use std::collections::BTreeSet;
 
 use crate::auth::AuthId;
 use crate::entry::{Request, Rules};
+use crate::error::ErrorCode;
 use crate::jute::Reader;
+use crate::ops;
 use crate::store::{Meta, NodeId, ROOT, Znode};
 
 use super::acl_list::RawAcl;
@@ -15,7 +17,7 @@ use super::effects::Effects;
 use super::path::CONFIG;
 use super::sessions::{ClusterIdentity, FOREIGN, SessionView};
 use super::tree::Tree;
-use super::{CLUSTER_ID_BYTES, Machine, SECRET_BYTES, acl, quota};
+use super::{CLUSTER_ID_BYTES, Machine, SECRET_BYTES, acl, multi, quota};
 
 /// What a znode adds to the digest of the server that it comes from. Such a digest is the sum over all znodes.
 pub type ZnodeHash = fn(path: &[u8], data: Option<&[u8]>, meta: &Meta) -> u64;
@@ -210,14 +212,24 @@ impl StateImport {
 
     // ---- a log that holds requests
 
-    /// Carries out a request as our own machine does, as the transaction `zxid` of that time.
-    pub fn request(&mut self, request: &Request<'_>, auth: &[AuthId], zxid: i64, time_ms: i64) {
+    /// Carries out a request as our own machine does, as the transaction `zxid` of that time. Returns how it ended.
+    pub fn request(
+        &mut self,
+        request: &Request<'_>,
+        auth: &[AuthId],
+        zxid: i64,
+        time_ms: i64,
+    ) -> ErrorCode {
         let machine = &mut self.machine;
         (machine.zxid, machine.time_ms) = (zxid.wrapping_sub(1), time_ms);
         machine.follow(Rules { enforces_quotas: false, level_3: true });
         let (mut effects, mut left) = (Effects::default(), usize::MAX);
         while !machine.apply(request, auth, &mut effects, &mut left) {}
         (self.zxid, self.transactions) = (zxid, self.transactions + 1);
+        match request.op {
+            ops::MULTI => multi::failure_in(&effects.body).unwrap_or(effects.error),
+            _ => effects.error,
+        }
     }
 
     // ---- the end

@@ -2,6 +2,7 @@
 
 Their logs hold what clients asked for, and both servers count sessions, and RaftKeeper transactions, as they carry it
 out. This does the same. Requests for znodes are carried out by our own machine, which knows those that ZooKeeper has.
+The log does not say how a request ended. One that may have ended otherwise there than here is refused.
 """
 
 import base64
@@ -43,6 +44,13 @@ READS |= {500, CHECK_NOT_EXISTS, 504, 506, 507}
 READS_WITHOUT_ZXID = {3, 4, 8, 11, 12, AUTH, 101, 500}
 """What takes no transaction in RaftKeeper; its other reads do."""
 
+CERTAIN_ENDS = {0, -101, -103, -108, -110, -111}
+"""Success, and the errors that the tree alone decides. Not so the others: only its settings knew the old server's
+superuser, and it takes names and ACLs that ZooKeeper does not."""
+
+SCHEMES = {b"world", b"auth", b"digest"}
+"""Both servers leave any other out of an ACL, or refuse it."""
+
 RECONFIG = 16
 """Names members of the old ensemble."""
 
@@ -78,7 +86,7 @@ class State(Protocol):
         auth: Sequence[tuple[str, str]],
         zxid: int,
         time_ms: int,
-    ) -> None: ...
+    ) -> int: ...
 
 
 class Replay:
@@ -144,25 +152,35 @@ class Replay:
             self._count(request)
             self._sessions.pop(session, None)
             self._carry_out(request)
-        elif session in self._sessions:  # otherwise it ended before, and the request was refused
+        elif session in self._sessions:
             if op not in READS_WITHOUT_ZXID:
                 self._count(request)
             if op == AUTH:
                 self._authenticate(request)
             elif op in CARRIED_OUT:
-                if op == MULTI:
-                    _check_multi(request)
-                self._carry_out(request)
+                self._write(request)
             elif op not in READS and op != RECONFIG:
                 raise _unknown(request, op)
+        elif request.zxid is not None and op in CARRIED_OUT:
+            # RaftKeeper drops it. ClickHouse Keeper does not, and so deletes containers and what has lived its time.
+            raise _doubtful(request, "is a write without a session")
+
+    def _write(self, request: LogRequest) -> None:
+        if request.op == MULTI:
+            _check_multi(request)
+        else:
+            _check_operation(request, 0, request.op)
+        error = self._carry_out(request)
+        if error not in CERTAIN_ENDS:
+            raise _doubtful(request, f"fails here with error {error}, and may have succeeded there")
 
     def _count(self, request: LogRequest) -> None:
         self._state.zxid = self._state.zxid + 1 if request.zxid is None else request.zxid
 
-    def _carry_out(self, request: LogRequest) -> None:
+    def _carry_out(self, request: LogRequest) -> int:
         auth = self._sessions.get(request.session, ())
         time_ms = request.time_ms or self._time_ms
-        self._state.request(
+        return self._state.request(
             request.session, request.op, request.body, auth, self._state.zxid, time_ms
         )
 
@@ -188,9 +206,13 @@ class Replay:
 
 
 def _unknown(request: LogRequest, op: int) -> ConversionError:
+    return _doubtful(request, f"has operation {op}, which cannot be carried out here")
+
+
+def _doubtful(request: LogRequest, what: str) -> ConversionError:
     return ConversionError(
-        f"entry {request.log_index} of the log has operation {op}, which cannot be carried out here: let the "
-        "server write a snapshot (four-letter word csnp), stop it, and convert again"
+        f"entry {request.log_index} of the log {what}: let the server write a snapshot (four-letter word csnp),"
+        " stop it, and convert again"
     )
 
 
@@ -215,19 +237,23 @@ def _check_multi(request: LogRequest) -> None:
             return
         if op not in IN_MULTI:
             raise _unknown(request, op)
-        at = _skip_operation(body, at, op)
+        at = _check_operation(request, at, op)
 
 
-def _skip_operation(body: bytes, at: int, op: int) -> int:
+def _check_operation(request: LogRequest, at: int, op: int) -> int:
+    """Returns where it ends."""
+    body = request.body
     _, at = _take_string(body, at)
-    has_path_only = op in {DELETE, CHECK, CHECK_NOT_EXISTS, TRY_REMOVE}
-    if not has_path_only:
+    has_path_only = op in {DELETE, CHECK, CHECK_NOT_EXISTS, TRY_REMOVE, REMOVE_RECURSIVE}
+    if not has_path_only and op != SET_ACL:
         _, at = _take_string(body, at)
     if not has_path_only and op != SET_DATA:
         (count,) = _LENGTH.unpack_from(body, at)
         at += _LENGTH.size
         for _ in range(count):
-            _, at = _take_string(body, at + _LENGTH.size)
+            scheme, at = _take_string(body, at + _LENGTH.size)
+            if scheme not in SCHEMES:
+                raise _doubtful(request, "has an ACL of a scheme that the old server did not know")
             _, at = _take_string(body, at)
     return at + (12 if op == CREATE_TTL else 4)
 

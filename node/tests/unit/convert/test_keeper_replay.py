@@ -50,8 +50,9 @@ class RecordingState:
         auth: Sequence[tuple[str, str]],
         zxid: int,
         time_ms: int,
-    ) -> None:
+    ) -> int:
         self.requests.append((session, op, auth, zxid, time_ms))
+        return 0
 
 
 def text(value: bytes) -> bytes:

@@ -233,3 +233,45 @@ def test_first_transaction_of_raftkeeper_is_zero(tmp_path: Path) -> None:
     ]
     log.write_bytes(log.read_bytes() + b"".join(map(raftkeeper_cpp_writer.log_entry, entries)))
     assert convert(tmp_path)[0]["/a"].czxid == 1
+
+
+def in_multi(*creations: bytes) -> bytes:
+    parts = [struct.pack(">i?i", 1, False, -1) + body for body in creations]
+    return b"".join(parts) + struct.pack(">i?i", -1, True, -1)
+
+
+def append(folder: Path, session: int, op: int, body: bytes) -> None:
+    """One more request in ClickHouse Keeper's log."""
+    entry = LogRequest(INDEX + 4, TERM, ZXID + 4, 9_004, session, 4, op, body)
+    with next(folder.glob("changelog_*")).open("ab") as log:
+        log.write(
+            clickhouse_writer.log_record(entry.log_index, TERM, clickhouse_writer.request(entry))
+        )
+
+
+DOUBTFUL = {
+    "superuser": (6, 1, creation("/queue/item-0000000041/a")),
+    "superuser-in-multi": (6, 14, in_multi(creation("/b"), creation("/queue/item-0000000041/a"))),
+    "name": (6, 1, creation("/\N{GRINNING FACE}")),
+    "empty-acl": (6, 1, text(b"/a") + text(b"") + bytes(8)),
+    "scheme": (6, 1, creation("/a", b"ip", b"127.0.0.1")),
+    "time-to-live": (-2, 505, text(b"/queue/item-0000000041") + struct.pack(">i", -1)),
+    "ended-session": (5, 1, creation("/a")),
+}
+
+
+@pytest.mark.parametrize("case", DOUBTFUL)
+def test_request_that_may_have_ended_otherwise_there_is_refused(tmp_path: Path, case: str) -> None:
+    """The log does not say how it ended, and a snapshot does."""
+    write_clickhouse(tmp_path)
+    append(tmp_path, *DOUBTFUL[case])
+    with pytest.raises(ConversionError, match=f"entry {INDEX + 4} of the log .*csnp"):
+        convert(tmp_path)
+
+
+def test_request_that_fails_on_every_server_is_no_obstacle(tmp_path: Path) -> None:
+    """Logs are full of them."""
+    write_clickhouse(tmp_path)
+    tree = convert(tmp_path)
+    append(tmp_path, 6, 14, in_multi(creation("/b"), creation("/queue")))
+    assert convert(tmp_path) == tree
