@@ -67,7 +67,9 @@ class _Reader(Protocol):
     server: str
     first_zxid: int
 
-    def snapshot(self, files: SnapshotFiles, progress: Progress) -> Iterator[Record]: ...
+    def snapshot(
+        self, files: SnapshotFiles, remarks: list[str], progress: Progress
+    ) -> Iterator[Record]: ...
 
     def last_entry(self, log: Path) -> int: ...
 
@@ -80,7 +82,9 @@ class _ClickhouseReader:
     server = "ClickHouse Keeper"
     first_zxid = 1
 
-    def snapshot(self, files: SnapshotFiles, progress: Progress) -> Iterator[Record]:
+    def snapshot(
+        self, files: SnapshotFiles, remarks: list[str], progress: Progress
+    ) -> Iterator[Record]:
         return clickhouse_snapshot.read_snapshot(files.files[0], progress)
 
     def last_entry(self, log: Path) -> int:
@@ -96,8 +100,17 @@ class _RaftkeeperReader:
     server = "RaftKeeper 2.x (C++)"
     first_zxid = 0
 
-    def snapshot(self, files: SnapshotFiles, progress: Progress) -> Iterator[Record]:
-        return raftkeeper_cpp_snapshot.read_snapshot(files.files, files.index, files.term, progress)
+    def snapshot(
+        self, files: SnapshotFiles, remarks: list[str], progress: Progress
+    ) -> Iterator[Record]:
+        yield from raftkeeper_cpp_snapshot.read_snapshot(
+            files.files, files.index, files.term, progress
+        )
+        if not raftkeeper_cpp_snapshot.counts_its_objects(files.files[0]):
+            remarks.append(
+                f"{files.files[0]} does not say how many files its snapshot has, as before release 2.2: compare the"
+                " number of znodes with that of the old server"
+            )
 
     def last_entry(self, log: Path) -> int:
         return raftkeeper_cpp_log.find_last_entry(log)
@@ -180,7 +193,7 @@ class KeeperSource:
             replay = Replay(state)
             try:
                 with _translated():
-                    replay.take_snapshot(self._reader.snapshot(snapshot, progress))
+                    replay.take_snapshot(self._reader.snapshot(snapshot, remarks, progress))
             except Damaged as error:
                 remarks.append(f"{error}; the snapshot before it and the log are used")
                 continue

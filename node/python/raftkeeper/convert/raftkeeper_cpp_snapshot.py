@@ -78,6 +78,14 @@ def read_snapshot(
                 raise DamagedFile(path, damaged, f"an element does not decode: {error}") from error
 
 
+def counts_its_objects(first: Path) -> bool:
+    """Whether the snapshot that begins with this object would show that its last ones are missing."""
+    return any(
+        kind == NUMBERS and "OBJECTCOUNT" in dict(map(_parse_number, elements))
+        for kind, _, elements, _ in _read_batches(first, ignore_progress)
+    )
+
+
 def compute_crc(data: bytes) -> int:
     """The CRC of zlib, but begun with zero."""
     return zlib.crc32(data, 0xFFFFFFFF)

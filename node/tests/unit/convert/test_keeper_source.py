@@ -275,3 +275,10 @@ def test_request_that_fails_on_every_server_is_no_obstacle(tmp_path: Path) -> No
     tree = convert(tmp_path)
     append(tmp_path, 6, 14, in_multi(creation("/b"), creation("/queue")))
     assert convert(tmp_path) == tree
+
+
+def test_snapshot_that_does_not_count_its_objects_is_remarked_on(tmp_path: Path) -> None:
+    """Its last ones may be missing, and nobody could tell."""
+    write_raftkeeper(tmp_path)
+    (remark,) = recognise(tmp_path).load(lambda _: None, checks_digest=True).remarks
+    assert "does not say how many files" in remark
