@@ -17,9 +17,11 @@ from pathlib import Path
 import pytest
 from kazoo.client import KazooClient
 from tests.compat.peers.ports import free_port
-from tests.integration.node_process import wait_until
+from tests.integration.node_process import NodeProcess, wait_until
 from tests.unit.convert.test_keeper_source import write_clickhouse, write_raftkeeper
 from tests.unit.convert.zookeeper_files import Server, log
+
+from raftkeeper.tools.cli import main
 
 DOCUMENTS = Path(__file__).parents[3] / "docs"
 DEADLINE_S = 200.0
@@ -193,6 +195,25 @@ def test_page_leads_to_an_ensemble_with_the_data(tmp_path: Path, page: str) -> N
                 client.stop()
         voters = client_config(machines)
         assert voters.count(":participant") == len(MACHINES)
+
+
+def test_running_node_takes_converted_data_in(tmp_path: Path) -> None:
+    """Beside what it has, and with the counters of sequential names."""
+    old, new = tmp_path / "old", tmp_path / "new"
+    old.mkdir()
+    write_clickhouse(old)
+    assert main(["convert", str(old), "--to", str(new)]) == 0
+    (snapshot,) = new.glob("snapshots/*.snap")
+    with NodeProcess(tmp_path, auth_skip_acl="true") as node:
+        address = f"127.0.0.1:{node.port}"
+        with closing(KazooClient(address, timeout=30)) as client:
+            client.start(timeout=DEADLINE_S)
+            client.create("/own")
+            assert main(["restore", str(snapshot), "--into", address, "--path", "/queue"]) == 0
+            assert client.exists("/own")
+            assert client.get("/queue/item-0000000042")[0] == b"new"
+            assert client.create("/queue/item-", sequence=True) == "/queue/item-0000000043"
+            client.stop()
 
 
 def client_config(machines: Machines) -> str:
