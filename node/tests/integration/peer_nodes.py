@@ -13,6 +13,7 @@ import uvloop
 from raftkeeper.raft import Member
 from raftkeeper.server.clock import SystemClock
 from raftkeeper.server.peers import PeerSettings, PeerTransport
+from raftkeeper.server.peers.authentication import Tickets
 from raftkeeper.server.tls import PeerTlsSettings
 from raftkeeper.storage import Identity
 
@@ -34,6 +35,7 @@ class Node:
         *,
         tls: PeerTlsSettings | None = None,
         secret_file: Path | None = None,
+        tickets: Tickets | None = None,
         port: int = 0,
         bytes_per_s: int = 0,
     ) -> None:
@@ -44,6 +46,7 @@ class Node:
         settings = PeerSettings(
             tls=tls,
             secret_file=secret_file,
+            tickets=tickets,
             snapshot_bytes_per_s=bytes_per_s,
             address=self.address,
             software="test",

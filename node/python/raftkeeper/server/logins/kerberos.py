@@ -1,7 +1,7 @@
 """GSSAPI (RFC 4752), the server's half: a client shows a ticket of Kerberos for this service.
 
 The library does all that is cryptography. It is not installed with a node, because it has to be compiled against the
-Kerberos of the machine. This file is the only one that loads it.
+Kerberos of the machine. Only this file and `peers/member_tickets.py` load it.
 """
 
 from pathlib import Path

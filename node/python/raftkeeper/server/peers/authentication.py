@@ -12,6 +12,10 @@ on another connection, for another purpose, and when it is sent back. The dialer
 connect to an open port. What follows on the connection is neither encrypted nor authenticated; only TLS does that
 (ADR 11).
 
+With `peer.kerberos_keytab` three more frames follow the hello, before a challenge (`member_tickets.py`):
+
+    acceptor: its principal     dialer: a ticket for it     acceptor: proof that it could read the ticket
+
 Nothing here may log a secret.
 """
 
@@ -19,14 +23,16 @@ import hashlib
 import hmac
 import os
 import secrets
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
 from enum import Enum
 from pathlib import Path
-from typing import Final
+from typing import Final, Protocol
 
 from raftkeeper.server.errors import NodeError
 from raftkeeper.server.followed_files import UNUSABLE, FollowedFiles, describe_unusable
+from raftkeeper.server.logins.mechanism import LoginRefused
 from raftkeeper.server.peers import codec, link_limits
 from raftkeeper.server.peers.codec import CodecError
 from raftkeeper.server.peers.handshake import (
@@ -35,6 +41,7 @@ from raftkeeper.server.peers.handshake import (
     RefusalCause,
     decode_hello,
     encode_hello,
+    printable,
 )
 from raftkeeper.server.peers.peer_connection import PeerConnection
 from raftkeeper.server.tls import PeerTls
@@ -150,6 +157,10 @@ class Transcript:
         self._said.update(len(body).to_bytes(4, "little") + body)
         return body
 
+    def digest(self) -> bytes:
+        """Of all frames so far."""
+        return self._said.digest()
+
     def prove(self, role: Role) -> bytes:
         """The frame that proves all secrets this end knows. The other end may know only one of them."""
         nonce = secrets.token_bytes(NONCE_BYTES)
@@ -179,6 +190,19 @@ class Transcript:
 
 
 SAME_FILE = "put the same peer.secret_file on all members"
+KERBEROS_ON_ALL = "set peer.kerberos_keytab on all members or on none"
+
+
+class Tickets(Protocol):
+    """Kerberos of one node. `said` is the digest of the handshake so far. Whatever is wrong raises LoginRefused."""
+
+    principal: str
+
+    async def show(self, principal: str, said: bytes) -> tuple[bytes, Callable[[bytes], object]]:
+        """A ticket for this member, and the function that checks its answer."""
+
+    def accept(self, ticket: bytes, said: bytes) -> bytes:
+        """Checks that a member shows this ticket, and returns the answer."""
 
 
 @dataclass(slots=True)
@@ -187,6 +211,7 @@ class Credentials:
 
     tls: PeerTls | None = None
     secret_file: SecretFile | None = None
+    tickets: Tickets | None = None
     has_older_members: bool = False
     """Some members still run the release before this one, which cannot prove a secret. Nodes of that release are then
     let in without a proof."""
@@ -238,6 +263,8 @@ async def accept_handshake(connection: PeerConnection, credentials: Credentials)
     if not isinstance(hello, Hello):
         raise CodecError("something else where a hello should be")
     refusal = credentials.judge_name(connection)
+    if refusal is None and credentials.tickets is not None:
+        refusal = await _ask_for_ticket(connection, transcript, credentials.tickets)
     is_proven, is_challenged = False, False
     if (
         refusal is None
@@ -266,6 +293,14 @@ async def dial_handshake(
     transcript = credentials.begin_transcript()
     connection.say(transcript.add(encode_hello(hello)))
     body = transcript.add(await _receive(connection))
+    if credentials.tickets is not None or _field(body, "principal") is not None:
+        try:
+            refusal = await _show_ticket(connection, transcript, credentials.tickets, body)
+        except LoginRefused as error:
+            return Refusal(RefusalCause.TICKET, printable(str(error))), True
+        if refusal is not None:
+            return refusal, False
+        body = transcript.add(await _receive(connection))
     is_challenged = is_challenge(body)
     if is_challenged:
         connection.say(transcript.prove(Role.DIALER))
@@ -279,6 +314,52 @@ async def dial_handshake(
             RefusalCause.SECRET, f"it does not know the ensemble's secret: {SAME_FILE}"
         ), True
     return answer, False
+
+
+async def _ask_for_ticket(
+    connection: PeerConnection, transcript: Transcript, tickets: Tickets
+) -> Refusal | None:
+    """Why the dialer is no member by Kerberos; None when it is one."""
+    nonce = secrets.token_bytes(NONCE_BYTES)
+    connection.say(transcript.add(codec.pack({"principal": tickets.principal, "nonce": nonce})))
+    said = transcript.digest()
+    body = await connection.receive(link_limits.TICKET_BYTES_MAX, link_limits.HANDSHAKE_TIMEOUT_S)
+    ticket = _field(transcript.add(body), "token")
+    if type(ticket) is not bytes:
+        raise CodecError("something else where a ticket should be")
+    try:
+        proof = tickets.accept(ticket, said)
+    except LoginRefused as error:
+        return Refusal(RefusalCause.TICKET, printable(str(error)))
+    connection.say(transcript.add(codec.pack({"token": proof})))
+    return None
+
+
+async def _show_ticket(
+    connection: PeerConnection, transcript: Transcript, tickets: Tickets | None, body: bytes
+) -> Refusal | None:
+    """`body` is the acceptor's first frame. Returns its refusal, or None when both ends are members by Kerberos.
+
+    Raises LoginRefused where this end refuses.
+    """
+    if tickets is None:
+        raise LoginRefused(f"it asks for a ticket: {KERBEROS_ON_ALL}")
+    principal = _field(body, "principal")
+    if type(principal) is str and principal.isprintable():
+        ticket, check = await tickets.show(principal, transcript.digest())
+        connection.say(transcript.add(codec.pack({"token": ticket})))
+        body = transcript.add(await _receive(connection))
+        if type(proof := _field(body, "token")) is bytes:
+            check(proof)
+            return None
+    if not is_challenge(body) and isinstance(answer := decode_hello(body), Refusal):
+        return answer
+    raise LoginRefused(f"it does not prove a principal: {KERBEROS_ON_ALL}")
+
+
+def _field(body: bytes, name: str) -> object:
+    value = codec.unpack(body)
+    return value.get(name) if isinstance(value, dict) else None
 
 
 async def _receive(connection: PeerConnection) -> bytes:

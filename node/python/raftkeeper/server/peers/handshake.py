@@ -39,6 +39,7 @@ class RefusalCause(Enum):
     PROTOCOL = "protocol"
     NAME = "name"
     SECRET = "secret"  # noqa: S105  # a word, not a password
+    TICKET = "ticket"
     NOT_READY = "not_ready"
     WAITING = "waiting"
     ADOPTED = "adopted"

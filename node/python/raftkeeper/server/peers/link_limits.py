@@ -22,6 +22,12 @@ HANDSHAKES_MAX: Final = 64
 """Unfinished handshakes at a time. All members of an ensemble fit in, even all at once. When there are more, somebody
 holds connections open, and the oldest one of the address with most of them is closed."""
 
+TICKET_BYTES_MAX: Final = 64 * 1024
+"""Of a ticket of Kerberos. Active Directory makes long ones, of up to 48,000 bytes."""
+
+KDC_TIMEOUT_S: Final = 2.0
+"""For a ticket, within the time of a handshake. One that comes later is kept, and serves the next attempt."""
+
 HANDSHAKE_TIMEOUT_S: Final = 3.0
 """From an accepted socket to a checked hello, TLS included: two round trips over any sane network."""
 

@@ -27,6 +27,7 @@ from raftkeeper.server.peers.authentication import (
     AcceptedPeer,
     Credentials,
     SecretFile,
+    Tickets,
     dial_handshake,
 )
 from raftkeeper.server.peers.codec import (
@@ -81,6 +82,7 @@ class PeerSettings:
     """Of all snapshots that this node sends; 0 for no bound."""
     tls: PeerTlsSettings | None = None
     secret_file: Path | None = None
+    tickets: Tickets | None = None
     address: str = ""
     """Where the others reach this node, host:port."""
     software: str = ""
@@ -124,6 +126,7 @@ class PeerTransport:
         self._credentials = Credentials(
             PeerTls(settings.tls) if settings.tls else None,
             SecretFile(settings.secret_file) if settings.secret_file else None,
+            settings.tickets,
         )
         self._refusals = RefusalLog(self.metrics)
         self._run = secrets.randbits(63)

@@ -242,7 +242,8 @@ class Config(Section):
     def check_peer_authentication(self) -> Self:
         """Beyond loopback members must prove that they are members: a member can read and change everything."""
         peer = self.peer
-        if not self.talks_to_members or peer.secret_file or peer.tls_ca or is_loopback(peer.listen):
+        has_proof = peer.secret_file or peer.tls_ca or peer.kerberos_keytab
+        if not self.talks_to_members or has_proof or is_loopback(peer.listen):
             return self
         raise ValueError(
             f"peer.listen is {peer.listen}, and whoever reaches that port could read and change "

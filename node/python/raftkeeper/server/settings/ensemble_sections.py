@@ -160,7 +160,7 @@ class Peer(Section):
         "",
         description="File with the secret by which members prove to each other that they are members, the same on "
         "all of them; `raftkeeper make-secret` makes one. A node of an ensemble that listens beyond "
-        "loopback needs it, or TLS. Empty, and no TLS: members on one machine use "
+        "loopback needs it, or TLS, or Kerberos. Without any of them members on one machine use "
         "`~/.raftkeeper/peer.secret`, which they make themselves. The file is read again when it "
         "changes; docs/reference/tls.md says how to replace the secret.",
     )
@@ -193,6 +193,18 @@ class Peer(Section):
         description="Patterns such as `*.raftkeeper.svc`: one DNS name of a member's certificate must fit "
         "one of them. Empty: whoever the CA has signed is a member.",
     )
+    kerberos_keytab: str = Field(
+        "",
+        description="Keytab with the key of `kerberos_principal`; empty for no Kerberos between members.",
+    )
+    kerberos_principal: str = Field(
+        "", description="Who this member is for the others, such as `zkquorum/host-a@EXAMPLE.COM`."
+    )
+    kerberos_members: tuple[str, ...] = Field(
+        (),
+        description="Principals of the other members, or patterns such as `zkquorum/*@EXAMPLE.COM`. Empty: all "
+        "members have the same principal.",
+    )
 
     @field_validator("address")
     @classmethod
@@ -209,4 +221,18 @@ class Peer(Section):
             raise ValueError("tls_certificate and tls_ca belong together: members check each other")
         if self.tls_names and not self.tls_ca:
             raise ValueError("tls_names is about certificates: set tls_certificate and tls_ca")
+        return self
+
+    @model_validator(mode="after")
+    def check_kerberos(self) -> Self:
+        """Principals are compared as text, so each must be written out."""
+        if bool(self.kerberos_keytab) != bool(self.kerberos_principal) or (
+            self.kerberos_members and not self.kerberos_keytab
+        ):
+            raise ValueError(
+                "Kerberos between members needs kerberos_keytab and kerberos_principal"
+            )
+        for principal in filter(None, (self.kerberos_principal, *self.kerberos_members)):
+            if "@" not in principal:
+                raise ValueError(f"{principal} lacks its realm, as in {principal}@EXAMPLE.COM")
         return self

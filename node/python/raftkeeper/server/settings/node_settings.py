@@ -8,14 +8,16 @@ from raftkeeper.server import limits
 from raftkeeper.server.clock import SystemClock
 from raftkeeper.server.ensemble.settings import EnsembleSettings
 from raftkeeper.server.errors import NodeError
+from raftkeeper.server.logins.mechanism import LoginRefused
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.peers import PeerSettings, PeerTransport
-from raftkeeper.server.peers.authentication import ensure_user_secret
+from raftkeeper.server.peers.authentication import Tickets, ensure_user_secret
 from raftkeeper.server.tls import PeerTlsSettings
 from raftkeeper.server.view import node_version
 
 if TYPE_CHECKING:
     from raftkeeper.server.settings.config import Config
+    from raftkeeper.server.settings.ensemble_sections import Peer
 
 log = get_logger(__name__)
 
@@ -31,15 +33,19 @@ def build_transport(config: "Config", clock: SystemClock) -> PeerTransport:
             ca_file=Path(peer.tls_ca),
             peer_names=peer.tls_names,
         )
-    # Without TLS there always is a secret. That of the user is enough only on loopback, which the configuration checks.
+    tickets = open_tickets(peer) if peer.kerberos_keytab else None
+    # Without these there always is a secret. That of the user is enough only on loopback, as the configuration checks.
     secret_file = (
-        None if tls and not peer.secret_file else Path(peer.secret_file or ensure_user_secret())
+        None
+        if (tls or tickets) and not peer.secret_file
+        else Path(peer.secret_file or ensure_user_secret())
     )
     settings = PeerSettings(
         frame_bytes_max=max(limits.PEER_FRAME_BYTES_MIN, config.record_bytes_max * 2),
         snapshot_bytes_per_s=peer.snapshot_bytes_per_s,
         tls=tls,
         secret_file=secret_file,
+        tickets=tickets,
         address=config.peer_address,
         client_address=config.client_address,
         zone=config.ensemble.zone,
@@ -48,6 +54,24 @@ def build_transport(config: "Config", clock: SystemClock) -> PeerTransport:
         feature_level=config.ensemble.feature_level_max,
     )
     return PeerTransport(settings, clock=clock)
+
+
+def open_tickets(peer: "Peer") -> Tickets:
+    """Kerberos between members. Raises NodeError."""
+    try:
+        from raftkeeper.server.peers.member_tickets import MemberTickets
+
+        return MemberTickets(
+            Path(peer.kerberos_keytab), peer.kerberos_principal, peer.kerberos_members
+        )
+    except ImportError as error:
+        raise NodeError(
+            f"peer.kerberos_keytab needs the package gssapi ({error}): pip install 'raftkeeper[kerberos]'"
+        ) from error
+    except (OSError, LoginRefused) as error:
+        raise NodeError(
+            f"peer.kerberos_keytab has no key of {peer.kerberos_principal}: {error}"
+        ) from error
 
 
 def build_settings(config: "Config") -> EnsembleSettings:

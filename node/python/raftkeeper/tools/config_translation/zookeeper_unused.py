@@ -104,7 +104,7 @@ UNUSED: UnusedTable = (
     ("IPAuthenticationProvider.*", "not needed; an address is that of the connection"),
     (
         "quorum.auth.* quorum.cnxn.threads.size",
-        "members prove who they are by peer.secret_file or by certificates, not by SASL",
+        "for Kerberos between members set peer.kerberos_keytab; peer.secret_file takes the place of a password",
     ),
     ("audit.impl.class", "the audit log is the file log.audit_file"),
     # TLS

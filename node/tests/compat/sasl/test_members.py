@@ -1,0 +1,133 @@
+"""Members that prove who they are by Kerberos, with a real KDC."""
+
+import asyncio
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from kazoo.client import KazooClient
+from tests.compat.sasl.kdc import REALM, Kdc, why_not
+from tests.compat.sasl.logins import python_path
+from tests.compat.sasl.packages import packages
+from tests.integration.ensemble_process import EnsembleProcess
+from tests.integration.peer_nodes import Node, on_uvloop, stop, until
+from tests.integration.test_peers_secret import OURS, THEIRS, hello, say, secret
+
+from raftkeeper.server.errors import NodeError
+from raftkeeper.server.logins.mechanism import LoginRefused
+from raftkeeper.server.peers.authentication import Tickets
+from raftkeeper.server.peers.codec import pack
+from raftkeeper.server.peers.handshake import Purpose, Refusal, RefusalCause, decode_hello
+from raftkeeper.server.settings.ensemble_sections import Peer
+from raftkeeper.server.settings.node_settings import open_tickets
+
+pytestmark = [pytest.mark.compat, pytest.mark.timeout(600)]
+
+MEMBERS = f"keeper/*@{REALM}"
+
+
+@pytest.fixture(name="kdc")
+def _kdc(
+    tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPatch
+) -> Iterator[Kdc]:
+    if missing := why_not():
+        pytest.skip(missing)
+    monkeypatch.syspath_prepend(packages())
+    with Kdc(tmp_path_factory.mktemp("kdc")) as kdc:
+        for name, value in kdc.environment.items():
+            monkeypatch.setenv(name, value)
+        yield kdc
+
+
+def tickets(kdc: Kdc, name: str) -> Tickets:
+    """Of a new principal, which takes members."""
+    principal = f"{name}@{REALM}"
+    keytab = str(kdc.keytab(principal))
+    return open_tickets(
+        Peer(kerberos_keytab=keytab, kerberos_principal=principal, kerberos_members=(MEMBERS,))
+    )
+
+
+def test_ensemble_needs_no_secret_and_outlives_the_kdc(kdc: Kdc, tmp_path: Path) -> None:
+    """A killed leader comes back. Links that are up need the KDC no more."""
+    ensemble = EnsembleProcess(tmp_path, peer_kerberos_members=MEMBERS)
+    for number, node in ensemble.nodes.items():
+        principal = f"keeper/host-{number}@{REALM}"
+        del node.settings["peer_secret_file"]
+        node.settings |= {
+            "peer_kerberos_principal": principal,
+            "peer_kerberos_keytab": kdc.keytab(principal),
+        }
+        node.environment = {"PYTHONPATH": python_path(), "HOME": str(node.directory)}
+    with ensemble:
+        leader = ensemble.leader()
+        ensemble.nodes[leader].kill()
+        ensemble.leader()
+        ensemble.nodes[leader].start()
+        kdc.__exit__()
+        client = KazooClient(ensemble.hosts(leader))
+        client.start()
+        assert client.create("/a") == "/a"
+        client.stop()
+        client.close()
+    assert list(tmp_path.glob("*/.raftkeeper")) == []
+
+
+@pytest.mark.parametrize("purpose", list(Purpose))
+@on_uvloop
+async def test_stranger_without_a_ticket_gets_a_refusal(kdc: Kdc, purpose: Purpose) -> None:
+    """Whatever it wants."""
+    one = await Node(1, tickets=tickets(kdc, "keeper/a")).serve()
+    for ticket in (b"", b"no ticket"):
+        _, refused = await say(one.port, hello(purpose), pack({"token": ticket}))
+        answer = decode_hello(refused)
+        assert isinstance(answer, Refusal)
+        assert answer.cause is RefusalCause.TICKET
+    assert one.events == []
+    await stop(one)
+
+
+@pytest.mark.parametrize(
+    ("name", "word", "cause"),
+    [("hbase/b", OURS, "ticket"), ("", OURS, "ticket"), ("keeper/b", THEIRS, "secret")],
+)
+@on_uvloop
+async def test_each_proof_is_needed_whoever_dials(
+    kdc: Kdc, tmp_path: Path, name: str, word: str, cause: str
+) -> None:
+    """Another principal of the realm, a node without Kerberos, and a member with a wrong secret."""
+    one = await Node(
+        1, tickets=tickets(kdc, "keeper/a"), secret_file=secret(tmp_path, OURS)
+    ).serve()
+    two = await Node(
+        2, tickets=tickets(kdc, name) if name else None, secret_file=secret(tmp_path, word)
+    ).serve()
+    for dialer, acceptor in ((one, two), (two, one)):
+        refusals = dialer.transport.metrics.refusals
+        refusals.clear()
+        dialer.knows(acceptor)
+        await until(lambda refusals=refusals: refusals[cause] > 0)
+        dialer.knows()
+    assert one.events == two.events == []
+    await stop(one, two)
+
+
+def test_ticket_and_proof_are_good_for_one_connection(kdc: Kdc) -> None:
+    """So somebody who listens, or only says the name of a member, gains nothing."""
+    one, two = tickets(kdc, "keeper/a"), tickets(kdc, "keeper/b")
+    ticket, check = asyncio.run(one.show(two.principal, b"first"))
+    proof = two.accept(ticket, b"first")
+    check(proof)
+    for forged in (proof, b""):
+        ticket, check = asyncio.run(one.show(two.principal, b"second"))
+        with pytest.raises(LoginRefused, match="binding"):
+            two.accept(ticket, b"third")
+        with pytest.raises(LoginRefused):
+            check(forged)
+
+
+def test_keytab_without_the_key_ends_the_start(kdc: Kdc) -> None:
+    """With the name of the setting."""
+    keytab = str(kdc.keytab(f"other@{REALM}"))
+    with pytest.raises(NodeError, match=r"peer\.kerberos_keytab"):
+        open_tickets(Peer(kerberos_keytab=keytab, kerberos_principal=f"keeper/a@{REALM}"))
