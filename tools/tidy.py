@@ -8,6 +8,7 @@ import ast
 import re
 import stat
 import tomllib
+from collections import Counter
 from collections.abc import Iterator
 from graphlib import TopologicalSorter
 from pathlib import Path
@@ -161,6 +162,13 @@ def test_engine_is_called_from_its_callers_only() -> None:
             if any(str(name).startswith("raftkeeper._engine") for name in names):
                 found.append(f"{name_of(path)}:{node.lineno}")
     assert found == []
+
+
+@pytest.mark.parametrize("package", ["node/python", "operator/src"])
+def test_no_module_name_stands_twice_in_a_package(package: str) -> None:
+    """So a name in a traceback, or in an editor's "go to file", means one file."""
+    names = Counter(path.name for path in files(".py") if path.is_relative_to(ROOT / package))
+    assert [name for name, count in names.items() if count > 1 and name[0] != "_"] == []
 
 
 def test_node_has_no_circle_of_imports(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -9,7 +9,7 @@ from tests.integration.certificates import openssl
 from tests.integration.peer_nodes import Node, on_uvloop, stop, until
 
 from raftkeeper.raft.messages import Heartbeat
-from raftkeeper.server.errors import NodeError
+from raftkeeper.server.node_error import NodeError
 from raftkeeper.server.tls import PeerTls, PeerTlsSettings
 from raftkeeper.server.write_path.interfaces import ForwardedBatch
 

@@ -25,8 +25,8 @@ from raftkeeper.admin.node_access import NodeAccess
 from raftkeeper.admin.node_api import NodeApi
 from raftkeeper.admin.refusals import AdminRefusal, Code
 from raftkeeper.admin.snapshot_api import SnapshotApi
-from raftkeeper.server.errors import NodeError
 from raftkeeper.server.logs import LogBudget, get_logger
+from raftkeeper.server.node_error import NodeError
 from raftkeeper.server.tls import AdminTls
 from raftkeeper.server.view import NodeView
 

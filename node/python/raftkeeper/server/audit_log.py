@@ -16,8 +16,8 @@ from threading import Event, Thread
 
 from raftkeeper._engine import Engine
 from raftkeeper.server import limits
-from raftkeeper.server.errors import NodeError
 from raftkeeper.server.logs import get_logger
+from raftkeeper.server.node_error import NodeError
 from raftkeeper.storage.files import NO_SPACE
 
 log = get_logger(__name__)

@@ -6,8 +6,8 @@ import socket
 from typing import Any
 
 from raftkeeper.server import limits
-from raftkeeper.server.errors import NodeError
 from raftkeeper.server.logs import get_logger
+from raftkeeper.server.node_error import NodeError
 
 log = get_logger(__name__)
 

@@ -17,8 +17,8 @@ from raftkeeper.server import limits
 from raftkeeper.server.clock import Clock
 from raftkeeper.server.ensemble.bootstrap import Discovery, find_identity, resume_bootstrap
 from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
-from raftkeeper.server.errors import DamagedData, NodeError
 from raftkeeper.server.logs import get_logger
+from raftkeeper.server.node_error import DamagedData, NodeError
 from raftkeeper.server.settings.recovery_setting import parse_recovery
 from raftkeeper.server.state.forced_recovery import (
     SECRET_BYTES,

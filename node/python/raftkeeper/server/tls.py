@@ -19,9 +19,9 @@ from typing import TYPE_CHECKING
 from raftkeeper._engine import TlsConfig, certificate_dates
 from raftkeeper.server import limits
 from raftkeeper.server.clock import SystemClock
-from raftkeeper.server.errors import NodeError
 from raftkeeper.server.followed_files import UNUSABLE, FollowedFiles, describe_unusable
 from raftkeeper.server.logs import get_logger
+from raftkeeper.server.node_error import NodeError
 
 if TYPE_CHECKING:
     from raftkeeper.server.settings.client_sections import Client

@@ -8,18 +8,18 @@ then, `close`. `layout` names the files. A failed write or fsync is final; a ful
 from raftkeeper.storage.data_directory import DataDirectory
 from raftkeeper.storage.data_faults import DataFault
 from raftkeeper.storage.directory_swap import DirectorySwap, give_up_data
-from raftkeeper.storage.errors import (
+from raftkeeper.storage.identity import Identity
+from raftkeeper.storage.recovery import Recovered
+from raftkeeper.storage.snapshot_file import SnapshotMeta
+from raftkeeper.storage.snapshot_transfer import IncomingSnapshot, SnapshotFile
+from raftkeeper.storage.snapshots import SnapshotJob, SnapshotStore
+from raftkeeper.storage.storage_errors import (
     DAMAGE_WAY_OUT,
     StorageError,
     StorageFailed,
     StorageFull,
 )
-from raftkeeper.storage.identity import Identity
-from raftkeeper.storage.options import StorageOptions
-from raftkeeper.storage.recovery import Recovered
-from raftkeeper.storage.snapshot_file import SnapshotMeta
-from raftkeeper.storage.snapshot_transfer import IncomingSnapshot, SnapshotFile
-from raftkeeper.storage.snapshots import SnapshotJob, SnapshotStore
+from raftkeeper.storage.storage_options import StorageOptions
 from raftkeeper.storage.wal import Record
 from raftkeeper.storage.writer import Writer
 

@@ -8,7 +8,6 @@ from pathlib import Path
 from raftkeeper._engine import DiskThread, EventFdWakeup
 from raftkeeper.storage.data_faults import DataFault, drop_fault, read_fault, write_fault
 from raftkeeper.storage.directory_swap import DirectorySwap, finish_swap
-from raftkeeper.storage.errors import DAMAGE_WAY_OUT, StorageError
 from raftkeeper.storage.files import Files, RealFiles, translated
 from raftkeeper.storage.identity import Identity, read_identity, write_identity
 from raftkeeper.storage.layout import (
@@ -22,7 +21,6 @@ from raftkeeper.storage.layout import (
     SUCCESSOR,
     segment_sequence,
 )
-from raftkeeper.storage.options import StorageOptions
 from raftkeeper.storage.recovery import (
     Recovered,
     go_on_with_what_is_left,
@@ -31,6 +29,8 @@ from raftkeeper.storage.recovery import (
 )
 from raftkeeper.storage.segments import SegmentMaker
 from raftkeeper.storage.snapshots import SnapshotStore
+from raftkeeper.storage.storage_errors import DAMAGE_WAY_OUT, StorageError
+from raftkeeper.storage.storage_options import StorageOptions
 from raftkeeper.storage.wal import Record, read_entries
 from raftkeeper.storage.writer import Disk, Wakeup, Writer
 

@@ -20,7 +20,6 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from pathlib import Path
 
-from raftkeeper.storage.errors import DAMAGE_WAY_OUT, StorageError
 from raftkeeper.storage.files import Files, RealFiles, opened, read_whole, replace_file, translated
 from raftkeeper.storage.hard_state import HardStateFile
 from raftkeeper.storage.identity import Identity, read_identity, write_identity
@@ -38,9 +37,10 @@ from raftkeeper.storage.layout import (
     segment_sequence,
     snapshot_position,
 )
-from raftkeeper.storage.options import StorageOptions
 from raftkeeper.storage.segments import SegmentMaker
 from raftkeeper.storage.snapshots import SnapshotStore
+from raftkeeper.storage.storage_errors import DAMAGE_WAY_OUT, StorageError
+from raftkeeper.storage.storage_options import StorageOptions
 
 _log = logging.getLogger("raftkeeper.storage")
 

@@ -40,9 +40,9 @@ from typing import NamedTuple
 
 from raftkeeper import _engine
 from raftkeeper._engine import crc32c, encode_mark
-from raftkeeper.storage.errors import DAMAGE_WAY_OUT, StorageError
 from raftkeeper.storage.files import Files, replace_file
 from raftkeeper.storage.layout import FORMAT_VERSION, SECTOR_BYTES
+from raftkeeper.storage.storage_errors import DAMAGE_WAY_OUT, StorageError
 
 _log = logging.getLogger("raftkeeper.storage")
 

@@ -9,9 +9,9 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from raftkeeper._engine import crc32c
-from raftkeeper.storage.errors import DAMAGE_WAY_OUT, StorageError
 from raftkeeper.storage.files import Files, read_whole, replace_file
 from raftkeeper.storage.layout import FORMAT_VERSION
+from raftkeeper.storage.storage_errors import DAMAGE_WAY_OUT, StorageError
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,8 +9,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from raftkeeper.storage.layout import RESTART
-from raftkeeper.storage.options import EXTENT_BYTES
 from raftkeeper.storage.segments import Segment
+from raftkeeper.storage.storage_options import EXTENT_BYTES
 
 Records = Sequence[tuple[int, int, int, *tuple[object, ...]]]
 """Of each only its index, term and kind count here."""

@@ -17,7 +17,6 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from raftkeeper._engine import scan_block
-from raftkeeper.storage.errors import DAMAGE_WAY_OUT, LOST_END_WAY_OUT, StorageError
 from raftkeeper.storage.files import Files, read_whole
 from raftkeeper.storage.hard_state import UNKNOWN_END, LogEnd
 from raftkeeper.storage.layout import (
@@ -29,6 +28,7 @@ from raftkeeper.storage.layout import (
 )
 from raftkeeper.storage.log_index import LogIndex
 from raftkeeper.storage.segments import HEADER_BYTES, Segment, open_segment
+from raftkeeper.storage.storage_errors import DAMAGE_WAY_OUT, LOST_END_WAY_OUT, StorageError
 
 _log = logging.getLogger("raftkeeper.storage")
 

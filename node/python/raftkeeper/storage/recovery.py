@@ -9,7 +9,6 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from raftkeeper._engine import encode_mark
-from raftkeeper.storage.errors import DAMAGE_WAY_OUT, StorageError
 from raftkeeper.storage.files import Files
 from raftkeeper.storage.hard_state import (
     MARK_OFFSET,
@@ -24,6 +23,7 @@ from raftkeeper.storage.log_scan import LogImage, LogScan, cut_torn
 from raftkeeper.storage.segments import Segment, SegmentMaker, remove_segments
 from raftkeeper.storage.snapshot_file import SnapshotMeta
 from raftkeeper.storage.snapshots import SnapshotStore
+from raftkeeper.storage.storage_errors import DAMAGE_WAY_OUT, StorageError
 from raftkeeper.storage.unneeded_damage import read_needed, set_aside
 
 _log = logging.getLogger("raftkeeper.storage")

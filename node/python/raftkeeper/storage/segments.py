@@ -16,10 +16,10 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from raftkeeper._engine import crc32c
-from raftkeeper.storage.errors import DAMAGE_WAY_OUT, StorageError
 from raftkeeper.storage.files import Files
 from raftkeeper.storage.layout import FORMAT_VERSION, SECTOR_BYTES, aside, segment_name
-from raftkeeper.storage.options import ZERO_CHUNK_BYTES, ZERO_WRITE_BYTES
+from raftkeeper.storage.storage_errors import DAMAGE_WAY_OUT, StorageError
+from raftkeeper.storage.storage_options import ZERO_CHUNK_BYTES, ZERO_WRITE_BYTES
 
 HEADER_BYTES = SECTOR_BYTES
 _HEADER = struct.Struct("<4sIQQQ16s")

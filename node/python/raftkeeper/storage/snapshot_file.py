@@ -16,10 +16,10 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from raftkeeper._engine import crc32c
-from raftkeeper.storage.errors import DAMAGE_WAY_OUT, StorageError
 from raftkeeper.storage.files import Files
 from raftkeeper.storage.layout import FORMAT_VERSION
-from raftkeeper.storage.options import SNAPSHOT_PIECE_BYTES_MAX
+from raftkeeper.storage.storage_errors import DAMAGE_WAY_OUT, StorageError
+from raftkeeper.storage.storage_options import SNAPSHOT_PIECE_BYTES_MAX
 
 _HEAD = struct.Struct("<4sIII")
 _CHUNK = struct.Struct("<III")

@@ -8,10 +8,10 @@ time.
 from pathlib import Path
 from typing import Protocol
 
-from raftkeeper.storage.errors import DAMAGE_WAY_OUT, StorageError
 from raftkeeper.storage.files import Files, translated
-from raftkeeper.storage.options import SNAPSHOT_SYNC_BYTES
 from raftkeeper.storage.snapshot_file import SnapshotMeta
+from raftkeeper.storage.storage_errors import DAMAGE_WAY_OUT, StorageError
+from raftkeeper.storage.storage_options import SNAPSHOT_SYNC_BYTES
 
 
 class SnapshotFile:

@@ -17,7 +17,6 @@ from pathlib import Path
 
 import zstandard
 
-from raftkeeper.storage.errors import DAMAGE_WAY_OUT, StorageError
 from raftkeeper.storage.files import Files, opened, translated
 from raftkeeper.storage.layout import (
     aside,
@@ -26,7 +25,6 @@ from raftkeeper.storage.layout import (
     snapshot_name,
     snapshot_position,
 )
-from raftkeeper.storage.options import SNAPSHOT_SYNC_BYTES, StorageOptions
 from raftkeeper.storage.snapshot_file import (
     SnapshotMeta,
     Summary,
@@ -35,6 +33,8 @@ from raftkeeper.storage.snapshot_file import (
     read_chunks,
 )
 from raftkeeper.storage.snapshot_transfer import IncomingSnapshot, SnapshotFile
+from raftkeeper.storage.storage_errors import DAMAGE_WAY_OUT, StorageError
+from raftkeeper.storage.storage_options import SNAPSHOT_SYNC_BYTES, StorageOptions
 
 _log = logging.getLogger("raftkeeper.storage")
 

@@ -8,11 +8,11 @@ import logging
 from collections.abc import Callable
 from pathlib import Path
 
-from raftkeeper.storage.errors import StorageError
 from raftkeeper.storage.files import Files
 from raftkeeper.storage.hard_state import UNKNOWN_END, LogEnd, LogMark
 from raftkeeper.storage.layout import damaged, segment_sequence
 from raftkeeper.storage.log_scan import LogImage, LogScan
+from raftkeeper.storage.storage_errors import StorageError
 
 _log = logging.getLogger("raftkeeper.storage")
 

@@ -8,11 +8,11 @@ from collections import deque
 from collections.abc import Iterator
 
 from raftkeeper._engine import LogWriter, scan_block
-from raftkeeper.storage.errors import DAMAGE_WAY_OUT, StorageError
 from raftkeeper.storage.files import Files, opened, translated
 from raftkeeper.storage.log_index import LogIndex
 from raftkeeper.storage.log_scan import LogImage
 from raftkeeper.storage.segments import CLOSED, Segment
+from raftkeeper.storage.storage_errors import DAMAGE_WAY_OUT, StorageError
 
 Record = tuple[int, int, int, bytes]
 """(index, term, kind, payload); an entry of the Raft core is one."""

@@ -18,12 +18,12 @@ from pathlib import Path
 from typing import ParamSpec, Protocol, Self, TypeVar
 
 from raftkeeper._engine import LogWriter
-from raftkeeper.storage.errors import StorageFailed
 from raftkeeper.storage.files import NO_DESCRIPTOR, DiskWrite, Files, is_shortage
 from raftkeeper.storage.hard_state import MARK_OFFSET, HardStateFile
 from raftkeeper.storage.log_scan import LogImage
-from raftkeeper.storage.options import BLOCK_BYTES_MAX, StorageOptions
 from raftkeeper.storage.segments import Segment, SegmentMaker, remove_segments
+from raftkeeper.storage.storage_errors import StorageFailed
+from raftkeeper.storage.storage_options import BLOCK_BYTES_MAX, StorageOptions
 from raftkeeper.storage.wal import Record, Wal
 
 _log = logging.getLogger("raftkeeper.storage")

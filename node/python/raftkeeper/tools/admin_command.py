@@ -13,7 +13,7 @@ from typing import Annotated, Any, TypeVar
 
 import typer
 
-from raftkeeper.server.errors import EXIT_FAILED
+from raftkeeper.server.node_error import EXIT_FAILED
 from raftkeeper.tools.admin_client import (
     DEFAULT_ENDPOINT,
     Access,

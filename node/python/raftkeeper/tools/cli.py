@@ -12,7 +12,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from raftkeeper.__main__ import SERVES
-from raftkeeper.server.errors import EXIT_OK, EXIT_USAGE
+from raftkeeper.server.node_error import EXIT_OK, EXIT_USAGE
 from raftkeeper.server.settings.handover import exec_with
 from raftkeeper.server.settings.sources import (
     ConfigError,

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from raftkeeper.server.errors import EXIT_FAILED
+from raftkeeper.server.node_error import EXIT_FAILED
 
 if TYPE_CHECKING:
     from kazoo.client import KazooClient

@@ -12,7 +12,7 @@ from typing import Annotated, Any
 import typer
 
 from raftkeeper.server.ensemble.member_bounds import is_address
-from raftkeeper.server.errors import EXIT_FAILED, EXIT_USAGE
+from raftkeeper.server.node_error import EXIT_FAILED, EXIT_USAGE
 from raftkeeper.server.settings.sources import ConfigError
 
 ResultOption = Annotated[

@@ -11,7 +11,7 @@ from typing import Annotated
 
 import typer
 
-from raftkeeper.server.errors import EXIT_FAILED, EXIT_OK, EXIT_USAGE
+from raftkeeper.server.node_error import EXIT_FAILED, EXIT_OK, EXIT_USAGE
 from raftkeeper.server.peers.authentication import make_secret_file
 from raftkeeper.server.settings.sources import ConfigError, load_config
 from raftkeeper.tools import admin_command, client_command

@@ -14,7 +14,7 @@ from typing import Annotated, Any
 import typer
 
 from raftkeeper._engine import Engine
-from raftkeeper.server.errors import EXIT_FAILED, EXIT_USAGE
+from raftkeeper.server.node_error import EXIT_FAILED, EXIT_USAGE
 from raftkeeper.server.settings.sources import ConfigError
 from raftkeeper.tools.backup_and_restore import read_snapshot
 from raftkeeper.tools.backup_places import BackupError

@@ -11,7 +11,7 @@ from typing import Annotated, Any
 
 import typer
 
-from raftkeeper.server.errors import EXIT_FAILED, EXIT_USAGE
+from raftkeeper.server.node_error import EXIT_FAILED, EXIT_USAGE
 from raftkeeper.storage import SnapshotMeta
 from raftkeeper.tools.inspection import (
     Inspection,

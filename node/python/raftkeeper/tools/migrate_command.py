@@ -17,7 +17,7 @@ import typer
 from raftkeeper.migrate.findings import Outcome
 from raftkeeper.migrate.migration import Migration, Plan
 from raftkeeper.migrate.session import MigrationError, Server
-from raftkeeper.server.errors import EXIT_FAILED, EXIT_OK
+from raftkeeper.server.node_error import EXIT_FAILED, EXIT_OK
 from raftkeeper.tools.admin_client import AdminError, build_tls
 from raftkeeper.tools.client_command import AUTH_VARIABLE
 

@@ -11,7 +11,7 @@ from typing import Annotated, Any
 
 import typer
 
-from raftkeeper.server.errors import NodeError
+from raftkeeper.server.node_error import NodeError
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.settings.recovery_setting import parse_recovery
 from raftkeeper.server.settings.sources import ConfigError, flag_name, load_config

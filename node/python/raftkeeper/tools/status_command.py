@@ -10,7 +10,7 @@ from typing import Annotated
 
 import typer
 
-from raftkeeper.server.errors import EXIT_FAILED
+from raftkeeper.server.node_error import EXIT_FAILED
 
 CLIENT_PORT = 2181
 

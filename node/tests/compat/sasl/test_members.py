@@ -13,8 +13,8 @@ from tests.integration.ensemble_process import EnsembleProcess
 from tests.integration.peer_nodes import Node, on_uvloop, stop, until
 from tests.integration.test_peers_secret import OURS, THEIRS, hello, say, secret
 
-from raftkeeper.server.errors import NodeError
 from raftkeeper.server.logins.mechanism import LoginRefused
+from raftkeeper.server.node_error import NodeError
 from raftkeeper.server.peers.authentication import Tickets
 from raftkeeper.server.peers.codec import pack
 from raftkeeper.server.peers.handshake import Purpose, Refusal, RefusalCause, decode_hello

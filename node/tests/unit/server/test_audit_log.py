@@ -12,7 +12,7 @@ from structlog.testing import capture_logs
 
 from raftkeeper.server import limits
 from raftkeeper.server.audit_log import AuditLog, open_audit_log
-from raftkeeper.server.errors import NodeError
+from raftkeeper.server.node_error import NodeError
 from raftkeeper.tools.tree_walk import empty_engine
 
 DEADLINE_S = 20.0

@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from raftkeeper.server import listening
-from raftkeeper.server.errors import NodeError
 from raftkeeper.server.listening import bind
+from raftkeeper.server.node_error import NodeError
 
 
 def reached(sock: socket.socket, address: str) -> bool:

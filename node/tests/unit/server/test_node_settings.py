@@ -8,7 +8,7 @@ import pytest
 
 from raftkeeper.server import limits
 from raftkeeper.server.clock import SystemClock
-from raftkeeper.server.errors import NodeError
+from raftkeeper.server.node_error import NodeError
 from raftkeeper.server.settings.config import Config, section_models
 from raftkeeper.server.settings.handover import parse_config
 from raftkeeper.server.settings.node_settings import build_transport, raise_open_files

@@ -5,7 +5,6 @@ from pathlib import Path
 import pytest
 
 from raftkeeper._engine import encode_mark
-from raftkeeper.storage.errors import StorageError
 from raftkeeper.storage.hard_state import (
     MARK_OFFSET,
     SLOT_OFFSETS,
@@ -17,6 +16,7 @@ from raftkeeper.storage.hard_state import (
     decode_slot,
     encode_slot,
 )
+from raftkeeper.storage.storage_errors import StorageError
 from raftkeeper.testing.faulty_files import FaultyFiles
 
 PATH = Path("/data/hard_state")

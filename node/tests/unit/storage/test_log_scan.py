@@ -5,9 +5,9 @@ import logging
 import pytest
 from tests.unit.storage.log_bench import LogBench, end_of
 
-from raftkeeper.storage.errors import StorageError
 from raftkeeper.storage.hard_state import LogEnd
 from raftkeeper.storage.layout import RESTART
+from raftkeeper.storage.storage_errors import StorageError
 
 BIG = b"x" * 1200
 

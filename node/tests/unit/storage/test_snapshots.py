@@ -12,11 +12,11 @@ from pathlib import Path
 import pytest
 
 from raftkeeper._engine import crc32c
-from raftkeeper.storage.errors import StorageError, StorageFull
 from raftkeeper.storage.layout import FORMAT_VERSION, snapshot_name
-from raftkeeper.storage.options import SNAPSHOT_SYNC_BYTES, StorageOptions
 from raftkeeper.storage.snapshot_file import SnapshotMeta, Summary
 from raftkeeper.storage.snapshots import SnapshotStore
+from raftkeeper.storage.storage_errors import StorageError, StorageFull
+from raftkeeper.storage.storage_options import SNAPSHOT_SYNC_BYTES, StorageOptions
 from raftkeeper.testing.faulty_files import FaultyFiles, Survival
 
 ROOT = Path("/snapshots")

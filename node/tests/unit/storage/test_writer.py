@@ -19,7 +19,7 @@ from raftkeeper.storage import (
     Writer,
 )
 from raftkeeper.storage.hard_state import NOTHING, HardStateFile, LogMark
-from raftkeeper.storage.options import BLOCK_BYTES_MAX
+from raftkeeper.storage.storage_options import BLOCK_BYTES_MAX
 from raftkeeper.testing.faulty_files import (
     CountingWakeup,
     FaultyDisk,

@@ -14,12 +14,12 @@ from typing import TYPE_CHECKING, NamedTuple
 from raftkeeper._engine import Engine
 from raftkeeper.server import limits
 from raftkeeper.server.clock import Clock
-from raftkeeper.server.errors import NodeError
 from raftkeeper.server.followed_files import UNUSABLE
 from raftkeeper.server.logins.digest_md5 import PasswordMechanism
 from raftkeeper.server.logins.mechanism import Answer, Exchange, LoginRefused, Mechanism
 from raftkeeper.server.logins.name_rules import NameRules, parse_rules
 from raftkeeper.server.logs import LogBudget, get_logger
+from raftkeeper.server.node_error import NodeError
 
 if TYPE_CHECKING:
     from raftkeeper.server.settings.client_sections import Auth

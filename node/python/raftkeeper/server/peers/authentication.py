@@ -30,9 +30,9 @@ from enum import Enum
 from pathlib import Path
 from typing import Final, Protocol
 
-from raftkeeper.server.errors import NodeError
 from raftkeeper.server.followed_files import UNUSABLE, FollowedFiles, describe_unusable
 from raftkeeper.server.logins.mechanism import LoginRefused
+from raftkeeper.server.node_error import NodeError
 from raftkeeper.server.peers import codec, link_limits
 from raftkeeper.server.peers.codec import CodecError
 from raftkeeper.server.peers.handshake import (

@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING
 from raftkeeper.server import limits
 from raftkeeper.server.clock import SystemClock
 from raftkeeper.server.ensemble.settings import EnsembleSettings
-from raftkeeper.server.errors import NodeError
 from raftkeeper.server.logins.mechanism import LoginRefused
 from raftkeeper.server.logs import get_logger
+from raftkeeper.server.node_error import NodeError
 from raftkeeper.server.peers import PeerSettings, PeerTransport
 from raftkeeper.server.peers.authentication import Tickets, ensure_user_secret
 from raftkeeper.server.tls import PeerTlsSettings

@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from raftkeeper.server.errors import NodeError
+from raftkeeper.server.node_error import NodeError
 from raftkeeper.server.peers.authentication import (
     Role,
     SecretFile,
