@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import os
 import shutil
+import signal
 import subprocess
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Self
 
@@ -76,6 +78,16 @@ class Kdc:
         if self._process is not None:
             self._process.terminate()
             self._process.wait(STOP_DEADLINE_S)
+
+    @contextmanager
+    def paused(self) -> Iterator[None]:
+        """Inside, it takes connections and answers none."""
+        assert self._process is not None
+        self._process.send_signal(signal.SIGSTOP)
+        try:
+            yield
+        finally:
+            self._process.send_signal(signal.SIGCONT)
 
     def keytab(self, principal: str) -> Path:
         """A file with the key of a new principal, which has no password."""

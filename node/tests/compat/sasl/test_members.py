@@ -1,6 +1,7 @@
 """Members that prove who they are by Kerberos, with a real KDC."""
 
 import asyncio
+import threading
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -112,18 +113,48 @@ async def test_each_proof_is_needed_whoever_dials(
     await stop(one, two)
 
 
-def test_ticket_and_proof_are_good_for_one_connection(kdc: Kdc) -> None:
+@on_uvloop
+async def test_ticket_that_was_overheard_lets_nobody_in(kdc: Kdc) -> None:
+    """Even if the acceptor has never seen it: only its owner can sign."""
+    own = tickets(kdc, "keeper/a")
+    one = await Node(1, tickets=own).serve()
+    ticket, _ = await tickets(kdc, "keeper/b").show(own.principal)
+    *_, refused = await say(
+        one.port, hello(Purpose.MESSAGES), pack({"token": ticket}), pack({"token": b"x"})
+    )
+    answer = decode_hello(refused)
+    assert isinstance(answer, Refusal)
+    assert answer.cause is RefusalCause.TICKET
+    await stop(one)
+
+
+def test_proof_and_signature_are_good_for_one_connection(kdc: Kdc) -> None:
     """So somebody who listens, or only says the name of a member, gains nothing."""
     one, two = tickets(kdc, "keeper/a"), tickets(kdc, "keeper/b")
-    ticket, check = asyncio.run(one.show(two.principal, b"first"))
-    proof = two.accept(ticket, b"first")
-    check(proof)
+    ticket, sign = asyncio.run(one.show(two.principal))
+    proof, verify = two.accept(ticket)
+    signature = sign(proof, b"first")
+    with pytest.raises(LoginRefused):
+        verify(signature, b"second")
+    verify(signature, b"first")
     for forged in (proof, b""):
-        ticket, check = asyncio.run(one.show(two.principal, b"second"))
-        with pytest.raises(LoginRefused, match="binding"):
-            two.accept(ticket, b"third")
+        _, sign = asyncio.run(one.show(two.principal))
         with pytest.raises(LoginRefused):
-            check(forged)
+            sign(forged, b"second")
+
+
+@on_uvloop
+async def test_kdc_that_hangs_is_named_and_asked_once(kdc: Kdc) -> None:
+    """Attempts to dial go on, and must not pile up threads."""
+    one = tickets(kdc, "keeper/a")
+    with kdc.paused():
+        before = set(threading.enumerate())
+        for _ in range(3):
+            with pytest.raises(LoginRefused, match="KDC does not answer"):
+                await one.show(one.principal)
+        (asking,) = set(threading.enumerate()) - before
+    await until(lambda: not asking.is_alive())
+    assert await one.show(one.principal)
 
 
 def test_keytab_without_the_key_ends_the_start(kdc: Kdc) -> None:

@@ -267,6 +267,6 @@ class _Missing:
                 effect="the ensemble is bootstrapped when all of ensemble.members are there; until then this "
                 "node serves nobody",
                 advice="start those that are missing, see that their addresses can be reached from here, and"
-                " that all members have the same peer.secret_file",
+                " that all members have the same peer.secret_file, or good certificates or keytabs",
             )
             self._told_at_s = now_s

@@ -12,9 +12,9 @@ on another connection, for another purpose, and when it is sent back. The dialer
 connect to an open port. What follows on the connection is neither encrypted nor authenticated; only TLS does that
 (ADR 11).
 
-With `peer.kerberos_keytab` three more frames follow the hello, before a challenge (`member_tickets.py`):
+With `peer.kerberos_keytab` four more frames follow the hello, before a challenge (`member_tickets.py`):
 
-    acceptor: its principal     dialer: a ticket for it     acceptor: proof that it could read the ticket
+    acceptor: its principal     dialer: a ticket for it     acceptor: proof of its key     dialer: a signature
 
 Nothing here may log a secret.
 """
@@ -192,17 +192,22 @@ class Transcript:
 SAME_FILE = "put the same peer.secret_file on all members"
 KERBEROS_ON_ALL = "set peer.kerberos_keytab on all members or on none"
 
+Sign = Callable[[bytes, bytes], bytes]
+"""(the acceptor's proof, digest of the handshake so far): checks the first, and returns a signature of the second."""
+Verify = Callable[[bytes, bytes], None]
+"""(that signature, the same digest)."""
+
 
 class Tickets(Protocol):
-    """Kerberos of one node. `said` is the digest of the handshake so far. Whatever is wrong raises LoginRefused."""
+    """Kerberos of one node. Each step raises LoginRefused for whatever is wrong."""
 
     principal: str
 
-    async def show(self, principal: str, said: bytes) -> tuple[bytes, Callable[[bytes], object]]:
-        """A ticket for this member, and the function that checks its answer."""
+    async def show(self, principal: str) -> tuple[bytes, Sign]:
+        """A ticket for this member, and the next step."""
 
-    def accept(self, ticket: bytes, said: bytes) -> bytes:
-        """Checks that a member shows this ticket, and returns the answer."""
+    def accept(self, ticket: bytes) -> tuple[bytes, Verify]:
+        """Checks that it is a member's ticket. Returns the proof of the own key, and the next step."""
 
 
 @dataclass(slots=True)
@@ -322,17 +327,22 @@ async def _ask_for_ticket(
     """Why the dialer is no member by Kerberos; None when it is one."""
     nonce = secrets.token_bytes(NONCE_BYTES)
     connection.say(transcript.add(codec.pack({"principal": tickets.principal, "nonce": nonce})))
-    said = transcript.digest()
-    body = await connection.receive(link_limits.TICKET_BYTES_MAX, link_limits.HANDSHAKE_TIMEOUT_S)
-    ticket = _field(transcript.add(body), "token")
-    if type(ticket) is not bytes:
-        raise CodecError("something else where a ticket should be")
     try:
-        proof = tickets.accept(ticket, said)
+        proof, verify = tickets.accept(await _receive_token(connection, transcript))
+        connection.say(transcript.add(codec.pack({"token": proof})))
+        said = transcript.digest()
+        verify(await _receive_token(connection, transcript), said)
     except LoginRefused as error:
         return Refusal(RefusalCause.TICKET, printable(str(error)))
-    connection.say(transcript.add(codec.pack({"token": proof})))
     return None
+
+
+async def _receive_token(connection: PeerConnection, transcript: Transcript) -> bytes:
+    body = await connection.receive(link_limits.TICKET_BYTES_MAX, link_limits.HANDSHAKE_TIMEOUT_S)
+    token = _field(transcript.add(body), "token")
+    if type(token) is not bytes:
+        raise CodecError("something else where a token of Kerberos should be")
+    return token
 
 
 async def _show_ticket(
@@ -346,11 +356,12 @@ async def _show_ticket(
         raise LoginRefused(f"it asks for a ticket: {KERBEROS_ON_ALL}")
     principal = _field(body, "principal")
     if type(principal) is str and principal.isprintable():
-        ticket, check = await tickets.show(principal, transcript.digest())
+        ticket, sign = await tickets.show(principal)
         connection.say(transcript.add(codec.pack({"token": ticket})))
         body = transcript.add(await _receive(connection))
         if type(proof := _field(body, "token")) is bytes:
-            check(proof)
+            signature = sign(proof, transcript.digest())
+            connection.say(transcript.add(codec.pack({"token": signature})))
             return None
     if not is_challenge(body) and isinstance(answer := decode_hello(body), Refusal):
         return answer

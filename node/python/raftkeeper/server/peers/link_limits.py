@@ -16,7 +16,7 @@ PROOF_PROTOCOL: Final = 3
 # ---- making a connection ----------------------------------------------------------------------
 
 HELLO_BYTES_MAX: Final = 4096
-"""A stranger may make us keep no more than this before it has said who it is."""
+"""A stranger may make us keep no more than this before it has said who it is; with Kerberos a ticket."""
 
 HANDSHAKES_MAX: Final = 64
 """Unfinished handshakes at a time. All members of an ensemble fit in, even all at once. When there are more, somebody
@@ -25,8 +25,8 @@ holds connections open, and the oldest one of the address with most of them is c
 TICKET_BYTES_MAX: Final = 64 * 1024
 """Of a ticket of Kerberos. Active Directory makes long ones, of up to 48,000 bytes."""
 
-KDC_TIMEOUT_S: Final = 2.0
-"""For a ticket, within the time of a handshake. One that comes later is kept, and serves the next attempt."""
+KDC_TIMEOUT_S: Final = 1.5
+"""For a ticket, within the time of a discovery. One that comes later is kept, and serves the next attempt."""
 
 HANDSHAKE_TIMEOUT_S: Final = 3.0
 """From an accepted socket to a checked hello, TLS included: two round trips over any sane network."""

@@ -1,14 +1,18 @@
 """Kerberos between members (GSSAPI, RFC 4121): the dialer shows a ticket for the acceptor, which proves its own key.
 
-Each end takes the other only if its principal is that of a member. The ticket is bound to all that was said on the
-connection before it, so it is worthless on another one. `authentication.py` has the frames; the library does all that
-is cryptography. This file is loaded only where `peer.kerberos_keytab` is set.
+Each end takes the other only if its principal is that of a member. At the end the dialer signs all that was said on
+the connection with the key of this exchange. So a ticket that somebody has overheard is worthless. Channel bindings
+would not do: the library also accepts a ticket that has none.
+
+`authentication.py` has the frames; the library does all that is cryptography. This file is loaded only where
+`peer.kerberos_keytab` is set.
 """
 
 import asyncio
 import secrets
-from collections.abc import Callable, Iterator
-from concurrent.futures import ThreadPoolExecutor
+import threading
+from collections.abc import Iterator
+from concurrent.futures import Future
 from contextlib import contextmanager
 from fnmatch import fnmatchcase
 from functools import partial
@@ -18,6 +22,7 @@ import gssapi
 
 from raftkeeper.server.logins.mechanism import LoginRefused
 from raftkeeper.server.peers import link_limits
+from raftkeeper.server.peers.authentication import Sign, Verify
 
 KERBEROS = gssapi.MechType.kerberos
 MUTUAL = gssapi.RequirementFlag.mutual_authentication
@@ -33,8 +38,9 @@ class MemberTickets:
         self._members = members
         # The library gets tickets by this keytab, keeps them in memory, and gets new ones when they run out.
         self._store = {"client_keytab": str(keytab), "ccache": f"MEMORY:{secrets.token_hex(8)}"}
-        # A KDC that does not answer must hold up neither the loop nor the threads that write snapshots.
-        self._thread = ThreadPoolExecutor(1, thread_name_prefix="raftkeeper-tickets")
+        self._one_at_a_time = threading.Lock()
+        self._overdue: Future[tuple[bytes, Sign]] | None = None
+        """The question that the KDC has not answered in time."""
         with _refusing():
             self._accepting = gssapi.Credentials(
                 name=_name(principal),
@@ -43,39 +49,43 @@ class MemberTickets:
                 store={"keytab": str(keytab)},
             )
 
-    async def show(self, principal: str, said: bytes) -> tuple[bytes, Callable[[bytes], object]]:
+    async def show(self, principal: str) -> tuple[bytes, Sign]:
         self._check_member(principal)
-        asking = asyncio.get_running_loop().run_in_executor(
-            self._thread, self._ask_kdc, principal, said
-        )
-        try:
-            return await asyncio.wait_for(asking, link_limits.KDC_TIMEOUT_S)
-        except TimeoutError:
-            raise LoginRefused("the KDC does not answer") from None
+        if self._overdue is None or self._overdue.done():
+            answer: Future[tuple[bytes, Sign]] = Future()
+            answer.set_running_or_notify_cancel()  # nobody can cancel it from here on
+            # A daemon: a KDC that does not answer must hold up neither the loop nor the end of the process.
+            threading.Thread(target=self._ask_kdc, args=(principal, answer), daemon=True).start()
+            try:
+                return await asyncio.wait_for(
+                    asyncio.wrap_future(answer), link_limits.KDC_TIMEOUT_S
+                )
+            except TimeoutError:
+                self._overdue = answer
+        raise LoginRefused("the KDC does not answer")
 
-    def accept(self, ticket: bytes, said: bytes) -> bytes:
+    def accept(self, ticket: bytes) -> tuple[bytes, Verify]:
         with _refusing():
-            context = gssapi.SecurityContext(
-                creds=self._accepting, usage="accept", channel_bindings=_bindings(said)
-            )
+            context = gssapi.SecurityContext(creds=self._accepting, usage="accept")
             proof = _finish(context, ticket)
             self._check_member(str(context.initiator_name))
-        return proof
+        return proof, partial(_verify, context)
 
-    def _ask_kdc(self, principal: str, said: bytes) -> tuple[bytes, Callable[[bytes], object]]:
-        with _refusing():
-            own = gssapi.Credentials(
-                name=_name(self.principal), usage="initiate", mechs=[KERBEROS], store=self._store
-            )
-            context = gssapi.SecurityContext(
-                name=_name(principal),
-                creds=own,
-                usage="initiate",
-                mech=KERBEROS,
-                flags=MUTUAL,
-                channel_bindings=_bindings(said),
-            )
-            return context.step(), partial(_finish, context)
+    def _ask_kdc(self, principal: str, answer: Future[tuple[bytes, Sign]]) -> None:
+        try:
+            with self._one_at_a_time, _refusing():
+                own = gssapi.Credentials(
+                    name=_name(self.principal),
+                    usage="initiate",
+                    mechs=[KERBEROS],
+                    store=self._store,
+                )
+                context = gssapi.SecurityContext(
+                    name=_name(principal), creds=own, usage="initiate", mech=KERBEROS, flags=MUTUAL
+                )
+                answer.set_result((context.step(), partial(_sign, context)))
+        except Exception as error:  # noqa: BLE001  the top frame of a thread: whoever waits gets it
+            answer.set_exception(error)
 
     def _check_member(self, principal: str) -> None:
         if principal != self.principal and not any(
@@ -94,12 +104,19 @@ def _finish(context: gssapi.SecurityContext, token: bytes) -> bytes:
     return answer or b""
 
 
+def _sign(context: gssapi.SecurityContext, proof: bytes, said: bytes) -> bytes:
+    _finish(context, proof)
+    with _refusing():
+        return bytes(context.get_signature(said))
+
+
+def _verify(context: gssapi.SecurityContext, signature: bytes, said: bytes) -> None:
+    with _refusing():
+        context.verify_signature(said, signature)
+
+
 def _name(principal: str) -> gssapi.Name:
     return gssapi.Name(principal, gssapi.NameType.kerberos_principal)
-
-
-def _bindings(said: bytes) -> gssapi.raw.ChannelBindings:
-    return gssapi.raw.ChannelBindings(application_data=said)
 
 
 @contextmanager

@@ -56,5 +56,6 @@ def parse_config(text: bytes) -> "Config":
     plain.auth.required_schemes = tuple(plain.auth.required_schemes)
     plain.auth.ensemble_names = tuple(plain.auth.ensemble_names)
     plain.peer.tls_names = tuple(plain.peer.tls_names)
+    plain.peer.kerberos_members = tuple(plain.peer.kerberos_members)
     plain.open_addresses = vars(plain.open_addresses)
     return cast("Config", plain)
