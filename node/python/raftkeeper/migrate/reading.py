@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 
 from raftkeeper.migrate import wire
 from raftkeeper.migrate.findings import Findings, Named
-from raftkeeper.migrate.session import AnswerSource, Reply
+from raftkeeper.migrate.session import AnswerSource, CannotReach, Reply
 from raftkeeper.migrate.wire import Stat
 
 PIECE_BYTES: Final = 4 * 1024 * 1024
@@ -27,6 +27,7 @@ class Head(NamedTuple):
 async def read_heads(session: AnswerSource, paths: Sequence[str]) -> list[Head | int]:
     """An error code in place of one that cannot be read."""
     replies = await session.ask([wire.path_request(wire.GET_ACL, path) for path in paths])
+    _check_served(replies)
     return [
         Head(wire.parse_acl(reply.body), wire.parse_stat(reply.body))
         if reply.error == wire.OK
@@ -41,6 +42,7 @@ async def read_counters(session: AnswerSource, paths: Sequence[str]) -> dict[str
     Not from a Head: in its answer to getACL alone, RaftKeeper 2.x (C++) does not count deletions.
     """
     replies = await session.ask([wire.read_request(wire.EXISTS, path) for path in paths])
+    _check_served(replies)
     return {
         path: wire.parse_stat(reply.body).creations
         for path, reply in zip(paths, replies, strict=True)
@@ -78,10 +80,18 @@ def names_in(replies: Sequence[Reply], paths: Sequence[str], hidden: Named) -> d
     return {path: wire.parse_names(reply.body) for path, reply in found}
 
 
+def _check_served(replies: Sequence[Reply]) -> None:
+    """These errors say nothing about a znode. A copy that went on would lack it, and both digests would be equal."""
+    for reply in replies:
+        if reply.error in (wire.CONNECTION_LOSS, wire.TIMED_OUT):
+            raise CannotReach(f"a server does not serve reads: {wire.explain(reply.error)}")
+
+
 def _readable(
     paths: Sequence[str], replies: Sequence[Reply], hidden: Named
 ) -> Iterator[tuple[str, Reply]]:
     """ZooKeeper 3.4 shows the ACL of a znode to everybody, so only here it turns out that its data are closed."""
+    _check_served(replies)
     for path, reply in zip(paths, replies, strict=True):
         if reply.error == wire.OK:
             yield path, reply

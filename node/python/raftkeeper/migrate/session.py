@@ -37,7 +37,7 @@ class MigrationError(Exception):
 
 
 class CannotReach(MigrationError):
-    """No address of a side has given a session in time."""
+    """No address of a side has given a session in time, or its server serves no reads."""
 
 
 class CannotWrite(MigrationError):

@@ -13,13 +13,13 @@ XID_EVENT, XID_PING, XID_AUTH = -1, -2, -4
 PERSISTENT_RECURSIVE = 1
 
 OK, NO_NODE, NO_AUTH, BAD_VERSION, NODE_EXISTS, NOT_EMPTY = 0, -101, -102, -103, -110, -111
-SYSTEM_ERROR = -1
+SYSTEM_ERROR, CONNECTION_LOSS, TIMED_OUT = -1, -4, -7
 ERRORS: Final = {
     SYSTEM_ERROR: "the server refuses to write, as with a full disk: its log says why",
-    -4: "the connection was lost",
+    CONNECTION_LOSS: "the connection was lost",
     -5: "the server could not read the request",
     -6: "the server does not know this operation",
-    -7: "the server has not done it in time",
+    TIMED_OUT: "the server has not done it in time",
     -8: "the server does not take these arguments",
     NO_NODE: "there is no such znode",
     NO_AUTH: "this identity may not do it",

@@ -46,6 +46,7 @@ async def test_a_read_that_fails_does_not_mean_that_the_znode_is_gone(
 ) -> None:
     """ClickHouse Keeper and RaftKeeper 2.x (C++) answer with a timeout where ZooKeeper ends the connection."""
     refuse(source, wire.path_request(wire.GET_ACL, "/a"), -7)
-    outcome = await Migration(Plan(source.server, target.server, cuts_over=True), print).run()
-    assert not outcome.is_done
-    assert "/a" in outcome.findings.unreadable
+    said: list[str] = []
+    with pytest.raises(MigrationError, match="not done it in time"):
+        await Migration(Plan(source.server, target.server, cuts_over=True), said.append).run()
+    assert not any("writers may start" in line for line in said)
