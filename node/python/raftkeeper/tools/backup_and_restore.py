@@ -223,13 +223,15 @@ def restore_into(
     }
 
 
-def find_backup(source: str, environment: Mapping[str, str]) -> tuple[Place, str]:
-    """The one that is named, or the newest of a place that holds a whole tree."""
+def find_backup(
+    source: str, environment: Mapping[str, str], *, strict: bool = False
+) -> tuple[Place, str]:
+    """The one that is named, or the newest of a place that holds a whole tree. `strict`: as in `read_records`."""
     place, name = open_place(source, environment)
     if name:
         return place, name
     part = ""
-    for found, record in reversed(read_records(place).items()):
+    for found, record in reversed(read_records(place, strict=strict).items()):
         if record.path == "/":
             return place, found
         if not part:
@@ -244,7 +246,7 @@ def restore_part(
 
     BackupError when it is not all there.
     """
-    place, name = find_backup(source, environment)
+    place, name = find_backup(source, environment, strict=replaces)
     record = place.record(name)
     held = record.path if record is not None else "/"
     path = path or held

@@ -113,14 +113,19 @@ class Place(Protocol):
         """The record first: a file alone is no backup."""
 
 
-def read_records(place: Place) -> dict[str, BackupRecord]:
-    """Of all that are complete, by name; the oldest first. One with a broken record is named on standard error."""
+def read_records(place: Place, *, strict: bool = False) -> dict[str, BackupRecord]:
+    """Of all that are complete, by name; the oldest first. One with a broken record is named on standard error.
+
+    `strict`: it raises BrokenRecord instead, because an older backup must not replace live data unasked.
+    """
     found = []
     for name in place.names():
         try:
             if record := place.record(name):
                 found.append((name, record))
         except BrokenRecord as error:
+            if strict:
+                raise
             print(
                 f"raftkeeper: {name} is passed over, and may be the newest: {error}",
                 file=sys.stderr,

@@ -74,6 +74,8 @@ def test_a_broken_record_is_passed_over_and_named(
     (tmp_path / "b.snap.json").write_bytes(broken)
     assert find_backup(str(tmp_path), {})[1] == "a"
     assert "b.snap.json is no record of a backup" in capsys.readouterr().err
+    with pytest.raises(BackupError, match="is no record"):
+        find_backup(str(tmp_path), {}, strict=True)
     assert main(["backups", "prune", str(tmp_path), "--keep", "1"]) == 0
     assert place.names() == ["a", "b"]
 
