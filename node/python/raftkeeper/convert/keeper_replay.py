@@ -2,7 +2,7 @@
 
 Their logs hold what clients asked for, and both servers count sessions, and RaftKeeper transactions, as they carry it
 out. This does the same. Requests for znodes are carried out by our own machine, which knows those that ZooKeeper has.
-The log does not say how a request ended. One that may have ended otherwise there than here is refused.
+The log does not say how a request ended. A request whose result may have been different there is refused.
 """
 
 import base64
@@ -45,8 +45,8 @@ READS_WITHOUT_ZXID = {3, 4, 8, 11, 12, AUTH, 101, 500}
 """What takes no transaction in RaftKeeper; its other reads do."""
 
 CERTAIN_ENDS = {0, -101, -103, -108, -110, -111}
-"""Success, and the errors that the tree alone decides. Not so the others: only its settings knew the old server's
-superuser, and it takes names and ACLs that ZooKeeper does not."""
+"""Success, and the errors that the tree alone decides. Other errors may differ: we do not know the old superuser,
+and the old server accepts more names and ACLs than ZooKeeper."""
 
 SCHEMES = {b"world", b"auth", b"digest"}
 """Both servers leave any other out of an ACL, or refuse it."""
@@ -120,7 +120,7 @@ class Replay:
         self._state.put_znodes(znodes)
 
     def take_log(self, requests: Iterable[LogRequest]) -> None:
-        """What changes something. A request that failed there fails here as well."""
+        """What changes something."""
         for request in requests:
             try:
                 self._take_request(request)
@@ -162,7 +162,7 @@ class Replay:
             elif op not in READS and op != RECONFIG:
                 raise _unknown(request, op)
         elif request.zxid is not None and op in CARRIED_OUT:
-            # RaftKeeper drops it. ClickHouse Keeper does not, and so deletes containers and what has lived its time.
+            # RaftKeeper drops it. ClickHouse Keeper uses such writes to delete containers and expired TTL znodes.
             raise _doubtful(request, "is a write without a session")
 
     def _write(self, request: LogRequest) -> None:

@@ -127,7 +127,7 @@ class _RaftkeeperReader:
         if written > taken:
             remarks.append(
                 f"entries {taken + 1} to {written} are left out: {files.committed} does not call them committed."
-                " Clients may have been told that they are; to keep them, start the old servers, stop them in order,"
+                " Clients may have been told that they are; to keep them, start the old servers, stop them cleanly,"
                 " and convert again"
             )
 

@@ -224,7 +224,7 @@ class Migration:
     async def _watch(self, source: Session) -> None:
         """ZooKeeper before 3.6 refuses, and ends the connection. One that is lost only once had another reason.
 
-        RaftKeeper 2.x (C++) gives no answer. That to a request behind it shows this, and we end the connection.
+        RaftKeeper 2.x (C++) gives no answer. We notice this when the next request is answered first.
         """
         top = self._plan.top
         try:

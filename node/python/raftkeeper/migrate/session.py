@@ -41,7 +41,7 @@ class CannotReach(MigrationError):
 
 
 class CannotWrite(MigrationError):
-    """The target takes no znodes at present, whichever they are."""
+    """The target refuses all writes at present."""
 
 
 class ConnectionLost(Exception):

@@ -292,7 +292,7 @@ class TreeCopy:
             return
         _check_room(path, error)
         self._findings.unwritten.add(path, f"it cannot be deleted: {wire.explain(error)}")
-        # Whatever it holds, that it is there makes the trees differ.
+        # The znode still exists, so the trees differ.
         self._ledger.note(path, 0, digest_of(path, b"", b""))
 
     async def _pass_over(self, path: str, numbers: int) -> None:

@@ -56,7 +56,7 @@ class Stat(NamedTuple):
 
     @property
     def may_have_lost_children(self) -> bool:
-        """At any time. Servers count the version in different ways, and each of them counts creations."""
+        """Whether a child may ever have been deleted. Each kind of server counts creations in the version."""
         return self.children_version != self.children
 
     @property

@@ -38,7 +38,7 @@ class BackupError(Exception):
 
 
 class BrokenRecord(BackupError):
-    """It was read, and says nothing. Another try would find the same."""
+    """The record was read and cannot be parsed. Another try would find the same."""
 
 
 @dataclass(frozen=True, slots=True)
