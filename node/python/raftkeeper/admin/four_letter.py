@@ -5,6 +5,7 @@ ZooKeeper's sentence; any other four bytes are the client protocol's. None of th
 list things are generators: whoever sends the text takes some pieces at a time.
 """
 
+import gc
 from collections.abc import Callable, Iterable, Iterator
 from time import gmtime, strftime
 
@@ -22,10 +23,10 @@ NOT_SERVING = "This ZooKeeper instance is not currently serving requests\n"
 READ_ONLY_MODE = "READ-ONLY mode; serving only read-only clients\n"
 
 KNOWN_ELSEWHERE = frozenset(
-    "gtmk stmk hash orst obsr sysp lead clrs rclc lgrq jmst jmfp jmep jmdp jmpg".split()
+    "gtmk stmk hash orst obsr sysp lead rclc lgrq jmst jmfp jmep jmdp jmpg".split()
 )
 """Commands of ZooKeeper and ClickHouse Keeper that this node has not: there is no trace mask to get or set, no digest
-history, no observer, no allocator to be told anything. They are refused like those that are not in the whitelist, not
+history, no observer, no jemalloc to be told anything. They are refused like those that are not in the whitelist, not
 misread."""
 
 RECOVER = "rcvr"
@@ -274,6 +275,16 @@ def _rqld(_view: NodeView, parts: NodeParts) -> str:
     return f"{'Sent' if asked else 'Failed to send'} leadership request to leader.\n"
 
 
+def _clrs(_view: NodeView, _parts: NodeParts) -> str:
+    """Gives free memory back to the system, as after many znodes were deleted."""
+    import ctypes
+
+    gc.collect()
+    if trim := getattr(ctypes.CDLL(None), "malloc_trim", None):  # only glibc has it
+        trim(ctypes.c_size_t(0))
+    return "ok"
+
+
 def _ydld(_view: NodeView, parts: NodeParts) -> str:
     """Gives leadership away, if this node has it and somebody can take it. It says the same always,
     as ClickHouse Keeper and RaftKeeper did.
@@ -375,6 +386,7 @@ COMMANDS: dict[str, Report] = {
     "wchp": _wchp,
     "wchs": _wchs,
     "ydld": _ydld,
+    "clrs": _clrs,
 }
 
 LISTS: dict[str, Callable[[NodeView, NodeParts, str], Iterator[str]]] = {

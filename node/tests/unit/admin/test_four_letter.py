@@ -1,6 +1,7 @@
 """Claims about the four-letter commands: ZooKeeper's text, byte for byte."""
 
 import re
+import weakref
 from typing import Any, cast
 
 import pytest
@@ -35,6 +36,15 @@ def ask(word: str) -> str:
 def test_every_word_of_the_configuration_is_a_command() -> None:
     """The whitelist offers what exists, and all of it."""
     assert sorted(COMMANDS) == sorted(FOUR_LETTER_WORDS)
+
+
+def test_clrs_frees_what_is_not_used() -> None:
+    """And answers as ClickHouse Keeper does."""
+    garbage = weakref.ref(
+        type("Unused", (), {})
+    )  # a class refers to itself, so only a collection frees it
+    assert ask("clrs") == "ok"
+    assert garbage() is None
 
 
 def test_ruok_has_no_newline() -> None:

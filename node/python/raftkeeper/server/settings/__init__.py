@@ -5,7 +5,7 @@ server import the schema for types alone. They import nothing else in that way.
 """
 
 FOUR_LETTER_WORDS = (
-    "apiv conf cons crst csnp dirs dump envi ftfl isro lgif mntr pfev rqld ruok srst srvr stat uptm wchc wchp "
+    "apiv clrs conf cons crst csnp dirs dump envi ftfl isro lgif mntr pfev rqld ruok srst srvr stat uptm wchc wchp "
     "wchs ydld"
 ).split()
 """The commands that there are. What they say is the admin package's. A node that serves needs them too."""

@@ -177,7 +177,8 @@ class FourLetter(Section):
         description="Commands that are answered, `*` for all there are: "
         f"{' '.join(FOUR_LETTER_WORDS)}. ZooKeeper answers `srvr` only; the default is what "
         "monitoring asks for. Left out are those that print every session or watch (dump, wchc, "
-        "wchp), and those that act: csnp takes a snapshot, rqld and ydld move leadership. A command "
+        "wchp), and those that act: csnp takes a snapshot, clrs frees memory, "
+        "rqld and ydld move leadership. A command "
         "has no password, so whoever reaches the client port could keep the disk busy and "
         "leadership moving. `raftkeeper admin` does the same and asks for a token. ClickHouse "
         "Keeper answers csnp, rqld and ydld to everybody; add them here if your scripts use them.",
