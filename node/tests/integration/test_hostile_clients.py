@@ -141,3 +141,17 @@ def read_monitor(node: NodeProcess) -> list[tuple[str, str]]:
             text += piece
     pairs = [line.partition("\t") for line in text.decode().splitlines()]
     return [(name, value) for name, _, value in pairs]
+
+
+def test_malformed_http_requests_do_not_fill_the_log(node: NodeProcess) -> None:
+    """Each request is either logged in truncated form or counted as suppressed."""
+    count = 200
+    for _ in range(count):
+        with socket.create_connection(("127.0.0.1", node.http_port), 30) as sock:
+            sock.sendall(b"GET / HTTP/1.1\r\n" + b"\1" * 4000 + b"\r\n\r\n")
+            assert b" 400 " in sock.recv(100)
+    assert node.terminate() == 0
+    logged = [line["exception"] for line in node.lines() if "exception" in line]
+    suppressed = sum(sum(line["counts"].values()) for line in node.events("log.suppressed"))
+    assert 0 < suppressed == count - len(logged)
+    assert max(map(len, logged)) < 4000

@@ -25,7 +25,7 @@ from raftkeeper.admin.node_access import NodeAccess
 from raftkeeper.admin.node_api import NodeApi
 from raftkeeper.admin.refusals import AdminRefusal, Code
 from raftkeeper.admin.snapshot_api import SnapshotApi
-from raftkeeper.server.logs import LogBudget, get_logger
+from raftkeeper.server.logs import get_logger
 from raftkeeper.server.node_error import NodeError
 from raftkeeper.server.tls import AdminTls
 from raftkeeper.server.view import NodeView
@@ -45,7 +45,6 @@ class AdminServer:
         self._authenticator = Authenticator(token_file)
         self._token_file = token_file
         self._view = view
-        self._budget = LogBudget(5, view.clock.now_us)
         application = build_application(view, self._authenticate)
         self._port = HttpPort(view, application, "admin", has_password=True)
 
@@ -74,13 +73,7 @@ class AdminServer:
         try:
             who = self._authenticator.check(request)
         except AdminRefusal:
-            if self._budget.allows():
-                log.warning(
-                    "admin.unauthenticated",
-                    peer=request.remote,
-                    path=request.path,
-                    suppressed=self._budget.take_suppressed(),
-                )
+            log.warning("admin.unauthenticated", peer=request.remote, path=request.path)
             raise
         if request.method != "GET":
             log.info(

@@ -15,6 +15,7 @@ from raftkeeper.server.write_path.driver_metrics import Histogram
 COUNTERS = node_metrics.COUNTERS | frozenset(
     (
         "audit_lines_dropped batches_given_up batches_skipped clients_ahead_count connections_shed "
+        "log_lines_suppressed "
         "engine_lock_wait_seconds_total http_connections_evicted loop_stalls process_cpu_seconds_total "
         "quota_exceeded_count"
     ).split()
@@ -116,6 +117,7 @@ OWN = {
     "http_connections_evicted": "Sockets of the HTTP and admin ports closed because too many were open",
     "log_block_seconds": "Time from handing entries to the log until they are durable",
     "log_fsync_seconds": "Time of one fdatasync of the log",
+    "log_lines_suppressed": "Log lines dropped by the rate limit",
     "loop_stalls": "Ticks of the event loop that came more than a second late",
     "memory_bytes": "Memory of the engine's tables",
     "process_cpu_seconds_total": "Processor time of the process",

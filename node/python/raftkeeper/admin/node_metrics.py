@@ -14,6 +14,7 @@ from time import process_time
 from typing import Any, NamedTuple
 
 from raftkeeper.admin.monitoring import Value, describe_mode, describe_version, read_metrics
+from raftkeeper.server.logs import limiter
 from raftkeeper.server.view import NodeParts, NodeView
 from raftkeeper.server.write_path.driver_metrics import Histogram
 
@@ -142,6 +143,7 @@ def process_metrics(view: NodeView, parts: NodeParts) -> dict[str, int | float]:
         "resident_memory_bytes": resident_bytes(),
         "loop_stalls": driver.late_ticks,
         "http_connections_evicted": view.http_connections_evicted,
+        "log_lines_suppressed": limiter.suppressed_count,
         "feature_level": view.config.ensemble.feature_level_max,
         "ensemble_feature_level": parts.core.membership.level,
         "raft_term": parts.core.term,

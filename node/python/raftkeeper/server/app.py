@@ -23,7 +23,7 @@ from raftkeeper.server.ensemble.operations import Operations
 from raftkeeper.server.ensemble.peer_message_handler import PeerMessageHandler
 from raftkeeper.server.listening import bind
 from raftkeeper.server.logins import ClientLogins, open_mechanisms
-from raftkeeper.server.logs import get_logger, set_up_logging
+from raftkeeper.server.logs import get_logger, report_suppressed, set_up_logging
 from raftkeeper.server.node_error import EXIT_FAILED, EXIT_OK, DamagedData, NodeError
 from raftkeeper.server.peers import PeerTransport
 from raftkeeper.server.settings.node_settings import (
@@ -91,7 +91,11 @@ def _run_loop(main: Awaitable[int]) -> int:
     import uvloop  # here, so that reading the schema does not load it
 
     async def body() -> int:
-        return await main
+        reporting = asyncio.create_task(report_suppressed())
+        try:
+            return await main
+        finally:
+            reporting.cancel()
 
     return uvloop.run(body())
 

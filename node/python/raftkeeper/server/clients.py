@@ -16,16 +16,13 @@ from raftkeeper._engine import ClientServer, Engine
 from raftkeeper.server import limits
 from raftkeeper.server.clock import Clock
 from raftkeeper.server.listening import bind
-from raftkeeper.server.logs import LogBudget, get_logger
+from raftkeeper.server.logs import get_logger
 from raftkeeper.server.tls import ClientTls
 
 if TYPE_CHECKING:
     from raftkeeper.server.settings.config import Config
 
 log = get_logger(__name__)
-
-LOG_LINES_MAX = 20
-"""Lines about single clients in a second: a fleet that cannot connect must not fill the disk."""
 
 
 class FourLetterCommands(Protocol):
@@ -55,7 +52,6 @@ class Clients:
         self._woken = asyncio.Event()
         self._answers: dict[int, Iterator[bytes]] = {}
         """What is left of the answers to four-letter commands, by the command's number."""
-        self._budget = LogBudget(LOG_LINES_MAX, clock.now_us)
         try:
             if settings.plain:
                 self._sockets[0] = bind(settings.listen, settings.port, "client")
@@ -225,15 +221,12 @@ class Clients:
         self._server.answer_command(command, piece or b"")
 
     def _log(self, kind: str, who: str, reason: str) -> None:
-        if not self._budget.allows():
-            return
-        suppressed = self._budget.take_suppressed()
         if kind == "closed":
-            log.info("client.closed", peer=who, reason=reason, suppressed=suppressed)
+            log.info("client.closed", peer=who, reason=reason)
         elif kind == "refused":
-            log.warning("client.refused", address=who, reason=reason, suppressed=suppressed)
+            log.warning("client.refused", address=who, reason=reason)
         else:
-            log.error("accept.failed", port="client", reason=reason, suppressed=suppressed)
+            log.error("accept.failed", port="client", reason=reason)
 
 
 def _deliver_nothing() -> None:

@@ -46,6 +46,27 @@ SPARE_DESCRIPTORS: Final = 256
 """File descriptors that clients cannot take: 64 for the HTTP and admin ports, 64 for unfinished handshakes at the
 peer port, 50 for links between members, and the rest for log, snapshots and libraries."""
 
+# ---- log lines --------------------------------------------------------------------------------
+
+LOG_BURST_LINES: Final = 30
+"""Lines of one event that are written before the rate limit applies: more than a restart or an election produces."""
+
+LOG_LINE_INTERVAL_US: Final = 1_000_000
+"""After the burst, one line per event is written in this interval: enough to identify the source of a flood."""
+
+LOG_EVENTS_MAX: Final = 1024
+"""Events with their own rate limit, several times as many as exist. Any further events share one limit."""
+
+LOG_REPORT_INTERVAL_S: Final = 5.0
+"""Interval between reports of suppressed lines, so that they add little to the lines that are written."""
+
+LOG_FIELD_MAX: Final = 1500
+"""Characters kept of one field. Our longest error messages fit, including their paths."""
+
+LOG_TRACEBACK_LINE_MAX: Final = 300
+LOG_TRACEBACK_MAX: Final = 6000
+"""Characters kept of each line of a traceback, which may quote remote input, and of all lines: about 30 frames."""
+
 # ---- the loop ---------------------------------------------------------------------------------
 
 LATE_TICK_S: Final = 1.0
@@ -209,9 +230,6 @@ forgotten, and its client has to begin anew."""
 
 LOGIN_US_MAX: Final = 30_000_000
 """How long a login may take before it is forgotten when others begin. Its client gives up earlier."""
-
-LOGIN_LOG_LINES_MAX: Final = 5
-"""Lines about refused logins in a second: enough to see who is wrong."""
 
 AUDIT_EVERY_S: Final = 0.1
 """How often lines of the audit log are written: what a crash may lose of them."""

@@ -1,13 +1,19 @@
 """Log lines of a node: one event a line, JSON or console, on standard error.
 
 Event names are stable (`node.serving`, `client.closed`): people search and alert for them. Lines
-of the standard library's loggers, ours below storage among them, come out in the same form.
+of the standard library's loggers, ours below storage among them, come out in the same form. All lines
+are rate-limited and truncated; see `log_limiter`.
 """
 
+import asyncio
 import logging
 import sys
 from collections.abc import Callable, MutableMapping
 from typing import Any
+
+from raftkeeper.server import limits
+from raftkeeper.server.clock import SystemClock
+from raftkeeper.server.log_limiter import LogLimiter, truncate
 
 # structlog's console module loads rich when it finds it, 4 MB that a server never uses: it is hidden
 # for the length of this import, and structlog falls back to its plain traceback.
@@ -24,33 +30,8 @@ finally:
 
 Processor = Callable[[Any, str, MutableMapping[str, Any]], Any]
 
-
-class LogBudget:
-    """A bound on lines that clients can cause: so many in each second, the rest are counted."""
-
-    def __init__(self, lines_per_second: int, now_us: Callable[[], int]) -> None:
-        self._lines_max = lines_per_second
-        self._now_us = now_us
-        self._second = 0
-        self._lines = 0
-        self._suppressed = 0
-
-    def allows(self) -> bool:
-        """Whether one more line may be written now."""
-        second = self._now_us() // 1_000_000
-        if second != self._second:
-            self._second = second
-            self._lines = 0
-        self._lines += 1
-        if self._lines > self._lines_max:
-            self._suppressed += 1
-            return False
-        return True
-
-    def take_suppressed(self) -> int:
-        """How many lines were swallowed since the last one that was written."""
-        count, self._suppressed = self._suppressed, 0
-        return count
+limiter = LogLimiter(SystemClock.now_us)
+"""Process-wide, like the logging configuration."""
 
 
 def set_up_logging(level: str, form: str) -> None:
@@ -61,21 +42,22 @@ def set_up_logging(level: str, form: str) -> None:
         structlog.processors.TimeStamper(fmt="iso", utc=True),
         structlog.processors.StackInfoRenderer(),
     ]
-    last: list[Processor]
+    last: list[Processor] = [structlog.processors.format_exc_info, _truncate_fields]
     if console:
-        last = [
+        last += [
             structlog.dev.ConsoleRenderer(
                 colors=sys.stderr.isatty(), exception_formatter=structlog.dev.plain_traceback
             )
         ]
     else:
-        last = [structlog.processors.format_exc_info, structlog.processors.JSONRenderer()]
+        last += [structlog.processors.JSONRenderer()]
     formatter = structlog.stdlib.ProcessorFormatter(
         foreign_pre_chain=[*shared, structlog.stdlib.ExtraAdder()],
         processors=[structlog.stdlib.ProcessorFormatter.remove_processors_meta, *last],
     )
     handler = logging.StreamHandler(sys.stderr)
     handler.setFormatter(formatter)
+    handler.addFilter(_limit_record)
     root = logging.getLogger()
     root.handlers[:] = [handler]
     root.setLevel(level.upper())
@@ -83,6 +65,7 @@ def set_up_logging(level: str, form: str) -> None:
     structlog.configure(
         processors=[
             structlog.stdlib.filter_by_level,
+            _limit_event,
             *shared,
             structlog.stdlib.ProcessorFormatter.wrap_for_formatter,
         ],
@@ -96,3 +79,42 @@ def get_logger(name: str) -> "structlog.stdlib.BoundLogger":
     """The logger of one module."""
     logger: structlog.stdlib.BoundLogger = structlog.stdlib.get_logger(name)
     return logger
+
+
+async def report_suppressed() -> None:
+    """Log how many lines were suppressed: periodically, and once more when cancelled."""
+    while True:
+        try:
+            await asyncio.sleep(limits.LOG_REPORT_INTERVAL_S)
+        finally:
+            if counts := limiter.take_suppressed():
+                get_logger(__name__).warning("log.suppressed", counts=counts)
+
+
+def _limit_event(
+    _logger: object, level: str, fields: MutableMapping[str, Any]
+) -> MutableMapping[str, Any]:
+    """Drop one of our own lines before any time is spent on formatting it."""
+    if not limiter.allows(f"{level}:{fields.get('event')}"):
+        raise structlog.DropEvent
+    return fields
+
+
+def _limit_record(record: logging.LogRecord) -> bool:
+    """Limit standard library records by call site, because their text may vary with remote input."""
+    if isinstance(record.msg, dict):  # from structlog, and already counted
+        return True
+    return limiter.allows(f"{record.name}:{record.filename}:{record.lineno}")
+
+
+def _truncate_fields(
+    _logger: object, _level: str, fields: MutableMapping[str, Any]
+) -> MutableMapping[str, Any]:
+    for name, value in fields.items():
+        text = str(value)
+        if name == "exception":
+            lines = (truncate(line, limits.LOG_TRACEBACK_LINE_MAX) for line in text.split("\n"))
+            fields[name] = truncate("\n".join(lines), limits.LOG_TRACEBACK_MAX)
+        elif len(text) > limits.LOG_FIELD_MAX:
+            fields[name] = truncate(text, limits.LOG_FIELD_MAX)
+    return fields

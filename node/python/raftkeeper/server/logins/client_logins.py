@@ -18,7 +18,7 @@ from raftkeeper.server.followed_files import UNUSABLE
 from raftkeeper.server.logins.digest_md5 import PasswordMechanism
 from raftkeeper.server.logins.mechanism import Answer, Exchange, LoginRefused, Mechanism
 from raftkeeper.server.logins.name_rules import NameRules, parse_rules
-from raftkeeper.server.logs import LogBudget, get_logger
+from raftkeeper.server.logs import get_logger
 from raftkeeper.server.node_error import NodeError
 
 if TYPE_CHECKING:
@@ -85,7 +85,6 @@ class ClientLogins:
         self._thread = ThreadPoolExecutor(1, "logins")
         self._open: dict[int, _Login] = {}
         """By connection, the oldest first. Belongs to the thread."""
-        self._budget = LogBudget(limits.LOGIN_LOG_LINES_MAX, clock.now_us)
 
     def take_tokens(self) -> None:
         """Has the thread judge what clients have sent."""
@@ -143,7 +142,6 @@ class ClientLogins:
             self._engine.refuse_login(conn, now_us)
             if not isinstance(error, LoginRefused):
                 log.critical("login.broken", exc_info=error)
-            elif self._budget.allows():
-                suppressed = self._budget.take_suppressed()
-                log.warning("login.refused", reason=str(error), suppressed=suppressed)
+            else:
+                log.warning("login.refused", reason=str(error))
         self._on_work()

@@ -1,0 +1,57 @@
+"""Rate limiting and truncation of log lines."""
+
+import json
+import subprocess
+import sys
+
+from raftkeeper.server import limits
+from raftkeeper.server.log_limiter import LogLimiter
+from raftkeeper.testing.memory_nodes import FakeClock
+
+FLOOD = """
+import asyncio, logging
+from raftkeeper.server import limits, logs
+
+async def main():
+    reporting = asyncio.create_task(logs.report_suppressed())
+    await asyncio.sleep(0)
+    for n in range(100):
+        long = f"{n}" + "x" * 100_000
+        logs.get_logger("ours").warning("flood", text=long, nested=[long.encode()])
+        logging.getLogger("aiohttp.server").error("failed", exc_info=ValueError(long))
+        asyncio.get_running_loop().call_exception_handler({"message": long})
+    logs.get_logger("ours").warning("rare", members=[1, 2])
+
+limits.LOG_LINE_INTERVAL_US = 10**12
+logs.set_up_logging("info", "json")
+asyncio.run(main())
+"""
+
+
+def test_burst_is_followed_by_a_steady_rate() -> None:
+    """Idle time restores the burst, but no more than that."""
+    clock = FakeClock()
+    limiter = LogLimiter(clock.now_us)
+    for intervals, expected in (0, limits.LOG_BURST_LINES), (2, 2), (999, limits.LOG_BURST_LINES):
+        clock.us += intervals * limits.LOG_LINE_INTERVAL_US
+        assert sum(limiter.allows("event") for _ in range(100)) == expected
+        assert limiter.take_suppressed() == {"event": 100 - expected}
+    assert limiter.take_suppressed() == {}
+
+
+def test_varying_event_names_do_not_bypass_the_limit() -> None:
+    """Events beyond the size of the table share one bucket."""
+    limiter = LogLimiter(FakeClock().now_us)
+    allowed = sum(limiter.allows(str(number)) for number in range(3 * limits.LOG_EVENTS_MAX))
+    assert allowed == limits.LOG_EVENTS_MAX + limits.LOG_BURST_LINES
+
+
+def test_all_loggers_are_limited_truncated_and_reported() -> None:
+    """Runs in a subprocess, because the logging configuration is global."""
+    done = subprocess.run([sys.executable, "-c", FLOOD], capture_output=True, check=True)
+    lines = done.stderr.splitlines()
+    *flood, rare, report = map(json.loads, lines)
+    assert len(flood) == 3 * limits.LOG_BURST_LINES
+    assert max(map(len, lines)) < 3 * limits.LOG_FIELD_MAX
+    assert rare["members"] == [1, 2]
+    assert list(report["counts"].values()) == [100 - limits.LOG_BURST_LINES] * 3
