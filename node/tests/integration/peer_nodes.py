@@ -14,6 +14,7 @@ from raftkeeper.raft import Member
 from raftkeeper.server.clock import SystemClock
 from raftkeeper.server.peers import PeerSettings, PeerTransport
 from raftkeeper.server.peers.authentication import Tickets
+from raftkeeper.server.scheduler import Scheduler
 from raftkeeper.server.tls import PeerTlsSettings
 from raftkeeper.storage import Identity
 
@@ -51,7 +52,9 @@ class Node:
             address=self.address,
             software="test",
         )
-        self.transport = PeerTransport(settings, clock=SystemClock())
+        self.transport = PeerTransport(
+            settings, clock=SystemClock(), scheduler=Scheduler(SystemClock())
+        )
         self.heard: list[Any] = []
         self.events: list[tuple[Any, ...]] = []
         self.snapshots: list[Any] = []

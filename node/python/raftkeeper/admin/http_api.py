@@ -31,8 +31,6 @@ class HttpApi:
 
     def __init__(self, view: NodeView) -> None:
         self._view = view
-        self._page = b""
-        self._page_until_us = 0
         application = web.Application(client_max_size=64 * 1024)
         application.add_routes(
             [
@@ -54,12 +52,8 @@ class HttpApi:
         await self._port.stop()
 
     async def _metrics(self, _request: web.Request) -> web.Response:
-        now_us = self._view.clock.now_us()
-        if now_us >= self._page_until_us:
-            self._page = build_page(self._view)
-            self._page_until_us = now_us + limits.METRICS_EVERY_US
         return web.Response(
-            body=self._page,
+            body=build_page(self._view),
             headers={"Content-Type": "text/plain; version=0.0.4; charset=utf-8"},
         )
 
@@ -111,7 +105,7 @@ async def _send(request: web.Request, body: dict[str, object]) -> web.StreamResp
         for portion in cut_answer(encode_pieces(body)):
             async with asyncio.timeout(limits.COMMAND_DRAIN_TIMEOUT_S):
                 await response.write(portion)
-                await asyncio.sleep(0)
+            await asyncio.sleep(0)  # ends this step of the scheduler
         await response.write_eof()
     except TimeoutError:
         if request.transport is not None:

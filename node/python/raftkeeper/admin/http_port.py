@@ -1,23 +1,24 @@
-"""A port that speaks HTTP, with a bound on its connections.
+"""An HTTP listener with a connection limit. All parsing and all handlers run through the node's scheduler.
 
-Whoever reaches the port can open connections and send nothing, and each of them takes a file descriptor that the
-log may need. When HTTP_CONNECTIONS_MAX are open, a new one replaces the one that has been idle for longest, so
-that a health probe always gets in. When all of them have a request under way, the port decides by who can connect:
-with a password the new connection is refused. Without one the oldest request is given up, as anybody may ask for long
-answers and not read them.
+Every connection takes a file descriptor that the log may need. When HTTP_CONNECTIONS_MAX are open, a new connection
+evicts the least recently used one of the address that has the most, so a health probe is always accepted.
+Authenticated requests in progress are never evicted; if there is no other candidate, the new connection is closed.
 """
 
 import asyncio
 import socket
 import ssl
 from functools import partial
+from typing import cast
 
 from aiohttp import web
 
 from raftkeeper.admin.api_messages import Handler
+from raftkeeper.admin.http_input import ScheduledTransport
 from raftkeeper.server import limits
-from raftkeeper.server.listening import accept
+from raftkeeper.server.listening import accept, choose_eviction, wait_readable
 from raftkeeper.server.logs import get_logger
+from raftkeeper.server.scheduler import Lane, Scheduler
 from raftkeeper.server.view import NodeView
 
 log = get_logger(__name__)
@@ -40,10 +41,9 @@ class HttpPort:
         self._name = name
         self._has_password = has_password
         self._runner = web.AppRunner(application, access_log=None, shutdown_timeout=1.0)
-        self._idle: dict[_Connection, asyncio.TimerHandle] = {}
-        """Connections without a request, the longest idle first, each with the timer that closes it."""
-        self._busy: dict[_Connection, None] = {}
-        """Connections with a request under way, the oldest request first."""
+        self._lane = Lane.ADMIN if has_password else Lane.HTTP
+        self._connections: dict[_Connection, asyncio.TimerHandle] = {}
+        """Open connections with their idle timers, least recently used first."""
         self._accepting: asyncio.Task[None] | None = None
 
     async def start(self, sock: socket.socket, tls: ssl.SSLContext | None = None) -> None:
@@ -59,7 +59,7 @@ class HttpPort:
             return
         self._accepting.cancel()
         await asyncio.wait({self._accepting})
-        for connection in tuple(self._idle):
+        for connection in self._evictable():
             connection.abort()
         await self._runner.cleanup()
 
@@ -69,20 +69,25 @@ class HttpPort:
         assert server is not None
         with sock:
             while True:
-                accepted, _ = await accept(sock, self._name)
-                if len(self._idle) + len(self._busy) >= limits.HTTP_CONNECTIONS_MAX:
+                accepted, (address, *_) = await accept(sock, self._name)
+                if len(self._connections) >= limits.HTTP_CONNECTIONS_MAX:
                     self._view.http_connections_evicted += 1
-                    if not self._idle and self._has_password:
+                    if not (evictable := self._evictable()):
                         accepted.close()
                         continue
-                    next(iter(self._idle or self._busy)).abort()
-                connection = _Connection(self, server, loop)
-                connection.opening = loop.create_task(_open(accepted, connection, tls))
-                connection.opening.add_done_callback(partial(self._on_opened, accepted, connection))
-                self.add_idle(connection)
+                    choose_eviction(evictable).abort()
+                connection = _Connection(self, server, self._view.scheduler, address)
+                connection.task = loop.create_task(connection.open(accepted, tls))
+                connection.task.add_done_callback(partial(self._on_opened, accepted, connection))
+                self._touch(connection)
+                # Accepting faster than input is parsed would evict connections before their request is seen.
+                await self._view.scheduler.wait_turn(Lane.HTTP_INPUT, address)
+
+    def _evictable(self) -> "dict[_Connection, str]":
+        return {one: one.address for one in self._connections if not one.is_protected}
 
     def _on_opened(
-        self, accepted: socket.socket, connection: "_Connection", opening: "asyncio.Task[None]"
+        self, accepted: socket.socket, connection: "_Connection", opening: "asyncio.Task[object]"
     ) -> None:
         if connection.transport is None:
             accepted.close()
@@ -95,55 +100,115 @@ class HttpPort:
     async def _handle(self, request: web.Request, handler: Handler) -> web.StreamResponse:
         connection = request.protocol
         assert isinstance(connection, _Connection)
-        self.remove(connection)
-        self._busy[connection] = None
-        try:
-            return await handler(request)
-        finally:
-            if connection in self._busy:  # otherwise the socket was closed meanwhile
-                del self._busy[connection]
-                self.add_idle(connection)
+        if connection not in self._connections:
+            raise asyncio.CancelledError  # it closed before this task started
+        self._touch(connection).cancel()
+        connection.task = asyncio.current_task()
+        connection.owes_response = True
+        is_probe = request.path.startswith("/health/") and not request.match_info.http_exception
 
-    def add_idle(self, connection: "_Connection") -> None:
-        """The connection has no request now. It is closed if none comes within HTTP_IDLE_TIMEOUT_S."""
-        loop = asyncio.get_running_loop()
-        timeout_s = limits.HTTP_IDLE_TIMEOUT_S
-        self._idle[connection] = loop.call_later(timeout_s, connection.abort)
+        async def respond() -> web.StreamResponse:
+            # An unauthenticated request is rejected within this step, so it never benefits from this.
+            connection.is_protected = self._has_password
+            return await handler(request)
+
+        try:
+            lane = Lane.PROBES if is_probe else self._lane
+            return await self._view.scheduler.run(lane, connection.address, respond)
+        finally:
+            connection.task, connection.is_protected = None, False
+            if connection in self._connections:
+                self._touch(connection)
+
+    def _touch(self, connection: "_Connection") -> asyncio.TimerHandle:
+        """Mark the connection as most recently used. Returns its restarted idle timer."""
+        self.remove(connection)
+        timer = asyncio.get_running_loop().call_later(limits.HTTP_IDLE_TIMEOUT_S, connection.abort)
+        self._connections[connection] = timer
+        return timer
 
     def remove(self, connection: "_Connection") -> None:
-        """Counts the connection no longer, neither as idle nor as busy."""
-        self._busy.pop(connection, None)
-        timer = self._idle.pop(connection, None)
+        """Stop counting the connection."""
+        timer = self._connections.pop(connection, None)
         if timer is not None:
             timer.cancel()
 
 
 class _Connection(web.RequestHandler):
-    """aiohttp's protocol for one socket, which tells the port when that socket is closed."""
+    """aiohttp's protocol for one socket, with scheduled input. Closing it cancels its queued work."""
 
-    __slots__ = ("_port", "opening")
-
-    def __init__(self, port: HttpPort, server: web.Server, loop: asyncio.AbstractEventLoop) -> None:
-        super().__init__(server, loop=loop, access_log=None)  # type: ignore[arg-type]  # it may be
+    def __init__(
+        self, port: HttpPort, server: web.Server, scheduler: Scheduler, address: str
+    ) -> None:
+        super().__init__(
+            server,
+            loop=asyncio.get_running_loop(),
+            access_log=None,  # type: ignore[arg-type]  # None disables it
+            auto_decompress=False,  # a small compressed body can take arbitrarily long to expand
+        )
+        self.address = address
+        self.task: asyncio.Task[object] | None = None
+        """Opens the connection, or handles its current request."""
+        self.is_protected = False
+        """An authenticated request is in progress. It runs to completion even if the client disconnects."""
+        self.owes_response = False
         self._port = port
-        self.opening: asyncio.Task[None] | None = None
+        self._scheduler = scheduler
+        self._is_half_closed = False
+        self._input: ScheduledTransport | None = None
+
+    async def open(self, accepted: socket.socket, tls: ssl.SSLContext | None) -> None:
+        """Hand the socket to the loop and complete the TLS handshake, if any."""
+        accepted.setblocking(False)
+        if tls is not None:
+            # The loop processes a ClientHello as soon as it owns the socket, so that has to wait for a turn.
+            await wait_readable(accepted)
+            await self._scheduler.wait_turn(Lane.HTTP_INPUT, self.address)
+        await asyncio.get_running_loop().connect_accepted_socket(lambda: self, accepted, ssl=tls)
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        self._input = ScheduledTransport(
+            cast("asyncio.Transport", transport),
+            partial(self._scheduler.submit, Lane.HTTP_INPUT, self.address),
+            super().data_received,
+        )
+        super().connection_made(cast("asyncio.Transport", self._input))
+
+    def data_received(self, data: bytes) -> None:
+        if not data:  # aiohttp calls this itself to continue with input that it already has
+            super().data_received(data)
+        elif self._input is not None:
+            self.owes_response = True
+            self._input.receive(data)
+
+    def eof_received(self) -> bool:  # type: ignore[override]  # as in asyncio.Protocol
+        """Stay open for a queued request: clients such as `nc` half-close after sending it. TLS cannot."""
+        self._is_half_closed = True
+        is_plain = self.transport is not None and not self.transport.get_extra_info("sslcontext")
+        return self.owes_response and is_plain
+
+    async def finish_response(
+        self, request: web.BaseRequest, resp: web.StreamResponse, start_time: float | None
+    ) -> tuple[web.StreamResponse, bool]:
+        result = await super().finish_response(request, resp, start_time)
+        self.owes_response = False
+        if self._is_half_closed:
+            self.close()
+        return result
 
     def connection_lost(self, exc: BaseException | None) -> None:
-        self._port.remove(self)
+        self._release()
         super().connection_lost(exc)
 
     def abort(self) -> None:
         """Closes the socket at once, also during the TLS handshake."""
-        self._port.remove(self)
-        if self.opening is not None:
-            self.opening.cancel()
+        self._release()
         if self.transport is not None:
             self.transport.abort()
 
-
-async def _open(
-    accepted: socket.socket, connection: _Connection, tls: ssl.SSLContext | None
-) -> None:
-    accepted.setblocking(False)
-    loop = asyncio.get_running_loop()
-    await loop.connect_accepted_socket(lambda: connection, accepted, ssl=tls)
+    def _release(self) -> None:
+        self._port.remove(self)
+        if self._input is not None:
+            self._input.discard()
+        if self.task is not None and not self.is_protected:
+            self.task.cancel()

@@ -143,6 +143,8 @@ def process_metrics(view: NodeView, parts: NodeParts) -> dict[str, int | float]:
         "resident_memory_bytes": resident_bytes(),
         "loop_stalls": driver.late_ticks,
         "http_connections_evicted": view.http_connections_evicted,
+        "remote_work_seconds_total": view.scheduler.busy_us / 1_000_000,
+        "remote_work_waiting": view.scheduler.waiting_count,
         "log_lines_suppressed": limiter.suppressed_count,
         "feature_level": view.config.ensemble.feature_level_max,
         "ensemble_feature_level": parts.core.membership.level,

@@ -120,7 +120,7 @@ class Node:
         view.started_us, view.started_ms = self._clock.now_us(), self._clock.wall_ms()
         stop = StopRequest()
         connections_max = raise_open_files(config.client.connections_max)
-        clients = Clients(config, self._clock)
+        clients = Clients(config, self._clock, view.scheduler)
         surfaces = self._bind_surfaces()
         peer_socket = None
         if config.talks_to_members:
@@ -129,7 +129,11 @@ class Node:
             directory = view.directory = lock_data(config)
         except DamagedData as error:
             return await self._stay(error, surfaces, stop)
-        transport = build_transport(config, self._clock) if peer_socket is not None else None
+        transport = (
+            build_transport(config, self._clock, view.scheduler)
+            if peer_socket is not None
+            else None
+        )
         started: list[HttpSurface] = []
         try:
             for surface, sock in surfaces:

@@ -10,6 +10,8 @@ import os
 import socket
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from dataclasses import dataclass
+from functools import partial
 from typing import TYPE_CHECKING, Protocol
 
 from raftkeeper._engine import ClientServer, Engine
@@ -17,12 +19,16 @@ from raftkeeper.server import limits
 from raftkeeper.server.clock import Clock
 from raftkeeper.server.listening import bind
 from raftkeeper.server.logs import get_logger
+from raftkeeper.server.scheduler import Cancel, Lane, Scheduler
 from raftkeeper.server.tls import ClientTls
 
 if TYPE_CHECKING:
     from raftkeeper.server.settings.config import Config
 
 log = get_logger(__name__)
+
+PROBE_WORDS = frozenset({"ruok", "isro"})
+"""Four-letter commands that health checks use. They do not queue behind other commands."""
 
 
 class FourLetterCommands(Protocol):
@@ -32,16 +38,27 @@ class FourLetterCommands(Protocol):
         """The text of a command or its pieces, None when these four bytes are none."""
 
 
+@dataclass(slots=True)
+class _Command:
+    """A four-letter command in progress."""
+
+    word: str
+    address: str
+    response: Iterator[bytes]
+    cancel: Cancel | None = None
+
+
 class Clients:
     """Binds the ports at once, and serves on them from `serve` on."""
 
-    def __init__(self, config: "Config", clock: Clock) -> None:
+    def __init__(self, config: "Config", clock: Clock, scheduler: Scheduler) -> None:
         """NodeError when a port is taken or a certificate cannot be used."""
         settings = config.client
         self.deliver: Callable[[], None] = _deliver_nothing
         """Sends what the engine has for clients."""
         self._config = config
         self._clock = clock
+        self._scheduler = scheduler
         self._tls = ClientTls(settings) if settings.tls_port else None
         self._tls_config = self._tls.newest() if self._tls is not None else None
         self._sockets: list[socket.socket | None] = [None, None]
@@ -50,8 +67,7 @@ class Clients:
         self._admits = False
         self._notice_fd = -1
         self._woken = asyncio.Event()
-        self._answers: dict[int, Iterator[bytes]] = {}
-        """What is left of the answers to four-letter commands, by the command's number."""
+        self._in_progress: dict[int, _Command] = {}
         try:
             if settings.plain:
                 self._sockets[0] = bind(settings.listen, settings.port, "client")
@@ -179,46 +195,48 @@ class Clients:
         self._woken.set()
         if self._server is None:
             return
-        for kind, command, who, what in self._server.take_notices():
-            if not command:
+        for kind, number, who, what in self._server.take_notices():
+            if not number:
                 self._log(kind, who, what)
-                continue
-            try:
-                self._on_command(kind, command, who, what)
-            except Exception as error:  # one command that fails is no reason to forget the others
-                log.critical("command.broken", word=what, exc_info=error)
-                self._answers.pop(command, None)
-                self._server.answer_command(command, b"")
+            elif kind == "command":
+                address = who.rpartition(":")[0]
+                self._in_progress[number] = _Command(what, address, self._respond(who, what))
+                self._queue_part(number)
+            elif kind == "command_goes_on":
+                self._queue_part(number)
+            elif (gone := self._in_progress.pop(number, None)) and gone.cancel is not None:
+                gone.cancel()
 
-    def _on_command(self, kind: str, command: int, peer: str, word: str) -> None:
-        if kind == "command":
-            self._begin_answer(command, peer, word)
-        elif kind == "command_goes_on":
-            self._continue_answer(command)
-        else:
-            self._answers.pop(command, None)
+    def _respond(self, peer: str, word: str) -> Iterator[bytes]:
+        """Yield the parts of a response. The command runs when the first part is requested."""
+        try:
+            answer = self._commands.answer(word.encode(), peer)
+            if answer is None:
+                self._log("refused", peer, f"{word!r} is no four-letter command")
+                return
+            yield from cut_answer((answer,) if isinstance(answer, str) else answer)
+        except Exception as error:  # ending the response closes the connection
+            log.critical("command.broken", word=word, exc_info=error)
 
-    def _begin_answer(self, command: int, peer: str, word: str) -> None:
-        answer = self._commands.answer(word.encode(), peer)
-        if answer is None:
-            self._log("refused", peer, f"{word!r} is no four-letter command")
-            answer = ""
-        pieces = (answer,) if isinstance(answer, str) else answer
-        self._answers[command] = cut_answer(pieces)
-        self._continue_answer(command)
+    def _queue_part(self, number: int) -> None:
+        command = self._in_progress.get(number)
+        if command is not None:
+            lane = Lane.PROBES if command.word in PROBE_WORDS else Lane.FOUR_LETTER
+            step = partial(self._send_part, number)
+            command.cancel = self._scheduler.submit(lane, command.address, step)
 
-    def _continue_answer(self, command: int) -> None:
-        """Gives the next piece to the client's thread. That asks for another one when the client has taken it."""
-        answer = self._answers.get(command)
-        if answer is None or self._server is None:
+    def _send_part(self, number: int) -> None:
+        """Pass the next part to the client's thread, which requests another when the client has read it."""
+        command = self._in_progress.get(number)
+        if command is None or self._server is None:
             return
-        piece = next(answer, None)
-        if piece == b"":  # there was work and no text: others are served before the next piece
-            asyncio.get_running_loop().call_soon(self._continue_answer, command)
+        part = next(command.response, None)
+        if part == b"":  # this step produced no text
+            self._queue_part(number)
             return
-        if piece is None:
-            del self._answers[command]
-        self._server.answer_command(command, piece or b"")
+        if part is None:
+            del self._in_progress[number]
+        self._server.answer_command(number, part or b"")
 
     def _log(self, kind: str, who: str, reason: str) -> None:
         if kind == "closed":

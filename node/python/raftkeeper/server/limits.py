@@ -38,9 +38,16 @@ operator have one or two each."""
 HTTP_IDLE_TIMEOUT_S: Final = 75.0
 """How long a connection of these ports may be idle. Most monitoring systems scrape at least once a minute."""
 
-METRICS_EVERY_US: Final = 100_000
-"""The metrics page is made at most once in this time, and every request meanwhile gets the same page. Making it
-takes a millisecond or two, and anybody may ask for it on all connections at once."""
+HTTP_PARSE_BYTES: Final = 2048
+"""HTTP input parsed in one step. A typical request fits, and the most expensive input takes about a millisecond."""
+
+REMOTE_SLICE_US: Final = 2_000
+"""Time spent on remotely triggered steps before the scheduler pauses. A write needs several loop iterations; during the
+pause it completes them without waiting for a step in each."""
+
+REMOTE_STEP_CHARGE_US_MAX: Final = 10_000
+"""The most that one step is charged. A step takes longer only if the process was descheduled, and its lane must not be
+penalized for that."""
 
 SPARE_DESCRIPTORS: Final = 256
 """File descriptors that clients cannot take: 64 for the HTTP and admin ports, 64 for unfinished handshakes at the

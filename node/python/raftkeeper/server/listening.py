@@ -3,13 +3,17 @@
 import asyncio
 import errno
 import socket
-from typing import Any
+from collections import Counter
+from collections.abc import Mapping
+from typing import Any, TypeVar
 
 from raftkeeper.server import limits
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.node_error import NodeError
 
 log = get_logger(__name__)
+
+T = TypeVar("T")
 
 EVERYWHERE, EVERYWHERE_4 = "::", "0.0.0.0"
 NO_VERSION_6 = frozenset({errno.EAFNOSUPPORT, errno.EADDRNOTAVAIL})
@@ -52,15 +56,9 @@ async def accept(sock: socket.socket, port: str) -> tuple[socket.socket, Any]:
     An accept that fails is tried again: mostly no file descriptor is left, and the kernel keeps the connection until
     there is one. `port`: the name of the port, for the log.
     """
-    loop = asyncio.get_running_loop()
     while True:
         # Not `sock_accept`: a task that is cancelled there may lose a socket that was accepted already.
-        has_connection = asyncio.Event()
-        loop.add_reader(sock, has_connection.set)
-        try:
-            await has_connection.wait()
-        finally:
-            loop.remove_reader(sock)
+        await wait_readable(sock)
         try:
             return sock.accept()
         except BlockingIOError:
@@ -69,6 +67,23 @@ async def accept(sock: socket.socket, port: str) -> tuple[socket.socket, Any]:
             retry_s = limits.ACCEPT_RETRY_S
             log.error("accept.failed", port=port, reason=str(error), retry_s=retry_s)
             await asyncio.sleep(retry_s)
+
+
+async def wait_readable(sock: socket.socket) -> None:
+    """Wait until the socket has input or a pending connection. The caller sets the deadline."""
+    loop = asyncio.get_running_loop()
+    is_readable = asyncio.Event()
+    loop.add_reader(sock, is_readable.set)
+    try:
+        await is_readable.wait()
+    finally:
+        loop.remove_reader(sock)
+
+
+def choose_eviction(addresses: Mapping[T, str]) -> T:
+    """Return the first connection of the remote address that has the most connections."""
+    [(crowded, _)] = Counter(addresses.values()).most_common(1)
+    return next(connection for connection, address in addresses.items() if address == crowded)
 
 
 def _sentence(error: OSError, address: str, port: int, section: str, key: str) -> str:

@@ -16,6 +16,7 @@ from raftkeeper.server.clients import Clients
 from raftkeeper.server.clock import Clock
 from raftkeeper.server.ensemble.operations import Operations
 from raftkeeper.server.peers import PeerTransport
+from raftkeeper.server.scheduler import Scheduler
 from raftkeeper.server.state.snapshotter import Snapshotter
 from raftkeeper.server.write_path.driver import Driver
 from raftkeeper.storage import DataDirectory, Identity, Writer
@@ -78,6 +79,11 @@ class NodeView:
     version: str = field(default_factory=node_version)
     host_name: str = field(default_factory=socket.gethostname)
     pid: int = field(default_factory=os.getpid)
+    scheduler: Scheduler = field(init=False)
+
+    def __post_init__(self) -> None:
+        """Create the scheduler that all ports of this node share."""
+        self.scheduler = Scheduler(self.clock)
 
     @property
     def identity(self) -> Identity | None:

@@ -18,8 +18,8 @@ from raftkeeper.admin.http_api import HttpApi
 from raftkeeper.admin.http_commands import COMMANDS
 from raftkeeper.admin.metrics_page import COUNTERS, build_page
 from raftkeeper.server import limits
+from raftkeeper.server.scheduler import Lane
 from raftkeeper.server.view import NodeView
-from raftkeeper.testing.memory_nodes import FakeClock
 
 
 @pytest.fixture
@@ -141,22 +141,19 @@ async def test_who_leaves_in_the_middle_of_a_list_is_no_error(
     assert [record.getMessage() for record in caplog.records] == []
 
 
-async def test_metrics_page_is_made_once_for_all_who_ask_at_a_time(
-    served: tuple[NodeView, str],
-) -> None:
-    """However many ask, they hold up nobody."""
+async def test_probe_overtakes_pipelined_requests(served: tuple[NodeView, str]) -> None:
+    """Expensive pages wait in their lane, probes do not, and every pipelined request gets a response."""
     view, address = served
-    assert isinstance(view.clock, FakeClock)
-
-    async def scrape() -> str:
-        async with aiohttp.ClientSession() as session, session.get(f"{address}/metrics") as page:
-            return await page.text()
-
-    before = await scrape()
+    view.scheduler.pause(Lane.HTTP)
+    reader, writer = await asyncio.open_connection("127.0.0.1", int(address.rpartition(":")[2]))
+    writer.write(b"GET /metrics HTTP/1.1\r\nHost: localhost\r\n\r\n" * 100)
+    assert (await fetch(f"{address}/health/ready"))[0] == 200
     view.http_connections_evicted = 9
-    assert await scrape() == before
-    view.clock.us += limits.METRICS_EVERY_US
-    assert "http_connections_evicted 9.0" in await scrape()
+    view.scheduler.resume(Lane.HTTP)
+    for _ in range(100):
+        await reader.readuntil(b"\nhttp_connections_evicted ")
+        assert await reader.readline() == b"9.0\n"
+    writer.close()
 
 
 async def test_alias_answers_with_the_full_name(served: tuple[NodeView, str]) -> None:

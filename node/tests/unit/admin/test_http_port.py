@@ -4,19 +4,23 @@ import asyncio
 import socket
 import ssl
 from collections.abc import AsyncIterator
+from functools import partial
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 from aiohttp import web
 from tests.unit.admin.fake_node import build_view
 from tests.unit.server.test_node_settings import make_certificate
 
+from raftkeeper.admin.http_input import ScheduledTransport
 from raftkeeper.admin.http_port import HttpPort
 from raftkeeper.server import limits
+from raftkeeper.server.scheduler import Lane
 from raftkeeper.server.tls import build_client_context
 from raftkeeper.server.view import NodeView
 
-QUICK, SLOW = (f"GET /{page} HTTP/1.1\r\nHost: x\r\n\r\n".encode() for page in ("", "slow"))
+QUICK, SLOW = (f"GET /{page} HTTP/1.1\r\nHost: localhost\r\n\r\n".encode() for page in ("", "slow"))
 
 
 class Served:
@@ -42,9 +46,9 @@ class Served:
         await self.may_answer.wait()
         return web.Response(text="late")
 
-    async def come(self, said: bytes = b"") -> socket.socket:
+    async def come(self, said: bytes = b"", source: str = "127.0.0.1") -> socket.socket:
         """A new client, which says this or nothing."""
-        client = socket.create_connection(self.address)
+        client = socket.create_connection(self.address, source_address=(source, 0))
         client.setblocking(False)
         self.clients.append(client)
         await asyncio.get_running_loop().sock_sendall(client, said)
@@ -143,3 +147,36 @@ async def test_silence_in_place_of_a_tls_handshake_is_bounded_too(
     assert (await reader.read(4096)).endswith(b"answer")
     writer.close()
     await served.stop()
+
+
+async def test_flood_evicts_only_its_own_connections_and_their_work(served: Served) -> None:
+    """Queued requests are not authenticated yet, so they cannot lock out another address."""
+    scheduler = served.view.scheduler
+    scheduler.pause(Lane.ADMIN)
+    other = await served.come(QUICK, source="127.0.0.2")
+    flood = [await served.come(QUICK) for _ in range(40)]
+    assert {await hear(client) for client in flood[:-2]} == {b""}
+    assert scheduler.waiting_count <= 2 * limits.HTTP_CONNECTIONS_MAX
+    scheduler.resume(Lane.ADMIN)
+    assert await hear(other) == b"answer"
+
+
+async def test_half_closed_client_receives_its_response(served: Served) -> None:
+    """The connection is closed after the response."""
+    client = await served.come(QUICK)
+    client.shutdown(socket.SHUT_WR)
+    assert [await hear(client), await hear(client)] == [b"answer", b""]
+
+
+async def test_input_is_parsed_in_bounded_steps() -> None:
+    """The socket is not read again until all earlier input has been parsed."""
+    scheduler, transport = build_view().scheduler, Mock(is_closing=lambda: False)
+    parsed: list[bytes] = []
+    submit = partial(scheduler.submit, Lane.HTTP_INPUT, "a")
+    ScheduledTransport(transport, submit, parsed.append).receive(bytes(3 * limits.HTTP_PARSE_BYTES))
+    transport.pause_reading.assert_called_once()
+    for count in 1, 2, 3:
+        transport.resume_reading.assert_not_called()
+        await scheduler.wait_turn(Lane.HTTP_INPUT, "a")
+        assert parsed == [bytes(limits.HTTP_PARSE_BYTES)] * count
+    transport.resume_reading.assert_called_once()

@@ -9,6 +9,7 @@ import pytest
 from raftkeeper.server import limits
 from raftkeeper.server.clock import SystemClock
 from raftkeeper.server.node_error import NodeError
+from raftkeeper.server.scheduler import Scheduler
 from raftkeeper.server.settings.config import Config, section_models
 from raftkeeper.server.settings.handover import parse_config
 from raftkeeper.server.settings.node_settings import build_transport, raise_open_files
@@ -36,11 +37,14 @@ def test_names_of_members_reach_the_links(tmp_path: Path) -> None:
     names = {"--peer-tls-names": "*.members.svc, members.svc"}
     config = load_config(None, {}, flags | names)
     assert config.peer.tls_names == ("*.members.svc", "members.svc")
-    tls = build_transport(config, SystemClock())._credentials.tls
+    scheduler = Scheduler(SystemClock())
+    tls = build_transport(config, SystemClock(), scheduler)._credentials.tls
     assert tls is not None
     assert tls.wrong_name({"subjectAltName": (("DNS", "zoo-0.members.svc"),)}) == ""
     assert "printer" in tls.wrong_name({"subjectAltName": (("DNS", "printer"),)})
-    anybody = build_transport(load_config(None, {}, flags), SystemClock())._credentials.tls
+    anybody = build_transport(
+        load_config(None, {}, flags), SystemClock(), scheduler
+    )._credentials.tls
     assert anybody is not None
     assert anybody.wrong_name({"subjectAltName": (("DNS", "printer"),)}) == ""
 

@@ -8,11 +8,10 @@ connection is then used for is the business of `answer`.
 import asyncio
 import socket
 import ssl
-from collections import Counter
 from collections.abc import Callable
 from functools import partial
 
-from raftkeeper.server.listening import accept
+from raftkeeper.server.listening import accept, choose_eviction, wait_readable
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.peers import link_limits
 from raftkeeper.server.peers.authentication import AcceptedPeer, Credentials, accept_handshake
@@ -20,6 +19,7 @@ from raftkeeper.server.peers.codec import CodecError
 from raftkeeper.server.peers.handshake import Refusal, RefusalCause, encode_refusal
 from raftkeeper.server.peers.peer_connection import ConnectionClosed, PeerConnection, prepare
 from raftkeeper.server.peers.peer_metrics import PeerMetrics
+from raftkeeper.server.scheduler import Lane, Scheduler
 
 log = get_logger(__name__)
 
@@ -63,6 +63,8 @@ class Listener:
         answer: Answer,
         metrics: PeerMetrics,
         refusals: RefusalLog,
+        *,
+        scheduler: Scheduler,
     ) -> None:
         sock.listen(link_limits.ACCEPT_BACKLOG)
         sock.setblocking(False)
@@ -71,6 +73,7 @@ class Listener:
         self._answer = answer
         self._metrics = metrics
         self._refusals = refusals
+        self._scheduler = scheduler
         self._greetings: dict[asyncio.Task[None], str] = {}
         """Handshakes under way, the oldest first, with the address of each."""
         self._task = asyncio.get_running_loop().create_task(self._accept())
@@ -89,11 +92,14 @@ class Listener:
             sock, place = await accept(self._sock, "peer")
             if len(self._greetings) >= link_limits.HANDSHAKES_MAX:
                 self._make_room()
-            task = loop.create_task(self._greet(sock))
+            greet = partial(self._greet, sock)
+            task = loop.create_task(self._scheduler.run(Lane.PEER_HANDSHAKES, place[0], greet))
             self._greetings[task] = place[0]
             task.add_done_callback(lambda done: self._greetings.pop(done, None))
             # A task that is cancelled before its first step cannot close anything itself.
             task.add_done_callback(partial(_close_if_cancelled, sock))
+            # Accepting faster than handshakes advance would evict them before they can finish.
+            await self._scheduler.wait_turn(Lane.PEER_HANDSHAKES, place[0])
 
     def _make_room(self) -> None:
         """Cancels the oldest handshake of the address that has most of them under way.
@@ -103,8 +109,7 @@ class Listener:
         members out.
         """
         self._metrics.handshakes_overflowed += 1
-        (crowded, _), *_ = Counter(self._greetings.values()).most_common(1)
-        oldest = next(task for task, address in self._greetings.items() if address == crowded)
+        oldest = choose_eviction(self._greetings)
         del self._greetings[oldest]
         oldest.cancel()
 
@@ -135,6 +140,8 @@ class Listener:
         if tls is None:
             await loop.connect_accepted_socket(lambda: connection, sock)
         else:
+            # The loop processes a ClientHello as soon as it owns the socket, so that has to wait for a turn.
+            await wait_readable(sock)
             await loop.connect_accepted_socket(
                 lambda: connection,
                 sock,
@@ -143,6 +150,10 @@ class Listener:
             )
 
     def _judge(self, guest: AcceptedPeer) -> None:
+        transport = guest.connection.transport
+        if guest.refusal is None and transport is not None and transport.is_closing():
+            # It closed while this step was queued. A link would never be notified of that.
+            raise ConnectionClosed("the connection was closed during the handshake")
         refusal = guest.refusal or self._answer(guest)
         if refusal is None:
             return

@@ -65,6 +65,7 @@ from raftkeeper.server.peers.peer_snapshots import (
     Snapshots,
     SnapshotServer,
 )
+from raftkeeper.server.scheduler import Scheduler
 from raftkeeper.server.tls import PeerTls, PeerTlsSettings
 from raftkeeper.server.write_path.interfaces import ForwardedBatch, PeerHandler
 from raftkeeper.storage import Identity
@@ -117,11 +118,13 @@ class PeerTransport:
         settings: PeerSettings,
         *,
         clock: Clock,
+        scheduler: Scheduler,
         uniform: Callable[[float, float], float] = random.uniform,
     ) -> None:
         self.metrics = PeerMetrics()
         self._settings = settings
         self._clock = clock
+        self._scheduler = scheduler
         self._uniform = uniform
         self._credentials = Credentials(
             PeerTls(settings.tls) if settings.tls else None,
@@ -143,7 +146,12 @@ class PeerTransport:
     async def start(self, sock: socket.socket) -> None:
         """Listens on this bound socket."""
         self._listener = Listener(
-            sock, self._credentials, self._answer, self.metrics, self._refusals
+            sock,
+            self._credentials,
+            self._answer,
+            self.metrics,
+            self._refusals,
+            scheduler=self._scheduler,
         )
 
     def wait(self, incarnation: bytes, on_adopted: Callable[[bytes, int], None]) -> None:

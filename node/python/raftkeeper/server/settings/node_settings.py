@@ -12,6 +12,7 @@ from raftkeeper.server.logs import get_logger
 from raftkeeper.server.node_error import NodeError
 from raftkeeper.server.peers import PeerSettings, PeerTransport
 from raftkeeper.server.peers.authentication import Tickets, ensure_user_secret
+from raftkeeper.server.scheduler import Scheduler
 from raftkeeper.server.tls import PeerTlsSettings
 from raftkeeper.server.view import node_version
 
@@ -22,7 +23,7 @@ if TYPE_CHECKING:
 log = get_logger(__name__)
 
 
-def build_transport(config: "Config", clock: SystemClock) -> PeerTransport:
+def build_transport(config: "Config", clock: SystemClock, scheduler: Scheduler) -> PeerTransport:
     """The links to other members, as configured."""
     peer = config.peer
     tls = None
@@ -53,7 +54,7 @@ def build_transport(config: "Config", clock: SystemClock) -> PeerTransport:
         software=f"raftkeeper {node_version()}",
         feature_level=config.ensemble.feature_level_max,
     )
-    return PeerTransport(settings, clock=clock)
+    return PeerTransport(settings, clock=clock, scheduler=scheduler)
 
 
 def open_tickets(peer: "Peer") -> Tickets:

@@ -1,0 +1,168 @@
+"""Schedules the event-loop work that remote parties trigger.
+
+The loop runs every ready callback before it polls sockets and timers again. If a thousand connections each request a
+millisecond of work, heartbeats stop for a second and the leader is deposed. Such work is therefore queued here as short
+steps. Consensus, the log and session expiry run directly on the loop.
+
+- One step runs per loop iteration. After REMOTE_SLICE_US of steps, the scheduler pauses for as long as they took.
+- Lanes share the time equally: the lane that has used the least goes next. A flood on one port cannot starve another
+  port or the health probes, however many addresses it comes from.
+- Within a lane, remote addresses take turns. The steps of one address run in order.
+
+A connection queues at most one step per lane and cancels it when it closes, so the connection limits of the ports bound
+the queues. Steps are not preempted: a handler with a long response must produce it in parts.
+"""
+
+import asyncio
+import types
+from collections import OrderedDict
+from collections.abc import Awaitable, Callable, Generator
+from dataclasses import dataclass, field
+from enum import Enum, auto
+from functools import partial
+from typing import Any, TypeVar, cast
+
+from raftkeeper.server import limits
+from raftkeeper.server.clock import Clock
+
+T = TypeVar("T")
+
+Cancel = Callable[[], None]
+"""Removes a step from its queue. Does nothing if the step has already run."""
+
+
+class Lane(Enum):
+    """A kind of work with its own share of the scheduler's time."""
+
+    PROBES = auto()
+    PEER_HANDSHAKES = auto()
+    ADMIN = auto()
+    SASL = auto()
+    HTTP_INPUT = auto()
+    HTTP = auto()
+    FOUR_LETTER = auto()
+
+
+@dataclass(slots=True)
+class _Queue:
+    """The waiting steps of one lane."""
+
+    by_address: OrderedDict[str, OrderedDict[object, Callable[[], None]]] = field(
+        default_factory=OrderedDict
+    )
+    used_us: int = 0
+    is_paused: bool = False
+
+
+class Scheduler:
+    """The scheduler of one node. Call it only from the loop's thread."""
+
+    def __init__(self, clock: Clock) -> None:
+        self.waiting_count = 0
+        self.busy_us = 0
+        """Total time spent in steps."""
+        self._clock = clock
+        self._queues = {lane: _Queue() for lane in Lane}
+        self._floor_us = 0
+        """`used_us` of the lane that ran last. Idle lanes restart from here, so they cannot save up time."""
+        self._slice_us = 0
+        self._is_scheduled = False
+
+    def submit(self, lane: Lane, address: str, step: Callable[[], None]) -> Cancel:
+        """Queue a step on behalf of a remote address (without its port)."""
+        queue, key = self._queues[lane], object()
+        queue.by_address.setdefault(address, OrderedDict())[key] = step
+        self.waiting_count += 1
+        self._schedule()
+        return partial(self._remove, queue, address, key)
+
+    async def wait_turn(self, lane: Lane, address: str) -> None:
+        """Wait until the steps that this address has already queued in the lane have run."""
+        turn = asyncio.Event()
+        cancel = self.submit(lane, address, turn.set)
+        try:
+            await turn.wait()
+        finally:
+            cancel()
+
+    async def run(self, lane: Lane, address: str, work: Callable[[], Awaitable[T]]) -> T:
+        """Await `work()`, scheduling the code between each two of its suspensions as one step.
+
+        The work runs in the calling task, so timeouts and cancellation behave as usual. Tasks that it creates are not
+        scheduled.
+        """
+        await self.wait_turn(lane, address)
+        return await self._drive(lane, address, work().__await__())
+
+    def pause(self, lane: Lane) -> None:
+        """Keep a lane's steps queued until `resume`, for example while its worker thread is busy."""
+        self._queues[lane].is_paused = True
+
+    def resume(self, lane: Lane) -> None:
+        """Let a paused lane run again."""
+        self._queues[lane].is_paused = False
+        self._schedule()
+
+    @types.coroutine
+    def _drive(
+        self, lane: Lane, address: str, steps: Generator[Any, None, T]
+    ) -> Generator[Any, None, T]:
+        """Do what `yield from steps` does, but wait for a turn before each resumption."""
+        advance: Callable[[], Any] = steps.__next__
+        while True:
+            try:
+                awaited = self._measure(self._queues[lane], advance)
+            except StopIteration as finished:
+                return cast("T", finished.value)
+            finally:
+                advance = steps.__next__
+            try:
+                yield awaited
+                yield from self.wait_turn(lane, address).__await__()
+            except BaseException as error:  # noqa: BLE001  # forwarded immediately, so cleanup never queues
+                advance = partial(steps.throw, error)
+
+    def _schedule(self) -> None:
+        if not self._is_scheduled:
+            self._is_scheduled = True
+            asyncio.get_running_loop().call_soon(self._run_next)
+
+    def _run_next(self) -> None:
+        loop = asyncio.get_running_loop()
+        if self._slice_us >= limits.REMOTE_SLICE_US:
+            loop.call_later(self._slice_us / 1_000_000, self._run_next)
+            self._slice_us = 0
+            return
+        ready = [one for one in self._queues.values() if one.by_address and not one.is_paused]
+        if not ready:
+            self._is_scheduled = False
+            return
+        queue = min(ready, key=lambda one: one.used_us)
+        self._floor_us = queue.used_us = max(queue.used_us, self._floor_us)
+        address, steps = next(iter(queue.by_address.items()))
+        key, step = next(iter(steps.items()))
+        queue.by_address.move_to_end(address)
+        self._remove(queue, address, key)
+        try:
+            self._measure(queue, step)
+        finally:
+            # After the step, so that a task it has woken runs and is measured before the next choice.
+            loop.call_soon(self._run_next)
+
+    def _measure(self, queue: _Queue, step: Callable[[], T]) -> T:
+        started_us = self._clock.now_us()
+        try:
+            return step()
+        finally:
+            elapsed_us = self._clock.now_us() - started_us
+            charged_us = max(1, min(elapsed_us, limits.REMOTE_STEP_CHARGE_US_MAX))
+            self.busy_us += elapsed_us
+            self._slice_us += charged_us
+            queue.used_us += charged_us
+
+    def _remove(self, queue: _Queue, address: str, key: object) -> None:
+        steps = queue.by_address.get(address)
+        if steps is not None and steps.pop(key, None) is not None:
+            self.waiting_count -= 1
+            if not steps:
+                del queue.by_address[address]

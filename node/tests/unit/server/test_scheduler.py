@@ -1,0 +1,145 @@
+"""Order and bounds of remotely triggered work."""
+
+import asyncio
+import os
+import socket
+from contextlib import ExitStack
+from functools import partial
+
+import pytest
+from tests.compat.peers.ports import free_port
+
+from raftkeeper._engine import Engine
+from raftkeeper.server import limits
+from raftkeeper.server.clients import Clients
+from raftkeeper.server.scheduler import Lane, Scheduler
+from raftkeeper.server.settings.config import Config
+from raftkeeper.testing.memory_nodes import FakeClock
+
+
+class Recorder:
+    """A scheduler on a fake clock, and the names of the steps that it has run."""
+
+    def __init__(self) -> None:
+        self.clock = FakeClock()
+        self.scheduler = Scheduler(self.clock)
+        self.ran: list[str] = []
+
+    def step(self, name: str, cost_us: int = 0) -> None:
+        self.ran.append(name)
+        self.clock.us += cost_us
+
+    def submit(self, lane: Lane, addresses: str, cost_us: int = 0) -> None:
+        for address in addresses:
+            self.scheduler.submit(lane, address, partial(self.step, address, cost_us))
+
+    def answer(self, word: bytes, peer: str) -> str:
+        """Act as the four-letter commands."""
+        self.step(word.decode())
+        return peer
+
+    async def run_until(self, count: int) -> str:
+        """Wait for `count` steps in total, checking that no loop iteration runs more than one."""
+        while (before := len(self.ran)) < count:
+            await asyncio.sleep(0)
+            assert len(self.ran) <= before + 1
+        return "".join(self.ran)
+
+
+async def test_addresses_take_turns() -> None:
+    """An address with one step does not wait for another address's backlog."""
+    recorder = Recorder()
+    recorder.submit(Lane.HTTP, "aaaabbc")
+    assert await recorder.run_until(7) == "abcabaa"
+
+
+async def test_lanes_share_time_and_cannot_save_it_up() -> None:
+    """Steps that cost a third run three times as often, regardless of the number of addresses."""
+    recorder = Recorder()
+    recorder.submit(Lane.HTTP, "abcdefgh", 300)
+    await recorder.run_until(4)
+    recorder.submit(Lane.PROBES, "." * 10, 100)
+    assert await recorder.run_until(18) == "abcd....e...f...gh"
+
+
+async def test_scheduler_pauses_after_a_slice() -> None:
+    """A timer that is due within the pause fires before the next step."""
+    recorder = Recorder()
+    recorder.submit(Lane.HTTP, "ab", limits.REMOTE_STEP_CHARGE_US_MAX)
+    asyncio.get_running_loop().call_later(0.005, recorder.submit, Lane.PROBES, ".")
+    assert await recorder.run_until(3) == "a.b"
+
+
+async def test_every_step_of_a_coroutine_is_scheduled_and_measured() -> None:
+    """Coroutines that are woken together still run in separate loop iterations."""
+    recorder, wake = Recorder(), asyncio.Event()
+
+    async def work(name: str) -> str:
+        recorder.step(name, 10)
+        await wake.wait()
+        recorder.step(name, 10)
+        return name
+
+    run = recorder.scheduler.run
+    results = asyncio.gather(*(run(Lane.HTTP, name, partial(work, name)) for name in "aab"))
+    await recorder.run_until(3)
+    wake.set()
+    assert await recorder.run_until(6) == "abaaba"
+    assert (await results, recorder.scheduler.busy_us) == (list("aab"), 60)
+
+
+async def test_timeout_interrupts_a_queued_coroutine() -> None:
+    """The step is removed from the queue."""
+    scheduler = Recorder().scheduler
+
+    async def work() -> None:
+        scheduler.pause(Lane.HTTP)
+        async with asyncio.timeout(0.01):
+            await asyncio.sleep(0)
+
+    with pytest.raises(TimeoutError):
+        await scheduler.run(Lane.HTTP, "a", work)
+    assert scheduler.waiting_count == 0
+
+
+async def test_failing_step_does_not_stop_the_scheduler(caplog: pytest.LogCaptureFixture) -> None:
+    """The loop logs the exception."""
+    recorder = Recorder()
+    recorder.scheduler.submit(Lane.HTTP, "a", partial(recorder.ran.remove, "missing"))
+    recorder.submit(Lane.HTTP, "a")
+    assert await recorder.run_until(1) == "a"
+    assert "ValueError" in caplog.text
+
+
+async def test_burst_of_four_letter_commands_is_scheduled() -> None:
+    """One command runs per loop iteration. Probes and other addresses do not wait for the burst."""
+    recorder, port = Recorder(), free_port()
+    scheduler = recorder.scheduler
+    clients = Clients(Config.model_validate({"client": {"port": port}}), recorder.clock, scheduler)
+    engine = Engine(
+        origin=1,
+        min_session_timeout_ms=1,
+        max_session_timeout_ms=1,
+        frame_bytes_max=1,
+        batch_bytes_max=1,
+        connection_outstanding_max=1,
+        outstanding_max=1,
+    )
+    commands = [(b"mntr", "127.0.0.1")] * 50 + [(b"srvr", "127.0.0.2"), (b"ruok", "127.0.0.1")]
+    with ExitStack() as stack:
+        work_fd = os.eventfd(0, os.EFD_NONBLOCK)
+        stack.callback(os.close, work_fd)
+        stack.callback(clients.stop)
+        clients.serve(engine, recorder, connections_max=100, work_fd=work_fd)
+        for lane in Lane:
+            scheduler.pause(lane)
+        for word, source in commands:
+            sock = socket.create_connection(("127.0.0.1", port), 30, (source, 0))
+            stack.enter_context(sock).sendall(word)
+        while scheduler.waiting_count < len(commands):
+            assert recorder.ran == []
+            await asyncio.sleep(0.001)
+        for lane in Lane:
+            scheduler.resume(lane)
+        await recorder.run_until(len(commands))
+    assert sorted(recorder.ran[:3]) == ["mntr", "ruok", "srvr"]
