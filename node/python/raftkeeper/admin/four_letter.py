@@ -10,10 +10,10 @@ from collections.abc import Callable, Iterable, Iterator
 from time import gmtime, strftime
 
 from raftkeeper.admin import monitoring, node_metrics
+from raftkeeper.admin.access_policy import is_command_enabled
 from raftkeeper.admin.monitoring import describe_mode
 from raftkeeper.raft import NotLeader, Role, TimeoutNow, TransferRefused
 from raftkeeper.server.logs import get_logger
-from raftkeeper.server.settings import FOUR_LETTER_WORDS
 from raftkeeper.server.view import NodeParts, NodeView
 
 log = get_logger(__name__)
@@ -55,9 +55,7 @@ class FourLetter:
     """The commands of one node."""
 
     def __init__(self, view: NodeView) -> None:
-        allowed = view.config.four_letter.whitelist
         self._view = view
-        self._allowed = frozenset(FOUR_LETTER_WORDS if "*" in allowed else allowed)
 
     def answer(self, word: bytes, peer: str = "") -> str | Iterator[str] | None:
         """The text of a command or its pieces, None when these four bytes are none. `peer` asks."""
@@ -67,7 +65,7 @@ class FourLetter:
         report = COMMANDS.get(name)
         if report is None and name not in KNOWN_ELSEWHERE:
             return None
-        if report is None or name not in self._allowed:
+        if report is None or not is_command_enabled(self._view.config.four_letter.whitelist, name):
             return f"{name} is not executed because it is not in the whitelist.\n"
         parts = self._view.parts
         if parts is None or self._view.not_serving():

@@ -14,6 +14,7 @@ import socket
 
 from aiohttp import web
 
+from raftkeeper.admin.access_policy import is_command_enabled
 from raftkeeper.admin.http_commands import COMMANDS, encode_pieces, find_command
 from raftkeeper.admin.http_port import HttpPort
 from raftkeeper.admin.metrics_page import build_page
@@ -86,12 +87,15 @@ class HttpApi:
         found = find_command(name)
         if found is None:
             return _json({"command": name, "error": f"Unknown command: {name}"}, status=404)
-        full_name, report, needs_data = found
+        full_name, command = found
         view = self._view
-        if view.parts is None or (needs_data and view.not_serving()):
+        if not is_command_enabled(view.config.four_letter.whitelist, command.word):
+            error = f"{full_name} is disabled: add {command.word} to four_letter.whitelist"
+            return _json({"command": full_name, "error": error}, status=403)
+        if view.parts is None or (command.needs_data and view.not_serving()):
             error = "This ZooKeeper instance is not currently serving requests"
             return _json({"command": full_name, "error": error})
-        fields = report(view, view.parts)
+        fields = command.report(view, view.parts)
         return await _send(request, {"command": full_name, "error": None, **fields})
 
 

@@ -10,7 +10,7 @@ client is ready for it, so the whole text is never in memory.
 import json
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from raftkeeper.admin import monitoring, node_metrics
 from raftkeeper.admin.monitoring import describe_mode
@@ -21,11 +21,21 @@ Fields = dict[str, Any]
 Report = Callable[[NodeView, NodeParts], Fields]
 
 
-def find_command(name: str) -> tuple[str, Report, bool] | None:
-    """The full name, the report, and whether it needs a serving node; by name or alias."""
-    for full_name, (aliases, report, needs_data) in COMMANDS.items():
-        if name == full_name or name in aliases:
-            return full_name, report, needs_data
+class HttpCommand(NamedTuple):
+    """A command under /commands."""
+
+    word: str
+    """The four-letter command that reveals the same information. The whitelist enables both or neither."""
+    aliases: tuple[str, ...]
+    report: Report
+    needs_data: bool
+
+
+def find_command(name: str) -> tuple[str, HttpCommand] | None:
+    """Look up a command by name or alias. Returns its full name and its definition."""
+    for full_name, command in COMMANDS.items():
+        if name == full_name or name in command.aliases:
+            return full_name, command
     return None
 
 
@@ -57,14 +67,20 @@ def _configuration(view: NodeView, _parts: NodeParts) -> Fields:
     }
 
 
+def _connection_summary(row: Fields) -> Fields:
+    return {
+        "remote_socket_address": row["peer"],
+        "interest_ops": 1,
+        "outstanding_requests": row["queued"],
+        "packets_received": row["received"],
+        "packets_sent": row["sent"],
+    }
+
+
 def _connections(_view: NodeView, parts: NodeParts) -> Fields:
     rows = (
         {
-            "remote_socket_address": row["peer"],
-            "interest_ops": 1,
-            "outstanding_requests": row["queued"],
-            "packets_received": row["received"],
-            "packets_sent": row["sent"],
+            **_connection_summary(row),
             "session_id": row["session"],
             "last_operation": row["last_op"],
             "session_timeout": row["timeout_ms"],
@@ -223,7 +239,9 @@ def _server_stats(view: NodeView, parts: NodeParts) -> Fields:
 
 
 def _stats(view: NodeView, parts: NodeParts) -> Fields:
-    return {**_server_stats(view, parts), **_connections(view, parts)}
+    """Like `stat`, this omits session IDs, which require `cons`."""
+    rows = map(_connection_summary, monitoring.connections(parts))
+    return {**_server_stats(view, parts), "connections": _array(rows), "secure_connections": []}
 
 
 def _watches(_view: NodeView, parts: NodeParts) -> Fields:
@@ -239,29 +257,31 @@ def _watch_summary(_view: NodeView, parts: NodeParts) -> Fields:
     return {"num_connections": connections, "num_paths": paths, "num_total_watches": watches}
 
 
-COMMANDS: dict[str, tuple[tuple[str, ...], Report, bool]] = {
-    "configuration": (("conf", "config"), _configuration, False),
-    "connections": (("cons",), _connections, True),
-    "dirs": ((), _directories, False),
-    "dump": ((), _dump, True),
-    "environment": (("env", "envi"), _environment, False),
-    "get_trace_mask": (("gtmk",), _trace_mask, False),
-    "hash": ((), _hash, False),
-    "initial_configuration": (("icfg",), _initial_configuration, False),
-    "is_read_only": (("isro",), _read_only, True),
-    "last_snapshot": (("lsnp",), _last_snapshot, False),
-    "leader": (("lead",), _leader, True),
-    "monitor": (("mntr",), _monitor, True),
-    "observers": (("obsr",), _observers, True),
-    "ruok": ((), _ruok, False),
-    "server_stats": (("srvr",), _server_stats, True),
-    "stats": (("stat",), _stats, True),
-    "system_properties": (("sysp",), _system_properties, False),
-    "voting_view": ((), _voting_view, False),
-    "watch_summary": (("wchs",), _watch_summary, True),
-    "watches": (("wchc",), _watches, True),
-    "watches_by_path": (("wchp",), _watches_by_path, True),
-    "zabstate": ((), _zab_state, False),
+COMMANDS: dict[str, HttpCommand] = {
+    "configuration": HttpCommand("conf", ("conf", "config"), _configuration, needs_data=False),
+    "connections": HttpCommand("cons", ("cons",), _connections, needs_data=True),
+    "dirs": HttpCommand("dirs", (), _directories, needs_data=False),
+    "dump": HttpCommand("dump", (), _dump, needs_data=True),
+    "environment": HttpCommand("envi", ("env", "envi"), _environment, needs_data=False),
+    "get_trace_mask": HttpCommand("conf", ("gtmk",), _trace_mask, needs_data=False),
+    "hash": HttpCommand("srvr", (), _hash, needs_data=False),
+    "initial_configuration": HttpCommand(
+        "conf", ("icfg",), _initial_configuration, needs_data=False
+    ),
+    "is_read_only": HttpCommand("isro", ("isro",), _read_only, needs_data=True),
+    "last_snapshot": HttpCommand("srvr", ("lsnp",), _last_snapshot, needs_data=False),
+    "leader": HttpCommand("srvr", ("lead",), _leader, needs_data=True),
+    "monitor": HttpCommand("mntr", ("mntr",), _monitor, needs_data=True),
+    "observers": HttpCommand("conf", ("obsr",), _observers, needs_data=True),
+    "ruok": HttpCommand("ruok", (), _ruok, needs_data=False),
+    "server_stats": HttpCommand("srvr", ("srvr",), _server_stats, needs_data=True),
+    "stats": HttpCommand("stat", ("stat",), _stats, needs_data=True),
+    "system_properties": HttpCommand("envi", ("sysp",), _system_properties, needs_data=False),
+    "voting_view": HttpCommand("conf", (), _voting_view, needs_data=False),
+    "watch_summary": HttpCommand("wchs", ("wchs",), _watch_summary, needs_data=True),
+    "watches": HttpCommand("wchc", ("wchc",), _watches, needs_data=True),
+    "watches_by_path": HttpCommand("wchp", ("wchp",), _watches_by_path, needs_data=True),
+    "zabstate": HttpCommand("conf", (), _zab_state, needs_data=False),
 }
 
 

@@ -13,8 +13,10 @@ from typing import cast
 
 from aiohttp import web
 
-from raftkeeper.admin.api_messages import Handler
+from raftkeeper.admin.access_policy import check_local_request, is_loopback
+from raftkeeper.admin.api_messages import Handler, refuse
 from raftkeeper.admin.http_input import ScheduledTransport
+from raftkeeper.admin.refusals import AdminRefusal, Code
 from raftkeeper.server import limits
 from raftkeeper.server.listening import accept, choose_eviction, wait_readable
 from raftkeeper.server.logs import get_logger
@@ -41,6 +43,7 @@ class HttpPort:
         self._name = name
         self._has_password = has_password
         self._runner = web.AppRunner(application, access_log=None, shutdown_timeout=1.0)
+        self._checks_host = False
         self._lane = Lane.ADMIN if has_password else Lane.HTTP
         self._connections: dict[_Connection, asyncio.TimerHandle] = {}
         """Open connections with their idle timers, least recently used first."""
@@ -48,6 +51,8 @@ class HttpPort:
 
     async def start(self, sock: socket.socket, tls: ssl.SSLContext | None = None) -> None:
         """Serves on this bound socket."""
+        # With TLS, the browser's certificate check already defeats DNS rebinding.
+        self._checks_host = tls is None and is_loopback(sock.getsockname()[0])
         await self._runner.setup()
         sock.listen(limits.ACCEPT_BACKLOG)
         sock.setblocking(False)
@@ -108,6 +113,9 @@ class HttpPort:
         is_probe = request.path.startswith("/health/") and not request.match_info.http_exception
 
         async def respond() -> web.StreamResponse:
+            if self._checks_host and (reason := self._check_host(request)):
+                hint = "loopback listeners check these headers to prevent DNS rebinding"
+                return refuse(AdminRefusal(Code.FORBIDDEN_HOST, reason, hint))
             # An unauthenticated request is rejected within this step, so it never benefits from this.
             connection.is_protected = self._has_password
             return await handler(request)
@@ -119,6 +127,11 @@ class HttpPort:
             connection.task, connection.is_protected = None, False
             if connection in self._connections:
                 self._touch(connection)
+
+    def _check_host(self, request: web.Request) -> str:
+        config, headers = self._view.config, request.headers
+        allowed = (*config.http.allowed_hosts, config.http.listen, config.admin.listen)
+        return check_local_request(headers.get("Host"), headers.get("Origin"), allowed)
 
     def _touch(self, connection: "_Connection") -> asyncio.TimerHandle:
         """Mark the connection as most recently used. Returns its restarted idle timer."""

@@ -19,6 +19,7 @@ from raftkeeper.admin.http_commands import COMMANDS
 from raftkeeper.admin.metrics_page import COUNTERS, build_page
 from raftkeeper.server import limits
 from raftkeeper.server.scheduler import Lane
+from raftkeeper.server.settings import FOUR_LETTER_WORDS
 from raftkeeper.server.view import NodeView
 
 
@@ -154,6 +155,26 @@ async def test_probe_overtakes_pipelined_requests(served: tuple[NodeView, str]) 
         await reader.readuntil(b"\nhttp_connections_evicted ")
         assert await reader.readline() == b"9.0\n"
     writer.close()
+
+
+async def test_whitelist_applies_to_every_name_and_alias(served: tuple[NodeView, str]) -> None:
+    """Disabling a four-letter command disables its HTTP equivalents."""
+    view, address = served
+    for name, command in COMMANDS.items():
+        names = {name, name.upper(), *command.aliases}
+        assert names & {*FOUR_LETTER_WORDS} <= {command.word} <= {*FOUR_LETTER_WORDS}
+        view.config = build_view(whitelist=[*{*FOUR_LETTER_WORDS} - {command.word}]).config
+        assert {(await fetch(f"{address}/commands/{one}"))[0] for one in names} == {403}
+
+
+async def test_only_listing_commands_reveal_paths_or_sessions(served: tuple[NodeView, str]) -> None:
+    """With these four disabled, no response contains a path or a session ID."""
+    view, address = served
+    words = {*FOUR_LETTER_WORDS} - {"cons", "dump", "wchc", "wchp"}
+    view.config = build_view(whitelist=[*words]).config
+    for name in COMMANDS:
+        _, body = await fetch(f"{address}/commands/{name}")
+        assert not re.search(r'session_id|/app/lock|"/a"', json.dumps(body)), name
 
 
 async def test_alias_answers_with_the_full_name(served: tuple[NodeView, str]) -> None:

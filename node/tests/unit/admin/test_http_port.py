@@ -17,6 +17,7 @@ from raftkeeper.admin.http_input import ScheduledTransport
 from raftkeeper.admin.http_port import HttpPort
 from raftkeeper.server import limits
 from raftkeeper.server.scheduler import Lane
+from raftkeeper.server.settings.config import Config
 from raftkeeper.server.tls import build_client_context
 from raftkeeper.server.view import NodeView
 
@@ -180,3 +181,41 @@ async def test_input_is_parsed_in_bounded_steps() -> None:
         await scheduler.wait_turn(Lane.HTTP_INPUT, "a")
         assert parsed == [bytes(limits.HTTP_PARSE_BYTES)] * count
     transport.resume_reading.assert_called_once()
+
+
+@pytest.mark.parametrize(
+    ("headers", "is_allowed"),
+    [
+        ("Accept: */*", True),
+        ("Host: LocalHost.:9999", True),
+        ("Host: [::1]:8080", True),
+        ("Host: 10.1.2.3:8080", True),
+        ("Host: proxy.example", True),
+        ("Host: localhost:1\r\nOrigin: http://localhost:1", True),
+        ("Host: evil.example:8080", False),
+        ("Host: localhost.evil.example", False),
+        ("Host: 127.0.0.1.evil.example", False),
+        ("Host: evil.example@localhost", False),
+        ("Host: evil.example\r\nOrigin: http://evil.example", False),
+        ("Host: 127.0.0.1\r\nOrigin: http://203.0.113.1", False),
+        ("Host: 127.0.0.1\r\nOrigin: null", False),
+    ],
+)
+async def test_loopback_listener_rejects_foreign_hosts_and_origins(
+    served: Served, headers: str, *, is_allowed: bool
+) -> None:
+    """Probes, forwarded ports and configured proxies are accepted."""
+    served.view.config = Config.model_validate({"http": {"allowed_hosts": "Proxy.example"}})
+    client = await served.come(f"GET / HTTP/1.0\r\n{headers}\r\n\r\n".encode())
+    response = await asyncio.get_running_loop().sock_recv(client, 4096)
+    assert response.split()[1] == (b"200" if is_allowed else b"403")
+
+
+async def test_wildcard_listener_accepts_any_host() -> None:
+    """Pods are reached through service names that the node does not know."""
+    served, sock = Served(), socket.create_server(("", 0))
+    served.sock.close()
+    served.address = ("127.0.0.1", sock.getsockname()[1])
+    await served.port.start(sock)
+    assert await hear(await served.come(QUICK.replace(b"localhost", b"keeper.svc"))) == b"answer"
+    await served.stop()

@@ -111,7 +111,7 @@ def test_node_that_is_drained_is_not_ready() -> None:
 def test_leader_command_names_the_leader() -> None:
     """Asked of a follower."""
     view = view_of(FakeEnsemble(own=2))
-    _, report, _ = COMMANDS["leader"]
+    report = COMMANDS["leader"].report
     fields = report(view, cast("Any", view.parts))
     assert fields == {"is_leader": False, "leader_id": 1, "leader_ip": "10.0.0.1"}
 

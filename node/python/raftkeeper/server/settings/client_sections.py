@@ -181,7 +181,8 @@ class FourLetter(Section):
         "rqld and ydld move leadership. A command "
         "has no password, so whoever reaches the client port could keep the disk busy and "
         "leadership moving. `raftkeeper admin` does the same and asks for a token. ClickHouse "
-        "Keeper answers csnp, rqld and ydld to everybody; add them here if your scripts use them.",
+        "Keeper answers csnp, rqld and ydld to everybody; add them here if your scripts use them. "
+        "The list also applies to the equivalent commands under /commands on the HTTP port.",
     )
 
     @field_validator("whitelist", mode="before")

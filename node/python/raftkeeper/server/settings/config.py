@@ -104,6 +104,12 @@ class Http(Section):
         "127.0.0.1", description="Address to listen on. There is no password: keep it private."
     )
     port: Port = Field(8080, description="Port of ZooKeeper's AdminServer.")
+    allowed_hosts: tuple[str, ...] = Field(
+        (),
+        description="Additional names that the HTTP and admin ports accept in the Host header when they listen on "
+        "loopback, such as the name of a local reverse proxy. `localhost` and IP addresses are always accepted. "
+        "Other names are rejected to prevent DNS rebinding.",
+    )
 
 
 class Admin(Section):

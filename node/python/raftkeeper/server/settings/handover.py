@@ -51,6 +51,7 @@ def parse_config(text: bytes) -> "Config":
     plain = json.loads(text, object_hook=lambda fields: SimpleNamespace(**fields))
     plain.storage.data_dir = Path(plain.storage.data_dir)
     plain.four_letter.whitelist = tuple(plain.four_letter.whitelist)
+    plain.http.allowed_hosts = tuple(plain.http.allowed_hosts)
     plain.ensemble.members = tuple(plain.ensemble.members)
     plain.ensemble.preferred_zones = tuple(plain.ensemble.preferred_zones)
     plain.auth.required_schemes = tuple(plain.auth.required_schemes)
