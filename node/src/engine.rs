@@ -275,13 +275,28 @@ impl Engine {
         self.with(|front| front.follow_level(level, enforce_quotas));
     }
 
-    fn take_touches<'py>(&mut self, py: Python<'py>) -> Bound<'py, PyBytes> {
-        PyBytes::new(py, &self.with(Front::take_touches))
+    #[getter]
+    fn has_urgent_touches(&mut self) -> bool {
+        self.with(|front| front.has_urgent_touches())
     }
 
-    fn merge_touches(&mut self, touches: &[u8], now_us: i64) -> PyResult<()> {
-        let merged = self.with(|front| front.merge_touches(touches, now_us));
-        merged.map_err(|_| PyValueError::new_err("touches are malformed"))
+    fn take_touches<'py>(&mut self, py: Python<'py>, now_us: i64) -> Bound<'py, PyBytes> {
+        PyBytes::new(py, &self.with(|front| front.take_touches(now_us)))
+    }
+
+    fn merge_touches<'py>(
+        &mut self,
+        py: Python<'py>,
+        touches: &[u8],
+        now_us: i64,
+    ) -> PyResult<Bound<'py, PyBytes>> {
+        let grant = self.with(|front| front.merge_touches(touches, now_us));
+        Ok(PyBytes::new(py, &grant.map_err(|_| PyValueError::new_err("touches are malformed"))?))
+    }
+
+    fn renew_leases(&mut self, grant: &[u8], now_us: i64) -> PyResult<bool> {
+        let renewed = self.with(|front| front.renew_leases(grant, now_us));
+        renewed.map_err(|_| PyValueError::new_err("the lease grant is malformed"))
     }
 
     fn take_barrier(&mut self) -> Option<u64> {
@@ -292,8 +307,20 @@ impl Engine {
         self.with(|front| front.pass_barrier(token, index));
     }
 
-    fn no_leader(&mut self, lost: bool, now_us: i64) {
-        self.with(|front| front.no_leader(lost, now_us));
+    fn require_leases(&mut self, required: bool, now_us: i64) {
+        self.with(|front| front.require_leases(required, now_us));
+    }
+
+    fn suspend_leases(&mut self, suspended: bool) {
+        self.with(|front| front.suspend_leases(suspended));
+    }
+
+    fn check_leases(&mut self, now_us: i64, grace_us: i64) {
+        self.with(|front| front.check_leases(now_us, grace_us));
+    }
+
+    fn extend_sessions(&mut self, now_us: i64) {
+        self.with(|front| front.extend_sessions(now_us));
     }
 
     #[getter]

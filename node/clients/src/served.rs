@@ -5,6 +5,7 @@
 use std::borrow::Cow;
 use std::net::SocketAddr;
 use std::ops::Range;
+use std::time::Instant;
 
 use raftkeeper_engine::front::{Action, Front};
 
@@ -105,11 +106,22 @@ pub struct Served {
     pub admits: bool,
     /// What clients say is taken.
     reads: bool,
+    /// An instant and the engine's time at that instant. `None` until an I/O thread has used the engine.
+    pub clock: Option<(Instant, i64)>,
 }
 
 impl Served {
     pub const fn new(front: Front) -> Self {
-        Self { front, places: Vec::new(), connected: 0, admits: false, reads: true }
+        Self { front, places: Vec::new(), connected: 0, admits: false, reads: true, clock: None }
+    }
+
+    /// Passes the current time to the engine, and returns it. Leases must not be checked against an earlier reading:
+    /// the process may have been stopped since.
+    pub fn observe_time(&mut self) -> Option<i64> {
+        let (then, then_us) = self.clock?;
+        let now_us = then_us + then.elapsed().as_micros() as i64;
+        self.front.observe(now_us);
+        Some(now_us)
     }
 
     /// Clients that have a connection now.
@@ -201,6 +213,9 @@ impl Routing for Served {
     type Mail = Mail;
 
     fn take_mail(&mut self, mut put: impl FnMut(usize, Mail)) {
+        if self.front.wants_replies() {
+            self.observe_time();
+        }
         let Self { front, places, .. } = self;
         let place = |conn: u64| places.get(conn as u32 as usize).copied().unwrap_or_default();
         // Answers first: what is said to a client before it is closed has to leave before that.

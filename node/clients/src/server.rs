@@ -57,7 +57,7 @@ pub struct Common {
     notices: Notices,
     pub notice_bell: Bell,
     /// A moment, and what the clock of the loop's thread showed then.
-    clock: (Instant, i64),
+    pub clock: (Instant, i64),
 }
 
 impl Common {

@@ -59,7 +59,7 @@ class Engine:
         container may stay that never had a child, 0 for ever.
         `zone`: where this node is, for clients that prefer their own.
         `linearizable_reads` makes every read wait for a barrier, as sync does. `read_only_mode`: see
-        `no_leader`. `unsent_bytes_max`: a connection whose requests ask for more answers at once is cut off.
+        `read_only`. `unsent_bytes_max`: a connection whose requests ask for more answers at once is cut off.
         `apply_steps_max`: the work of one call of `apply`, in steps of some ten nanoseconds.
         """
 
@@ -208,7 +208,7 @@ class Engine:
         The entry's time is `now_ms`; if that clock was put back, time goes on slowly.
         """
 
-    # -- who decides, and who knows no leader
+    # -- leadership and session leases
     def lead(self, leading: bool, now_us: int) -> None:
         """This node decides what a leader decides (as a new engine does), or stops to.
 
@@ -221,24 +221,40 @@ class Engine:
         `enforce_quotas` these are refused, by every member alike, where they exceed the hard limit of a quota.
         """
 
-    def take_touches(self) -> bytes:
-        """The sessions heard of since the last call, with their ages; for the leader, every tick."""
+    def require_leases(self, required: bool, now_us: int) -> None:
+        """Set whether sessions need leases (ADR 13). A new engine, like a sole member, needs none."""
 
-    def merge_touches(self, touches: bytes, now_us: int) -> None:
-        """What another node heard of. Raises ValueError when it is malformed."""
+    def take_touches(self, now_us: int) -> bytes:
+        """Return the next report of client activity for the leader. A lost report is repeated in a later one."""
 
-    def no_leader(self, lost: bool, now_us: int) -> None:
-        """Nothing was heard of a leader for an election timeout (True), or there is one again.
+    has_urgent_touches: Final[bool]
+    """A lease is running out, so the next report should be sent immediately."""
 
-        Without a leader a connection is closed, by `tick`, after a third of its session's timeout:
-        its client must know before the session may end elsewhere. A handshake waits for a third of
-        the least timeout; after that the node is `read_only` and closes new connections, or, in
-        `read_only_mode`, serves those that said they are content with it: writes and sync are
-        answered NOT_READ_ONLY. Those are closed when there is a leader again.
+    def merge_touches(self, touches: bytes, now_us: int) -> bytes:
+        """Extend the sessions in a report, and return the grant for it. Raises ValueError if it is malformed.
+
+        The grant is valid only if every entry of earlier terms was applied before this call, and a quorum
+        confirms the leadership after it.
         """
 
+    def renew_leases(self, grant: bytes, now_us: int) -> bool:
+        """Apply a grant, and return whether it matches a report in flight. Raises ValueError if it is malformed."""
+
+    def check_leases(self, now_us: int, grace_us: int) -> None:
+        """Close idle connections whose lease has lapsed.
+
+        Without grants, a connection lasts at most `grace_us` plus a third of its session timeout.
+        """
+
+    def suspend_leases(self, suspended: bool) -> None:
+        """Stop or resume serving sessions, regardless of grants."""
+
+    def extend_sessions(self, now_us: int) -> None:
+        """Restart the timeout of every session."""
+
     read_only: Final[bool]
-    """Without a leader for so long that nobody gets a session here."""
+    """This member has no lease, and rejects new sessions. In `read_only_mode` it serves clients that opted in until
+    it has a lease again; their writes and syncs fail with NOT_READ_ONLY."""
 
     # -- barriers: sync, and reads that must see what others wrote
     def take_barrier(self) -> int | None:

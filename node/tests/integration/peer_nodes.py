@@ -108,6 +108,9 @@ class Node:
     def on_batch(self, *arguments: Any) -> None:
         self.heard.append(arguments)
 
+    def on_lease_grant(self, *arguments: Any) -> None:
+        self.on_touches(*arguments)
+
     def on_touches(self, *arguments: Any) -> None:
         self.heard.append(arguments)
 

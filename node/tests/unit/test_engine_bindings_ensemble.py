@@ -191,11 +191,15 @@ def test_leader_expires_by_what_others_heard(ensemble: Ensemble) -> None:
     """Touches keep a follower's session alive; without them it goes, by the leader's decision."""
     conn = ensemble.client()
     leader, follower = ensemble.leader, ensemble.follower
+    follower.engine.require_leases(True, follower.now_us)
+    follower.engine.check_leases(follower.now_us, grace_us=5_000_000)
     for _ in range(3):
         leader.tick(50)
         follower.tick(50)
         follower.engine.feed(conn, request(-2, PING), follower.now_us)
-        leader.engine.merge_touches(follower.engine.take_touches(), leader.now_us)
+        touches = follower.engine.take_touches(follower.now_us)
+        grant = leader.engine.merge_touches(touches, leader.now_us)
+        assert follower.engine.renew_leases(grant, follower.now_us)
     assert not leader.engine.wants
     leader.tick(103)
     assert leader.engine.wants == WANTS_BATCH | WANTS_WHOLE_BATCH
@@ -222,7 +226,7 @@ def test_without_a_leader_only_reading_is_served() -> None:
     ensemble = Ensemble(read_only=True)
     member, engine = ensemble.follower, ensemble.follower.engine
     member.tick(1)
-    engine.no_leader(lost=True, now_us=member.now_us)
+    engine.require_leases(True, member.now_us)
     assert not engine.read_only
     member.tick(7)
     assert engine.read_only
@@ -233,7 +237,9 @@ def test_without_a_leader_only_reading_is_served() -> None:
     assert struct.unpack(">iiiqi16s?", answer)[6] is True
     written = engine.feed(conn, create(1, "/a") + request(2, SYNC, string("/")), member.now_us)
     assert outcomes(written) == [(1, NOT_READ_ONLY), (2, NOT_READ_ONLY)]
-    engine.no_leader(lost=False, now_us=member.now_us)
+    grant = ensemble.leader.engine.merge_touches(engine.take_touches(member.now_us), 0)
+    engine.renew_leases(grant, member.now_us)
+    engine.check_leases(member.now_us, grace_us=0)
     assert [action[:2] for action in engine.take_actions()] == [(refused, CLOSE), (conn, CLOSE)]
     assert not engine.read_only
 

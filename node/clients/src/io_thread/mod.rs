@@ -203,9 +203,11 @@ impl IoThread {
         if requests.is_empty() {
             return self.engine.take_mail(&self.key, &mut self.mail);
         }
-        let Self { engine, key, mail, spent, input, now_us, .. } = self;
+        let Self { engine, key, mail, spent, input, now_us, common, .. } = self;
         let thread = key.thread();
         let (done, has_emptied) = engine.enter(key, mail, |served, mail| {
+            served.clock = Some(common.clock);
+            *now_us = served.observe_time().unwrap_or(*now_us);
             for buffer in spent.drain(..) {
                 served.front.recycle(buffer);
             }

@@ -32,7 +32,7 @@ impl Front {
     /// Returns whether the entry is finished. If it is not, call this again with the same entry, and with no other.
     /// After an error the state must not be used any more: part of the entry may be applied.
     pub fn apply(&mut self, index: u64, payload: &[u8], now_us: i64) -> Result<bool, Refusal> {
-        self.seen_us = now_us;
+        self.observe(now_us);
         self.begin_turn();
         let before = if self.is_amid_entry() { self.digest_before } else { Some(self.digest()) };
         let is_finished = if payload.is_empty() {

@@ -7,6 +7,7 @@ use std::collections::VecDeque;
 
 use super::auth_sets::AuthSetId;
 use super::budget::Holding;
+use super::lease::SessionLease;
 use super::metrics::ConnectionMetrics;
 use super::splitter::Splitter;
 use crate::error::ErrorCode;
@@ -160,6 +161,7 @@ pub struct Connection {
     pub unsent: Holding,
     /// When there was a sign of life of its client, by the session clock.
     pub touched_us: i64,
+    pub lease: SessionLease,
     pub metrics: ConnectionMetrics,
 }
 
@@ -177,6 +179,10 @@ impl Connection {
         self.queued_weight = self.queued_weight.saturating_sub(pending.weight());
         self.queued_bytes = self.queued_bytes.saturating_sub(pending.bytes());
         Some(pending)
+    }
+
+    pub const fn timeout_us(&self) -> i64 {
+        self.timeout_ms as i64 * 1000
     }
 
     /// How many requests of it count as outstanding.
@@ -230,6 +236,7 @@ impl Connections {
             queued: 0,
             unsent: Holding::default(),
             touched_us,
+            lease: SessionLease::default(),
             metrics: ConnectionMetrics::default(),
         }))
     }

@@ -31,13 +31,13 @@ impl Front {
     /// which may bring no bytes; the driver is told to stop reading, once for every call that keeps
     /// some back. What is kept back because too much is outstanding goes on when the log has answered.
     pub fn feed(&mut self, id: u64, data: &[u8], now_us: i64) {
-        self.seen_us = now_us;
+        self.observe(now_us);
         self.begin_turn();
-        let touched_us = self.clock.now_us();
-        let must_wait = self.is_amid_request() || self.is_without_ticks(now_us);
-        let Some(mut connection) = self.connections.get_mut(id) else { return };
         // A feed without bytes counts too: it comes when the client has taken answers.
-        connection.touched_us = touched_us;
+        self.touch(id);
+        self.enforce_lease(id);
+        let must_wait = self.is_amid_request();
+        let Some(mut connection) = self.connections.get_mut(id) else { return };
         self.metrics.bytes_received += data.len() as u64;
         if connection.state == State::Closed {
             return;
@@ -74,7 +74,7 @@ impl Front {
         }
     }
 
-    /// Keeps input back until the request is finished that is being applied, or the node ticks again.
+    /// Keeps input back until the request is finished that is being applied.
     fn feed_later(&mut self, id: u64, data: &[u8]) {
         let Some(connection) = self.connections.get_mut(id) else { return };
         connection.held.extend_from_slice(data);
@@ -148,6 +148,7 @@ impl Front {
         connection.metrics.received += 1;
         if connection.state == State::Handshake {
             self.on_connect_request(id, frame, now_us);
+            self.check_lease(id);
         } else {
             self.on_request(id, frame, now_us);
         }
@@ -159,6 +160,10 @@ impl Front {
         let Some(connection) = self.connections.remove(id) else { return };
         self.watches.disconnect(id);
         self.clock.disconnect(connection.session, id);
+        self.lease.cancel_check(&connection);
+        if connection.lease.unreported {
+            self.touch_unattached(connection.session);
+        }
         self.auth_sets.release(connection.auth);
         self.outstanding -= connection.outstanding();
         self.read_stopped_again();

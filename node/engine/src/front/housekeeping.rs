@@ -35,14 +35,12 @@ impl Front {
     /// Moves the session clock. On a leader, sessions past their deadline go into its next entry, as
     /// one request.
     pub fn tick(&mut self, now_us: i64) {
-        self.seen_us = now_us;
-        self.ticked_us = now_us;
+        self.observe(now_us);
         self.clock.advance(now_us);
         self.go_on_with_postponed(now_us);
         self.touch_waiting();
         self.watches.sweep();
         self.end_late_handshakes();
-        self.end_leaderless();
         // While writes are refused no session may end: its client could not have kept it alive
         // through another node either, and the expiry could not be written.
         if self.refusing.is_some() || !self.machine.bootstrapped() {
@@ -64,6 +62,7 @@ impl Front {
         body.put_i32(count);
         for session in expired {
             let Some(view) = self.machine.session(session) else { continue };
+            self.touches.expiring.insert(session, view.owner);
             body.put_i64(session);
             body.put_u64(view.owner.0);
             body.put_u64(view.owner.1);

@@ -19,8 +19,6 @@ pub const HELD_BYTES_MAX: usize = 64 * 1024;
 /// What the session clock moves at most in one tick: the longest interval the driver promises.
 /// A node that stalled must not count its own absence against its sessions.
 pub const TICK_INTERVAL_MAX_US: i64 = 500_000;
-/// A shorter pause between two ticks is a slow moment, however short sessions may be.
-pub const TICKS_GONE_US_MIN: i64 = 2 * TICK_INTERVAL_MAX_US;
 /// Width of one bucket of the deadline wheel; a session expires at most this late, plus a tick.
 pub const BUCKET_US: i64 = 100_000;
 /// Sessions expired by one tick: the entry stays small enough to apply within a few milliseconds.
@@ -52,9 +50,19 @@ pub const APPLY_STEPS_MAX: usize = 600_000;
 /// and the steps of work that its answer may take. A thousand reads have a tenth of this bound. Counting znodes for
 /// ten milliseconds has all of it, and must be done at once if a write stands behind it.
 pub const QUEUED_WEIGHT_MAX: usize = 1 << 20;
-/// Without a leader, a connection stays for one of so many parts of its session's time. Its client waits two thirds
-/// for an answer, and is silent for a third at most: so it notices before the session ends elsewhere.
-pub const LEADERLESS_PARTS: i64 = 3;
+/// A member that gets no grants keeps a connection for this fraction (1/n) of its session timeout. A client is silent
+/// for a third at most, which leaves it another third to move to a healthy member.
+pub const UNRENEWED_PARTS: i64 = 3;
+/// A lease ends this fraction (1/n) of the session timeout early. Half of it covers clocks whose rates differ by 1%
+/// (NTP slews by 0.05%); the rest lets the disconnect reach the client.
+pub const LEASE_MARGIN_PARTS: i64 = 50;
+/// Connections examined by one call of `check_leases`, and connections in one report: about two milliseconds each.
+pub const LEASE_CHECKS_MAX: usize = 8192;
+pub const REPORT_SESSIONS_MAX: usize = 8192;
+/// Unacknowledged reports at which the oldest counts as lost: six seconds of one report per default tick.
+pub const REPORTS_IN_FLIGHT_MAX: usize = 256;
+/// Connections in all unacknowledged reports (8 MiB). Further ones stay queued until a grant arrives.
+pub const TOUCHES_IN_FLIGHT_MAX: usize = 1 << 19;
 /// Sessions on their way to this node that are reported at once. Further ones have only the time that is left to
 /// them.
 pub const ARRIVING_MAX: usize = 4096;

@@ -60,6 +60,8 @@ pub struct Metrics {
     pub large_requests_refused: u64,
     /// Clients that had seen more than the whole ensemble knows.
     pub clients_ahead: u64,
+    /// Connections closed because their lease lapsed.
+    pub leases_lapsed: u64,
     /// Watches that were refused for want of room.
     pub throttled: u64,
     /// Connections closed because all held too much.

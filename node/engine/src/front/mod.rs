@@ -30,7 +30,7 @@ mod forwarding;
 mod handshake;
 mod housekeeping;
 mod keyed_hash;
-mod leaderless;
+mod lease;
 pub mod limits;
 mod listings;
 mod local;
@@ -39,6 +39,7 @@ mod metrics;
 mod outcomes;
 mod prompt_clients;
 mod proposals;
+mod read_only;
 mod reconfig;
 mod replies;
 mod requests;
@@ -61,7 +62,7 @@ use connections::Connections;
 use entry_time::EntryTime;
 use forwarding::{Numbering, PendingBatches};
 use keyed_hash::KeyedState;
-use leaderless::Leaderless;
+use lease::MemberLease;
 use limits::{SHARE_OF_ANSWERS, SHARE_OF_INPUT, SHARE_OF_WATCHES};
 use metrics::Metrics;
 use proposals::ProposalQueue;
@@ -156,7 +157,9 @@ pub struct Front {
     entry_time: EntryTime,
     /// The rules of the entries that this node builds.
     rules: Rules,
-    leaderless: Leaderless,
+    lease: MemberLease,
+    /// The latest id of a read-only session. These ids are negative, unlike those of replicated sessions.
+    local_sessions: i64,
     draining: bool,
     touches: Touches,
     watches: Watches,
@@ -186,8 +189,6 @@ pub struct Front {
     steps_before: u64,
     /// The monotonic clock when it was last told.
     seen_us: i64,
-    /// The same at the last tick; 0 before the first one.
-    ticked_us: i64,
     /// Requests in the queues of all connections.
     outstanding: usize,
     /// Why writes are refused, if they are.
@@ -226,7 +227,8 @@ impl Front {
             leading: true,
             entry_time: EntryTime::default(),
             rules: Rules::default(),
-            leaderless: Leaderless::default(),
+            lease: MemberLease::default(),
+            local_sessions: 0,
             draining: false,
             touches: Touches::default(),
             watches: Watches::new(hash, config.held_bytes_max / SHARE_OF_WATCHES),
@@ -252,7 +254,6 @@ impl Front {
             reached: Vec::new(),
             progress: None,
             digest_before: None,
-            ticked_us: 0,
             postponed: BTreeSet::new(),
             config,
         }

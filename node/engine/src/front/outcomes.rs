@@ -46,7 +46,10 @@ impl Front {
             self.clock.open(opened.session, opened.timeout_ms);
         }
         if let Some(attached) = &effects.attached {
-            self.clock.open(attached.session, attached.timeout_ms);
+            // A connection at another member keeps its lease until that member applies this entry.
+            let is_leased_elsewhere = self.lease.required
+                && attached.previous_owner.is_some_and(|(origin, _)| origin != self.config.origin);
+            self.clock.reopen(attached.session, attached.timeout_ms, is_leased_elsewhere);
             if let Some((origin, conn)) = attached.previous_owner
                 && origin == self.config.origin
             {
@@ -75,7 +78,10 @@ impl Front {
         self.outstanding -= 1;
         self.metrics.quota_exceeded += u64::from(effects.over_quota);
         match request.op {
-            ops::CREATE_SESSION | ops::ATTACH_SESSION => self.open_session(id, effects, now_us),
+            ops::CREATE_SESSION | ops::ATTACH_SESSION => {
+                self.open_session(id, effects, now_us);
+                self.begin_lease(id, pending.start_us);
+            }
             _ if effects.moved => {
                 self.end(id, Action::Abort, "its session moved to another connection");
             }
@@ -165,6 +171,7 @@ impl Front {
                 self.end(conn, Action::Close, "its session expired");
             }
             self.clock.close(session);
+            self.touches.expiring.remove(&session);
         }
         if request.op == ops::EXPIRE_SESSIONS {
             self.metrics.sessions_expired += effects.sessions_closed.len() as u64;

@@ -64,7 +64,7 @@ impl Front {
         answer: (i32, PendingKind),
         now_us: i64,
     ) {
-        self.seen_us = now_us;
+        self.observe(now_us);
         self.begin_turn();
         let Some(connection) = self.connections.get_mut(id) else { return };
         let asked = connection.queue.back_mut().filter(|last| last.op == op);

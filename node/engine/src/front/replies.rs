@@ -50,6 +50,7 @@ pub fn put_event(out: &mut Vec<u8>, kind: i32, zxid: i64, path: &str) {
 impl Front {
     /// Everything to be written to one connection; give the buffer back with `recycle`.
     pub fn take_output(&mut self, id: u64) -> Vec<u8> {
+        self.enforce_lease(id);
         let Some(connection) = self.connections.get_mut(id) else { return Vec::new() };
         let out = core::mem::take(&mut connection.out);
         if out.len() > self.config.unsent_bytes_max {

@@ -5,8 +5,7 @@ use super::auth_sets::{authenticate, decode_auth};
 use super::batch::WriteHeader;
 use super::connections::{Answer, LocalRequest, PendingKind, PendingRequest, State};
 use super::handshake::{ConnectRequest, ConnectResponse, is_foreign, passwords_agree};
-use super::leaderless::is_local;
-use super::limits::ARRIVING_MAX;
+use super::read_only::is_local;
 use super::{Action, Config, Front};
 use crate::auth::AuthId;
 use crate::error::ErrorCode;
@@ -108,7 +107,7 @@ impl Front {
         if self.read_only() {
             if !self.serve_read_only(id, &request) {
                 self.metrics.handshakes_refused += 1;
-                self.end(id, Action::Close, "no leader is known here");
+                self.end(id, Action::Close, "this member has no lease from a leader");
             }
             return;
         }
@@ -174,15 +173,12 @@ impl Front {
         }
         // With a leader the node can wait until it has what the client has seen; without one it cannot.
         (self.read_only() && request.last_zxid_seen > self.machine.last_zxid())
-            .then(|| "the client has seen more than this node, and no leader is known".into())
+            .then(|| "the client has seen more than this member, which has no lease".into())
     }
 
     fn ask_for_session(&mut self, id: u64, session: i64, op: i32, body: &[u8], now_us: i64) {
         // Otherwise its expiry could get into the log behind the request that takes it up again.
-        self.clock.touch(session);
-        if !self.leading && session != 0 && self.touches.arriving.len() < ARRIVING_MAX {
-            self.touches.arriving.push(session);
-        }
+        self.touch_unattached(session);
         let Some(connection) = self.connections.get_mut(id) else { return };
         connection.state = State::Opening;
         connection.push(PendingRequest { xid: 0, op, start_us: now_us, kind: PendingKind::Write });

@@ -1,6 +1,6 @@
 //! Which sessions of the ensemble have run out of time.
 //!
-//! The session clock moves only with ticks, and by one interval at most for each. So a node that stood still does not
+//! The session clock moves by one interval at most from one tick to the next. So a node that stood still does not
 //! end sessions because of its own absence.
 //!
 //! Sessions whose deadlines are close together share a bucket. A sign of life only notes the time. When a bucket is
@@ -20,13 +20,25 @@ struct Entry {
     touched_us: i64,
     conn: Option<u64>,
     bucket: i64,
+    /// When the session was created or last reconnected.
+    opened_us: i64,
+    /// The longest timeout under which an earlier connection may still hold a lease at another member.
+    former_lifetime_us: i64,
+}
+
+impl Entry {
+    fn deadline_us(&self, touched_us: i64, granted_us: i64) -> i64 {
+        let former_lease_us = self.opened_us.max(granted_us) + self.former_lifetime_us;
+        former_lease_us.max(touched_us + self.lifetime_us)
+    }
 }
 
 /// The deadlines of all sessions.
 #[derive(Debug)]
 pub struct SessionTracker {
     now_us: i64,
-    last_tick_us: Option<i64>,
+    /// The monotonic clock and the session clock at the last tick.
+    last_tick_us: Option<(i64, i64)>,
     /// Every session counts as heard of at this time.
     granted_us: i64,
     sessions: KeyedMap<i64, Entry>,
@@ -55,9 +67,25 @@ impl SessionTracker {
 
     /// Starts or restarts a session's time; it has no connection here yet.
     pub fn open(&mut self, session: i64, timeout_ms: i32) {
+        self.reopen(session, timeout_ms, false);
+    }
+
+    /// Restarts a session's time with a new timeout. If it `is_leased_elsewhere`, a shorter timeout does not cut that
+    /// lease short.
+    pub fn reopen(&mut self, session: i64, timeout_ms: i32, is_leased_elsewhere: bool) {
+        let former_lifetime_us = self.sessions.get(&session).map_or(0, |entry| {
+            entry.former_lifetime_us.max(if is_leased_elsewhere { entry.lifetime_us } else { 0 })
+        });
         let lifetime_us = i64::from(timeout_ms) * 1000;
         let bucket = bucket_of(self.now_us + lifetime_us);
-        let entry = Entry { lifetime_us, touched_us: self.now_us, conn: None, bucket };
+        let entry = Entry {
+            lifetime_us,
+            touched_us: self.now_us,
+            conn: None,
+            bucket,
+            opened_us: self.now_us,
+            former_lifetime_us,
+        };
         self.sessions.insert(session, entry);
         self.wheel.entry(bucket).or_default().push(session);
     }
@@ -100,10 +128,14 @@ impl SessionTracker {
 
     /// The connection of this session is gone: its time counts from now.
     pub fn disconnect(&mut self, session: i64, conn: u64) {
-        let now_us = self.now_us;
+        self.detach(session, conn, self.now_us);
+    }
+
+    /// Removes a session's connection, whose client was last active at `touched_us`.
+    pub fn detach(&mut self, session: i64, conn: u64, touched_us: i64) {
         if let Some(entry) = self.sessions.get_mut(&session).filter(|e| e.conn == Some(conn)) {
             entry.conn = None;
-            entry.touched_us = now_us;
+            entry.touched_us = entry.touched_us.max(touched_us);
         }
     }
 
@@ -114,9 +146,21 @@ impl SessionTracker {
 
     /// Moves the clock to `now_us` of the monotonic clock outside, by one interval at most.
     pub fn advance(&mut self, now_us: i64) {
-        let elapsed = now_us - self.last_tick_us.unwrap_or(now_us);
-        self.now_us += elapsed.clamp(0, TICK_INTERVAL_MAX_US);
-        self.last_tick_us = Some(now_us);
+        // Not based on `self.now_us`: an I/O thread may have observed a later time, which would then count twice.
+        let session_us = self.session_time_us(now_us);
+        self.last_tick_us = Some((now_us, session_us));
+        self.now_us = self.now_us.max(session_us);
+    }
+
+    /// Moves the clock between ticks. Activity stamped with the last tick's time would expire up to a tick early.
+    pub fn observe(&mut self, now_us: i64) {
+        self.now_us = self.now_us.max(self.session_time_us(now_us));
+    }
+
+    fn session_time_us(&self, now_us: i64) -> i64 {
+        self.last_tick_us.map_or(0, |(tick_us, session_us)| {
+            session_us + (now_us - tick_us).clamp(0, TICK_INTERVAL_MAX_US)
+        })
     }
 
     /// Gathers sessions whose time is up, until their ephemeral znodes are as many as may be deleted at once.
@@ -149,7 +193,7 @@ impl SessionTracker {
                 }
                 let by_conn_us = entry.conn.and_then(&touched).unwrap_or(self.granted_us);
                 entry.touched_us = entry.touched_us.max(by_conn_us).max(self.granted_us);
-                let mut deadline = entry.touched_us + entry.lifetime_us;
+                let mut deadline = entry.deadline_us(entry.touched_us, self.granted_us);
                 if deadline <= self.now_us {
                     out.push(session);
                     deleted += znodes(session);
@@ -166,7 +210,7 @@ impl SessionTracker {
         let entry = self.sessions.get(&session)?;
         let by_conn_us = entry.conn.and_then(touched).unwrap_or(self.granted_us);
         let touched_us = entry.touched_us.max(by_conn_us).max(self.granted_us);
-        Some((touched_us + entry.lifetime_us - self.now_us).max(0))
+        Some((entry.deadline_us(touched_us, self.granted_us) - self.now_us).max(0))
     }
 }
 

@@ -341,6 +341,11 @@ impl Machine {
         self.sessions.get(session)
     }
 
+    /// Returns the id that the next new session will get.
+    pub const fn next_session_id(&self) -> i64 {
+        self.sessions.next_id
+    }
+
     /// Every session by its id, in order.
     pub fn sessions(&self) -> impl Iterator<Item = (i64, SessionView)> + '_ {
         self.sessions.live.iter().map(|(session, view)| (*session, *view))

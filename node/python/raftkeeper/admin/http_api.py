@@ -1,7 +1,7 @@
 """The HTTP port: metrics, health, and ZooKeeper's AdminServer commands that only read.
 
     /metrics                 Prometheus' text
-    /health/live             200 while the loop turns
+    /health/live             200 while the loop turns; 503 if this member's disk hangs while the others work
     /health/ready            200 when sessions are opened and a leader is known, else 503 and why
     /commands, /commands/…   JSON as ZooKeeper 3.9 has it
 
@@ -18,7 +18,12 @@ from raftkeeper.admin.access_policy import is_command_enabled
 from raftkeeper.admin.http_commands import COMMANDS, encode_pieces, find_command
 from raftkeeper.admin.http_port import HttpPort
 from raftkeeper.admin.metrics_page import build_page
-from raftkeeper.admin.monitoring import describe_mode, describe_readiness, why_not_ready
+from raftkeeper.admin.monitoring import (
+    describe_mode,
+    describe_readiness,
+    why_not_live,
+    why_not_ready,
+)
 from raftkeeper.server import limits
 from raftkeeper.server.clients import cut_answer
 from raftkeeper.server.logs import get_logger
@@ -59,7 +64,9 @@ class HttpApi:
         )
 
     async def _live(self, _request: web.Request) -> web.Response:
-        return _json({"live": True, "version": self._view.version})
+        reason = why_not_live(self._view)
+        body = {"live": not reason, "reason": reason, "version": self._view.version}
+        return _json(body, status=503 if reason else 200)
 
     async def _ready(self, _request: web.Request) -> web.Response:
         """Whether a new client can open a session here. Connected clients are not affected: they can still read

@@ -14,6 +14,7 @@ from raftkeeper.server.write_path.driver_metrics import Histogram
 
 COUNTERS = node_metrics.COUNTERS | frozenset(
     (
+        "session_leases_lapsed "
         "audit_lines_dropped batches_given_up batches_skipped clients_ahead_count connections_shed "
         "log_lines_suppressed remote_work_seconds_total "
         "engine_lock_wait_seconds_total http_connections_evicted loop_stalls process_cpu_seconds_total "
@@ -132,9 +133,11 @@ OWN = {
     "raft_member_match_index": "Last index that a member has durably",
     "raft_term": "Raft's term",
     "raftkeeper_info": "Version",
-    "read_only": "1 while clients are served without a leader",
     "remote_work_seconds_total": "Loop time spent on commands, HTTP requests, SASL and peer handshakes",
     "remote_work_waiting": "Queued steps of commands, HTTP requests, SASL and peer handshakes",
+    "read_only": "1 while this member has no lease and rejects new sessions",
+    "session_leases_lapsed": "Client connections closed because their lease lapsed",
+    "log_stalled": "1 while a log entry has stayed unapplied for five seconds",
     "request_read_latency_seconds": "Time from a read's frame to its answer",
     "request_write_latency_seconds": "Time from a write's frame to its answer",
     "resident_memory_bytes": "Memory of the process",

@@ -15,6 +15,11 @@ from raftkeeper.server.view import NodeParts, NodeView, engine_built_on
 
 NO_LEADER = "no leader is known here: a majority of the voters must run and reach each other"
 
+NO_LEASE = (
+    "the leader has not renewed this member's lease: check the network between the members, "
+    "in both directions and with large packets"
+)
+
 DRAINING = "this node is being drained: clients are sent to the others"
 
 _MODES = {"leader": "leader", "follower": "follower", "learner": "observer"}
@@ -43,7 +48,15 @@ def why_not_ready(view: NodeView) -> str:
         return DRAINING
     if view.parts.writer.full:
         return f"no session can be opened here: {view.parts.writer.full}"
-    return "" if view.parts.driver.status().leader_id else NO_LEADER
+    if not view.parts.driver.status().leader_id:
+        return NO_LEADER
+    health = view.parts.driver.storage_health
+    return health.stalled or (NO_LEASE if view.parts.engine.read_only else "")
+
+
+def why_not_live(view: NodeView) -> str:
+    """Return why this process should be restarted, or '' if it should not."""
+    return view.parts.driver.storage_health.why_restart if view.parts else ""
 
 
 def describe_readiness(view: NodeView) -> dict[str, Any]:

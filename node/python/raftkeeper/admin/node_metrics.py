@@ -141,6 +141,7 @@ def process_metrics(view: NodeView, parts: NodeParts) -> dict[str, int | float]:
         "process_start_time_seconds": view.started_ms / 1000,
         "snapshot_error_count": snapshots.failed,
         "resident_memory_bytes": resident_bytes(),
+        "log_stalled": int(bool(parts.driver.storage_health.stalled)),
         "loop_stalls": driver.late_ticks,
         "http_connections_evicted": view.http_connections_evicted,
         "remote_work_seconds_total": view.scheduler.busy_us / 1_000_000,

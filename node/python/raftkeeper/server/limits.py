@@ -167,6 +167,25 @@ DISK_STALL_ELECTIONS: Final = 4
 """A write of the log that takes as many of the shortest election timeouts: a leader that were cut off
 for as long would have been replaced long ago. Shorter ones, of a busy disk, are no reason to move."""
 
+DISK_STALL_FACTOR: Final = 3
+"""On a slow disk, a write counts as hung only after this many times the duration of the previous one."""
+
+LOG_STALL_S: Final = 5.0
+"""An entry that stays unapplied for this long fails readiness. If it is committed, clients are disconnected too, which
+bounds how stale a read can be. Several one-second fsyncs fit in; ZooKeeper's usual syncLimit is ten seconds."""
+
+DISK_DEAD_STALLS: Final = 4
+"""Liveness fails after one write has taken this many times LOG_STALL_S, if the other members work."""
+
+HELD_RESPONSES_MAX: Final = 4096
+"""Groups of Raft responses that wait for the disk. On a hung disk the oldest are dropped, which Raft treats as loss."""
+
+LEASE_REPORT_EVERY_US: Final = 250_000
+"""How often a member reports client activity, unless a lease is running out. Each report costs a heartbeat round."""
+
+LEASE_REPORTS_DEFERRED_MAX: Final = 64
+"""Reports that a new leader keeps until it may grant leases: a few per member. Members repeat those it drops."""
+
 DEPARTED_LINK_S: Final = 5.0
 """How long a link to a member that was removed stays: it still has to hear that it is committed."""
 

@@ -141,9 +141,11 @@ class PeerLinks:
     # The real ones, so that a trace counts them.
     send = PeerTransport.send
     send_batch = PeerTransport.send_batch
+    send_touches = PeerTransport.send_touches
+    send_lease_grant = PeerTransport.send_lease_grant
 
     def __getattr__(self, name: str) -> Callable[..., None]:
-        """What a write has no part in is lost: digests, touches, eligibility, snapshots."""
+        """What a write has no part in is lost: digests, eligibility, snapshots."""
         return lambda *_arguments, **_named: None
 
 

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, cast
 
 from raftkeeper.raft import Member, MemberId
-from raftkeeper.server.write_path.interfaces import ForwardedBatch
+from raftkeeper.server.write_path.interfaces import ForwardedBatch, LeaseGrant
 from raftkeeper.testing.sim_snapshots import receive_snapshot
 
 if TYPE_CHECKING:
@@ -91,7 +91,7 @@ class LinkKeeper:
         """In order, now or when the network carries it again."""
         me, peer = sender.machine, link.other(sender.machine)
         parked = link.parked.setdefault(me.number, [])
-        if parked or not self._world.network.is_open(me.number, peer.machine.number):
+        if parked or not self._world.network.carries(me.number, peer.machine.number, arguments):
             parked.append((what, arguments))
             return
         options = self._world.network.options
@@ -111,7 +111,7 @@ class LinkKeeper:
         so that the lives of seeds that are written down do not change with how often it is said.
         """
         me, peer = sender.machine, link.other(sender.machine)
-        if self._world.network.is_open(me.number, peer.machine.number):
+        if self._world.network.carries(me.number, peer.machine.number, arguments):
             options = self._world.network.options
             delay_us = options.delay_min_us + self._aside.below(options.delay_jitter_us)
             peer.loop.after(delay_us, self._arrive, link, peer, what, arguments)
@@ -134,7 +134,6 @@ class LinkKeeper:
         one, two = link.ends
         world = self._world
         if world.linked(one.machine, two.machine):
-            link.silent_since_us = world.loop.now_us
             for node in link.ends:
                 waiting, link.parked[node.machine.number] = (
                     link.parked.get(node.machine.number, []),
@@ -142,11 +141,19 @@ class LinkKeeper:
                 )
                 for what, arguments in waiting:
                     self.transmit(link, node, what, arguments)
-        elif world.loop.now_us - link.silent_since_us > SILENCE_US:
+            if not self._is_retransmitting(link):
+                link.silent_since_us = world.loop.now_us
+        if world.loop.now_us - link.silent_since_us > SILENCE_US:
             self.end(link, reset=False)
         strangers = not (one.knows(two) or two.knows(one))
         if strangers or (not world.calming and self._rng.happens(RESET_PER_MILLE)):
             self.end(link, reset=True)
+
+    def _is_retransmitting(self, link: Link) -> bool:
+        """Return whether a large message is being lost, so that TCP times out. A stalled proxy still acknowledges."""
+        limits = self._world.network.size_limits
+        one, two = link.ends[0].machine.number, link.ends[1].machine.number
+        return any(link.parked[a] and limits.get((a, b)) for a, b in ((one, two), (two, one)))
 
     def _connect(self, one: Any, two: Any) -> None:
         world = self._world
@@ -201,6 +208,9 @@ class SimLinks:
 
     def send_touches(self, to: MemberId, term: int, touches: bytes) -> None:
         self._transmit(to, "on_touches", self._node.member, term, touches)
+
+    def send_lease_grant(self, to: MemberId, grant: LeaseGrant) -> None:
+        self._transmit(to, "on_lease_grant", self._node.member, grant)
 
     def send_eligibility(self, to: MemberId, term: int, ineligible: str) -> None:
         link = self._link(to)

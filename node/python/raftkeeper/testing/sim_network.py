@@ -37,6 +37,8 @@ class Network:
         self.options = options
         self.cuts: set[tuple[int, int]] = set()
         """(from, to) that carry nothing."""
+        self.size_limits: dict[tuple[int, int], int] = {}
+        """(from, to) that carry only messages with fewer payload bytes than this. Connections can still be made."""
         self._loop = loop
         self._rng = rng
         self._trace = trace
@@ -51,10 +53,15 @@ class Network:
     def is_open(self, machine: int, to: int) -> bool:
         return (machine, to) not in self.cuts
 
+    def carries(self, machine: int, to: int, message: Any) -> bool:
+        """Return whether this message can pass now."""
+        limit = self.size_limits.get((machine, to))
+        return (machine, to) not in self.cuts and (limit is None or _payload_bytes(message) < limit)
+
     def send(self, machine: int, to: int, message: Any) -> None:
         """At most twice to the receiver, some time later, or never."""
         options, rng = self.options, self._rng
-        lost = (machine, to) in self.cuts or rng.happens(options.loss_per_mille)
+        lost = not self.carries(machine, to, message) or rng.happens(options.loss_per_mille)
         arrow = f"m{machine}x>m{to}" if lost else f"m{machine}>m{to}"
         self._trace.add(self._loop.now_us, arrow, type(message).__name__, message)
         if lost:
@@ -66,6 +73,7 @@ class Network:
     def calm(self) -> None:
         """The end of all faults."""
         self.cuts.clear()
+        self.size_limits.clear()
         self.options = NetworkOptions()
 
     def _delay_us(self) -> int:
@@ -79,3 +87,9 @@ class Network:
         receive = self._receivers.get(to)
         if receive is not None and (machine, to) not in self.cuts:
             receive(machine, message)
+
+
+def _payload_bytes(message: Any) -> int:
+    if isinstance(message, bytes):
+        return len(message)
+    return sum(map(_payload_bytes, message)) if isinstance(message, tuple) else 0

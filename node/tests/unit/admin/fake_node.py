@@ -115,6 +115,7 @@ def build_view(**four_letter: Any) -> NodeView:
         metrics=DriverMetrics(),
         serving=SimpleNamespace(is_set=lambda: True),
         draining=False,
+        storage_health=SimpleNamespace(stalled="", why_restart=""),
         status=lambda: SimpleNamespace(leader_id=1, member_id=1, role="leader"),
         members=tuple,
         count_fsyncs=lambda: None,

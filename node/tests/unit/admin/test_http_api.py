@@ -68,6 +68,23 @@ async def test_node_is_not_ready_while_it_opens_no_session(served: tuple[NodeVie
     assert "no session" in body["reason"]
 
 
+async def test_probes_report_lease_and_storage_faults(served: tuple[NodeView, str]) -> None:
+    """Each fault fails readiness with its reason. Only a disk that hangs alone fails liveness."""
+    view, address = served
+    parts: Any = view.parts
+    parts.engine.read_only = True
+    status, body = await fetch(f"{address}/health/ready")
+    assert (status, "lease" in body["reason"]) == (503, True)
+    parts.engine.read_only = False
+    parts.driver.storage_health.stalled = "stalled"
+    status, body = await fetch(f"{address}/health/ready")
+    assert (status, body["reason"]) == (503, "stalled")
+    assert (await fetch(f"{address}/health/live"))[0] == 200
+    parts.driver.storage_health.why_restart = "hung"
+    status, body = await fetch(f"{address}/health/live")
+    assert (status, body["live"], body["reason"]) == (503, False, "hung")
+
+
 @pytest.mark.parametrize("name", sorted(COMMANDS))
 async def test_every_admin_command_answers(served: tuple[NodeView, str], name: str) -> None:
     """Its own name and no error."""

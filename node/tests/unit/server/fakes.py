@@ -27,7 +27,7 @@ class FakeEngine:
         self.ticks = 0
         self.collected = False
         self.leading = True
-        self.leaderless = False
+        self.read_only = False
         self.enforces = False
         self.level = 0
 
@@ -95,8 +95,14 @@ class FakeEngine:
     def lead(self, leading: bool, now_us: int) -> None:
         self.leading = leading
 
-    def no_leader(self, lost: bool, now_us: int) -> None:
-        self.leaderless = lost
+    def require_leases(self, required: bool, now_us: int) -> None:
+        """There are no sessions."""
+
+    def check_leases(self, now_us: int, grace_us: int) -> None:
+        """There are no sessions."""
+
+    def suspend_leases(self, suspended: bool) -> None:
+        """There are no sessions."""
 
 
 class FakeWriter:

@@ -10,11 +10,12 @@ mod ensemble;
 mod entry_time;
 mod flow;
 mod forwarding;
-mod leaderless;
+mod lease;
 mod limits;
 mod logins;
 mod ordering;
 mod proposals;
+mod read_only;
 mod reconfig;
 mod robustness;
 mod sessions;
@@ -112,7 +113,16 @@ impl Node {
         for _ in 0..count {
             self.now_us += 100_000;
             self.front.tick(self.now_us);
+            self.front.check_leases(self.now_us, 0);
         }
+    }
+
+    /// Renews this node's leases as its own leader.
+    fn renew(&mut self) {
+        let report = self.front.take_touches(self.now_us);
+        let grant = self.front.merge_touches(&report, self.now_us).unwrap_or_default();
+        assert_eq!(self.front.renew_leases(&grant, self.now_us), Ok(true));
+        self.front.check_leases(self.now_us, 0);
     }
 
     fn apply(&mut self, payload: &[u8]) -> BTreeMap<u64, Vec<u8>> {

@@ -3,31 +3,35 @@
 use super::*;
 
 /// Two nodes at the same entries; the first one leads.
-struct Pair([Node; 2]);
+pub struct Pair(pub [Node; 2]);
 
 impl Pair {
-    fn new() -> Self {
+    pub fn new() -> Self {
         let mut pair = Self([1, 2].map(Node::member));
         pair.0[1].front.lead(false, 0);
+        pair.0.iter_mut().for_each(|node| node.front.require_leases(true, node.now_us));
         pair.tick(1, true);
         pair
     }
 
     /// Time goes by on both; the follower's touches arrive if the network lets them.
-    fn tick(&mut self, count: usize, connected: bool) {
+    pub fn tick(&mut self, count: usize, connected: bool) {
         for _ in 0..count {
             self.0.iter_mut().for_each(|node| node.tick(1));
             let leader = usize::from(!self.0[0].front.leading);
-            let touches = self.0[1 - leader].front.take_touches();
+            self.0[leader].renew();
+            let (now_us, follower_us) = (self.0[leader].now_us, self.0[1 - leader].now_us);
+            let touches = self.0[1 - leader].front.take_touches(follower_us);
             if connected {
-                let now_us = self.0[leader].now_us;
-                assert_eq!(self.0[leader].front.merge_touches(&touches, now_us), Ok(()));
+                let grant =
+                    self.0[leader].front.merge_touches(&touches, now_us).unwrap_or_default();
+                assert_eq!(self.0[1 - leader].front.renew_leases(&grant, follower_us), Ok(true));
             }
         }
     }
 
     /// Commits everything by the leader's entry; the bytes of each node's connections.
-    fn commit(&mut self) -> [BTreeMap<u64, Vec<u8>>; 2] {
+    pub fn commit(&mut self) -> [BTreeMap<u64, Vec<u8>>; 2] {
         let nodes = self.0.iter_mut();
         let batches: Vec<_> = nodes.filter_map(|n| n.front.next_batch(usize::MAX)).collect();
         let batches: Vec<&[u8]> = batches.iter().map(|(_, batch)| &**batch).collect();
@@ -38,15 +42,25 @@ impl Pair {
         }
     }
 
-    fn client(&mut self, at: usize, session: i64, password: [u8; 16]) -> Client {
+    pub fn client(&mut self, at: usize, session: i64, password: [u8; 16]) -> Client {
+        self.client_with(at, session, password, 10_000)
+    }
+
+    pub fn client_with(
+        &mut self,
+        at: usize,
+        session: i64,
+        password: [u8; 16],
+        timeout_ms: i32,
+    ) -> Client {
         let conn = self.0[at].front.connect("::1", 1);
-        self.0[at].feed_raw(conn, &connect_request(session, password, 10_000));
+        self.0[at].feed_raw(conn, &connect_request(session, password, timeout_ms));
         let granted = self.commit()[at].remove(&conn).unwrap_or_default();
         let (_, session, password) = connect_response(&granted);
         Client { conn, session, password }
     }
 
-    fn sessions(&self) -> Vec<i64> {
+    pub fn sessions(&self) -> Vec<i64> {
         self.0[0].front.machine().sessions().map(|(session, _)| session).collect()
     }
 }
@@ -68,7 +82,7 @@ fn session_at_a_follower_lives_by_its_touches() {
     }
     pair.commit();
     assert_eq!(pair.sessions(), []);
-    assert_eq!(pair.0[1].actions(), [(client.conn, Action::Close)]);
+    assert_eq!(pair.0[1].actions(), [(client.conn, Action::Abort)]);
 }
 
 /// The age counts: what was heard of long ago expires long before what was heard of just now.
@@ -77,16 +91,16 @@ fn touches_carry_their_age() {
     let mut pair = Pair::new();
     let client = pair.client(1, 0, [0; 16]);
     let [_, follower] = &mut pair.0;
+    follower.tick(1);
     follower.feed(client.conn, &ping());
     follower.tick(40);
-    follower.front.lead(false, 0);
-    let touches = follower.front.take_touches();
-    assert_eq!(touches.len(), 12);
-    assert_eq!(touches[8..], 4000_u32.to_be_bytes());
-    assert_eq!(follower.front.take_touches(), [], "nothing was heard since");
+    let touches = follower.front.take_touches(follower.now_us);
+    assert_eq!(touches.len(), 8 + 16);
+    assert_eq!(touches[16..20], 4000_u32.to_be_bytes());
+    assert_eq!(follower.front.take_touches(follower.now_us).len(), 8, "nothing was heard since");
     let [leader, _] = &mut pair.0;
     leader.tick(60);
-    assert_eq!(leader.front.merge_touches(&touches, leader.now_us), Ok(()));
+    assert!(leader.front.merge_touches(&touches, leader.now_us).is_ok());
     let left_ms = leader.front.sessions()[0].2;
     assert_eq!(left_ms, 6000);
     assert!(leader.front.merge_touches(&touches[1..], 1).is_err());
@@ -97,18 +111,18 @@ fn touches_carry_their_age() {
 fn new_leader_gives_everybody_the_full_time() {
     let mut pair = Pair::new();
     let clients = [pair.client(0, 0, [0; 16]), pair.client(1, 0, [0; 16])];
-    pair.tick(90, false);
+    pair.tick(90, true);
     pair.0[0].front.lead(false, pair.0[0].now_us);
     pair.0[1].front.lead(true, pair.0[1].now_us);
-    pair.tick(99, false);
+    pair.tick(99, true);
     assert_eq!(pair.commit(), [BTreeMap::new(), BTreeMap::new()]);
     assert_eq!(pair.sessions().len(), 2);
-    pair.0[0].feed(clients[0].conn, &ping());
+    pair.client(0, clients[0].session, clients[0].password);
     pair.tick(5, true);
     pair.commit();
     assert_eq!(pair.sessions(), [clients[0].session], "the other one was silent");
     assert_eq!(pair.0[1].actions(), [(clients[1].conn, Action::Close)]);
-    assert_eq!(pair.0[0].actions(), []);
+    assert_eq!(pair.0[0].actions(), [(clients[0].conn, Action::Abort)], "it reconnected");
 }
 
 /// A session moves with its password: the former node cuts its connection off, the new one serves.

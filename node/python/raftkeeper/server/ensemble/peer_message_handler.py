@@ -7,7 +7,7 @@ it does once for all calls of a loop turn.
 from raftkeeper.raft import Append, InvalidMessage, MemberId, Message
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.write_path.driver import Driver
-from raftkeeper.server.write_path.interfaces import ForwardedBatch
+from raftkeeper.server.write_path.interfaces import ForwardedBatch, LeaseGrant
 from raftkeeper.storage import SnapshotMeta
 
 log = get_logger(__name__)
@@ -40,7 +40,11 @@ class PeerMessageHandler:
         self._driver.guarded(self._take_batch, sender, batch)
 
     def on_touches(self, sender: MemberId, term: int, touches: bytes) -> None:
-        self._driver.guarded(self._driver.peering.on_touches, sender, term, touches)
+        self._driver.guarded(self._driver.leases.on_touches, sender, term, touches)
+        self._driver.schedule()
+
+    def on_lease_grant(self, sender: MemberId, grant: LeaseGrant) -> None:
+        self._driver.guarded(self._driver.leases.on_grant, sender, grant)
 
     def on_eligibility(self, sender: MemberId, term: int, ineligible: str) -> None:
         self._driver.guarded(self._driver.peering.on_eligibility, sender, term, ineligible)

@@ -161,15 +161,6 @@ class Peering:
         if self._leaderless_ticks == self._settings.election_ticks and not self.is_alone:
             self.leaderless = True
             log.warning("ensemble.no_leader", effect="no writes until there is one again")
-            self._engine.no_leader(True, self._clock.now_us())
-
-    def send_touches(self) -> None:
-        """By each slow tick: which sessions this follower has heard of."""
-        if not self._has_leader_to_tell:
-            return  # they are gathered until there is somebody to tell
-        touches = self._engine.take_touches()
-        if touches:
-            self.links.send_touches(self._core.leader_id, self._core.term, touches)
 
     def send_eligibility(self, ineligible: str) -> None:
         """By each slow tick: whether this follower should lead. Again and again, because any message may
@@ -210,16 +201,6 @@ class Peering:
             return False
         return True
 
-    def on_touches(self, sender: MemberId, term: int, touches: bytes) -> None:
-        """A follower's sessions."""
-        if self._core.role is not Role.LEADER or term != self._core.term:
-            return
-        try:
-            self._engine.merge_touches(touches, self._clock.now_us())
-        except ValueError as error:
-            log.error("touches.malformed", member=sender, reason=str(error))
-            self.links.drop(sender, f"sent malformed touches: {error}")
-
     def on_eligibility(self, sender: MemberId, term: int, ineligible: str) -> None:
         """Whether a follower should lead."""
         if term == self._core.term:
@@ -249,7 +230,6 @@ class Peering:
     def _on_leader_known(self) -> None:
         self._leaderless_ticks = 0
         self.leaderless = False
-        self._engine.no_leader(False, self._clock.now_us())
 
     def _choose_batcher(self) -> None:
         core = self._core
@@ -264,6 +244,7 @@ class Peering:
         me = self._core.config.member_id
         others = membership.everyone - {me}
         self.has_others = self._leading.has_followers = bool(others)
+        self._engine.require_leases(self.has_others, self._clock.now_us())
         self.levels.follow(membership)
         self._follow_links()
         self._choose_batcher()

@@ -29,6 +29,9 @@ class EnsembleSettings:
     compare_every_s: float = limits.DIGEST_EVERY_S
     """And so often where nothing goes on."""
 
+    log_stall_s: float = limits.LOG_STALL_S
+    """How long an entry may stay unapplied before the log counts as stalled."""
+
     enforce_quotas: bool = False
     """As the leader, hard limits of quotas are enforced, once the feature level in use allows it."""
 

@@ -26,7 +26,7 @@ from raftkeeper.server.peers.codec import (
 )
 from raftkeeper.server.peers.handshake import Hello, printable, protocol_of
 from raftkeeper.server.peers.peer_metrics import PeerMetrics
-from raftkeeper.server.write_path.interfaces import ForwardedBatch, PeerHandler
+from raftkeeper.server.write_path.interfaces import ForwardedBatch, LeaseGrant, PeerHandler
 
 _NOT_A_RESET = frozenset(
     {errno.ETIMEDOUT, errno.EHOSTUNREACH, errno.ENETUNREACH, errno.EHOSTDOWN, errno.ENETDOWN}
@@ -107,6 +107,8 @@ class Link(MessageStream, asyncio.Protocol):
                 handler.on_batch(self.member_id, message)
             case Touches(term, touches):
                 handler.on_touches(self.member_id, term, touches)
+            case LeaseGrant():
+                handler.on_lease_grant(self.member_id, message)
             case Eligibility(term, ineligible):
                 handler.on_eligibility(self.member_id, term, printable(ineligible))
             case Digest(index, zxid, digest):

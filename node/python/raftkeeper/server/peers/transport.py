@@ -67,7 +67,7 @@ from raftkeeper.server.peers.peer_snapshots import (
 )
 from raftkeeper.server.scheduler import Scheduler
 from raftkeeper.server.tls import PeerTls, PeerTlsSettings
-from raftkeeper.server.write_path.interfaces import ForwardedBatch, PeerHandler
+from raftkeeper.server.write_path.interfaces import ForwardedBatch, LeaseGrant, PeerHandler
 from raftkeeper.storage import Identity
 
 log = get_logger(__name__)
@@ -252,6 +252,12 @@ class PeerTransport:
         link = self._link_table and self._link_table.links.get(to)
         if link:
             link.send(Touches(term, touches))
+
+    def send_lease_grant(self, to: MemberId, grant: LeaseGrant) -> None:
+        """May be lost."""
+        link = self._link_table and self._link_table.links.get(to)
+        if link:
+            link.send(grant)
 
     def send_eligibility(self, to: MemberId, term: int, ineligible: str) -> None:
         """May be lost."""

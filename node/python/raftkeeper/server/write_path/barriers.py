@@ -22,7 +22,7 @@ class Barriers:
         self._core = core
         self._failed = 0
         self._last_own = 0
-        self._asked: dict[int, OnPassed] = {}
+        self._asked: dict[int, tuple[OnPassed, bool]] = {}
         self.granted: list[tuple[int, OnPassed]] = []
         """The node's own that wait until the engine has applied an index."""
 
@@ -32,13 +32,16 @@ class Barriers:
         if token is not None:
             self._ask(token)
 
-    def ask(self, on_passed: OnPassed) -> None:
-        """A barrier of the node's own. The answer may come before this returns."""
+    def ask(self, on_passed: OnPassed, *, wait_for_apply: bool = True) -> None:
+        """Start a barrier for the node itself. `on_passed` may be called before this returns.
+
+        Without `wait_for_apply`, it passes as soon as a quorum has confirmed the leader.
+        """
         if len(self._asked) >= limits.OWN_BARRIERS_MAX:
             on_passed(False)
             return
         self._last_own -= 1
-        self._asked[self._last_own] = on_passed
+        self._asked[self._last_own] = (on_passed, wait_for_apply)
         self._ask(self._last_own)
 
     def on_grants(self, grants: tuple[ReadGrant, ...]) -> None:
@@ -49,8 +52,12 @@ class Barriers:
                 if token >= self._failed:
                     self._failed = 0  # a later one answers the earlier
                 self._engine.pass_barrier(token, index)
-            elif on_passed := self._asked.pop(token, None):
-                self.granted.append((index, on_passed))
+            elif token in self._asked:
+                on_passed, wait_for_apply = self._asked.pop(token)
+                if wait_for_apply:
+                    self.granted.append((index, on_passed))
+                else:
+                    on_passed(True)
 
     def on_failed(self, tokens: tuple[int, ...]) -> None:
         """Nobody will grant these."""
@@ -80,5 +87,6 @@ class Barriers:
     def _on_failed(self, token: int) -> None:
         if token > 0:
             self._failed = max(self._failed, token)
-        elif on_passed := self._asked.pop(token, None):
+        elif token in self._asked:
+            on_passed, _ = self._asked.pop(token)
             on_passed(False)

@@ -15,10 +15,12 @@ from collections.abc import Callable
 
 from raftkeeper._engine import Engine
 from raftkeeper.raft import Message, RaftCore, Ready, Role
+from raftkeeper.server import limits
 from raftkeeper.server.clock import Clock
 from raftkeeper.server.ensemble.catch_up_reads import CatchUpReads
 from raftkeeper.server.ensemble.consistency_check import ConsistencyCheck
 from raftkeeper.server.ensemble.leader_placement import LeaderPlacement
+from raftkeeper.server.ensemble.leases import Leases
 from raftkeeper.server.ensemble.peering import Peering
 from raftkeeper.server.ensemble.reconfig_requests import ReconfigRequests
 from raftkeeper.server.ensemble.settings import EnsembleSettings
@@ -48,6 +50,7 @@ from raftkeeper.server.write_path.interfaces import (
     Snapshots,
 )
 from raftkeeper.server.write_path.serving_gate import ServingGate
+from raftkeeper.server.write_path.storage_health import StorageHealth
 from raftkeeper.storage import Writer
 
 log = get_logger(__name__)
@@ -97,7 +100,9 @@ class Driver:
         self._refusing = ""
         self._membership_uncommitted = True
         """Whether the newest membership may not have been committed when this was looked at last."""
-        self._messages_after_persist: deque[tuple[int, tuple[Message, ...]]] = deque()
+        self._messages_after_persist: deque[tuple[int, tuple[Message, ...]]] = deque(
+            maxlen=limits.HELD_RESPONSES_MAX
+        )
         randint = randint or random.SystemRandom().randint
         self._make_stages(randint, record_bytes_max)
         self._make_other_parts(first_entry, snapshots)
@@ -141,6 +146,16 @@ class Driver:
         engine, core, loop, clock = self.engine, self.core, self._loop, self._clock
         self.catch_up_reads = CatchUpReads(self, loop, clock)
         self.barriers = Barriers(engine, core)
+        self.storage_health = StorageHealth(self.settings)
+        self.leases = Leases(
+            engine=engine,
+            core=core,
+            clock=clock,
+            peering=self.peering,
+            barriers=self.barriers,
+            health=self.storage_health,
+            settings=self.settings,
+        )
         self.reconfigs = ReconfigRequests(
             engine=engine,
             core=core,

@@ -34,6 +34,17 @@ class ForwardedBatch(NamedTuple):
     """Its clients ask again at once when they are answered."""
 
 
+class LeaseGrant(NamedTuple):
+    """The leader's response to a report of client activity, sent after a quorum has confirmed its leadership."""
+
+    data: bytes
+    """For `Engine.renew_leases`."""
+    commit_index: int
+    """The leader's. Heartbeats carry it only as far as the receiver has acknowledged entries."""
+    log_stalled: bool
+    """The leader's log is not making progress."""
+
+
 class Loop(Protocol):
     """The two calls of an event loop that are needed. asyncio's fits."""
 
@@ -117,6 +128,9 @@ class PeerLinks(Protocol):
     def send_touches(self, to: MemberId, term: int, touches: bytes) -> None:
         """May be lost."""
 
+    def send_lease_grant(self, to: MemberId, grant: LeaseGrant) -> None:
+        """Send the response to a member's touches. It may be lost."""
+
     def send_eligibility(self, to: MemberId, term: int, ineligible: str) -> None:
         """Why this member should not lead, '' when it may, for the leader of `term`. May be lost."""
 
@@ -152,6 +166,9 @@ class PeerHandler(Protocol):
 
     def on_touches(self, sender: MemberId, term: int, touches: bytes) -> None:
         """Sessions that a follower has heard of."""
+
+    def on_lease_grant(self, sender: MemberId, grant: LeaseGrant) -> None:
+        """Handle the leader's response to this member's touches."""
 
     def on_eligibility(self, sender: MemberId, term: int, ineligible: str) -> None:
         """Why a follower should not lead, '' when it may."""
@@ -199,6 +216,9 @@ class NoLinks:
         """Lost."""
 
     def send_touches(self, to: MemberId, term: int, touches: bytes) -> None:
+        """Lost."""
+
+    def send_lease_grant(self, to: MemberId, grant: LeaseGrant) -> None:
         """Lost."""
 
     def send_eligibility(self, to: MemberId, term: int, ineligible: str) -> None:

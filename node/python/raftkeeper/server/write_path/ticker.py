@@ -4,8 +4,6 @@ A node that is alone needs the slow ones only. A tick that comes late counts onc
 machine neither starts an election by itself nor expires a session.
 """
 
-import math
-
 from raftkeeper.server import limits
 from raftkeeper.server.clock import Clock
 from raftkeeper.server.logs import get_logger
@@ -24,13 +22,6 @@ class Ticker:
         self._clock = clock
         self._due_us = 0
         self._slow_due_us = 0
-        patience_s = limits.DISK_STALL_ELECTIONS * self._election_s
-        self._disk = DiskWatch(max(2, math.ceil(patience_s / limits.SLOW_TICK_S)))
-
-    @property
-    def _election_s(self) -> float:
-        settings = self._driver.settings
-        return settings.tick_s * settings.election_ticks
 
     def start(self) -> None:
         """Starts the driver, with a first tick at once."""
@@ -60,6 +51,7 @@ class Ticker:
         driver.serving_gate.follow_removal()
         driver.barriers.ask_again()
         driver.reconfigs.tick()
+        driver.leases.tick(now_us)
         driver.advance()
         # A little early rather than a whole Raft tick late.
         if now_us + driver.settings.tick_s * 500_000 >= self._slow_due_us:
@@ -70,11 +62,12 @@ class Ticker:
         driver = self._driver
         driver.writer.tick()
         driver.check_disk_full()
+        driver.storage_health.sample(driver.core, driver.writer.under_way)
+        driver.leases.follow_storage_health(now_us)
         if driver.serving.is_set():
             driver.engine.tick(now_us)
-            driver.peering.send_touches()
         if driver.peering.has_others:
-            stalled = self._disk.look(driver.writer.under_way)
+            stalled = driver.storage_health.why_not_lead
             ineligible = driver.writer.full or driver.installer.diverged or stalled
             driver.leader_placement.tick(ineligible=ineligible)
             # A leader that does not serve yet gains nothing by moving; a follower is not to become one.
@@ -92,33 +85,3 @@ class Ticker:
             driver.clients_left = max(left, driver.clients.connected)
         driver.count_fsyncs()
         driver.advance()
-
-
-class DiskWatch:
-    """Notices a disk that hangs: the same write is under way at many slow ticks in a row.
-
-    Ticks are counted and not time, so that a process that stood still does not blame its disk.
-    """
-
-    def __init__(self, looks_max: int) -> None:
-        self.stalled = ""
-        """What is wrong; '' while writes come to an end."""
-        self._looks_max = looks_max
-        self._number: int | None = None
-        self._looks = 0
-
-    def look(self, under_way: int | None) -> str:
-        """`under_way`: the number that the disk is working for, None when it has nothing to do."""
-        if under_way is None or under_way != self._number:
-            self._number, self._looks = under_way, 0
-            if self.stalled:
-                log.warning("storage.goes_on", effect="this member may lead again")
-            self.stalled = ""
-            return ""
-        self._looks += 1
-        if self._looks >= self._looks_max and not self.stalled:
-            self.stalled = "its disk does not finish a write"
-            log.error(
-                "storage.stalled", reason=self.stalled, effect="another member leads, if one can"
-            )
-        return self.stalled

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 from typing import Any
 
 from raftkeeper.raft import NO_MEMBER, Member, Membership, Message, NotLeader, RaftCore, Role
-from raftkeeper.server.write_path.interfaces import ForwardedBatch
+from raftkeeper.server.write_path.interfaces import ForwardedBatch, LeaseGrant
 
 
 class BatchEngine:
@@ -21,7 +21,7 @@ class BatchEngine:
         self.barriers: list[int] = []
         self.passed: list[tuple[int, int]] = []
         self.led: list[bool] = []
-        self.lost: list[bool] = []
+        self.has_urgent_touches = False
         self.touches = b""
         self.merged: list[bytes] = []
         self.state = (0, 0, 0)
@@ -75,17 +75,21 @@ class BatchEngine:
         self.levels.append(level)
         self.enforces.append(enforce_quotas)
 
-    def no_leader(self, lost: bool, now_us: int) -> None:
-        self.lost.append(lost)
+    def require_leases(self, required: bool, now_us: int) -> None:
+        """There are no sessions."""
 
-    def take_touches(self) -> bytes:
+    def check_leases(self, now_us: int, grace_us: int) -> None:
+        """There are no sessions."""
+
+    def take_touches(self, now_us: int) -> bytes:
         touches, self.touches = self.touches, b""
         return touches
 
-    def merge_touches(self, touches: bytes, now_us: int) -> None:
+    def merge_touches(self, touches: bytes, now_us: int) -> bytes:
         if touches == b"malformed":
             raise ValueError("no touches")
         self.merged.append(touches)
+        return touches
 
     def digest(self) -> tuple[int, int, int]:
         return self.state
@@ -215,6 +219,7 @@ class RecordingLinks:
         self.client_addresses: dict[int, str] = {}
         self.batches: list[tuple[int, int, int, bytes]] = []
         self.touches: list[tuple[int, int, bytes]] = []
+        self.grants: list[tuple[int, bytes]] = []
         self.eligibility: list[tuple[int, int, str]] = []
         self.digests: list[tuple[int, int, int, int]] = []
         self.asks: list[tuple[int, int, bytes]] = []
@@ -241,6 +246,9 @@ class RecordingLinks:
 
     def send_batch(self, to: int, batch: ForwardedBatch) -> None:
         self.batches.append((to, batch))
+
+    def send_lease_grant(self, to: int, grant: LeaseGrant) -> None:
+        self.grants.append((to, grant.data))
 
     def send_touches(self, to: int, term: int, touches: bytes) -> None:
         self.touches.append((to, term, touches))

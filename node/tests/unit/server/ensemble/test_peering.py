@@ -316,30 +316,18 @@ def test_nothing_leaves_without_a_leader(bench: Bench) -> None:
     assert bench.links.batches == []
 
 
-def test_engine_hears_of_a_lost_leader_after_an_election_timeout_once(bench: Bench) -> None:
+def test_member_is_leaderless_after_an_election_timeout(bench: Bench) -> None:
     """A change of leaders that takes milliseconds closes nobody."""
     bench.peering.follow_role()
     for _ in range(9):
         bench.peering.tick()
-    assert bench.engine.lost == []
+    states = [bench.peering.leaderless]
     for _ in range(20):
         bench.peering.tick()
-    assert (bench.engine.lost, bench.peering.leaderless) == ([True], True)
+    states.append(bench.peering.leaderless)
     bench.core.follow(2, term=3)
     bench.peering.follow_role()
-    assert (bench.engine.lost, bench.peering.leaderless) == ([True, False], False)
-
-
-def test_touches_wait_for_a_link_to_the_leader(bench: Bench) -> None:
-    """Taken and not sent they would be lost, and sessions with them."""
-    bench.engine.touches = b"touched"
-    bench.core.follow(2, term=3)
-    bench.links.up = {3}
-    bench.peering.send_touches()
-    assert bench.engine.touches == b"touched"
-    bench.links.up = {2}
-    bench.peering.send_touches()
-    assert bench.links.touches == [(2, 3, b"touched")]
+    assert [*states, bench.peering.leaderless] == [False, True, False]
 
 
 def test_follower_tells_whether_it_should_lead(bench: Bench) -> None:
@@ -353,15 +341,6 @@ def test_follower_tells_whether_it_should_lead(bench: Bench) -> None:
     bench.core.lead(term=4)
     bench.peering.send_eligibility("no space")
     assert bench.links.eligibility == [(2, 3, "it is being drained"), (2, 3, "")]
-
-
-def test_touches_count_for_the_leader_of_their_term_only(bench: Bench) -> None:
-    """And malformed ones cost the link."""
-    bench.core.lead(term=6)
-    bench.peering.on_touches(2, 5, b"old")
-    bench.peering.on_touches(2, 6, b"new")
-    bench.peering.on_touches(3, 6, b"malformed")
-    assert (bench.engine.merged, bench.links.dropped) == ([b"new"], [3])
 
 
 def test_full_disk_takes_no_entries_but_hears_the_leader(bench: Bench) -> None:

@@ -34,7 +34,7 @@ from raftkeeper.server.peers.codec import (
     ReconfigResult,
     Touches,
 )
-from raftkeeper.server.write_path.interfaces import ForwardedBatch
+from raftkeeper.server.write_path.interfaces import ForwardedBatch, LeaseGrant
 
 NUMBERS = st.integers(0, (1 << 63) - 1)
 VALUES: dict[object, st.SearchStrategy[Any]] = {
@@ -105,6 +105,7 @@ ON_THE_WIRE: list[tuple[Any, str]] = [
     (ReconfigRequest(1, b"r"), "0600000057af284c934301c40172"),
     (ReconfigResult(1, 14, 5), "05000000f60658f09444010e05"),
     (Eligibility(3, "no röom"), "0c000000f93967fb934503a86e6f2072c3b66f6d"),
+    (LeaseGrant(b"g", 7, False), "0700000099bc6f7e9446c4016707c2"),
 ]
 """Recorded: a member of another release reads and writes them so."""
 

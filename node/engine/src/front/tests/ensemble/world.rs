@@ -157,9 +157,10 @@ impl World {
     pub fn tick(&mut self) {
         for at in 0..NODES {
             self.nodes[at].tick(1);
-            let touches = self.nodes[at].front.take_touches();
+            let node = &mut self.nodes[at];
+            let touches = node.front.take_touches(node.now_us);
             let leader = &mut self.nodes[self.leader];
-            assert_eq!(leader.front.merge_touches(&touches, leader.now_us), Ok(()));
+            assert!(leader.front.merge_touches(&touches, leader.now_us).is_ok());
         }
     }
 

@@ -17,7 +17,7 @@ fn hello(session: i64, password: [u8; 16], read_only: bool) -> Vec<u8> {
 }
 
 fn lose_leader(node: &mut Node, ticks: usize) {
-    node.front.no_leader(true, node.now_us);
+    node.front.require_leases(true, node.now_us);
     node.tick(ticks);
 }
 
@@ -32,12 +32,12 @@ fn connection_ends_after_a_third_of_its_time() {
     node.feed(client.conn, &create(1, "/waits", b""));
     lose_leader(&mut node, 33);
     assert_eq!(node.actions(), []);
-    node.front.no_leader(true, node.now_us);
+    node.front.require_leases(true, node.now_us);
     node.tick(1);
-    assert_eq!(node.actions(), [(client.conn, Action::Close)], "told twice makes no difference");
+    assert_eq!(node.actions(), [(client.conn, Action::Abort)], "told twice makes no difference");
     assert_eq!(outline(&node.feed(patient, &get(1, "/a"))), [(1, ErrorCode::NO_NODE.0)]);
     node.tick(100);
-    assert_eq!(node.actions(), [(patient, Action::Close)]);
+    assert_eq!(node.actions(), [(patient, Action::Abort)]);
     assert_eq!(node.front.outstanding, 0);
 }
 
@@ -47,8 +47,10 @@ fn leader_in_time_closes_nobody() {
     let mut node = lonely();
     let client = node.client();
     lose_leader(&mut node, 33);
-    node.front.no_leader(false, node.now_us);
-    node.tick(60);
+    for _ in 0..60 {
+        node.renew();
+        node.tick(1);
+    }
     assert_eq!(node.actions(), []);
     assert!(!node.front.read_only());
     assert_eq!(node.ask(client, &create(1, "/a", b"")).error, OK);
@@ -64,7 +66,7 @@ fn handshake_waits_for_a_while() {
     node.feed_raw(early, &hello(0, [0; 16], false));
     assert_eq!(node.actions(), []);
     node.tick(7);
-    assert_eq!(node.actions(), [(early, Action::Close)]);
+    assert_eq!(node.actions(), [(early, Action::Abort)]);
     node.front.disconnect(silent);
     assert!(node.front.read_only());
     let late = node.front.connect("::1", 1);
@@ -92,8 +94,8 @@ fn read_only_client_reads() {
         assert_eq!(outline(&answers), [(xid, ErrorCode::NOT_READ_ONLY.0)]);
     }
     assert!(!node.front.wants_batch() && !node.front.wants_barrier());
-    assert_eq!(node.front.take_touches(), [], "no leader knows of it");
-    node.front.no_leader(false, node.now_us);
+    assert_eq!(node.front.take_touches(node.now_us).len(), 8, "no leader knows of it");
+    node.renew();
     assert_eq!(node.actions(), [(conn, Action::Close)]);
     let again = node.front.connect("::1", 1);
     node.feed_raw(again, &hello(0, [0; 16], true));
@@ -172,21 +174,4 @@ fn drain_lets_clients_go_gently() {
     assert_eq!(node.front.sessions().len(), 3, "their sessions live on");
     node.front.undrain();
     node.client();
-}
-
-/// The thread that ticks does consensus, too. While it hangs, sessions may end elsewhere, so nobody is told that all is
-/// well. What was asked is answered when it goes on.
-#[test]
-fn nobody_is_answered_while_the_node_does_not_tick() {
-    let mut node = Node::new();
-    let client = node.client();
-    node.tick(1);
-    assert_eq!(outline(&node.feed(client.conn, &ping())), [(PING_XID, OK)]);
-    node.now_us += 1_500_000;
-    assert_eq!(node.feed(client.conn, &ping()), []);
-    assert_eq!(node.feed(client.conn, &get(1, "/")), []);
-    node.tick(1);
-    let answers = node.written().remove(&client.conn).unwrap_or_default();
-    assert_eq!(outline(&replies(&answers)), [(PING_XID, OK), (1, OK)]);
-    assert_eq!(outline(&node.feed(client.conn, &ping())), [(PING_XID, OK)]);
 }

@@ -1,0 +1,197 @@
+//! A member stops responding to a session before the leader can expire it.
+
+use super::touches::Pair;
+use super::*;
+
+/// Leaves only the safety deadline.
+const ENDLESS_GRACE_US: i64 = 1 << 50;
+
+/// Returns a leader, a follower, and a client of the follower.
+fn leased(timeout_ms: i32) -> (Node, Node, Client) {
+    let mut pair = Pair::new();
+    let config = &mut pair.0[1].front.config;
+    (config.min_session_timeout_ms, config.max_session_timeout_ms) = (timeout_ms, timeout_ms);
+    let client = pair.client(1, 0, [0; 16]);
+    let [leader, mut follower] = pair.0;
+    follower.front.check_leases(follower.now_us, ENDLESS_GRACE_US);
+    (leader, follower, client)
+}
+
+fn responds(node: &mut Node, client: Client) -> bool {
+    !node.feed(client.conn, &ping()).is_empty()
+}
+
+fn report(follower: &mut Node, leader: &mut Node) -> Vec<u8> {
+    let touches = follower.front.take_touches(follower.now_us);
+    leader.front.merge_touches(&touches, leader.now_us).unwrap_or_default()
+}
+
+fn renew(follower: &mut Node, grant: &[u8]) {
+    assert_eq!(follower.front.renew_leases(grant, follower.now_us), Ok(true));
+}
+
+/// The follower never ticks, as if its loop were stalled, and its clock is 1% slow.
+#[test]
+fn last_response_precedes_expiry_for_every_timeout_and_tick_phase() {
+    for timeout_ms in [100, 130, 1000, 4000, 40_000] {
+        for muted_ms in (300..550).step_by(10) {
+            let (mut leader, mut follower, client) = leased(timeout_ms);
+            let (mut elapsed_ms, mut responded_ms) = (0, 0);
+            while !leader.front.wants_batch() {
+                elapsed_ms += 10;
+                leader.now_us += 10_000;
+                follower.now_us += 9900;
+                if responds(&mut follower, client) {
+                    responded_ms = elapsed_ms;
+                }
+                if elapsed_ms <= muted_ms {
+                    let grant = report(&mut follower, &mut leader);
+                    renew(&mut follower, &grant);
+                }
+                if elapsed_ms % 250 == 0 {
+                    leader.front.tick(leader.now_us);
+                }
+            }
+            assert!(responded_ms < elapsed_ms, "timeout {timeout_ms}, muted at {muted_ms}");
+            assert!(responded_ms >= muted_ms + timeout_ms * 9 / 10, "timeout {timeout_ms}");
+        }
+    }
+}
+
+#[test]
+fn late_grant_counts_from_the_activity() {
+    let (mut leader, mut follower, client) = leased(10_000);
+    follower.now_us += 1_000_000;
+    assert!(responds(&mut follower, client));
+    let grant = report(&mut follower, &mut leader);
+    follower.now_us += 8_000_000;
+    renew(&mut follower, &grant);
+    assert_eq!(follower.front.renew_leases(&grant, follower.now_us), Ok(false));
+    follower.now_us += 1_700_000;
+    assert!(responds(&mut follower, client));
+    follower.now_us += 200_000;
+    assert!(!responds(&mut follower, client));
+}
+
+#[test]
+fn session_whose_expiry_is_queued_proposed_or_applied_is_not_renewed() {
+    for stage in 0..3 {
+        let (mut leader, mut follower, client) = leased(10_000);
+        follower.now_us += 9_000_000;
+        assert!(responds(&mut follower, client));
+        leader.tick(102);
+        let entry = (stage > 0).then(|| leader.front.take_entry(1)).flatten();
+        if stage == 2 {
+            leader.apply(&entry.unwrap_or_default());
+        }
+        follower.now_us = leader.now_us;
+        let grant = report(&mut follower, &mut leader);
+        renew(&mut follower, &grant);
+        assert!(!responds(&mut follower, client), "stage {stage}");
+    }
+}
+
+#[test]
+fn lost_report_is_repeated() {
+    let mut pair = Pair::new();
+    let client = pair.client(1, 0, [0; 16]);
+    pair.tick(50, true);
+    assert!(responds(&mut pair.0[1], client));
+    pair.tick(1, false);
+    pair.tick(90, true);
+    assert!(responds(&mut pair.0[1], client));
+}
+
+#[test]
+fn nearly_silent_client_is_reported_urgently() {
+    let mut pair = Pair::new();
+    let client = pair.client(1, 0, [0; 16]);
+    for (silent_ticks, is_urgent) in [(33, false), (96, true), (96, true), (33, false)] {
+        pair.tick(silent_ticks, true);
+        assert!(responds(&mut pair.0[1], client));
+        assert_eq!(pair.0[1].front.has_urgent_touches(), is_urgent);
+    }
+}
+
+#[test]
+fn client_under_backpressure_keeps_its_lease() {
+    let mut pair = Pair::new();
+    let client = pair.client(1, 0, [0; 16]);
+    pair.0[1].front.config.connection_outstanding_max = 1;
+    pair.0[1].feed(client.conn, &create(1, "/a", b""));
+    pair.tick(300, true);
+    assert_eq!(outline(&replies(&pair.commit()[1][&client.conn])), [(1, OK)]);
+}
+
+#[test]
+fn stopped_process_sends_neither_events_nor_responses_afterwards() {
+    let mut pair = Pair::new();
+    let [watcher, writer] = [(); 2].map(|()| pair.client(1, 0, [0; 16]));
+    pair.0[1].feed(watcher.conn, &request(1, ops::EXISTS, &[text("/a"), vec![1]].concat()));
+    pair.0[1].feed(writer.conn, &create(1, "/a", b""));
+    pair.0[1].now_us += 10_000_000;
+    assert_eq!(pair.commit()[1], BTreeMap::new());
+    assert_eq!(pair.0[1].front.metrics.leases_lapsed, 2);
+}
+
+#[test]
+fn shorter_timeout_does_not_cut_the_former_connections_lease_short() {
+    let (mut leader, mut follower, client) = leased(10_000);
+    let conn = leader.front.connect("::1", 1);
+    leader.feed_raw(conn, &connect_request(client.session, client.password, 2000));
+    leader.commit_raw();
+    while !leader.front.wants_batch() {
+        responds(&mut follower, client);
+        let grant = report(&mut follower, &mut leader);
+        renew(&mut follower, &grant);
+        leader.tick(1);
+        follower.now_us = leader.now_us;
+        assert!(leader.now_us < 20_000_000, "the former connection was renewed");
+    }
+    assert!(leader.now_us > 11_000_000 && !responds(&mut follower, client));
+
+    let mut pair = Pair::new();
+    let client = pair.client(1, 0, [0; 16]);
+    pair.client_with(0, client.session, client.password, 2000);
+    assert_eq!(pair.0[0].front.sessions()[0].2, 10_000);
+}
+
+#[test]
+fn suspended_member_disconnects_everyone_until_it_resumes() {
+    let mut pair = Pair::new();
+    let client = pair.client(1, 0, [0; 16]);
+    pair.0[1].front.suspend_leases(true);
+    pair.tick(1, true);
+    assert_eq!(pair.0[1].actions(), [(client.conn, Action::Abort)]);
+    assert!(pair.0[1].front.read_only());
+    pair.0[1].front.suspend_leases(false);
+    assert_eq!(pair.client(1, client.session, client.password).session, client.session);
+}
+
+#[test]
+fn sole_member_needs_no_lease_and_keeps_its_clients_when_another_joins() {
+    let mut node = Node::new();
+    let client = node.client();
+    node.now_us += 3_600_000_000;
+    assert!(responds(&mut node, client));
+    node.front.require_leases(true, node.now_us);
+    node.tick(1);
+    assert!(responds(&mut node, client));
+}
+
+#[test]
+fn idle_connections_cost_no_work_per_tick() {
+    let mut pair = Pair::new();
+    let clients = [(); 100].map(|()| pair.client(1, 0, [0; 16]));
+    let [leader, follower] = &mut pair.0;
+    let mut examined = 0;
+    for _ in 0..200 {
+        follower.now_us += 25_000;
+        assert!(responds(follower, clients[0]));
+        let touches = follower.front.take_touches(follower.now_us);
+        assert_eq!(touches.len(), 8 + 16);
+        renew(follower, &leader.front.merge_touches(&touches, leader.now_us).unwrap_or_default());
+        examined += follower.front.check_leases(follower.now_us, 0);
+    }
+    assert_eq!(examined, clients.len(), "once per third of the timeout");
+}

@@ -1,0 +1,136 @@
+"""Renews session leases (ADR 13). The engine enforces them, in `front/lease.rs`.
+
+    member ── touches ──► leader: extends the sessions ── heartbeat round ──► quorum
+    member ◄── grant ──── leader ◄────────────────────────────────────────────┘
+
+This leader will not expire a granted session early. The heartbeat round proves that any later leader is elected after
+the report was sent, and a new leader restarts every timeout. Renewal must not wait for a disk, or slow disks would
+disconnect clients.
+"""
+
+from collections import deque
+from functools import partial
+
+from raftkeeper._engine import Engine
+from raftkeeper.raft import NO_MEMBER, MemberId, RaftCore
+from raftkeeper.server import limits
+from raftkeeper.server.clock import Clock
+from raftkeeper.server.ensemble.peering import Peering
+from raftkeeper.server.ensemble.settings import EnsembleSettings
+from raftkeeper.server.logs import get_logger
+from raftkeeper.server.write_path.barriers import Barriers
+from raftkeeper.server.write_path.interfaces import LeaseGrant
+from raftkeeper.server.write_path.storage_health import StorageHealth
+
+log = get_logger(__name__)
+
+
+class Leases:
+    """Both sides of the protocol. A leader renews its own leases like those of any other member."""
+
+    def __init__(
+        self,
+        *,
+        engine: Engine,
+        core: RaftCore,
+        clock: Clock,
+        peering: Peering,
+        barriers: Barriers,
+        health: StorageHealth,
+        settings: EnsembleSettings,
+    ) -> None:
+        self._engine = engine
+        self._core = core
+        self._clock = clock
+        self._peering = peering
+        self._links = peering.links
+        self._barriers = barriers
+        self._health = health
+        self._tick_us = round(settings.tick_s * 1_000_000)
+        self._reported_term = 0
+        self._report_due_us = 0
+        self._lapsed = False
+        self._deferred: deque[tuple[MemberId, int, bytes]] = deque(
+            maxlen=limits.LEASE_REPORTS_DEFERRED_MAX
+        )
+
+    def tick(self, now_us: int) -> None:
+        """Close connections whose lease has lapsed, and send a report if one is due. Called on every Raft tick."""
+        core, engine = self._core, self._engine
+        # Long enough to replace a frozen leader, so that a failover keeps clients connected.
+        grace_us = limits.LEASE_REPORT_EVERY_US + 2 * core.config.election_ticks * self._tick_us
+        engine.check_leases(now_us, grace_us)
+        while self._deferred and self._may_grant:
+            self.on_touches(*self._deferred.popleft())
+        if not self._peering.has_others or core.leader_id == NO_MEMBER:
+            return
+        is_due = now_us >= self._report_due_us or core.term != self._reported_term
+        if is_due or engine.has_urgent_touches:
+            self._report(now_us)
+
+    def follow_storage_health(self, now_us: int) -> None:
+        """Act on the latest sample of `StorageHealth`. Called on every slow tick, before sessions expire."""
+        self._engine.suspend_leases(bool(self._health.behind))
+        if self._health.stalled:
+            # Reconnecting needs the log, so clients cannot keep their sessions alive now.
+            self._engine.extend_sessions(now_us)
+        lapsed = self._peering.may_serve and self._engine.read_only
+        if lapsed and not self._lapsed:
+            reason = self._health.behind or "no grant from a leader"
+            log.warning("lease.lapsed", reason=reason, effect="clients are disconnected")
+        elif self._lapsed and not self._engine.read_only:
+            log.info("lease.renewed", effect="clients are accepted again")
+        self._lapsed = lapsed
+
+    def on_touches(self, sender: MemberId, term: int, touches: bytes) -> None:
+        """On the leader of `term`: extend the reported sessions, and grant leases once a quorum confirms."""
+        if self._core.leader is None or term != self._core.term:
+            return
+        try:
+            data = self._engine.merge_touches(touches, self._clock.now_us())
+        except ValueError as error:
+            log.error("touches.malformed", member=sender, reason=str(error))
+            self._links.drop(sender, f"sent malformed touches: {error}")
+            return
+        if self._may_grant:
+            self._barriers.ask(partial(self._grant, sender, data), wait_for_apply=False)
+        else:
+            self._deferred.append((sender, term, touches))
+
+    def on_grant(self, sender: MemberId, grant: LeaseGrant) -> None:
+        """Renew the leases that `grant` covers. It stays valid if the leader has changed since."""
+        try:
+            if self._engine.renew_leases(grant.data, self._clock.now_us()):
+                self._health.on_grant(grant)
+        except ValueError as error:
+            self._links.drop(sender, str(error))
+
+    @property
+    def _may_grant(self) -> bool:
+        """Whether this member leads, and has applied every expiry that earlier leaders decided."""
+        leader = self._core.leader
+        return (
+            leader is not None
+            and self._peering.may_serve
+            and self._engine.applied_index >= leader.noop_index
+        )
+
+    def _report(self, now_us: int) -> None:
+        core = self._core
+        if core.leader is not None:
+            self.on_touches(core.leader_id, core.term, self._engine.take_touches(now_us))
+        elif self._links.is_up(core.leader_id):
+            self._links.send_touches(core.leader_id, core.term, self._engine.take_touches(now_us))
+        else:
+            return
+        self._reported_term = core.term
+        self._report_due_us = now_us + limits.LEASE_REPORT_EVERY_US
+
+    def _grant(self, to: MemberId, data: bytes, confirmed: bool) -> None:  # noqa: FBT001  a barrier's callback
+        if not confirmed:
+            return
+        grant = LeaseGrant(data, self._core.commit_index, bool(self._health.stalled))
+        if to == self._core.config.member_id:
+            self.on_grant(to, grant)
+        else:
+            self._links.send_lease_grant(to, grant)

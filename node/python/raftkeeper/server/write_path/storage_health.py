@@ -1,0 +1,112 @@
+"""Detects a log that makes no progress, and whether the fault is this member's or shared (ADR 13).
+
+    why_not_lead   a write hangs while the others commit     leadership moves
+    stalled        an entry stays unapplied                  readiness fails; a leader expires no session
+    behind         a committed entry stays unapplied         clients are disconnected too
+    why_restart    behind, one write hangs, the others work  liveness fails
+
+Durations are counted in slow ticks, so that a process that was stopped does not blame its disk.
+"""
+
+import math
+from collections import deque
+from typing import Protocol
+
+from raftkeeper.raft import Index
+from raftkeeper.server import limits
+from raftkeeper.server.ensemble.settings import EnsembleSettings
+from raftkeeper.server.logs import get_logger
+from raftkeeper.server.write_path.interfaces import LeaseGrant
+
+log = get_logger(__name__)
+
+
+class LogPositions(Protocol):
+    """The part of `RaftCore` that is sampled."""
+
+    persisted_index: Index
+    commit_index: Index
+    applied_index: Index
+
+    @property
+    def last_index(self) -> Index: ...
+
+
+class StorageHealth:
+    """Each public attribute is a reason for an operator to read, or '' if the condition does not hold."""
+
+    def __init__(self, settings: EnsembleSettings) -> None:
+        self.stalled = ""
+        self.behind = ""
+        self._sample_s = max(limits.SLOW_TICK_S, settings.tick_s)
+        self._stall_samples = math.ceil(settings.log_stall_s / self._sample_s)
+        hung_s = limits.DISK_STALL_ELECTIONS * settings.election_ticks * settings.tick_s
+        self._hung_samples = max(2, math.ceil(hung_s / self._sample_s))
+        self._history = deque([(0, 0)] * self._stall_samples, maxlen=self._stall_samples)
+        """(last index, commit index) of recent samples, oldest first."""
+        self._leader_commit: Index = 0
+        self._samples_since_healthy_leader = self._stall_samples
+        self._write: int | None = None
+        self._write_samples = 0
+        self._previous_write_samples = 0
+        self._outrun_samples = 0
+        """Samples of the current write at which the others had committed entries that are not durable here."""
+
+    @property
+    def why_not_lead(self) -> str:
+        """Why another member should lead. A disk that is only as slow as the others is not a reason."""
+        patience = max(self._hung_samples, limits.DISK_STALL_FACTOR * self._previous_write_samples)
+        if self._outrun_samples >= patience or self._write_samples >= self._stall_samples:
+            return "its disk does not finish a write"
+        return self.behind
+
+    @property
+    def why_restart(self) -> str:
+        """Why this process should be restarted. A restart cannot fix a stall that the quorum shares."""
+        is_dead = self._write_samples >= limits.DISK_DEAD_STALLS * self._stall_samples
+        if is_dead and self.behind and self._samples_since_healthy_leader < self._stall_samples:
+            return (
+                f"a write to the log has been in progress for {self._write_samples * self._sample_s:.0f} s "
+                "while the other members commit entries: check this member's disk"
+            )
+        return ""
+
+    def on_grant(self, grant: LeaseGrant) -> None:
+        """Record what a quorum-confirmed leader reports about its log."""
+        self._leader_commit = max(self._leader_commit, grant.commit_index)
+        self._samples_since_healthy_leader = self._stall_samples if grant.log_stalled else 0
+
+    def sample(self, core: LogPositions, write: int | None) -> None:
+        """Update all conditions. `write` identifies the disk write in progress; None if the disk is idle."""
+        committed = max(core.commit_index, self._leader_commit)
+        self._samples_since_healthy_leader += 1
+        if write is not None and write == self._write:
+            self._write_samples += 1
+            self._outrun_samples += committed > core.persisted_index
+        else:
+            if self._write is not None:
+                self._previous_write_samples = self._write_samples
+            self._write, self._write_samples, self._outrun_samples = write, 0, 0
+        self._check_progress(core)
+        self._history.append((core.last_index, committed))
+
+    def _check_progress(self, core: LogPositions) -> None:
+        applied, was_stalled = core.applied_index, self.stalled
+        # Recovering takes half the lag, so that a member near the limit does not flap.
+        _, committed = self._history[self._stall_samples // 2 if self.behind else 0]
+        appended = min(self._history[0][0], core.last_index)  # the log may have been truncated
+        self.stalled = self.behind = ""
+        if applied < committed:
+            self.stalled = self.behind = (
+                f"entry {committed} is committed, but this member has applied only entry {applied}: "
+                "check its disk and its connection to the leader"
+            )
+        elif applied < appended:
+            self.stalled = (
+                f"the log is stalled at entry {applied} of {appended}: "
+                "check the disks of all voters and the network between them"
+            )
+        if self.stalled and not was_stalled:
+            log.warning("storage.stalled", reason=self.stalled, effect="this member is not ready")
+        elif was_stalled and not self.stalled:
+            log.info("storage.recovered", applied_index=applied)

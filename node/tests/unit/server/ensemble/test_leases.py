@@ -1,0 +1,82 @@
+"""When reports are sent, and when a leader may grant leases."""
+
+from types import SimpleNamespace
+from typing import Any
+
+from tests.unit.server.ensemble.stand_ins import BatchEngine, RecordingLinks
+
+from raftkeeper.raft import ReadGrant
+from raftkeeper.server.ensemble.leases import Leases
+from raftkeeper.server.ensemble.settings import EnsembleSettings
+from raftkeeper.server.write_path.barriers import Barriers
+from raftkeeper.server.write_path.storage_health import StorageHealth
+from raftkeeper.testing.memory_nodes import FakeClock
+
+
+class Member:
+    """Member 1 in term 6, whose first entry has index 5."""
+
+    def __init__(self, leader_id: int) -> None:
+        self.engine: Any = BatchEngine()
+        self.links = RecordingLinks()
+        self.rounds: list[int] = []
+        core: Any = SimpleNamespace(
+            config=SimpleNamespace(member_id=1, election_ticks=10),
+            leader=SimpleNamespace(noop_index=5) if leader_id == 1 else None,
+            leader_id=leader_id,
+            term=6,
+            commit_index=9,
+            read_index=self.rounds.append,
+        )
+        peering: Any = SimpleNamespace(links=self.links, has_others=True, may_serve=True)
+        self.barriers = Barriers(self.engine, core)
+        settings = EnsembleSettings()
+        self.leases = Leases(
+            engine=self.engine,
+            core=core,
+            clock=FakeClock(),
+            peering=peering,
+            barriers=self.barriers,
+            health=StorageHealth(settings),
+            settings=settings,
+        )
+
+
+def test_reports_wait_for_a_link_and_their_interval() -> None:
+    """Urgent ones do not wait for the interval."""
+    member = Member(leader_id=2)
+    member.engine.touches = b"touched"
+    member.links.up = {3}
+    member.leases.tick(0)
+    member.links.up = {2}
+    member.leases.tick(1)
+    member.leases.tick(2)
+    assert member.links.touches == [(2, 6, b"touched")]
+    member.engine.has_urgent_touches = True
+    member.leases.tick(3)
+    assert len(member.links.touches) == 2
+
+
+def test_touches_count_for_the_leader_of_their_term_only() -> None:
+    """A malformed report drops the link."""
+    member = Member(leader_id=1)
+    member.leases.on_touches(2, 5, b"old")
+    member.leases.on_touches(2, 6, b"new")
+    member.leases.on_touches(3, 6, b"malformed")
+    assert (member.engine.merged, member.links.dropped) == ([b"new"], [3])
+
+
+def test_grant_waits_for_earlier_terms_and_a_quorum() -> None:
+    """It does not wait for later entries to be applied."""
+    member = Member(leader_id=1)
+    member.engine.applied_index = 4
+    member.leases.on_touches(2, 6, b"confirmed")
+    member.leases.on_touches(3, 6, b"deposed")
+    member.leases.tick(0)
+    assert member.rounds == []
+    member.engine.applied_index = 5
+    member.leases.tick(1)
+    assert member.links.grants == []
+    member.barriers.on_grants((ReadGrant(member.rounds[0], 9),))
+    member.barriers.on_failed((member.rounds[1],))
+    assert member.links.grants == [(2, b"confirmed")]

@@ -1,0 +1,51 @@
+"""A hung disk is detected, and a disk that is only slow is not blamed."""
+
+from dataclasses import dataclass
+
+from raftkeeper.server.ensemble.settings import EnsembleSettings
+from raftkeeper.server.write_path.interfaces import LeaseGrant
+from raftkeeper.server.write_path.storage_health import StorageHealth
+
+
+@dataclass
+class Log:
+    """Positions of a log."""
+
+    applied_index: int
+    persisted_index: int
+    commit_index: int
+    last_index: int
+
+
+def test_hung_write_escalates_and_recovers() -> None:
+    """Leadership moves after 1 s, clients after 5 s, and liveness fails after 20 s."""
+    health, states = StorageHealth(EnsembleSettings()), []
+    for _ in range(81):
+        health.on_grant(LeaseGrant(b"", 2, log_stalled=False))
+        health.sample(Log(1, 1, 1, 2), write=7)
+        states.append(sum(map(bool, (health.why_not_lead, health.behind, health.why_restart))))
+    assert [states.index(count) for count in (1, 2, 3)] == [4, 20, 80]
+    health.sample(Log(2, 2, 2, 2), write=8)
+    assert not any((health.why_not_lead, health.stalled, health.why_restart))
+
+
+def test_liveness_needs_recent_proof_that_the_others_work() -> None:
+    """Neither a stalled leader nor an old grant is a reason to restart."""
+    for has_leader in (True, False):
+        health = StorageHealth(EnsembleSettings())
+        health.on_grant(LeaseGrant(b"", 2, log_stalled=False))
+        for _ in range(200):
+            if has_leader:
+                health.on_grant(LeaseGrant(b"", 2, log_stalled=True))
+            health.sample(Log(1, 1, 2, 3), write=7)
+            assert not health.why_restart
+        assert health.behind
+
+
+def test_slow_disk_is_not_blamed() -> None:
+    """All members take 2 s per write, and after the first one the others always finish earlier."""
+    health = StorageHealth(EnsembleSettings())
+    for done in range(10):
+        for _ in range(8):
+            health.sample(Log(done, done, done + bool(done), done + 2), write=done)
+            assert not any((health.why_not_lead, health.stalled))
