@@ -125,6 +125,9 @@ class SimDisk:
         self._try(self._files.write, fd, data, offset)
 
     def _sync(self) -> None:
+        if (hung_us := self._loop.disk_hung_until_us - self._loop.now_us()) > 0:
+            self._loop.after(hung_us, self._sync)
+            return
         self._busy = False
         if self._failure[0]:
             self._jobs.clear()
@@ -193,7 +196,9 @@ class SimExecutor(Executor):
 
         now_us = self._loop.now_us()
         duration_us = 1 + self._rng.below(2 * self._options().file_us)
-        self._free_at_us = max(self._free_at_us, now_us) + duration_us
+        self._free_at_us = (
+            max(self._free_at_us, now_us, self._loop.disk_hung_until_us) + duration_us
+        )
         self._loop.after(self._free_at_us - now_us, work)
         return future
 

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 from raftkeeper.testing.faulty_files import Survival
 from raftkeeper.testing.sim_disk_faults import DiskFaults
 from raftkeeper.testing.sim_folder_faults import FolderFaults
+from raftkeeper.testing.sim_gray_faults import GrayFaults
 from raftkeeper.testing.sim_lost_ends import LostEnds
 from raftkeeper.testing.sim_random import RandomStream
 from raftkeeper.testing.sim_state_faults import StateFaults
@@ -57,6 +58,9 @@ class Faults:
         for pause_ms, fault in ((pauses.full_disk, disks.fill), (pauses.rot, disks.rot)):
             if pause_ms:
                 self._plan(disks.rng, pause_ms, fault)
+        gray = GrayFaults(self._world)
+        for pause_ms, fault in gray.enabled():
+            self._plan(gray.rng, pause_ms, fault)
         if pauses.set_back and self._world.level == "core":
             folders = FolderFaults(self._world)
             self._plan(folders.rng, pauses.set_back, folders.set_back)

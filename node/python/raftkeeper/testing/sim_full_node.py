@@ -39,10 +39,11 @@ SEGMENT_BYTES = 65_536
 RECORD_BYTES_MAX = 16_384
 BATCH_BYTES_MAX = 2_000
 FRAME_BYTES_MAX = 4_000
-SESSION_MIN_MS = 1_000
+SESSION_MIN_MS = 400
 SESSION_MAX_MS = 4_000
 PIECE_BYTES = 600
 COMPARE_EVERY_S = 1.0
+LOG_STALL_S = 1.0
 SECRET = b"the simulated ensemble's secret."
 
 
@@ -298,6 +299,7 @@ class FullNode:
                 tick_s=TICK_US / 1_000_000,
                 election_ticks=ELECTION_TICKS,
                 catch_up_bytes_per_s=self.world.options.catch_up_bytes_per_s,
+                log_stall_s=LOG_STALL_S,
                 enforce_quotas=True,
                 client_address=self.machine.client_address,
                 compare_every_entries=self.world.options.compare_every,

@@ -73,7 +73,7 @@ class MachineLoop:
     `guard` runs each step, so that whatever a step raises ends in one place.
     """
 
-    __slots__ = ("_guard", "_loop", "_parked", "alive", "stalled_until_us")
+    __slots__ = ("_guard", "_loop", "_parked", "alive", "disk_hung_until_us", "stalled_until_us")
 
     def __init__(self, loop: SimLoop, guard: Callable[[Step, tuple[Any, ...]], None]) -> None:
         self._loop = loop
@@ -81,6 +81,7 @@ class MachineLoop:
         self._parked: list[tuple[Step, tuple[Any, ...]]] = []
         self.alive = True
         self.stalled_until_us = 0
+        self.disk_hung_until_us = 0
 
     def now_us(self) -> int:
         return self._loop.now_us

@@ -10,6 +10,7 @@ from raftkeeper.raft import membership as raft_membership
 from raftkeeper.server.ensemble import level_in_use
 from raftkeeper.server.ensemble.digests import Digests
 from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
+from raftkeeper.server.ensemble.leases import Leases
 from raftkeeper.server.peers.authentication import Role, Transcript
 from raftkeeper.server.peers.codec import unpack
 from raftkeeper.server.state.snapshot_installer import SnapshotInstaller
@@ -162,6 +163,18 @@ def level_forgotten_by_a_change(replace: Replace) -> None:
         return Membership.of(joint.voters, joint.learners, (), joint.members, joint.next_id)
 
     replace(leader, "leave_joint", forget)
+
+
+@mutation(
+    "a member renews its leases when it sends a report, without waiting for the grant", level="node"
+)
+def lease_renewed_without_a_grant(replace: Replace) -> None:
+    def report(self: Leases, now_us: int) -> None:
+        core, touches = self._core, self._engine.take_touches(now_us)
+        self._links.send_touches(core.leader_id, core.term, touches)
+        self._engine.renew_leases(self._engine.merge_touches(touches, now_us), now_us)
+
+    replace(Leases, "_report", report)
 
 
 def _cut_groups(payload: bytes) -> list[bytes]:

@@ -44,6 +44,9 @@ class Pauses:
     """The end of a log is gone."""
     wrong_state: int = 0
     """Only where whole nodes are simulated: they compare their states."""
+    one_way_stall: int = 0
+    size_loss: int = 0
+    hung_disk: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,6 +109,7 @@ def draw_options(seed: int) -> Options:
     rng = RandomStream(seed).stream("options")
     catching_up = RandomStream(seed).stream("options of catching up")
     compare_every, wrong_state = _draw_comparing(RandomStream(seed).stream("toss of unequal state"))
+    gray = RandomStream(seed).stream("options of gray faults")
     voters = rng.pick([1, 3, 3, 3, 3, 5])
     return Options(
         seed=seed,
@@ -117,6 +121,9 @@ def draw_options(seed: int) -> Options:
         pauses=replace(
             _add_disk_faults(_draw_pauses(rng, voters), seed, voters),
             wrong_state=wrong_state if voters >= 3 else 0,
+            one_way_stall=gray.pick([0, 0, 0, 0, 2_000]),
+            size_loss=gray.pick([0, 0, 0, 0, 2_000]),
+            hung_disk=gray.pick([0, 0, 0, 0, 2_000]),
         ),
         write_pause_us=rng.pick([3_000, 10_000, 30_000]),
         read_pause_us=rng.pick([10_000, 40_000]),

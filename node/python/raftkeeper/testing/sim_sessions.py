@@ -11,6 +11,7 @@ from raftkeeper.testing import client_wire as wire
 from raftkeeper.testing.sim_failure import Kind
 from raftkeeper.testing.sim_full_node import FullNode
 from raftkeeper.testing.sim_history import TIMEOUT_MS, Fact, Operation, What
+from raftkeeper.testing.sim_lock_clients import LockClient
 from raftkeeper.testing.sim_sockets import SimConnection
 
 if TYPE_CHECKING:
@@ -219,6 +220,8 @@ class SessionClients:
     def start(self) -> None:
         for session in self.sessions:
             self.world.loop.after(100_000 + 1_000 * session.number, session.start)
+        for name in ("l1", "l2"):
+            self.world.loop.after(300_000, LockClient(self.world, name).start)
 
     def calm(self) -> None:
         """Answers are counted from now on."""

@@ -12,6 +12,7 @@ from raftkeeper.testing.checkers.promises import Promises
 from raftkeeper.testing.checkers.same_state import SameState
 from raftkeeper.testing.checkers.sessions import (
     LinearizableWrites,
+    SessionLease,
     SessionLife,
     SessionOrder,
     SyncedReads,
@@ -33,6 +34,7 @@ CHECKERS: tuple[type[Checker], ...] = (
     KnownWrong,
     SessionOrder,
     SessionLife,
+    SessionLease,
     LinearizableWrites,
     SyncedReads,
     WatchOrder,

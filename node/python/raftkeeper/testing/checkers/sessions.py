@@ -78,6 +78,23 @@ class SessionLife(Checker):
                 )
 
 
+class SessionLease(Checker):
+    """Once a client has acquired the lock, no request that an earlier holder sends gets a response."""
+
+    def __init__(self) -> None:
+        self._acquired_us: dict[int, int] = {}
+        """When each holder learned that it has the lock, by the zxid of the acquisition."""
+
+    def lock_held(self, session: int, zxid: int, sent_us: int) -> None:
+        self._acquired_us.setdefault(zxid, self.world.loop.now_us)
+        for rival_zxid, acquired_us in self._acquired_us.items():
+            if rival_zxid > zxid and acquired_us <= sent_us:
+                self.broken(
+                    f"session {session:x} got a response to a request sent"
+                    f" {(sent_us - acquired_us) // 1000} ms after another client acquired its lock"
+                )
+
+
 class SyncedReads(Checker):
     """What follows a sync sees all that was answered before the sync was asked."""
 

@@ -1,0 +1,160 @@
+"""One gray failure at a time, on whole nodes in simulated time, with all checkers on."""
+
+from dataclasses import replace
+
+import pytest
+
+from raftkeeper.server import limits
+from raftkeeper.server.write_path.driver import Driver
+from raftkeeper.testing import sim_full_node, sim_node_mutations  # noqa: F401  registers the mutations
+from raftkeeper.testing.faulty_files import Survival
+from raftkeeper.testing.sim_disk import DiskOptions
+from raftkeeper.testing.sim_failure import SimFailure
+from raftkeeper.testing.sim_gray_faults import GrayFaults
+from raftkeeper.testing.sim_lock_clients import LockClient
+from raftkeeper.testing.sim_machine import Machine
+from raftkeeper.testing.sim_mutations import MUTATIONS, switched_on
+from raftkeeper.testing.sim_network import NetworkOptions
+from raftkeeper.testing.sim_options import Pauses, draw_options
+from raftkeeper.testing.sim_world import World
+
+SECOND_US = 1_000_000
+ROLES = ("leader", "follower")
+
+
+class Contest:
+    """Three members. A client of `sick` holds the lock, and a rival at another follower keeps trying to get it."""
+
+    def __init__(self, role: str, timeout_ms: int = 4_000) -> None:
+        options = replace(
+            draw_options(1),
+            voters=3,
+            spares=0,
+            network=NetworkOptions(),
+            disk=DiskOptions(),
+            pauses=Pauses(),
+            mixed_releases=False,
+            window_count=2,  # a muted follower soon receives no entries, as under load
+            apply_steps_max=600_000,
+        )
+        self.world = world = World(options, level="node")
+        self.faults = GrayFaults(world)
+        for machine in world.machines:
+            machine.start()
+        world.links.start()
+        self.run(1)
+        leader = world.leader()
+        assert leader is not None
+        follower, other = (machine for machine in world.machines if machine is not leader)
+        self.leader, self.sick = leader, leader if role == "leader" else follower
+        self.holder = self.client(self.sick, timeout_ms)
+        self.run(timeout_ms / 2_000)
+        assert self.holder.acquired_zxid
+        self.rival = self.client(other, timeout_ms)
+
+    def client(self, machine: Machine, timeout_ms: int) -> LockClient:
+        client = LockClient(self.world, f"client of {machine.name}")
+        client.machines, client.timeout_ms = [machine], timeout_ms
+        client.start()
+        return client
+
+    def run(self, seconds: float) -> None:
+        self.world.loop.run_until(self.world.loop.now_us + int(seconds * SECOND_US))
+
+
+def driver_of(machine: Machine) -> Driver:
+    """Return the driver of a running machine."""
+    assert isinstance(machine.node, sim_full_node.FullNode)
+    return machine.node.driver
+
+
+@pytest.mark.parametrize("timeout_ms", [400, 4_000])
+@pytest.mark.parametrize("limit", [0, 8], ids=["stall", "mtu"])
+@pytest.mark.parametrize("outbound", [True, False], ids=["mute", "deaf"])
+@pytest.mark.parametrize("role", ROLES)
+def test_holder_is_disconnected_before_its_lock_is_free(
+    role: str, outbound: bool, limit: int, timeout_ms: int
+) -> None:
+    """The member rejects sessions during the fault, and recovers afterwards."""
+    contest = Contest(role, timeout_ms)
+    contest.faults.restrict(contest.sick, limit, 30 * SECOND_US, outbound=outbound)
+    while not contest.rival.acquired_zxid:
+        assert contest.world.network.size_limits, "the lock never became free"
+        contest.run(0.001)
+    assert not contest.holder.acquired_zxid
+    contest.run(1)
+    assert driver_of(contest.sick).engine.read_only
+    contest.world.network.calm()
+    contest.run(3)
+    assert contest.holder.session
+
+
+def test_checker_catches_a_member_that_renews_its_own_lease() -> None:
+    """Independent of any seed."""
+    with switched_on(MUTATIONS["lease_renewed_without_a_grant"]):
+        contest = Contest("follower", 400)
+        contest.faults.restrict(contest.sick, 0, 3 * SECOND_US, outbound=True)
+        with pytest.raises(SimFailure, match="after another client acquired its lock"):
+            contest.run(3)
+
+
+@pytest.mark.parametrize("role", ROLES)
+def test_stopped_process_does_not_respond_when_it_resumes(role: str) -> None:
+    """The holder's pings are waiting in its socket by then."""
+    contest = Contest(role, 800)
+    contest.sick.stall(4 * SECOND_US)
+    contest.run(3.5)
+    assert contest.rival.acquired_zxid
+    contest.run(1)
+    assert contest.holder.disconnects
+
+
+@pytest.mark.parametrize("role", ROLES)
+def test_member_with_a_hung_disk_drops_its_clients_and_fails_its_probes(role: str) -> None:
+    """The others keep working, and it recovers with its disk."""
+    contest = Contest(role)
+    health = driver_of(contest.sick).storage_health
+    contest.faults.hang_disk(contest.sick, 9 * SECOND_US)
+    contest.run(2)
+    assert contest.holder.disconnects
+    assert contest.world.leader() is not contest.sick
+    contest.run(6.5)
+    assert all((health.stalled, health.why_restart, contest.rival.acquired_zxid))
+    contest.run(4)
+    assert (health.stalled, health.why_restart, bool(contest.holder.session)) == ("", "", True)
+
+
+def test_shared_storage_stall_restarts_no_member_and_expires_no_session() -> None:
+    """A client that cannot reconnect during the stall gets its whole timeout afterwards."""
+    contest = Contest("follower")
+    for machine in contest.world.machines:
+        contest.faults.hang_disk(machine, 10 * SECOND_US)
+    session = contest.holder.session
+    driver_of(contest.sick).clients.cut_off()
+    contest.run(9.5)
+    for machine in contest.world.machines:
+        health = driver_of(machine).storage_health
+        assert (bool(health.stalled), health.why_restart) == (True, "")
+    for seconds, is_alive in ((4, True), (2, False)):
+        contest.run(seconds)
+        assert (
+            session in {row[0] for row in driver_of(contest.leader).engine.sessions()}
+        ) is is_alive
+
+
+@pytest.mark.parametrize("fault", ["crash", "freeze", "slow disks", "long distance"])
+def test_working_quorum_keeps_its_clients(fault: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    """With the default minimum session timeout."""
+    monkeypatch.setattr(sim_full_node, "LOG_STALL_S", limits.LOG_STALL_S)
+    contest = Contest("follower")
+    contest.run(0.1)
+    if fault == "crash":
+        contest.leader.crash(Survival.KILLED, "killed")
+    elif fault == "freeze":
+        contest.leader.stall(10 * SECOND_US)
+    elif fault == "slow disks":
+        contest.world.disk_options = DiskOptions(sync_min_us=SECOND_US)
+    else:
+        contest.world.network.options = NetworkOptions(delay_min_us=100_000)
+    contest.run(9)
+    assert (contest.holder.disconnects, contest.rival.disconnects) == (0, 0)
