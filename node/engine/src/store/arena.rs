@@ -1,7 +1,9 @@
 //! Memory for blocks: pages cut into cells of one size class, and larger blocks on their own.
 //!
-//! A page whose cells are all free goes back and may serve another class, or leaves for the system allocator. Nothing
-//! is ever moved but the block that its owner rewrites. Handles are u32: a page and an 8-byte unit in it, or with the
+//! A page whose cells are all free goes back and may serve another class, or leaves for the system allocator. A block
+//! moves only when its owner rewrites it or compaction drains its page.
+//!
+//! Handles are u32: a page and an 8-byte unit in it, or with the
 //! top bit an entry in the table of large blocks. When the pages that a handle can name are used up, small blocks go
 //! to that table as well, so storing never fails because of what one node did before. Otherwise the states of members
 //! could differ.
@@ -25,6 +27,8 @@ const CLASSES: usize = class_of(SMALL_BYTES_MAX) + 1;
 const SPARE_PAGES_MAX: usize = 16;
 /// Large allocations are multiples of this, so that a value may grow a little in place.
 const LARGE_STEP_BYTES: usize = 512;
+/// Free cells below this total are not worth compacting: one partly used page per class always remains.
+const FRAGMENTED_BYTES_MIN: usize = CLASSES * PAGE_BYTES;
 const NO_CELL: u16 = u16::MAX;
 
 const fn class_of(bytes: usize) -> usize {
@@ -45,6 +49,11 @@ const fn class_bytes(class: usize) -> usize {
     (9 + coarse % 8) << (FINE_BYTES_MAX.ilog2() as usize + coarse / 8 - 3)
 }
 
+/// Returns the bytes of a page that cells of this class can use.
+const fn usable_bytes(class: usize) -> usize {
+    PAGE_BYTES - PAGE_BYTES % class_bytes(class)
+}
+
 /// One page. Empty `bytes` mean that this page number is free, `next` being the next free one.
 #[derive(Clone)]
 struct Page {
@@ -58,12 +67,23 @@ struct Page {
     /// The pages before and after in the list of this class's pages that have room.
     prev: u32,
     next: u32,
+    /// Compaction is emptying this page. It is in no list and receives no new blocks.
+    is_draining: bool,
 }
 
 impl Page {
     fn absent() -> Self {
         let bytes = Box::default();
-        Self { bytes, class: 0, live: 0, free: NO_CELL, unused: 0, prev: NIL, next: NIL }
+        Self {
+            bytes,
+            class: 0,
+            live: 0,
+            free: NO_CELL,
+            unused: 0,
+            prev: NIL,
+            next: NIL,
+            is_draining: false,
+        }
     }
 
     const fn has_room(&self) -> bool {
@@ -105,6 +125,10 @@ pub(super) struct Arena {
     pages_free: u32,
     /// For each class the first page with room.
     room: [u32; CLASSES],
+    /// For each class the bytes of free cells, excluding pages that are draining.
+    free_bytes: [usize; CLASSES],
+    /// For each class the bytes of blocks in draining pages, which will need free cells elsewhere.
+    reserved_bytes: [usize; CLASSES],
     spare: Vec<Box<[u8]>>,
     held: usize,
     large: Chunked<Large, 256>,
@@ -120,6 +144,8 @@ impl Arena {
             pages_end: 0,
             pages_free: NIL,
             room: [NIL; CLASSES],
+            free_bytes: [0; CLASSES],
+            reserved_bytes: [0; CLASSES],
             spare: Vec::new(),
             held: 0,
             large: Chunked::new(),
@@ -185,6 +211,17 @@ impl Arena {
         let had_room = page.has_room();
         page.free_cell(unit_of(handle) as u16);
         let (empty, class) = (page.live == 0, page.class as usize);
+        if page.is_draining {
+            self.reserved_bytes[class] -= class_bytes(class);
+            if empty {
+                self.release_page(id);
+            }
+            return;
+        }
+        self.free_bytes[class] += class_bytes(class);
+        if empty {
+            self.free_bytes[class] -= usable_bytes(class);
+        }
         match (had_room, empty) {
             (true, true) => {
                 self.unlink(id);
@@ -194,6 +231,44 @@ impl Arena {
             (false, false) => self.link(id, class),
             (true, false) => {}
         }
+    }
+
+    /// Returns whether free cells waste enough memory to justify a compaction pass.
+    pub(super) fn is_fragmented(&self) -> bool {
+        self.free_bytes.iter().sum::<usize>() > FRAGMENTED_BYTES_MIN.max(self.held / 8)
+    }
+
+    /// Returns the first page number that was never used.
+    pub(super) const fn pages_end(&self) -> u32 {
+        self.pages_end
+    }
+
+    /// Starts draining a partly used page if the other pages of its class can absorb its blocks.
+    pub(super) fn drain_if_redundant(&mut self, id: u32) {
+        let Some(page) = self.pages.get_mut(id) else { return };
+        let class = page.class as usize;
+        let is_listed = page.live > 0 && !page.is_draining && page.has_room();
+        // Its own free cells and those reserved for its blocks add up to one page.
+        if is_listed && self.free_bytes[class] >= self.reserved_bytes[class] + usable_bytes(class) {
+            let live_bytes = page.live as usize * class_bytes(class);
+            page.is_draining = true;
+            self.free_bytes[class] -= usable_bytes(class) - live_bytes;
+            self.reserved_bytes[class] += live_bytes;
+            self.unlink(id);
+        }
+    }
+
+    /// Moves a block out of a draining page. Returns its new handle and size, or `None` if the block stays.
+    pub(super) fn relocate(&mut self, handle: u32, scratch: &mut Vec<u8>) -> Option<(u32, usize)> {
+        if handle & LARGE != 0 {
+            return None;
+        }
+        let page = self.pages.get(handle >> UNIT_BITS).filter(|page| page.is_draining)?;
+        let bytes = class_bytes(page.class as usize);
+        scratch.clear();
+        scratch.extend_from_slice(self.get(handle).get(..bytes)?);
+        self.free(handle);
+        Some((self.store(NIL, scratch, 0), bytes))
     }
 
     /// Bytes of memory held.
@@ -220,6 +295,7 @@ impl Arena {
         let Some(id) = self.page_with_room(class) else { return self.allocate_large(bytes) };
         let Some(page) = self.pages.get_mut(id) else { return NIL };
         let unit = page.take_cell();
+        self.free_bytes[class] -= class_bytes(class);
         if !page.has_room() {
             self.unlink(id);
         }
@@ -249,6 +325,7 @@ impl Arena {
         if let Some(page) = self.pages.get_mut(id) {
             *page = Page { bytes, class: class as u16, ..Page::absent() };
         }
+        self.free_bytes[class] += usable_bytes(class);
         self.link(id, class);
         Some(id)
     }

@@ -38,12 +38,11 @@ impl<T: Clone, const CHUNK: usize> Chunked<T, CHUNK> {
         }
     }
 
-    /// Every item that is present, with its place, the last one first.
-    pub(super) fn iter_mut_backwards(&mut self) -> impl Iterator<Item = (u32, &mut T)> {
-        self.chunks.iter_mut().enumerate().rev().flat_map(|(chunk, items)| {
-            let first = chunk * CHUNK;
-            items.iter_mut().enumerate().rev().map(move |(at, item)| ((first + at) as u32, item))
-        })
+    /// Frees the chunk that holds `at`, if it is present.
+    pub(super) fn release(&mut self, at: u32) {
+        if let Some(chunk) = self.chunks.get_mut(at as usize / CHUNK) {
+            self.present -= usize::from(!std::mem::take(chunk).is_empty());
+        }
     }
 
     /// Bytes of memory held.

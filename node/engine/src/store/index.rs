@@ -1,7 +1,7 @@
 //! Finds a child by (parent, name): linear hashing over the slots' own chains.
 //!
 //! The table grows by one bucket for one inserted znode and so never rehashes as a whole. It keeps
-//! one u32 for a bucket, and about one znode in each; it does not shrink.
+//! one u32 for a bucket, and about one znode in each. Compaction shrinks it one bucket at a time.
 
 use super::chunked::Chunked;
 use super::sip_hash::SipHash;
@@ -80,6 +80,29 @@ impl Index {
             }
             at = chain;
         }
+    }
+
+    /// Merges the last bucket into its sibling if there are more than two buckets per znode. Returns whether it did.
+    pub(super) fn shrink(&mut self, slots: &mut Slots) -> bool {
+        if self.buckets <= BUCKETS_MIN.max(2 * slots.live()) {
+            return false;
+        }
+        if self.buckets == self.base {
+            self.base /= 2;
+        }
+        self.buckets -= 1;
+        let removed = self.buckets;
+        let mut at = self.heads.get(removed).copied().unwrap_or(NIL);
+        self.set_head(removed, NIL);
+        while at != NIL {
+            let next = slots.get(at).chain;
+            self.push(slots, removed - self.base, at);
+            at = next;
+        }
+        if (removed as usize).is_multiple_of(CHUNK) {
+            self.heads.release(removed);
+        }
+        true
     }
 
     pub(super) const fn bytes(&self) -> usize {

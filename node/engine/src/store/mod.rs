@@ -7,6 +7,7 @@
 //! | `arena`, `block` | memory for blocks, and what is written in one |
 //! | `index`, `sip_hash` | finds a child by name |
 //! | `children` | lists of children, and the way through a subtree |
+//! | `compaction` | frees memory after deletes |
 //! | `walk`, `restore` | a snapshot out of a store that goes on changing, and back |
 //!
 //! The store keeps what it is told: it knows no ACLs, sessions, zxids or rules of ZooKeeper. No
@@ -17,6 +18,7 @@ mod arena;
 mod block;
 mod children;
 mod chunked;
+mod compaction;
 mod index;
 mod restore;
 mod sip_hash;
@@ -29,6 +31,7 @@ pub use children::Children;
 
 use arena::Arena;
 use block::{Links, View};
+use compaction::Compaction;
 use index::Index;
 use restore::Restore;
 use slots::{NIL, Slot, Slots};
@@ -92,6 +95,8 @@ pub struct Store {
     arena: Arena,
     index: Index,
     data_bytes: u64,
+    content_bytes: u64,
+    compaction: Compaction,
     walk: Option<Walk>,
     restoring: Option<Restore>,
     scratch: Vec<u8>,
@@ -106,6 +111,8 @@ impl Store {
             arena: Arena::new(),
             index: Index::new(seed),
             data_bytes: 1,
+            content_bytes: 0,
+            compaction: Compaction::default(),
             walk: None,
             restoring: None,
             scratch: Vec::new(),
@@ -207,6 +214,7 @@ impl Store {
         self.index.insert(&mut self.slots, id);
         self.link(parent.0, id);
         self.data_bytes += self.path_len(id) + data.map_or(0, <[u8]>::len) as u64;
+        self.content_bytes += (name.len() + data.map_or(0, <[u8]>::len)) as u64;
         Ok(NodeId(id))
     }
 
@@ -217,7 +225,9 @@ impl Store {
             return;
         }
         self.save_for_walk(id.0);
-        let bytes = self.path_len(id.0) + self.data_len(id.0);
+        let data_len = self.data_len(id.0);
+        let bytes = self.path_len(id.0) + data_len;
+        self.content_bytes -= self.name_len(id.0) + data_len;
         self.data_bytes = self.data_bytes.saturating_sub(bytes);
         self.unlink(id.0);
         self.index.remove(&mut self.slots, id.0);
@@ -232,6 +242,7 @@ impl Store {
         self.save_for_walk(id.0);
         self.rewrite(id.0, &Change { meta: Some(meta), data: Some(data), ..Change::default() });
         self.data_bytes = self.data_bytes.saturating_sub(old as u64) + new as u64;
+        self.content_bytes = self.content_bytes + new as u64 - old as u64;
         Ok(())
     }
 
@@ -258,6 +269,11 @@ impl Store {
     /// Bytes of all paths and data, as ZooKeeper's `approximate_data_size` counts them.
     pub const fn data_bytes(&self) -> u64 {
         self.data_bytes
+    }
+
+    /// Returns the bytes of all names and data. Unlike `memory_bytes`, it is the same on every member.
+    pub const fn content_bytes(&self) -> u64 {
+        self.content_bytes
     }
 
     /// Bytes of memory held.

@@ -56,6 +56,8 @@ impl Store {
             self.restoring = Some(Restore::default());
         }
         let found = block::parse_record(record).map_err(|_| Damaged)?;
+        self.content_bytes +=
+            (found.view.name.len() + found.view.data.map_or(0, <[u8]>::len)) as u64;
         let links = self.links(found.slot);
         self.scratch.clear();
         block::encode(&mut self.scratch, links, found.view.name, &found.view.meta, found.view.data);

@@ -1,7 +1,7 @@
 //! The table of slots: one small fixed record for each znode, which ties it to its parent, its
 //! siblings, its hash chain and its block. The number of a slot is the znode's `NodeId`.
 //!
-//! A free slot keeps the next free one in `next`. While a snapshot is restored, a slot whose
+//! Free slots form a list through `next` and `prev`. While a snapshot is restored, a slot whose
 //! children came before it is *awaited*: `next` is its first child and `prev` counts them.
 
 use super::chunked::Chunked;
@@ -14,7 +14,7 @@ pub(super) const AWAITED: u32 = u32::MAX - 1;
 /// also bounds the memory that a damaged slot number can make us allocate.
 pub(super) const NODES_MAX: u32 = 1 << 28;
 
-const CHUNK: usize = 1024;
+pub(super) const CHUNK: usize = 1024;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Slot {
@@ -45,7 +45,7 @@ pub(super) struct Slots {
     end: u32,
     free: u32,
     live: u32,
-    /// Chunks below this one are there: none is ever given back.
+    /// Chunks below this one are present.
     absent_from: u32,
 }
 
@@ -77,7 +77,7 @@ impl Slots {
     /// Puts a live slot where one is free, `None` when `NODES_MAX` are in use: that is so for all members at
     /// once, wherever their znodes are.
     pub(super) fn add(&mut self, slot: Slot) -> Option<u32> {
-        if self.free == NIL && self.end >= NODES_MAX {
+        if self.free == NIL {
             self.open_absent_chunk();
         }
         let id = if self.free != NIL {
@@ -93,7 +93,7 @@ impl Slots {
         Some(id)
     }
 
-    /// Makes the free slots of the first chunk that a restore left out.
+    /// Makes the free slots of the first chunk that a restore left out or compaction freed.
     fn open_absent_chunk(&mut self) {
         let chunks = self.end.div_ceil(CHUNK as u32);
         let is_absent = |chunk: &u32| self.table.get(chunk * CHUNK as u32).is_none();
@@ -105,10 +105,36 @@ impl Slots {
         let first = chunk * CHUNK as u32;
         self.table.ensure(first, &FREE);
         for id in (first..first + CHUNK as u32).rev() {
-            let next = self.free;
-            self.edit(id, |slot| slot.next = next);
-            self.free = id;
+            self.push_free(id);
         }
+    }
+
+    /// Makes `id` the head of the free list. The head's `prev` is never read, so `add` need not update it.
+    fn push_free(&mut self, id: u32) {
+        let next = std::mem::replace(&mut self.free, id);
+        self.edit(id, |slot| *slot = Slot { next, ..FREE });
+        self.edit(next, |slot| slot.prev = id);
+    }
+
+    /// Frees the chunk that starts at slot `first` if all its slots are on the free list. Returns whether it did.
+    pub(super) fn release_chunk_if_free(&mut self, first: u32) -> bool {
+        let ids = first..first + CHUNK as u32;
+        let is_free = |id| self.table.get(id).is_some_and(|slot| slot.block == NIL);
+        if ids.end > self.end || !ids.clone().all(is_free) {
+            return false;
+        }
+        for id in ids {
+            let Slot { prev, next, .. } = self.get(id);
+            if id == self.free {
+                self.free = next;
+            } else {
+                self.edit(prev, |slot| slot.next = next);
+                self.edit(next, |slot| slot.prev = prev);
+            }
+        }
+        self.table.release(first);
+        self.absent_from = self.absent_from.min(first / CHUNK as u32);
+        true
     }
 
     /// Fills the slot `id` of a restore. Free slots are threaded by `thread_free` afterwards.
@@ -125,9 +151,7 @@ impl Slots {
     }
 
     pub(super) fn release(&mut self, id: u32) {
-        let next = self.free;
-        self.edit(id, |slot| *slot = Slot { next, ..FREE });
-        self.free = id;
+        self.push_free(id);
         self.live -= 1;
     }
 
@@ -147,14 +171,17 @@ impl Slots {
     /// Finds the free slots that a restore left between the live ones. Those of absent chunks wait until
     /// there are no others: they cost nothing.
     pub(super) fn thread_free(&mut self) {
-        let (end, mut free) = (self.end, NIL);
-        for (id, slot) in self.table.iter_mut_backwards() {
-            if id < end && slot.block == NIL {
-                slot.next = free;
-                free = id;
+        (self.free, self.absent_from) = (NIL, 0);
+        for first in (0..self.end).step_by(CHUNK).rev() {
+            if self.table.get(first).is_none() {
+                continue;
+            }
+            for id in (first..self.end.min(first + CHUNK as u32)).rev() {
+                if self.get(id).block == NIL {
+                    self.push_free(id);
+                }
             }
         }
-        self.free = free;
     }
 
     pub(super) const fn bytes(&self) -> usize {

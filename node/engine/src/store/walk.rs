@@ -112,6 +112,11 @@ impl Store {
         more
     }
 
+    /// Returns the bytes of copy-on-write records that `walk_next` has not returned yet.
+    pub fn walk_backlog_bytes(&self) -> usize {
+        self.walk.as_ref().map_or(0, |walk| walk.aside_bytes)
+    }
+
     /// Forgets the walk and what was put aside for it.
     pub fn walk_abandon(&mut self) {
         self.walk = None;

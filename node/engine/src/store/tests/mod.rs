@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use super::{Damaged, Meta, NodeId, ROOT, Store};
 use crate::jute::Reader;
 
+mod compaction;
 mod damage;
 
 type Model = BTreeMap<String, (Meta, Option<Vec<u8>>)>;
@@ -90,6 +91,8 @@ fn dump(store: &Store) -> Model {
     assert_eq!(store.ids().count(), model.len());
     assert_eq!(store.descendants_count(ROOT), model.len() as u64 - 1);
     assert_eq!(store.data_bytes(), bytes as u64);
+    let content = store.ids().map(|id| store.name_len(id.0) + store.data_len(id.0));
+    assert_eq!(store.content_bytes(), content.sum::<u64>());
     model
 }
 
