@@ -11,6 +11,7 @@ use pyo3::types::{PyBytes, PyDict};
 use raftkeeper_clients::{LoopKey, Served, SharedEngine};
 use raftkeeper_engine::front::limits::APPLY_STEPS_MAX;
 use raftkeeper_engine::front::{BatchRefused, Config, DigestAlgorithm, Front, LoginStep};
+use raftkeeper_engine::machine::Capacity;
 
 use crate::errors::to_py;
 use crate::rows::{Row, Rows};
@@ -205,6 +206,39 @@ impl Engine {
 
     fn refuse_writes(&mut self, reason: &str) {
         self.with(|front| front.refuse_writes(reason));
+    }
+
+    // ---- memory
+
+    fn propose_capacities(&mut self, capacities: Vec<(u32, u64, bool)>) {
+        let convert = |(member, state_bytes_max, under_pressure)| Capacity {
+            member,
+            state_bytes_max,
+            under_pressure,
+        };
+        let capacities: Vec<_> = capacities.into_iter().map(convert).collect();
+        self.with(|front| front.propose_capacities(&capacities));
+    }
+
+    fn capacities(&mut self) -> Vec<(u32, u64, bool)> {
+        let convert = |one: &Capacity| (one.member, one.state_bytes_max, one.under_pressure);
+        self.with(|front| front.capacities().iter().map(convert).collect())
+    }
+
+    fn state_size(&mut self) -> (u64, u64) {
+        self.with(|front| front.state_size())
+    }
+
+    fn compact(&mut self) -> bool {
+        self.with(Front::compact)
+    }
+
+    fn limit_snapshot_backlog(&mut self, bytes_max: usize) {
+        self.with(|front| front.limit_snapshot_backlog(bytes_max));
+    }
+
+    fn waits_for_snapshot(&mut self) -> bool {
+        self.with(|front| front.waits_for_snapshot())
     }
 
     // ---- the ensemble

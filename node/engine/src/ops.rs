@@ -56,3 +56,5 @@ pub const COLLECT: i32 = -1004;
 /// In the log only: a multi that asks for TTL znodes, by way of a node where they are off. Its body is as it came;
 /// what asks for one fails at its turn, if nothing before it does. So it changes no znode.
 pub const MULTI_WITHOUT_TTL: i32 = -1005;
+/// In the log only: replaces the members' memory capacities. Body: see `machine/capacity.rs`.
+pub const SET_CAPACITIES: i32 = -1006;

@@ -158,6 +158,27 @@ class Engine:
         expires nobody.
         """
 
+    def propose_capacities(self, capacities: Sequence[tuple[int, int, bool]]) -> None:
+        """Add (member, largest state size in bytes, under memory pressure) for all members to the next entry.
+
+        Does nothing unless this member leads and can write.
+        """
+
+    def capacities(self) -> list[tuple[int, int, bool]]:
+        """Return the capacities that were applied last, in the format of `propose_capacities`."""
+
+    def state_size(self) -> tuple[int, int]:
+        """Return the replicated state size and the bytes that this member has allocated for the tree."""
+
+    def compact(self) -> bool:
+        """Compact the store for about a millisecond, if needed. Return whether to call this again soon."""
+
+    def limit_snapshot_backlog(self, bytes_max: int) -> None:
+        """Bound the copy-on-write records of a snapshot in progress. Unbounded by default."""
+
+    def waits_for_snapshot(self) -> bool:
+        """Return whether `apply` is paused until `snapshot_next` has drained some copy-on-write records."""
+
     def collect(self, now_ms: int) -> bool:
         """Puts removable containers and outlived TTL nodes into the leader's next entry, a portion of them;
         whether something is left of this round through all of them.

@@ -117,6 +117,9 @@ class Node:
     def on_eligibility(self, *arguments: Any) -> None:
         self.heard.append(arguments)
 
+    def on_capacity(self, *arguments: Any) -> None:
+        self.heard.append(arguments)
+
     def on_digest(self, *arguments: Any) -> None:
         self.heard.append(arguments)
 

@@ -105,6 +105,7 @@ impl Front {
             progress = Progress { batches: progress.batches + 1, ..Progress::default() };
         }
         self.metrics.commits += 1;
+        self.compact_after_entry(payload.len());
         Ok(true)
     }
 
@@ -136,7 +137,10 @@ impl Front {
         progress.requests = Some(finished);
         while let Some(request) = batch.next_request()? {
             let auth = batch.auth_lists.get(request.auth as usize).ok_or(Malformed)?;
-            if *left == 0 || !self.apply_request(&request, auth, progress, left, now_us)? {
+            if *left == 0
+                || self.waits_for_snapshot()
+                || !self.apply_request(&request, auth, progress, left, now_us)?
+            {
                 return Ok(false);
             }
             progress.requests = progress.requests.map(|finished| finished + 1);

@@ -111,7 +111,7 @@ impl Front {
 
     /// Puts a decision of the leader into its next entry. It is in no numbered batch, so a former leader never sends
     /// it again.
-    fn decide(&mut self, op: i32, body: &[u8]) {
+    pub(super) fn decide(&mut self, op: i32, body: &[u8]) {
         // No client has asked for it, so the one list of ids is empty.
         if self.decisions.is_empty() {
             self.decisions.add_auth(&[], None);

@@ -35,6 +35,7 @@ pub mod limits;
 mod listings;
 mod local;
 mod logins;
+mod memory;
 mod metrics;
 mod outcomes;
 mod prompt_clients;
@@ -153,6 +154,7 @@ pub struct Front {
     barriers: Barriers,
     /// What this node decided as the leader, for its next entry.
     decisions: BatchBuilder,
+    snapshot_backlog_bytes_max: usize,
     leading: bool,
     entry_time: EntryTime,
     /// The rules of the entries that this node builds.
@@ -224,6 +226,7 @@ impl Front {
             proposals: ProposalQueue::default(),
             barriers: Barriers::default(),
             decisions: BatchBuilder::default(),
+            snapshot_backlog_bytes_max: usize::MAX,
             leading: true,
             entry_time: EntryTime::default(),
             rules: Rules::default(),

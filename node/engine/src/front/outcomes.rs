@@ -78,6 +78,10 @@ impl Front {
         self.outstanding -= 1;
         self.metrics.quota_exceeded += u64::from(effects.over_quota);
         match request.op {
+            // A rejected handshake would mean "session expired". A closed connection makes the client retry.
+            ops::CREATE_SESSION if effects.session_opened.is_none() => {
+                self.end(id, Action::Close, "too many sessions for the ensemble's memory limit");
+            }
             ops::CREATE_SESSION | ops::ATTACH_SESSION => {
                 self.open_session(id, effects, now_us);
                 self.begin_lease(id, pending.start_us);

@@ -41,6 +41,8 @@ pub struct ProposalQueue {
     awaited: Vec<u32>,
     /// Whether the last entry had prompt clients.
     was_prompt: bool,
+    /// Whether the leader's decisions did not fit into the last entry.
+    deferred_decisions: bool,
 }
 
 impl ProposalQueue {
@@ -114,9 +116,15 @@ impl Front {
         if let Some((_, bytes)) = self.next_batch(unsettled_bytes_max) {
             self.proposals.batches.push_back(Queued { member, bytes, is_prompt });
         }
-        let taken = self.proposals.take(self.config.batch_bytes_max);
+        // A stream of full batches must not delay the memory alarm or session expiry indefinitely.
+        let taken = if self.proposals.deferred_decisions && !self.decisions.is_empty() {
+            Vec::new()
+        } else {
+            self.proposals.take(self.config.batch_bytes_max)
+        };
         let batches: Vec<&[u8]> = taken.iter().map(|queued| &*queued.bytes).collect();
         let payload = self.build_entry(wall_ms, &batches)?;
+        self.proposals.deferred_decisions = !self.decisions.is_empty();
         let members = taken.iter().map(|queued| queued.member);
         Some(Proposal { payload, followers: members.filter(|&one| one != member).collect() })
     }

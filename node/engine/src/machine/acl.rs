@@ -47,6 +47,11 @@ struct List {
 }
 
 impl List {
+    /// Returns its share of the state size: the list, its index, its copy during a snapshot, and table entries.
+    fn state_bytes(&self) -> u64 {
+        3 * self.encoded.len() as u64 + 128
+    }
+
     fn bytes(&self) -> usize {
         self.encoded.len() + self.index.as_ref().map_or(0, |index| index.memory_bytes())
     }
@@ -62,6 +67,10 @@ pub struct AclTable {
     unused: Vec<u32>,
     /// Memory of all lists, and of their indexes.
     lists_bytes: usize,
+    /// State size of the lists in use.
+    pub(super) used_bytes: u64,
+    /// State size of the lists that lost their last use during the current request.
+    pub(super) released_bytes: u64,
     /// `LISTS_MAX`, or less in a test.
     lists_max: usize,
     /// How often a list was searched for the permissions of a requester.
@@ -77,6 +86,8 @@ impl AclTable {
             free: Vec::new(),
             unused: Vec::new(),
             lists_bytes: 0,
+            used_bytes: 0,
+            released_bytes: 0,
             lists_max: LISTS_MAX,
             #[cfg(test)]
             looks: core::cell::Cell::default(),
@@ -177,10 +188,19 @@ impl AclTable {
         self.sweep();
     }
 
+    /// Returns the state size of a list if exactly `uses` znodes use it, and 0 otherwise.
+    pub fn bytes_if_uses(&self, id: u32, uses: u64) -> u64 {
+        let list = self.lists.get(id as usize).and_then(Option::as_ref);
+        list.filter(|list| id != OPEN && list.uses == uses).map_or(0, List::state_bytes)
+    }
+
     pub fn add_use(&mut self, id: u32) {
         if id != OPEN
             && let Some(Some(list)) = self.lists.get_mut(id as usize)
         {
+            if list.uses == 0 {
+                self.used_bytes += list.state_bytes();
+            }
             list.uses += 1;
         }
     }
@@ -189,6 +209,10 @@ impl AclTable {
         if id != OPEN
             && let Some(Some(list)) = self.lists.get_mut(id as usize)
         {
+            if list.uses == 1 {
+                self.used_bytes -= list.state_bytes();
+                self.released_bytes += list.state_bytes();
+            }
             list.uses = list.uses.saturating_sub(1);
             if list.uses == 0 {
                 self.unused.push(id);

@@ -42,6 +42,18 @@ fn put(op: i32, body: &[u8]) -> Result<String, Malformed> {
             }
             line
         }
+        ops::SET_CAPACITIES => {
+            let mut line = String::from("set capacities");
+            for one in super::Capacity::decode(&mut reader)? {
+                let pressure = if one.under_pressure { ", memory pressure" } else { "" };
+                let _ = write!(
+                    line,
+                    " [member {}: {} bytes{pressure}]",
+                    one.member, one.state_bytes_max
+                );
+            }
+            line
+        }
         ops::COLLECT => format!("collect {}", reader.string()?),
         ops::ERROR => format!("refused with {}", ErrorCode(reader.i32()?).0),
         ops::BOOTSTRAP => {

@@ -12,6 +12,7 @@
 //! | `conditions` `delete_subtree` `lists` | what ClickHouse asks for beyond ZooKeeper's operations |
 //! | `sessions` `ttl` | what ends by itself |
 //! | `applied_batches` | the last batch of each member that was applied |
+//! | `capacity` | the limit on the size of the state |
 //! | `digest` | one number for all of it |
 //! | `reads` `list_cache` | the reads, and the cache for listings |
 //! | `acl` `acl_list` `acl_index` `ip` `path` `stat` `quota` | the rules for each |
@@ -24,6 +25,7 @@ mod acl;
 mod acl_index;
 mod acl_list;
 mod applied_batches;
+mod capacity;
 mod conditions;
 mod context;
 mod create;
@@ -67,6 +69,7 @@ use tree::Tree;
 
 pub use acl::OPEN as OPEN_ACL;
 pub use applied_batches::{LastApplied, Verdict};
+pub use capacity::Capacity;
 pub use create::Create;
 pub use describe::describe;
 pub use effects::{Attached, Effects, Event, EventKind, SessionOpened};
@@ -120,6 +123,7 @@ pub struct Machine {
     tree: Tree,
     sessions: sessions::Sessions,
     members: applied_batches::AppliedBatches,
+    capacities: Vec<Capacity>,
     index: u64,
     zxid: i64,
     time_ms: i64,
@@ -147,6 +151,7 @@ impl Machine {
             tree: Tree::fresh(seed),
             sessions: sessions::Sessions::default(),
             members: applied_batches::AppliedBatches::default(),
+            capacities: Vec::new(),
             index: 0,
             zxid: 0,
             time_ms: 0,
@@ -214,7 +219,10 @@ impl Machine {
             self.tree.digest,
             self.sessions.digest,
             self.sessions.next_id as u64,
-            self.members.digest(),
+            self.capacities
+                .iter()
+                .map(Capacity::digest)
+                .fold(self.members.digest(), u64::wrapping_add),
             self.zxid as u64,
             self.time_ms as u64,
         ])
@@ -235,6 +243,7 @@ impl Machine {
         if !core::mem::take(&mut self.is_unfinished) {
             effects.clear();
             self.tree.acls.sweep();
+            self.set_growth_ceiling();
             if takes_zxid(request.op) {
                 self.zxid = self.zxid.saturating_add(1);
             }
@@ -297,7 +306,10 @@ impl Machine {
             }
             // The front puts this in the place of a request that its configuration refuses.
             ops::ERROR => return Err(ErrorCode(body.i32()?)),
-            ops::CREATE_SESSION => self.sessions.create(request.body, owner, effects)?,
+            ops::CREATE_SESSION => {
+                self.admit_session()?;
+                self.sessions.create(request.body, owner, effects)?;
+            }
             ops::ATTACH_SESSION => {
                 self.sessions.attach(request.session, request.body, owner, effects)?;
             }
@@ -310,6 +322,7 @@ impl Machine {
                 return sessions::delete_abandoned(tree, self.zxid, effects, left);
             }
             ops::COLLECT => ttl::collect(tree, request.body, self.zxid, self.time_ms, effects)?,
+            ops::SET_CAPACITIES => self.capacities = Capacity::decode(body)?,
             ops::BOOTSTRAP => self.sessions.bootstrap(request.body)?,
             _ => return Err(ErrorCode::UNIMPLEMENTED),
         }
@@ -451,8 +464,8 @@ impl Machine {
     }
 }
 
-/// Whether a request takes a zxid. Those that only move a session, or begin the cluster, take none: they change no
-/// znode.
+/// Whether a request takes a zxid. Those that only move a session, begin the cluster or set capacities take none:
+/// they change no znode.
 const fn takes_zxid(op: i32) -> bool {
-    !matches!(op, ops::ATTACH_SESSION | ops::BOOTSTRAP)
+    !matches!(op, ops::ATTACH_SESSION | ops::BOOTSTRAP | ops::SET_CAPACITIES)
 }

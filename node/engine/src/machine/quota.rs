@@ -26,10 +26,17 @@ const COUNTED_MAX: u64 = 100_000;
 /// one client can make any number of them.
 const AROUND_MAX: usize = 16;
 
+/// Returns what the entry for a path with a quota adds to the state size.
+pub(super) const fn state_bytes(path: &str) -> u64 {
+    path.len() as u64 + 48
+}
+
 /// The paths that have a quota.
 #[derive(Debug, Default)]
 pub(super) struct Quotas {
     paths: BTreeSet<Box<str>>,
+    /// State size of `paths`.
+    pub state_bytes: u64,
     /// Znodes counted for new statistics in the entry under way.
     counted: u64,
     /// Whether quotas also count what is below another quota in their subtree, in that entry.
@@ -54,14 +61,19 @@ impl Quotas {
     /// A znode named `zookeeper_limits` came to be.
     pub fn add(&mut self, store: &Store, limits: NodeId) {
         if let Some(path) = limited_path(store, limits) {
-            self.paths.insert(path);
+            let bytes = state_bytes(&path);
+            if self.paths.insert(path) {
+                self.state_bytes += bytes;
+            }
         }
     }
 
     /// It is about to go.
     pub fn remove(&mut self, store: &Store, limits: NodeId) {
-        if let Some(path) = limited_path(store, limits) {
-            self.paths.remove(&path);
+        if let Some(path) = limited_path(store, limits)
+            && self.paths.remove(&path)
+        {
+            self.state_bytes -= state_bytes(&path);
         }
     }
 

@@ -9,6 +9,7 @@
 //! 4 znodes   records of the store, whole ones
 //! 5 trailer  counts: ACLs u32, sessions u32, znodes u64, members u32; digest u64
 //! 6 member   id u32, run u32, origin u64, last batch u64
+//! 7 capacities  as in `capacity.rs`; omitted if there are none
 //! ```
 //!
 //! Everything except the znodes is small, and is encoded when the snapshot begins. The znodes follow as they were at
@@ -22,7 +23,7 @@ use crate::jute::{Malformed, Reader, Writer, patch_i32};
 use super::applied_batches::MEMBER_BYTES;
 use super::sessions::{ClusterIdentity, Sessions};
 use super::tree::Tree;
-use super::{CLUSTER_ID_BYTES, Machine, SECRET_BYTES};
+use super::{CLUSTER_ID_BYTES, Capacity, Machine, SECRET_BYTES};
 
 const VERSION: u16 = 2;
 const HEADER: u8 = 1;
@@ -31,6 +32,7 @@ const SESSION: u8 = 3;
 const ZNODES: u8 = 4;
 const TRAILER: u8 = 5;
 const MEMBER: u8 = 6;
+const CAPACITIES: u8 = 7;
 /// Bytes of a frame before its payload.
 const FRAME_HEADER_BYTES: usize = 5;
 /// A frame is about as long as the pieces that were asked for, or one znode. A longer one is damage.
@@ -119,6 +121,9 @@ impl Machine {
         for member in members.chunks_exact(MEMBER_BYTES) {
             put_frame(MEMBER, &mut head, |out| out.extend_from_slice(member));
             counts.members += 1;
+        }
+        if !self.capacities.is_empty() {
+            put_frame(CAPACITIES, &mut head, |out| out.extend(Capacity::encode(&self.capacities)));
         }
         self.tree.store.walk_begin();
         let digest = self.digest();
@@ -318,6 +323,10 @@ impl Machine {
                 reading.seen.members += 1;
                 self.members.restore(&mut record).map_err(|_| "a member does not decode")?;
             }
+            CAPACITIES => {
+                self.capacities =
+                    Capacity::decode(&mut record).map_err(|_| "malformed member capacities")?;
+            }
             TRAILER => {
                 reading.told =
                     Some(read_trailer(&mut record).map_err(|_| "the trailer does not decode")?);
@@ -371,7 +380,7 @@ fn next_frame(pending: &[u8]) -> Result<Option<(u8, &[u8])>, &'static str> {
     let mut reader = Reader::new(pending);
     let (Ok(tag), Ok(length)) = (reader.u8(), reader.u32()) else { return Ok(None) };
     let length = length as usize;
-    if length > FRAME_BYTES_MAX || !(HEADER..=MEMBER).contains(&tag) {
+    if length > FRAME_BYTES_MAX || !(HEADER..=CAPACITIES).contains(&tag) {
         return Err("this is no frame");
     }
     Ok(reader.take(length).ok().map(|payload| (tag, payload)))

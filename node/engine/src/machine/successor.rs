@@ -70,6 +70,7 @@ impl Machine {
             sessions.next_id.saturating_add(SESSIONS_SKIPPED)
         };
         self.members = AppliedBatches::default();
+        self.capacities.clear();
         Ok(())
     }
 }

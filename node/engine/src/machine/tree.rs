@@ -58,6 +58,9 @@ pub struct Tree {
     pub(super) quotas: Quotas,
     /// The digest of all znodes; see `digest.rs`.
     pub(super) digest: u64,
+    /// The state size that the current request may reach; see `capacity.rs`.
+    pub(super) ceiling_bytes: u64,
+    pub(super) memory_rejections: u64,
     undo: Vec<Undo>,
     /// While changes are taken back: a znode that is linked anew may get another id, and older changes know the
     /// former one.
@@ -81,6 +84,8 @@ impl Tree {
             ttls: BTreeSet::new(),
             quotas: Quotas::default(),
             digest: 0,
+            ceiling_bytes: u64::MAX,
+            memory_rejections: 0,
             undo: Vec::new(),
             moved: BTreeMap::new(),
             digest_before: 0,
@@ -144,6 +149,7 @@ impl Tree {
         meta: &Meta,
     ) -> Result<NodeId, ErrorCode> {
         let name = path.rsplit_once('/').map_or(path, |(_, name)| name);
+        self.admit_znode(path, name, data, meta)?;
         let id = self.link(parent, name, data, meta)?;
         let parent_meta = self.store.meta(parent);
         if self.recording {
@@ -193,13 +199,13 @@ impl Tree {
         data: Option<&[u8]>,
         meta: &Meta,
     ) -> Result<(), ErrorCode> {
-        if self.quotas.is_empty() {
-            return self.write(id, path, data, meta);
-        }
         let bytes = |data: Option<&[u8]>| data.map_or(0, <[u8]>::len) as i64;
         let before = bytes(self.store.data(id));
+        self.admit((bytes(data) - before).max(0) as u64)?;
         self.write(id, path, data, meta)?;
-        quota::add(self, path, 0, bytes(data) - before);
+        if !self.quotas.is_empty() {
+            quota::add(self, path, 0, bytes(data) - before);
+        }
         Ok(())
     }
 
@@ -225,8 +231,10 @@ impl Tree {
     }
 
     /// Replaces the meta, of which the ACL changed. No multi does this, so there is no way back.
-    pub fn set_acl(&mut self, id: NodeId, path: &str, meta: &Meta) {
+    pub fn set_acl(&mut self, id: NodeId, path: &str, meta: &Meta) -> Result<(), ErrorCode> {
         let before = self.store.meta(id);
+        let added = self.acls.bytes_if_uses(meta.acl, 0);
+        self.admit(added.saturating_sub(self.acls.bytes_if_uses(before.acl, 1)))?;
         let hash = digest::of_bytes(path.as_bytes());
         let of_stat = |meta: &Meta| digest::of_stat(hash, meta, self.acls.digest(meta.acl));
         let (was, is) = (of_stat(&before), of_stat(meta));
@@ -235,6 +243,7 @@ impl Tree {
         self.acls.add_use(meta.acl);
         self.store.set_meta(id, meta);
         self.acls.drop_use(before.acl);
+        Ok(())
     }
 
     /// All that one znode adds to the digest. `path` is the hash of its path.

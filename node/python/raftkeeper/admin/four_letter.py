@@ -14,6 +14,7 @@ from raftkeeper.admin.access_policy import is_command_enabled
 from raftkeeper.admin.monitoring import describe_mode
 from raftkeeper.raft import NotLeader, Role, TimeoutNow, TransferRefused
 from raftkeeper.server.logs import get_logger
+from raftkeeper.server.memory.system import release_free_memory
 from raftkeeper.server.view import NodeParts, NodeView
 
 log = get_logger(__name__)
@@ -275,11 +276,8 @@ def _rqld(_view: NodeView, parts: NodeParts) -> str:
 
 def _clrs(_view: NodeView, _parts: NodeParts) -> str:
     """Gives free memory back to the system, as after many znodes were deleted."""
-    import ctypes
-
     gc.collect()
-    if trim := getattr(ctypes.CDLL(None), "malloc_trim", None):  # only glibc has it
-        trim(ctypes.c_size_t(0))
+    release_free_memory()
     return "ok"
 
 

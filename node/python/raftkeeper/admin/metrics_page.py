@@ -18,7 +18,7 @@ COUNTERS = node_metrics.COUNTERS | frozenset(
         "audit_lines_dropped batches_given_up batches_skipped clients_ahead_count connections_shed "
         "log_lines_suppressed remote_work_seconds_total "
         "engine_lock_wait_seconds_total http_connections_evicted loop_stalls process_cpu_seconds_total "
-        "quota_exceeded_count"
+        "quota_exceeded_count memory_rejected_writes_total"
     ).split()
 )
 """Metrics that only grow: ZooKeeper's counters, and our own."""
@@ -121,6 +121,11 @@ OWN = {
     "log_lines_suppressed": "Log lines dropped by the rate limit",
     "loop_stalls": "Ticks of the event loop that came more than a second late",
     "memory_bytes": "Memory of the engine's tables",
+    "memory_alarm": "1 while the ensemble rejects writes that grow the state",
+    "memory_limit_bytes": "Memory limit of this member",
+    "memory_pressure": "1 while the measured memory use of this member is close to its limit",
+    "memory_rejected_writes_total": "Writes and new sessions that the ensemble rejected for lack of memory",
+    "memory_used_bytes": "Unreclaimable memory that counts against the limit of this member",
     "process_cpu_seconds_total": "Processor time of the process",
     "process_start_time_seconds": "When the process began, since 1970",
     "quota_exceeded_count": "Writes that a hard limit of a quota was in the way of",
@@ -142,9 +147,13 @@ OWN = {
     "request_write_latency_seconds": "Time from a write's frame to its answer",
     "resident_memory_bytes": "Memory of the process",
     "serving": "1 while the node takes requests",
+    "snapshot_backlog_bytes": "Copy-on-write records of the snapshot in progress",
     "snapshot_last_index": "Log index of the last snapshot",
     "snapshot_seconds": "Time of a whole snapshot",
     "snapshot_slice_seconds": "Loop time of one slice of a snapshot",
+    "state_bytes": "Size of the replicated state, the same on all members",
+    "state_capacity_bytes": "Largest state size that this member can hold",
+    "state_limit_bytes": "State size that raises the memory alarm: the smallest capacity of any member",
     "writes_refused": "1 while the log cannot grow and writes are answered with an error",
 }
 """Help texts of the metrics that ZooKeeper does not have."""

@@ -8,6 +8,7 @@ Fields of the status are only added, never renamed or taken away: programs read 
 """
 
 import os
+from dataclasses import asdict
 from pathlib import Path
 from typing import Any
 
@@ -20,6 +21,7 @@ from raftkeeper.admin.node_access import MemberView, NodeAccess
 from raftkeeper.admin.refusals import AdminRefusal
 from raftkeeper.server.ensemble.feature_level import describe_quotas
 from raftkeeper.server.logs import get_logger
+from raftkeeper.server.memory.alarm import read_alarm
 from raftkeeper.server.view import NodeParts
 
 log = get_logger(__name__)
@@ -132,6 +134,7 @@ def build_status(port: NodeAccess) -> dict[str, Any]:
         "digest": {"index": index, "value": f"{digest:016x}"},
         "clients": parts.clients.connected,
         "disk": _disk(port, parts),
+        "memory": _memory(port, parts),
         "snapshot": {
             "running": parts.snapshotter.running,
             "last_index": parts.snapshotter.last_index,
@@ -179,6 +182,17 @@ def _identity_state(port: NodeAccess) -> str:
     if port.view.identity is None:
         return "starting"
     return "waiting" if _is_waiting(port) else "member"
+
+
+def _memory(port: NodeAccess, parts: NodeParts) -> dict[str, Any]:
+    monitor = port.view.memory
+    return {
+        **asdict(read_alarm(parts.engine)),
+        "capacity_bytes": monitor.budget.state_bytes,
+        "limit_bytes": monitor.limit.limit_bytes,
+        "limit_source": monitor.limit.source,
+        "used_bytes": monitor.used_bytes,
+    }
 
 
 def _disk(port: NodeAccess, parts: NodeParts) -> dict[str, Any]:

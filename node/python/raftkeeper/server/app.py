@@ -141,12 +141,17 @@ class Node:
                 started.append(surface)
             if transport is not None and peer_socket is not None:
                 await transport.start(peer_socket)
+            view.memory.log_budget()
             data = await self._read(directory, transport, stop)
             if data is None:
                 return EXIT_OK
             parts = self._build(directory, data, clients, stop, transport)
+            monitor = asyncio.create_task(
+                view.memory.run(parts.engine, parts.driver.memory_alarm, parts.driver.fail)
+            )
             if await self._serve(parts, connections_max, stop):
                 await self._work(parts, stop)
+            monitor.cancel()
             clients.stop_accepting()
             return await self._end(parts)
         except DamagedData as error:

@@ -85,10 +85,6 @@ HOUSEKEEPING_EVERY_S: Final = 1.0
 FSYNC_WARNING_MS: Final = 1000.0
 """An fsync slower than this is logged, as in ZooKeeper (fsync.warningthresholdms)."""
 
-LOG_CACHE_BYTES_MAX: Final = 4 * 1024 * 1024
-"""Log entries kept in memory after they are applied, for followers that lag a little. A sole voter
-has none, and memory is for znodes."""
-
 REPLAY_SLICE_US: Final = 20_000
 """Entries of the log are applied for so long at a stretch at start; then health may be asked."""
 
@@ -99,6 +95,9 @@ READ_RETRY_S: Final = 0.5
 
 SNAPSHOT_PIECE_BYTES: Final = 256 * 1024
 """One slice of a snapshot: the engine walks about 1 GB/s, so this is well under a millisecond."""
+
+SNAPSHOT_BACKLOG_WAIT_S: Final = 0.001
+"""Pause in applying entries while a snapshot holds too many copy-on-write records: the time to write one piece."""
 
 SNAPSHOT_RETRY_S: Final = 60.0
 """After a failed snapshot. The log only grows meanwhile; nothing is lost."""

@@ -13,11 +13,11 @@ from typing import TYPE_CHECKING
 
 from raftkeeper._engine import Engine, EngineError
 from raftkeeper.raft import AcknowledgedEntryLost, MembershipTooNew, RaftConfig, RaftCore
-from raftkeeper.server import limits
 from raftkeeper.server.clock import Clock
 from raftkeeper.server.ensemble.bootstrap import Discovery, find_identity, resume_bootstrap
 from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
 from raftkeeper.server.logs import get_logger
+from raftkeeper.server.memory.budget import read_budget
 from raftkeeper.server.node_error import DamagedData, NodeError
 from raftkeeper.server.settings.recovery_setting import parse_recovery
 from raftkeeper.server.state.forced_recovery import (
@@ -58,7 +58,8 @@ class OpenData:
 
 def build_engine(config: "Config") -> Engine:
     """An empty engine with this configuration's bounds."""
-    return Engine(
+    budget = read_budget(config)
+    engine = Engine(
         origin=secrets.randbits(64),
         min_session_timeout_ms=config.session.min_timeout_ms,
         max_session_timeout_ms=config.session.max_timeout_ms,
@@ -66,8 +67,8 @@ def build_engine(config: "Config") -> Engine:
         batch_bytes_max=config.storage.batch_bytes_max,
         connection_outstanding_max=config.client.connection_outstanding_max,
         outstanding_max=config.client.outstanding_max,
-        unsent_bytes_max=config.client.unsent_bytes_max,
-        held_bytes_max=config.client.held_bytes_max,
+        unsent_bytes_max=min(config.client.unsent_bytes_max, budget.clients_bytes),
+        held_bytes_max=budget.clients_bytes,
         digest_algorithm=config.auth.digest_algorithm,
         super_digest=config.auth.super_digest,
         required_schemes=config.auth.required_schemes,
@@ -81,6 +82,8 @@ def build_engine(config: "Config") -> Engine:
         linearizable_reads=config.client.linearizable_reads,
         read_only_mode=config.client.read_only_mode,
     )
+    engine.limit_snapshot_backlog(budget.snapshot_bytes)
+    return engine
 
 
 def lock_data(config: "Config") -> DataDirectory:
@@ -180,10 +183,12 @@ def _say_loss(recovered: Recovered) -> None:
 
 
 def _build_core_config(config: "Config", identity: Identity) -> RaftConfig:
+    budget = read_budget(config)
     return RaftConfig(
         member_id=identity.member_id,
         election_ticks=config.ensemble.election_ticks,
-        cache_bytes_max=limits.LOG_CACHE_BYTES_MAX,
+        cache_bytes_max=budget.window_bytes,
+        window_bytes=budget.window_bytes,
         preferred_zones=config.ensemble.preferred_zones,
         level_max=config.ensemble.feature_level_max,
         nonce=secrets.randbits(62),

@@ -15,6 +15,8 @@ from raftkeeper.raft import RaftCore
 from raftkeeper.server.clients import Clients
 from raftkeeper.server.clock import Clock
 from raftkeeper.server.ensemble.operations import Operations
+from raftkeeper.server.memory.budget import read_budget
+from raftkeeper.server.memory.monitor import MemoryMonitor
 from raftkeeper.server.peers import PeerTransport
 from raftkeeper.server.scheduler import Scheduler
 from raftkeeper.server.state.snapshotter import Snapshotter
@@ -79,11 +81,14 @@ class NodeView:
     version: str = field(default_factory=node_version)
     host_name: str = field(default_factory=socket.gethostname)
     pid: int = field(default_factory=os.getpid)
+    memory: MemoryMonitor = field(init=False)
     scheduler: Scheduler = field(init=False)
 
     def __post_init__(self) -> None:
-        """Create the scheduler that all ports of this node share."""
+        """Create the scheduler that all ports of this node share, and the memory monitor."""
         self.scheduler = Scheduler(self.clock)
+        budget = read_budget(self.config)
+        self.memory = MemoryMonitor(budget, self.config.memory.limit_bytes, self.clock)
 
     @property
     def identity(self) -> Identity | None:

@@ -143,6 +143,7 @@ class PeerLinks:
     send_batch = PeerTransport.send_batch
     send_touches = PeerTransport.send_touches
     send_lease_grant = PeerTransport.send_lease_grant
+    send_capacity = PeerTransport.send_capacity
 
     def __getattr__(self, name: str) -> Callable[..., None]:
         """What a write has no part in is lost: digests, eligibility, snapshots."""

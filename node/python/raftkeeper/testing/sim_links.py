@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, cast
 
 from raftkeeper.raft import Member, MemberId
-from raftkeeper.server.write_path.interfaces import ForwardedBatch, LeaseGrant
+from raftkeeper.server.write_path.interfaces import Capacity, ForwardedBatch, LeaseGrant
 from raftkeeper.testing.sim_snapshots import receive_snapshot
 
 if TYPE_CHECKING:
@@ -217,6 +217,11 @@ class SimLinks:
         if link is not None:
             said = (self._node.member, term, ineligible)
             self._keeper.whisper(link, self._node, "on_eligibility", said)
+
+    def send_capacity(self, to: MemberId, report: Capacity) -> None:
+        link = self._link(to)
+        if link is not None:
+            self._keeper.whisper(link, self._node, "on_capacity", (self._node.member, report))
 
     def send_digest(self, to: MemberId, index: int, zxid: int, digest: int) -> None:
         link = self._link(to)

@@ -33,6 +33,7 @@ GROUPS = {
         "connection_rejected",
     ),
     "Data": ("znode_count", "ephemerals_count", "watch_count", "approximate_data_size"),
+    "Memory": ("memory_alarm", "state_bytes", "state_limit_bytes", "memory_limit_bytes"),
     "Latency, ms": (
         "min_latency",
         "avg_latency",
@@ -140,6 +141,6 @@ def readable(name: str, value: str) -> str:
     number = int(value)
     if name == "uptime":  # mntr has milliseconds
         return str(timedelta(milliseconds=number)).split(".")[0]
-    if name in {"resident_memory_bytes", "approximate_data_size"}:
+    if name.endswith("_bytes") or name == "approximate_data_size":
         return f"{number / 1024**2:,.1f} MiB"
     return f"{number:,}"

@@ -77,7 +77,11 @@ class AdminNode:
                 log=SimpleNamespace(last_term=3),
             ),
             engine=SimpleNamespace(
-                last_zxid=0x2A, applied_index=42, digest=lambda: (42, 0x2A, 0xD16E57)
+                last_zxid=0x2A,
+                applied_index=42,
+                digest=lambda: (42, 0x2A, 0xD16E57),
+                state_size=lambda: (90, 80),
+                capacities=lambda: [(1, 100, False)],
             ),
             clients=SimpleNamespace(connected=self.ensemble.clients),
             writer=SimpleNamespace(full=""),

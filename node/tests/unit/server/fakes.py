@@ -76,6 +76,9 @@ class FakeEngine:
                 self.replies.append((int(conn), data.lower()))
         return True
 
+    def waits_for_snapshot(self) -> bool:
+        return False
+
     def take_replies(self) -> list[tuple[int, bytes]]:
         replies, self.replies = self.replies, []
         return replies

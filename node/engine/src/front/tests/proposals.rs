@@ -152,3 +152,12 @@ fn leader_misses_its_own_clients_once_they_are_answered() {
     three.leader().batches.clients.ask(&mut answered_in, 0, 0);
     assert!(three.leader().wants_whole_batch());
 }
+
+#[test]
+fn full_batches_delay_a_decision_by_one_entry_at_most() {
+    let mut three = Three::new(1_000);
+    three.forward(2, 2, 2_000, false);
+    three.forward(2, 3, 2_000, false);
+    three.leader().propose_capacities(&[]);
+    assert_eq!([three.entry(), three.entry(), three.entry()], [[(2, 2)], [(0, 0)], [(2, 3)]]);
+}

@@ -1,5 +1,6 @@
 //! Tests of the machine as a whole: requests in, replies and events out.
 
+mod capacity;
 mod clickhouse;
 mod multi;
 mod quota;

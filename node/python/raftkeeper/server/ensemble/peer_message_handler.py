@@ -7,7 +7,7 @@ it does once for all calls of a loop turn.
 from raftkeeper.raft import Append, InvalidMessage, MemberId, Message
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.write_path.driver import Driver
-from raftkeeper.server.write_path.interfaces import ForwardedBatch, LeaseGrant
+from raftkeeper.server.write_path.interfaces import Capacity, ForwardedBatch, LeaseGrant
 from raftkeeper.storage import SnapshotMeta
 
 log = get_logger(__name__)
@@ -48,6 +48,9 @@ class PeerMessageHandler:
 
     def on_eligibility(self, sender: MemberId, term: int, ineligible: str) -> None:
         self._driver.guarded(self._driver.peering.on_eligibility, sender, term, ineligible)
+
+    def on_capacity(self, sender: MemberId, report: Capacity) -> None:
+        self._driver.guarded(self._driver.memory_alarm.on_report, sender, report)
 
     def on_digest(self, sender: MemberId, index: int, zxid: int, digest: int) -> None:
         self._driver.guarded(self._driver.consistency.on_digest, sender, index, zxid, digest)

@@ -89,6 +89,7 @@ class Peering:
             schedule=schedule,
             metrics=metrics,
             record_bytes_max=record_bytes_max,
+            log_bytes_max=settings.log_bytes_max,
         )
         self._followed: tuple[Role, MemberId, int] | None = None
         self._leaderless_ticks = 0

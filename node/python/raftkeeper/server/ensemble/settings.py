@@ -20,6 +20,12 @@ class EnsembleSettings:
     unsettled_bytes_max: int = 4 * 1024 * 1024
     """Own batches that the ensemble has not answered yet; then clients wait."""
 
+    log_bytes_max: int = 16 * 1024 * 1024
+    """Log entries in memory at which a leader stops proposing. Must exceed the size of the core's log cache."""
+
+    state_bytes_max: int = 0
+    """The largest state size that this member can hold; 0 if it has no memory budget."""
+
     catch_up_bytes_per_s: int = 16 * 1024 * 1024
     """Old entries of the log sent to members that are far behind, in all; 0 for no bound."""
 

@@ -13,7 +13,7 @@ import msgpack  # type: ignore[import-untyped]
 from raftkeeper._engine import MessageCodec, frame_body
 from raftkeeper.raft import Entry, Membership
 from raftkeeper.raft.messages import BATCH, CONFIG, MESSAGES, NOOP
-from raftkeeper.server.write_path.interfaces import ForwardedBatch, LeaseGrant
+from raftkeeper.server.write_path.interfaces import Capacity, ForwardedBatch, LeaseGrant
 
 _FIRST_NODE_MESSAGE = 64
 
@@ -59,7 +59,14 @@ class Eligibility(NamedTuple):
 
 
 NodeMessage: TypeAlias = (
-    ForwardedBatch | Touches | Digest | ReconfigRequest | ReconfigResult | Eligibility | LeaseGrant
+    ForwardedBatch
+    | Touches
+    | Digest
+    | ReconfigRequest
+    | ReconfigResult
+    | Eligibility
+    | LeaseGrant
+    | Capacity
 )
 
 NODE_MESSAGES: tuple[type[NodeMessage], ...] = (
@@ -70,6 +77,7 @@ NODE_MESSAGES: tuple[type[NodeMessage], ...] = (
     ReconfigResult,
     Eligibility,
     LeaseGrant,
+    Capacity,
 )
 """The place of each, and `_FIRST_NODE_MESSAGE`, is its number on the wire: append here, never insert. A word
 that is new needs a new protocol version, because what is not known ends a link.

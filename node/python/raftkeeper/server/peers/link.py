@@ -26,7 +26,12 @@ from raftkeeper.server.peers.codec import (
 )
 from raftkeeper.server.peers.handshake import Hello, printable, protocol_of
 from raftkeeper.server.peers.peer_metrics import PeerMetrics
-from raftkeeper.server.write_path.interfaces import ForwardedBatch, LeaseGrant, PeerHandler
+from raftkeeper.server.write_path.interfaces import (
+    Capacity,
+    ForwardedBatch,
+    LeaseGrant,
+    PeerHandler,
+)
 
 _NOT_A_RESET = frozenset(
     {errno.ETIMEDOUT, errno.EHOSTUNREACH, errno.ENETUNREACH, errno.EHOSTDOWN, errno.ENETDOWN}
@@ -111,6 +116,8 @@ class Link(MessageStream, asyncio.Protocol):
                 handler.on_lease_grant(self.member_id, message)
             case Eligibility(term, ineligible):
                 handler.on_eligibility(self.member_id, term, printable(ineligible))
+            case Capacity():
+                handler.on_capacity(self.member_id, message)
             case Digest(index, zxid, digest):
                 handler.on_digest(self.member_id, index, zxid, digest)
             case ReconfigRequest(number, body):

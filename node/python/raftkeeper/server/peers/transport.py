@@ -67,7 +67,12 @@ from raftkeeper.server.peers.peer_snapshots import (
 )
 from raftkeeper.server.scheduler import Scheduler
 from raftkeeper.server.tls import PeerTls, PeerTlsSettings
-from raftkeeper.server.write_path.interfaces import ForwardedBatch, LeaseGrant, PeerHandler
+from raftkeeper.server.write_path.interfaces import (
+    Capacity,
+    ForwardedBatch,
+    LeaseGrant,
+    PeerHandler,
+)
 from raftkeeper.storage import Identity
 
 log = get_logger(__name__)
@@ -264,6 +269,12 @@ class PeerTransport:
         link = self._link_table and self._link_table.links.get(to)
         if link:
             link.send(Eligibility(term, ineligible))
+
+    def send_capacity(self, to: MemberId, report: Capacity) -> None:
+        """Report how much state this member can hold to the leader. May be lost."""
+        link = self._link_table and self._link_table.links.get(to)
+        if link:
+            link.send(report)
 
     def send_digest(self, to: MemberId, index: int, zxid: int, digest: int) -> None:
         """May be lost."""

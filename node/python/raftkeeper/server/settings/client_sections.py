@@ -95,15 +95,16 @@ class Client(Section):
         "answer. The names of a million children are about 20 MiB and must fit.",
     )
     held_bytes_max: int = Field(
-        512 * MIB,
-        ge=4 * MIB,
+        0,
+        ge=0,
         le=1024 * 1024 * MIB,
         description="Memory that all clients together can make a node hold beside the tree. Half of it is for "
         "watches: a further one is answered THROTTLEDOP. A quarter is for answers that clients have not taken, "
         "and an eighth for requests that have come in part. These two may also use what the others leave; when "
         "nothing is left, the connection is closed that has gone on with its own least recently. An eighth is for "
         "requests that wait for the log: beyond that no more are read. A million watches of short paths take "
-        "200 MiB; the longest answer and two of the longest requests always have room.",
+        "200 MiB; the longest answer and two of the longest requests always have room. "
+        "At least 4 MiB. 0 uses an eighth of the memory limit, up to 512 MiB.",
     )
     linearizable_reads: bool = Field(
         False,
@@ -122,6 +123,14 @@ class Client(Section):
         le=3_600_000,
         description="How long a client may take nothing of what waits for it before it is closed.",
     )
+
+    @field_validator("held_bytes_max")
+    @classmethod
+    def check_held_bytes(cls, value: int) -> int:
+        """Reject a client budget that is too small for a few large requests."""
+        if 0 < value < 4 * MIB:
+            raise ValueError(f"must be at least {4 * MIB}, or 0 to derive it from the memory limit")
+        return value
 
     @field_validator("address")
     @classmethod

@@ -77,6 +77,27 @@ class Snapshot(Section):
     )
 
 
+class Memory(Section):
+    """The memory budget. See docs/reference/memory.md."""
+
+    limit_bytes: int = Field(
+        0,
+        ge=0,
+        le=16 * 1024 * 1024 * MIB,
+        description="Memory limit of this node, at least 64 MiB. The maximum size of the data and the sizes of all "
+        "large buffers are derived from it. 0 uses the cgroup limit, or physical memory if there is none.",
+    )
+
+    @model_validator(mode="after")
+    def check_limit(self) -> Self:
+        """Reject a limit that an empty node would exhaust, which would block writes on all members."""
+        if 0 < self.limit_bytes < 64 * MIB:
+            raise ValueError(
+                f"limit_bytes is {self.limit_bytes}: use at least {64 * MIB} (64 MiB), or 0 to detect it"
+            )
+        return self
+
+
 class Log(Section):
     """What the node says on standard error."""
 
@@ -161,6 +182,7 @@ class Config(Section):
     session: Session = Session()
     storage: Storage = Storage()
     snapshot: Snapshot = Snapshot()
+    memory: Memory = Memory()
     log: Log = Log()
     http: Http = Http()
     admin: Admin = Admin()

@@ -9,6 +9,7 @@ from raftkeeper.server.clock import SystemClock
 from raftkeeper.server.ensemble.settings import EnsembleSettings
 from raftkeeper.server.logins.mechanism import LoginRefused
 from raftkeeper.server.logs import get_logger
+from raftkeeper.server.memory.budget import read_budget
 from raftkeeper.server.node_error import NodeError
 from raftkeeper.server.peers import PeerSettings, PeerTransport
 from raftkeeper.server.peers.authentication import Tickets, ensure_user_secret
@@ -77,7 +78,11 @@ def open_tickets(peer: "Peer") -> Tickets:
 
 def build_settings(config: "Config") -> EnsembleSettings:
     """What the driver takes of the configuration."""
+    budget = read_budget(config)
     return EnsembleSettings(
+        state_bytes_max=budget.state_bytes,
+        log_bytes_max=budget.log_bytes,
+        unsettled_bytes_max=budget.window_bytes,
         tick_s=config.ensemble.tick_ms / 1000,
         election_ticks=config.ensemble.election_ticks,
         catch_up_bytes_per_s=config.peer.catch_up_bytes_per_s,

@@ -95,6 +95,7 @@ class LeaderBatcher:
         schedule: Callable[[], None],
         metrics: DriverMetrics,
         record_bytes_max: int,
+        log_bytes_max: int,
     ) -> None:
         self.has_followers = False
         self.unsettled_bytes_max = 0
@@ -107,6 +108,7 @@ class LeaderBatcher:
         self._schedule = schedule
         self._metrics = metrics
         self._record_bytes_max = record_bytes_max
+        self._log_bytes_max = log_bytes_max
         self._pace = _Pace(clock, loop, schedule)
         self._has_notice_timer = False
 
@@ -114,6 +116,10 @@ class LeaderBatcher:
         core, pace, wants = self._core, self._pace, self._engine.wants
         if not core.may_propose or self._writer.room_bytes < self._record_bytes_max:
             return False
+        if core.log.cached_bytes > self._log_bytes_max:
+            return (
+                False  # entries stay in memory until they are committed and on this member's disk
+            )
         under_way = core.log.last_index - core.commit_index
         if under_way and not self.has_followers:
             return False

@@ -31,6 +31,7 @@ from raftkeeper.server.ensemble.views import (
     list_members,
 )
 from raftkeeper.server.logs import get_logger
+from raftkeeper.server.memory.alarm import MemoryAlarm
 from raftkeeper.server.state.snapshot_installer import SnapshotInstaller
 from raftkeeper.server.write_path.applier import Applier
 from raftkeeper.server.write_path.barriers import Barriers
@@ -145,6 +146,9 @@ class Driver:
         """Makes the parts that ordinary writes do not use."""
         engine, core, loop, clock = self.engine, self.core, self._loop, self._clock
         self.catch_up_reads = CatchUpReads(self, loop, clock)
+        self.memory_alarm = MemoryAlarm(
+            engine, core, self.links, clock, self.settings.state_bytes_max
+        )
         self.barriers = Barriers(engine, core)
         self.storage_health = StorageHealth(self.settings)
         self.leases = Leases(
@@ -347,6 +351,11 @@ class Driver:
             self._membership_uncommitted = self.core.commit_index < self.core.config_index
         if not self.peering.may_serve and self.applier.is_empty:
             self.serving_gate.begin()
+            if self.serving.is_set():
+                self.memory_alarm.tick(
+                    is_current=True
+                )  # set a limit before the first client writes
+                self.schedule()
         if self.waiters.waiting:
             self.waiters.check()
 

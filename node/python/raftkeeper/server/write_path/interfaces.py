@@ -23,6 +23,14 @@ RandInt = Callable[[int, int], int]
 """A random whole number from the first to the second, both possible."""
 
 
+class Capacity(NamedTuple):
+    """How much state the sender can hold, for the leader of `term`."""
+
+    term: int
+    state_bytes_max: int
+    under_pressure: bool
+
+
 class ForwardedBatch(NamedTuple):
     """Requests of a follower's clients, for the leader of `term` to put into the log."""
 
@@ -134,6 +142,9 @@ class PeerLinks(Protocol):
     def send_eligibility(self, to: MemberId, term: int, ineligible: str) -> None:
         """Why this member should not lead, '' when it may, for the leader of `term`. May be lost."""
 
+    def send_capacity(self, to: MemberId, report: Capacity) -> None:
+        """Report how much state this member can hold to the leader. May be lost."""
+
     def send_digest(self, to: MemberId, index: int, zxid: int, digest: int) -> None:
         """May be lost."""
 
@@ -172,6 +183,9 @@ class PeerHandler(Protocol):
 
     def on_eligibility(self, sender: MemberId, term: int, ineligible: str) -> None:
         """Why a follower should not lead, '' when it may."""
+
+    def on_capacity(self, sender: MemberId, report: Capacity) -> None:
+        """Record how much state a follower can hold."""
 
     def on_digest(self, sender: MemberId, index: int, zxid: int, digest: int) -> None:
         """The state of a member at an index."""
@@ -222,6 +236,9 @@ class NoLinks:
         """Lost."""
 
     def send_eligibility(self, to: MemberId, term: int, ineligible: str) -> None:
+        """Lost."""
+
+    def send_capacity(self, to: MemberId, report: Capacity) -> None:
         """Lost."""
 
     def send_digest(self, to: MemberId, index: int, zxid: int, digest: int) -> None:

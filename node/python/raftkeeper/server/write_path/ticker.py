@@ -76,6 +76,7 @@ class Ticker:
             )
             driver.installer.tick()
             driver.consistency.tick()
+        driver.memory_alarm.tick(is_current=driver.serving.is_set())
         driver.peering.drop_removed_links()
         if not driver.peering.levels.tick():  # one change of the membership at a time
             driver.peering.client_addresses.tick()

@@ -110,6 +110,7 @@ class StandInCore:
         self.may_have_ready = True
         self.config_index = 1
         self.last_index = 10
+        self.cached_bytes = 0
         self.persisted_index = 10
         self.commit_index = 10
         self.before = self.membership

@@ -34,7 +34,7 @@ from raftkeeper.server.peers.codec import (
     ReconfigResult,
     Touches,
 )
-from raftkeeper.server.write_path.interfaces import ForwardedBatch, LeaseGrant
+from raftkeeper.server.write_path.interfaces import Capacity, ForwardedBatch, LeaseGrant
 
 NUMBERS = st.integers(0, (1 << 63) - 1)
 VALUES: dict[object, st.SearchStrategy[Any]] = {
@@ -106,6 +106,7 @@ ON_THE_WIRE: list[tuple[Any, str]] = [
     (ReconfigResult(1, 14, 5), "05000000f60658f09444010e05"),
     (Eligibility(3, "no röom"), "0c000000f93967fb934503a86e6f2072c3b66f6d"),
     (LeaseGrant(b"g", 7, False), "0700000099bc6f7e9446c4016707c2"),
+    (Capacity(3, 100, under_pressure=True), "05000000becaf40294470364c3"),
 ]
 """Recorded: a member of another release reads and writes them so."""
 

@@ -1,0 +1,150 @@
+//! The replicated limit on the size of the state, and the memory alarm (ADR 15).
+//!
+//! The *state size* estimates the tree's memory from its content alone, so every member computes the same number.
+//! The leader replicates each member's *capacity*. The alarm is active while the state size has reached the smallest
+//! capacity, or a member reports memory pressure. During the alarm no request may increase the state size.
+//!
+//! The check is in the tree's mutators, so it covers every operation without listing opcodes.
+
+use crate::error::ErrorCode;
+use crate::jute::{Malformed, Reader, Writer};
+use crate::store::Meta;
+
+use super::tree::Tree;
+use super::{Machine, digest, quota};
+
+/// Size of a znode excluding its name and data: slot, index bucket, metadata and padding.
+const ZNODE_BYTES: u64 = 80;
+/// Additional size of an ephemeral, container or TTL znode, which is also listed in a set.
+const LISTED_BYTES: u64 = 16;
+/// The request that crosses the limit may exceed it by this much, which covers any request of the default maximum
+/// size unless its ACLs expand. Otherwise writes would fail just below the limit without raising the alarm.
+const OVERSHOOT_BYTES_MAX: u64 = 4 << 20;
+/// Sessions have their own bound, so that a client can connect to a full ensemble and delete data. A session takes
+/// about a tenth of this.
+const LIMIT_BYTES_PER_SESSION: u64 = 2048;
+/// Sessions that are allowed under any limit: more than the default `client.connections_max`.
+pub(super) const SESSIONS_MIN: u64 = 20_000;
+/// Same code as for a full disk. ClickHouse and Java clients before 3.7 do not know QUOTAEXCEEDED.
+const REJECTED: ErrorCode = ErrorCode::SYSTEM_ERROR;
+
+/// How much state one member can hold.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Capacity {
+    pub member: u32,
+    pub state_bytes_max: u64,
+    /// The member's measured memory use is close to its limit, regardless of the state size.
+    pub under_pressure: bool,
+}
+
+impl Capacity {
+    /// Encodes the body of `SET_CAPACITIES`: (member u32, bytes u64, pressure bool) for each member.
+    pub fn encode(capacities: &[Self]) -> Vec<u8> {
+        let mut out = Vec::new();
+        for capacity in capacities {
+            out.put_u32(capacity.member);
+            out.put_u64(capacity.state_bytes_max);
+            out.put_bool(capacity.under_pressure);
+        }
+        out
+    }
+
+    pub(super) fn decode(body: &mut Reader<'_>) -> Result<Vec<Self>, Malformed> {
+        let mut capacities = Vec::new();
+        while !body.is_empty() {
+            let (member, state_bytes_max) = (body.u32()?, body.u64()?);
+            capacities.push(Self { member, state_bytes_max, under_pressure: body.bool()? });
+        }
+        Ok(capacities)
+    }
+
+    pub(super) fn digest(&self) -> u64 {
+        digest::of_words(&[self.member.into(), self.state_bytes_max, self.under_pressure.into()])
+    }
+}
+
+impl Machine {
+    /// Returns the replicated capacities. Empty until a leader has set them.
+    pub fn capacities(&self) -> &[Capacity] {
+        &self.capacities
+    }
+
+    /// Returns the state size in bytes.
+    pub fn state_bytes(&self) -> u64 {
+        self.tree.state_bytes()
+    }
+
+    /// Returns the smallest capacity in bytes, or `None` if the state is unlimited.
+    pub fn state_limit_bytes(&self) -> Option<u64> {
+        self.capacities.iter().map(|capacity| capacity.state_bytes_max).min()
+    }
+
+    /// Returns whether writes that grow the state are rejected.
+    pub fn has_memory_alarm(&self) -> bool {
+        let bytes = self.state_bytes();
+        self.capacities.iter().any(|one| one.under_pressure || bytes >= one.state_bytes_max)
+    }
+
+    /// Returns how many requests were rejected for lack of memory since this state was loaded.
+    pub const fn memory_rejections(&self) -> u64 {
+        self.tree.memory_rejections
+    }
+
+    /// Compacts the store for about `steps` steps. Returns whether work remains. Call only between requests.
+    pub fn compact(&mut self, steps: usize) -> bool {
+        self.reading.is_none() && self.tree.store.compact(steps)
+    }
+
+    /// Sets the size that the state may reach during the request that starts now.
+    pub(super) fn set_growth_ceiling(&mut self) {
+        self.tree.acls.released_bytes = 0;
+        self.tree.ceiling_bytes = if self.has_memory_alarm() {
+            self.state_bytes()
+        } else {
+            self.state_limit_bytes().unwrap_or(u64::MAX).saturating_add(OVERSHOOT_BYTES_MAX)
+        };
+    }
+
+    /// Fails if the ensemble has as many sessions as its limit allows.
+    pub(super) fn admit_session(&mut self) -> Result<(), ErrorCode> {
+        let allowed = self.state_limit_bytes().unwrap_or(u64::MAX) / LIMIT_BYTES_PER_SESSION;
+        self.tree.reject_if(self.sessions.live.len() as u64 >= allowed.max(SESSIONS_MIN))
+    }
+}
+
+impl Tree {
+    pub(super) fn state_bytes(&self) -> u64 {
+        let listed = self.ephemerals_count + self.containers.len() + self.ttls.len();
+        self.store.content_bytes()
+            + self.store.node_count() * ZNODE_BYTES
+            + listed as u64 * LISTED_BYTES
+            + self.acls.used_bytes
+            + self.quotas.state_bytes
+    }
+
+    /// Fails if the current request may not add this znode.
+    pub(super) fn admit_znode(
+        &mut self,
+        path: &str,
+        name: &str,
+        data: Option<&[u8]>,
+        meta: &Meta,
+    ) -> Result<(), ErrorCode> {
+        let content = (name.len() + data.map_or(0, <[u8]>::len)) as u64;
+        let listed = if meta.owner == 0 { 0 } else { LISTED_BYTES };
+        let quota = if name == quota::LIMITS { quota::state_bytes(path) } else { 0 };
+        self.admit(ZNODE_BYTES + content + listed + quota + self.acls.bytes_if_uses(meta.acl, 0))
+    }
+
+    /// Fails if the current request may not grow the state by `bytes`.
+    pub(super) fn admit(&mut self, bytes: u64) -> Result<(), ErrorCode> {
+        // An ACL stays in memory until the request ends, so releasing one makes no space for the same request.
+        let after = || self.state_bytes() + self.acls.released_bytes + bytes;
+        self.reject_if(bytes > 0 && after() > self.ceiling_bytes)
+    }
+
+    fn reject_if(&mut self, is_full: bool) -> Result<(), ErrorCode> {
+        self.memory_rejections += u64::from(is_full);
+        if is_full { Err(REJECTED) } else { Ok(()) }
+    }
+}

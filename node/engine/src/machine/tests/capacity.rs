@@ -1,0 +1,118 @@
+//! The state limit rejects every kind of growth, and nothing else.
+
+use super::*;
+use crate::machine::capacity::SESSIONS_MIN;
+
+const OK: ErrorCode = ErrorCode::OK;
+const FULL: ErrorCode = ErrorCode::SYSTEM_ERROR;
+const PRIVATE: &[(i32, &str, &str)] = &[(31, "ip", "127.0.0.1")];
+
+fn limit(world: &mut World, state_bytes_max: u64, under_pressure: bool) {
+    let large = Capacity { member: 1, state_bytes_max: u64::MAX, under_pressure: false };
+    let small = Capacity { member: 2, state_bytes_max, under_pressure };
+    assert_eq!(world.send(ops::SET_CAPACITIES, &Capacity::encode(&[large, small])), OK);
+}
+
+/// Returns a world whose state is exactly at its limit.
+fn full() -> World {
+    let mut world = World::new();
+    world.rules.level_3 = true;
+    for (path, acl, flags) in [("/a", ANYONE, 0), ("/b", PRIVATE, 0), ("/e", ANYONE, 1)] {
+        assert_eq!(world.send(ops::CREATE, &create(path, &[1; 100], acl, flags)), OK);
+    }
+    for path in ["/zookeeper/quota/q", "/zookeeper/quota/q/zookeeper_limits"] {
+        assert_eq!(world.create(path), OK);
+    }
+    let bytes = world.machine.state_bytes();
+    limit(&mut world, bytes, false);
+    world
+}
+
+#[test]
+fn alarm_rejects_every_kind_of_growth_alone_and_in_a_multi() {
+    let mut world = full();
+    let before = (world.machine.state_bytes(), world.machine.tree.digest);
+    for (op, body) in [
+        (ops::CREATE, create("/n", b"", ANYONE, 0)),
+        (ops::CREATE2, create("/n", b"", ANYONE, 3)),
+        (ops::CREATE_CONTAINER, create("/n", b"", ANYONE, 4)),
+        (ops::CREATE_TTL, create_ttl("/n", 5, 1000)),
+        (ops::CREATE_IF_NOT_EXISTS, create("/n", b"", ANYONE, 0)),
+        (ops::SET_DATA, set_data("/a", Some(&[1; 101]), -1)),
+    ] {
+        assert_eq!(world.send(op, &body), FULL, "{op}");
+        let same_size = (ops::SET_DATA, set_data("/b", Some(&[2; 100]), -1));
+        world.send(ops::MULTI, &framed(&[same_size, (op, body)]));
+    }
+    assert_eq!(world.send(ops::SET_ACL, &set_acl("/a", &[(31, "ip", "::1")], -1)), FULL);
+    assert_eq!((world.machine.state_bytes(), world.machine.tree.digest), before);
+    assert_eq!(world.machine.memory_rejections(), 13);
+}
+
+#[test]
+fn cleanup_works_far_above_the_limit_and_under_pressure() {
+    for (bytes, under_pressure) in [(1, false), (1 << 30, true)] {
+        let mut world = full();
+        limit(&mut world, bytes, under_pressure);
+        assert_eq!(world.send(ops::CLOSE_SESSION, &[]), OK);
+        world.session = world.open(1);
+        assert_eq!(world.set("/a", &[2; 100]), OK);
+        assert_eq!(world.send(ops::SET_ACL, &set_acl("/b", ANYONE, -1)), OK);
+        let smaller = (ops::CREATE, create("/c", b"", ANYONE, 0));
+        world.send(ops::MULTI, &framed(&[(ops::DELETE, versioned("/a", -1)), smaller]));
+        assert_eq!((world.delete("/c"), world.create("/c")), (OK, FULL));
+    }
+}
+
+#[test]
+fn deleting_data_or_raising_the_limit_ends_the_alarm() {
+    let mut world = full();
+    assert_eq!(world.delete("/a"), OK);
+    assert!(!world.machine.has_memory_alarm());
+    assert_eq!(world.set("/b", &[0; 1000]), OK, "one request may cross the limit");
+    assert_eq!(world.create("/n"), FULL);
+    limit(&mut world, 1 << 20, false);
+    assert_eq!(world.set("/b", &vec![0; 6 << 20]), FULL, "but not by much");
+    assert_eq!(world.create("/n"), OK);
+}
+
+#[test]
+fn restored_member_has_the_same_state_size_and_alarm() {
+    let mut world = full();
+    let too_large = (ops::CREATE, create("/c", &[0; 999], &[(31, "ip", "::1")], 0));
+    world.send(ops::MULTI, &framed(&[(ops::DELETE, versioned("/b", -1)), too_large]));
+    let (mut snapshot, mut restored) = (Vec::new(), Machine::new(5));
+    world.machine.snapshot_begin();
+    while world.machine.writing.is_some() {
+        world.machine.snapshot_next(1000, &mut snapshot);
+    }
+    restored.restore_begin();
+    assert_eq!(restored.restore_piece(&snapshot).and_then(|()| restored.restore_end()), Ok(()));
+    assert_eq!(restored.state_bytes(), world.machine.state_bytes());
+    world.machine = restored;
+    assert_eq!(world.create("/n"), FULL);
+}
+
+#[test]
+fn sessions_are_bounded_separately() {
+    let mut world = full();
+    let view = SessionView { timeout_ms: 5000, owner: (1, 1) };
+    for session in 1..SESSIONS_MIN {
+        world.machine.sessions.put_in(session as i64, view);
+    }
+    assert_eq!(world.send(ops::CREATE_SESSION, &5000_i32.to_be_bytes()), FULL);
+    assert_eq!(world.send(ops::CLOSE_SESSION, &[]), OK);
+    world.open(2);
+}
+
+#[test]
+fn state_size_tracks_allocated_memory_for_any_znode_size() {
+    for data_bytes in [0, 100, 260, 2100, 4100, 10_000] {
+        let mut world = World::new();
+        limit(&mut world, 1 << 20, false);
+        let body = create("/n", &vec![0; data_bytes], ANYONE, 2);
+        while world.send(ops::CREATE, &body) == OK {}
+        let allocated = world.machine.memory_bytes();
+        assert!((700_000..1_350_000).contains(&allocated), "{data_bytes}: {allocated}");
+    }
+}

@@ -1,0 +1,111 @@
+"""Replicates how much state each member can hold, and reports the resulting alarm.
+
+Every member sends its capacity to the leader, which writes the table of all capacities to the log when it changes.
+The state machine enforces the table (`engine/src/machine/capacity.rs`). Nothing here rejects a write, because a
+local decision would make members with different limits diverge.
+"""
+
+from dataclasses import dataclass
+from typing import Final, Literal
+
+from raftkeeper._engine import Engine
+from raftkeeper.raft import NO_MEMBER, MemberId, RaftCore, Role
+from raftkeeper.server.clock import Clock
+from raftkeeper.server.memory.budget import MIB, WARNING_PERCENT
+from raftkeeper.server.write_path.interfaces import Capacity, PeerLinks
+
+PRESSURE_EXPIRY_US: Final = 5_000_000
+"""Pressure is dropped after this long without a report, so that a crashed member does not block writes. Its
+capacity is kept: it must be able to hold the state when it returns."""
+
+PROPOSAL_RETRY_US: Final = 2_000_000
+"""A table that has not been applied after this long is proposed again. A full disk discards proposals."""
+
+
+@dataclass(frozen=True, slots=True)
+class AlarmStatus:
+    """The ensemble's memory state, as far as this member has applied the log."""
+
+    level: Literal["ok", "warning", "alarm"]
+    reason: str
+    state_bytes: int
+    state_limit_bytes: int
+    """0 until a leader has replicated the capacities."""
+
+
+class MemoryAlarm:
+    """The part of the driver that reports this member's capacity and, on the leader, replicates all of them."""
+
+    def __init__(
+        self, engine: Engine, core: RaftCore, links: PeerLinks, clock: Clock, capacity_bytes: int
+    ) -> None:
+        self.capacity_bytes = capacity_bytes
+        """The largest state size that this member can hold. 0 if it has no budget."""
+        self.under_pressure = False
+        self._engine = engine
+        self._core = core
+        self._links = links
+        self._clock = clock
+        self._term = 0
+        self._reports: dict[MemberId, tuple[int, bool, int]] = {}
+        """Capacity, pressure and time of each member's last report in `_term`."""
+        self._proposed: list[tuple[int, int, bool]] = []
+        self._retry_at_us = 0
+
+    def tick(self, *, is_current: bool) -> None:
+        """Report this member's capacity and, on the leader, propose the table if it has changed.
+
+        Args:
+            is_current: Whether the engine has caught up. During replay its table may be outdated.
+        """
+        core = self._core
+        if not self.capacity_bytes or core.leader_id == NO_MEMBER:
+            return
+        report = Capacity(core.term, self.capacity_bytes, self.under_pressure)
+        if core.role is not Role.LEADER:
+            self._links.send_capacity(core.leader_id, report)
+        elif is_current and core.term_at(self._engine.applied_index) == core.term:
+            self.on_report(core.config.member_id, report)
+            self._propose_if_changed()
+
+    def on_report(self, sender: MemberId, report: Capacity) -> None:
+        """Record a member's report, if this member is the leader of its term."""
+        term, capacity_bytes, under_pressure = report
+        if self._core.role is not Role.LEADER or term != self._core.term:
+            return
+        if term != self._term:
+            self._term, self._reports, self._proposed = term, {}, []
+        self._reports[sender] = (capacity_bytes, under_pressure, self._clock.now_us())
+
+    def _propose_if_changed(self) -> None:
+        now_us, applied = self._clock.now_us(), self._engine.capacities()
+        known = {member: (size, pressure, now_us) for member, size, pressure in applied}
+        known |= self._reports
+        members = sorted(known.keys() & self._core.membership.everyone)
+        self._reports = {member: known[member] for member in members}
+        table = [
+            (member, size, pressure and now_us - at_us < PRESSURE_EXPIRY_US)
+            for member, (size, pressure, at_us) in self._reports.items()
+        ]
+        if table != applied and (table != self._proposed or now_us >= self._retry_at_us):
+            self._proposed, self._retry_at_us = table, now_us + PROPOSAL_RETRY_US
+            self._engine.propose_capacities(table)
+
+
+def read_alarm(engine: Engine) -> AlarmStatus:
+    """Return the alarm level and a sentence that names the member responsible for it."""
+    (size, _), capacities = engine.state_size(), engine.capacities()
+    if not capacities:
+        return AlarmStatus("ok", "no limit has been replicated yet", size, 0)
+    smallest, limit, _ = min(capacities, key=lambda row: row[1])
+    # The reason omits the current size: it ends up in a cluster condition, which should not change with every write.
+    capacity = f"the {limit / MIB:.0f} MiB that member {smallest} can hold"
+    if size >= limit:
+        return AlarmStatus("alarm", f"the state has reached {capacity}", size, limit)
+    if pressured := [member for member, _, pressure in capacities if pressure]:
+        return AlarmStatus("alarm", f"member {pressured[0]} is almost out of memory", size, limit)
+    if size * 100 >= limit * WARNING_PERCENT:
+        return AlarmStatus(
+            "warning", f"the state exceeds {WARNING_PERCENT}% of {capacity}", size, limit
+        )
+    return AlarmStatus("ok", f"the state is below {WARNING_PERCENT}% of {capacity}", size, limit)

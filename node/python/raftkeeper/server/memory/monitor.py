@@ -1,0 +1,131 @@
+"""Measures the running node, compacts its store, and returns free memory to the operating system.
+
+The state size is an estimate, and other processes may share the cgroup. Measured use is therefore the backstop: near
+the limit, this member reports memory pressure, which raises the alarm regardless of the state size.
+"""
+
+import asyncio
+from collections.abc import Callable
+from dataclasses import replace
+from typing import Final
+
+from raftkeeper._engine import Engine
+from raftkeeper.server.clock import Clock
+from raftkeeper.server.logs import get_logger
+from raftkeeper.server.memory import system
+from raftkeeper.server.memory.alarm import MemoryAlarm, read_alarm
+from raftkeeper.server.memory.budget import MIB, PRESSURE_PERCENT, RELIEF_PERCENT, MemoryBudget
+
+log = get_logger(__name__)
+
+SAMPLE_INTERVAL_S: Final = 0.25
+"""Equal to the interval at which members report their capacity."""
+
+COMPACTION_PAUSE_S: Final = 0.002
+"""Pause after each slice of about a millisecond, so that client threads get the engine's lock."""
+
+RELEASE_STEP_BYTES: Final = 8 * MIB
+"""Memory is released whenever the tree has shrunk by this much. The allocator is locked meanwhile, for a time that
+grows with the amount."""
+
+RELEASE_INTERVAL_US: Final = 10_000_000
+"""Memory is also released periodically, for freed buffers and watches."""
+
+ADVICE: Final = (
+    "raise the memory limit (resources.limits.memory or memory.limit_bytes), or delete znodes"
+)
+
+
+class MemoryMonitor:
+    """Tracks the limit and the measured memory use of one node."""
+
+    def __init__(self, budget: MemoryBudget, configured_bytes: int, clock: Clock) -> None:
+        self._limit_files = system.find_cgroup_limit_files()
+        self.budget = budget
+        self.limit = system.read_limit(configured_bytes, self._limit_files)
+        self.used_bytes = 0
+        self.under_pressure = False
+        self._configured_bytes = configured_bytes
+        self._clock = clock
+        self._level = "ok"
+        self._tree_peak_bytes = 0
+        self._release_at_us = 0
+
+    def log_budget(self) -> None:
+        """Log the limit and its shares, and warn if they do not fit."""
+        budget = self.budget
+        log.info(
+            "memory.budget",
+            source=self.limit.source,
+            limit_bytes=budget.limit_bytes,
+            state_bytes=budget.state_bytes,
+            clients_bytes=budget.clients_bytes,
+        )
+        if budget.is_overcommitted:
+            log.warning(
+                "memory.overcommitted",
+                reason=f"a limit of {budget.limit_bytes // MIB} MiB is too small for the node and "
+                f"{budget.clients_bytes // MIB} MiB of client buffers",
+                hint="raise the memory limit or lower client.held_bytes_max",
+            )
+
+    async def run(
+        self, engine: Engine, alarm: MemoryAlarm, on_fatal: Callable[[BaseException], None]
+    ) -> None:
+        """Measure and compact until cancelled. An unexpected error is passed to `on_fatal`."""
+        sample_at_us = 0
+        try:
+            while True:
+                is_compacting = engine.compact()
+                if self._is_release_due(engine.state_size()[1]):
+                    system.release_free_memory()
+                if not is_compacting or self._clock.now_us() >= sample_at_us:
+                    sample_at_us = self._clock.now_us() + int(SAMPLE_INTERVAL_S * 1_000_000)
+                    self._sample()
+                    alarm.capacity_bytes = self.budget.state_bytes
+                    alarm.under_pressure = self.under_pressure
+                    self._log_level(engine)
+                await asyncio.sleep(COMPACTION_PAUSE_S if is_compacting else SAMPLE_INTERVAL_S)
+        except Exception as error:  # noqa: BLE001  the top frame of a task
+            on_fatal(error)
+
+    def record(self, limit: system.MemoryLimit, used_bytes: int) -> None:
+        """Update the capacity and the pressure from one measurement."""
+        self.limit, self.used_bytes = limit, used_bytes
+        if limit.limit_bytes != self.budget.limit_bytes:
+            # The container was resized in place. Buffers keep their sizes until a restart.
+            self.budget = replace(self.budget, limit_bytes=limit.limit_bytes)
+            self.log_budget()
+        percent = RELIEF_PERCENT if self.under_pressure else PRESSURE_PERCENT
+        self.under_pressure = used_bytes * 100 >= limit.limit_bytes * percent
+
+    def _sample(self) -> None:
+        if self.used_bytes * 100 >= self.limit.limit_bytes * RELIEF_PERCENT:
+            system.release_free_memory()  # free pages must not cause or prolong the alarm
+        try:
+            limit = system.read_limit(self._configured_bytes, self._limit_files)
+            cgroup_bytes = system.read_cgroup_bytes(limit.cgroup) if limit.cgroup else 0
+            self.record(limit, cgroup_bytes or system.read_process_bytes())
+        except OSError as error:
+            log.warning("memory.not_measured", reason=str(error), effect="using the last value")
+
+    def _is_release_due(self, tree_bytes: int) -> bool:
+        now_us = self._clock.now_us()
+        self._tree_peak_bytes = max(self._tree_peak_bytes, tree_bytes)
+        if self._tree_peak_bytes - tree_bytes < RELEASE_STEP_BYTES and now_us < self._release_at_us:
+            return False
+        self._tree_peak_bytes, self._release_at_us = tree_bytes, now_us + RELEASE_INTERVAL_US
+        return True
+
+    def _log_level(self, engine: Engine) -> None:
+        status = read_alarm(engine)
+        if status.level == self._level:
+            return
+        self._level = status.level
+        if status.level == "alarm":
+            effect = "writes that grow the state are rejected"
+            log.error("memory.alarm", reason=status.reason, effect=effect, hint=ADVICE)
+        elif status.level == "warning":
+            log.warning("memory.nearly_full", reason=status.reason, hint=ADVICE)
+        else:
+            log.info("memory.sufficient", reason=status.reason)

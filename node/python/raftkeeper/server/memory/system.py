@@ -1,0 +1,106 @@
+"""Reads the memory limit and usage from Linux, and returns free memory to it. Makes no decisions."""
+
+import ctypes
+import os
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path, PurePosixPath
+
+ROOT = Path("/")
+SETTING = "memory.limit_bytes"
+
+_PAGE_BYTES = os.sysconf("SC_PAGE_SIZE")
+_LIMIT_FILES = {"cgroup": ("memory.limit_in_bytes",), "cgroup2": ("memory.max", "memory.high")}
+"""By file system type. Above memory.high the kernel throttles a process so much that it misses heartbeats."""
+
+_UNRECLAIMABLE_V1 = ("total_rss", "total_shmem")
+_UNRECLAIMABLE_V2 = ("anon", "shmem", "sock", "slab_unreclaimable", "kernel_stack", "pagetables")
+"""Fields of memory.stat. The page cache is excluded: the log fills it, and the kernel evicts it on demand."""
+
+_MALLOC_TRIM = getattr(ctypes.CDLL(None), "malloc_trim", None)
+
+
+@dataclass(frozen=True, slots=True)
+class MemoryLimit:
+    """A memory limit and its origin."""
+
+    limit_bytes: int
+    source: str
+    """The setting, the path of a cgroup file, or "physical memory"."""
+    cgroup: Path | None = None
+    """Directory of the cgroup that imposes the limit, if one does."""
+
+
+def find_cgroup_limit_files(root: Path = ROOT) -> list[Path]:
+    """Return the limit files of this process's memory cgroup and its visible ancestors, outermost first."""
+    own: dict[str, PurePosixPath] = {}
+    for line in _read(root / "proc/self/cgroup").splitlines():
+        _, controllers, path = line.split(":", 2)
+        if not controllers or "memory" in controllers.split(","):
+            own["cgroup" if controllers else "cgroup2"] = PurePosixPath(path)
+    files: list[Path] = []
+    for line in _read(root / "proc/self/mountinfo").splitlines():
+        mount, _, file_system = (part.split(" ") for part in line.partition(" - "))
+        kind, options = file_system[0], file_system[-1].split(",")
+        if kind not in own or (kind == "cgroup" and "memory" not in options):
+            continue
+        # A container usually mounts its own cgroup, while /proc/self/cgroup may show the path on the host.
+        is_inside = own[kind].is_relative_to(mount[3]) and ".." not in own[kind].parts
+        parts = own[kind].relative_to(mount[3]).parts if is_inside else ()
+        for depth in range(len(parts) + 1):
+            directory = root.joinpath(mount[4].lstrip("/"), *parts[:depth])
+            files += [directory / name for name in _LIMIT_FILES[kind]]
+    return [file for file in files if _read(file)]
+
+
+def read_limit(configured_bytes: int, limit_files: list[Path]) -> MemoryLimit:
+    """Return the configured limit or, if that is 0, the smallest of the cgroup limits and physical memory.
+
+    Raises:
+        OSError: A file could not be read for a temporary reason, such as a lack of file descriptors.
+    """
+    if configured_bytes:
+        return MemoryLimit(configured_bytes, SETTING)
+    return min(_read_limits(limit_files), key=lambda limit: limit.limit_bytes)
+
+
+def read_process_bytes() -> int:
+    """Return the anonymous resident memory of this process."""
+    _, resident, shared, *_ = Path("/proc/self/statm").read_bytes().split()
+    return (int(resident) - int(shared)) * _PAGE_BYTES
+
+
+def read_cgroup_bytes(cgroup: Path) -> int:
+    """Return the memory of all processes in a cgroup that the kernel cannot reclaim, or 0 if unknown."""
+    stat = _read_stat(cgroup)
+    names = _UNRECLAIMABLE_V2 if "anon" in stat else _UNRECLAIMABLE_V1
+    return sum(stat.get(name, 0) for name in names)
+
+
+def release_free_memory() -> None:
+    """Return the allocator's free pages to the operating system. Only glibc needs and supports this."""
+    if _MALLOC_TRIM is not None:
+        _MALLOC_TRIM(ctypes.c_size_t(0))
+
+
+def _read_limits(limit_files: list[Path]) -> Iterator[MemoryLimit]:
+    yield MemoryLimit(os.sysconf("SC_PHYS_PAGES") * _PAGE_BYTES, "physical memory")
+    for file in limit_files:
+        if (text := _read(file).strip()).isdecimal():
+            yield MemoryLimit(int(text), str(file), file.parent)
+    # Version 1 also reports the limit of ancestors that are not mounted.
+    for cgroup in [file.parent for file in limit_files if file.name in _LIMIT_FILES["cgroup"]][-1:]:
+        if inherited := _read_stat(cgroup).get("hierarchical_memory_limit"):
+            yield MemoryLimit(inherited, str(cgroup / "memory.stat"), cgroup)
+
+
+def _read_stat(cgroup: Path) -> dict[str, int]:
+    fields = (line.partition(" ") for line in _read(cgroup / "memory.stat").splitlines())
+    return {name: int(value) for name, _, value in fields if value.isdecimal()}
+
+
+def _read(file: Path) -> str:
+    try:
+        return os.fsdecode(file.read_bytes())
+    except (FileNotFoundError, PermissionError):
+        return ""

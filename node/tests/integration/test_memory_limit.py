@@ -1,0 +1,66 @@
+"""A real ensemble stays within its memory limit while a client fills it."""
+
+import os
+import re
+from pathlib import Path
+
+import pytest
+from kazoo.client import KazooClient
+from kazoo.exceptions import SystemZookeeperError
+from tests.integration.ensemble_process import EnsembleProcess, four_letter, wait_until
+from tests.integration.node_process import NodeProcess
+
+LIMIT_BYTES = 128 << 20
+
+
+def metric(node: NodeProcess, name: str) -> int:
+    found = re.search(rf"^zk_{name}\t(\d+)", four_letter(node.port, b"mntr"), re.MULTILINE)
+    return int(found[1]) if found else -1
+
+
+def fill(client: KazooClient) -> None:
+    data = os.urandom(3_000)
+    for _ in range(LIMIT_BYTES // (100 * len(data))):
+        for reply in [client.create_async("/fill/n", data, sequence=True) for _ in range(100)]:
+            reply.get()
+
+
+@pytest.mark.slow
+def test_full_ensemble_rejects_growth_and_recovers_after_deletes(tmp_path: Path) -> None:
+    """The alarm survives a restart, and scattered deletes return memory to the operating system."""
+    with EnsembleProcess(
+        tmp_path, memory_limit_bytes=LIMIT_BYTES, ensemble_election_ticks=100
+    ) as ensemble:
+        number = ensemble.leader()
+        leader, follower = ensemble.nodes[number], ensemble.nodes[number % 3 + 1]
+        client = KazooClient(ensemble.hosts(number), timeout=40)
+        client.start(60)
+        try:
+            client.create("/fill")
+            with pytest.raises(SystemZookeeperError):
+                fill(client)
+            full_bytes = metric(leader, "resident_memory_bytes")
+            assert 0 < full_bytes < LIMIT_BYTES
+            follower.kill()
+            follower.launch()
+            wait_until(follower.serves, "the follower serves again")
+            assert metric(follower, "memory_alarm") == 1
+            wait_until(
+                lambda: any(line["event"] == "memory.alarm" for line in leader.lines()),
+                "the alarm is logged",
+            )
+
+            client.restart()
+            names = sorted(client.get_children("/fill"))
+            for reply in [
+                client.delete_async(f"/fill/{name}") for name in names if name[-1] != "0"
+            ]:
+                reply.get()
+            client.create("/again")
+            target = full_bytes - metric(leader, "state_limit_bytes") // 2
+            wait_until(
+                lambda: 0 < metric(leader, "resident_memory_bytes") < target, "memory is released"
+            )
+        finally:
+            client.stop()
+            client.close()

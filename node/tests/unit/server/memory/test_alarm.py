@@ -1,0 +1,100 @@
+"""Three members with different capacities, in simulated time."""
+
+from collections.abc import Iterator
+
+import pytest
+
+from raftkeeper.raft import Remove
+from raftkeeper.server.memory.alarm import read_alarm
+from raftkeeper.testing import client_wire as wire
+from raftkeeper.testing.memory_nodes import TICK_US, Nodes, running_nodes
+
+REJECTED = -1
+
+
+@pytest.fixture
+def nodes() -> Iterator[Nodes]:
+    """Member 1 leads, and member 3 is the smallest."""
+    with running_nodes(3) as running:
+        for node, capacity in zip(running.all, (900_000, 500_000, 100_000), strict=True):
+            node.driver.memory_alarm.capacity_bytes = capacity
+        run(running)
+        yield running
+
+
+def run(nodes: Nodes, ticks: int = 10) -> None:
+    for _ in range(ticks):
+        for node in nodes.all:
+            node.clock.us += TICK_US
+            node.loop.pass_time()
+        nodes.settle()
+
+
+def write(nodes: Nodes, op: int, bodies: list[bytes]) -> list[int]:
+    """Pipeline requests in a new session on member 1, and return the error codes received so far."""
+    node = nodes.leader
+    conn = node.connect()
+    run(nodes, 3)
+    node.answers.clear()
+    node.feed(conn, b"".join(wire.request(xid, op, body) for xid, body in enumerate(bodies, 1)))
+    run(nodes)
+    return [reply.error for reply in wire.parse_replies(b"".join(node.answers))]
+
+
+def create(nodes: Nodes, numbers: range) -> list[int]:
+    return write(nodes, wire.CREATE, [wire.create_body(f"/{n}", bytes(10_000)) for n in numbers])
+
+
+def levels(nodes: Nodes) -> set[str]:
+    return {read_alarm(node.engine).level for node in nodes.all if not node.driver.stopped}
+
+
+def test_all_members_stop_a_pipeline_at_the_smallest_capacity(nodes: Nodes) -> None:
+    """The warning comes first, the writer cannot overshoot, and a delete ends the alarm."""
+    assert create(nodes, range(8)) == [0] * 8
+    assert levels(nodes) == {"warning"}
+    assert create(nodes, range(8, 20)) == [0] * 2 + [REJECTED] * 10
+    assert levels(nodes) == {"alarm"}
+    assert write(nodes, wire.DELETE, [wire.delete_body("/0")]) == [0]
+    assert create(nodes, range(1)) == [0]
+    assert len({node.engine.digest() for node in nodes.all}) == 1
+
+
+def test_capacity_of_a_stopped_member_holds_until_it_is_removed(nodes: Nodes) -> None:
+    """Even a new leader that never received its report respects it."""
+    create(nodes, range(11))
+    nodes.all[2].driver.stop()
+    nodes.leader.core.transfer(2)
+    run(nodes, 60)
+    core = nodes.all[1].core
+    assert (core.leader_id, levels(nodes)) == (2, {"alarm"})
+    core.change(Remove(3), core.config_index)
+    run(nodes)
+    assert levels(nodes) == {"ok"}
+
+
+def test_pressure_raises_the_alarm_until_its_member_stops(nodes: Nodes) -> None:
+    """An unchanged table is not written to the log again."""
+    nodes.all[1].driver.memory_alarm.under_pressure = True
+    run(nodes)
+    assert create(nodes, range(1)) == [REJECTED]
+    index = nodes.leader.core.last_index
+    run(nodes, 60)
+    assert nodes.leader.core.last_index == index
+    nodes.all[1].driver.stop()
+    run(nodes, 60)
+    assert create(nodes, range(1)) == [0]
+
+
+def test_writes_wait_for_a_snapshot_that_falls_behind(nodes: Nodes) -> None:
+    """Rewriting every znode during a snapshot does not copy the tree."""
+    create(nodes, range(9))
+    engine = nodes.leader.engine
+    engine.limit_snapshot_backlog(25_000)
+    engine.snapshot_begin()
+    sets = [wire.set_body(f"/{n}", b"x") for n in range(9)]
+    assert write(nodes, wire.SET_DATA, sets) == [0] * 3
+    while engine.snapshot_next(100_000):
+        pass
+    run(nodes)
+    assert len(wire.parse_replies(b"".join(nodes.leader.answers))) == 9
