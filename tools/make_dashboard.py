@@ -106,8 +106,21 @@ ROWS: dict[str, tuple[Panel, ...]] = {
             (
                 (f"resident_memory_bytes{NODE}", "process {{pod}}"),
                 (f"memory_bytes{NODE}", "tables {{pod}}"),
+                (f"memory_limit_bytes{NODE}", "limit {{pod}}"),
             ),
             "bytes",
+        ),
+        Panel(
+            "State size and capacity",
+            (
+                (f"max(state_bytes{NODE})", "state"),
+                (f"state_capacity_bytes{NODE}", "capacity {{pod}}"),
+            ),
+            "bytes",
+        ),
+        Panel(
+            "Memory alarm",
+            ((f"max(memory_alarm{NODE})", "alarm"), (f"memory_pressure{NODE}", "pressure {{pod}}")),
         ),
         Panel(
             "Late ticks of the event loop",

@@ -54,6 +54,14 @@ def test_followers_go_first() -> None:
     assert decide(rolling()).action == EvictPod("x-2", "uid-x-2")
 
 
+def test_memory_alarm_does_not_block_a_rollout() -> None:
+    """A larger memory limit can only reach the pods through a rollout."""
+    state = rolling()
+    for pod in state.pods:
+        state = change_node(state, pod.name, memory_level="alarm")
+    assert decide(state).action == EvictPod("x-2", "uid-x-2")
+
+
 def test_zones_are_done_one_after_the_other() -> None:
     """All pods of a zone are restarted before those of the next zone."""
     base = well(replicas=5, zones=("a", "b", "c"))

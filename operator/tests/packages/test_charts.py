@@ -157,7 +157,16 @@ def test_every_metric_in_alerts_and_dashboard_exists() -> None:
     known = set(re.findall(r'"([a-z][a-z0-9_]{2,})"', sources))
     known |= {family.name for family in Metrics("0").registry.collect()}
     known |= {"up", "kubelet_volume_stats_available_bytes", "kubelet_volume_stats_capacity_bytes"}
-    known |= {"max", "sum", "rate", "changes", "absent", "unless", "histogram_quantile"}
+    known |= {
+        "max",
+        "sum",
+        "rate",
+        "changes",
+        "absent",
+        "max_over_time",
+        "unless",
+        "histogram_quantile",
+    }
     missing = {
         word
         for word in words

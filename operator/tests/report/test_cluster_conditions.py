@@ -32,6 +32,7 @@ from tests.decide.states import (
 
 from raftkeeper_operator.api.conditions import REASONS, ConditionType, Reason
 from raftkeeper_operator.decide.rules import decide
+from raftkeeper_operator.observe.members import read_status
 from raftkeeper_operator.observe.observed_state import Certificate, DisruptionBudget, ObservedState
 from raftkeeper_operator.report.cluster_conditions import judge
 from raftkeeper_operator.report.verdict import merge_conditions
@@ -163,6 +164,15 @@ CASES: list[tuple[str, ObservedState, str, str]] = [
         "ZonesBalanced",
     ),
     ("ZoneFaultTolerant", change_ensemble(ZONED, is_joint=True), "Unknown", "ChangeInProgress"),
+    ("MemoryHealthy", well(), "True", "MemorySufficient"),
+    (
+        "MemoryHealthy",
+        change_node(well(), "x-0", memory_level="warning"),
+        "False",
+        "MemoryNearlyFull",
+    ),
+    ("MemoryHealthy", change_node(well(), "x-0", memory_level="alarm"), "False", "MemoryAlarm"),
+    ("MemoryHealthy", leaderless(well()), "Unknown", "NoLeader"),
     ("StorageHealthy", well(), "True", "VolumesHealthy"),
     ("StorageHealthy", leaderless(well()), "True", "VolumesHealthy"),
     ("StorageHealthy", change_node(well(), "x-1", damage="bad CRC"), "False", "VolumeLost"),
@@ -318,3 +328,13 @@ def test_waking_is_a_transition() -> None:
     asleep = merge_conditions([], [("Ready", "False", "Hibernated", "m")], 1, 0)
     woken = merge_conditions(asleep, [("Ready", "False", "NoLeader", "n")], 1, 60_000)
     assert woken[0]["lastTransitionTime"] == "1970-01-01T00:01:00Z"
+
+
+def test_memory_alarm_names_the_field_to_change() -> None:
+    """The message combines the reason from the leader's status with the remedy."""
+    node = read_status(
+        {"identity": {"member_id": 1}, "memory": {"level": "alarm", "reason": "it is full"}}
+    )
+    state = change_pod(well(), "x-0", node=node)
+    messages = {kind: message for kind, _, _, message in judge(state, decide(well()))[1]}
+    assert "it is full: raise spec.resources.limits.memory" in messages["MemoryHealthy"]

@@ -24,6 +24,7 @@ class ConditionType(StrEnum):
     DISRUPTION_ALLOWED = "DisruptionAllowed"
     ZONE_FAULT_TOLERANT = "ZoneFaultTolerant"
     STORAGE_HEALTHY = "StorageHealthy"
+    MEMORY_HEALTHY = "MemoryHealthy"
     CERTIFICATES_VALID = "CertificatesValid"
     SPEC_ACCEPTED = "SpecAccepted"
     BACKUP_HEALTHY = "BackupHealthy"
@@ -121,6 +122,13 @@ class Reason(StrEnum):
     """A member refuses writes because its volume is full."""
     STATE_DIVERGED = "StateDiverged"
     """A member's state was different from the others'. It serves again after it has loaded a snapshot."""
+    # MemoryHealthy
+    MEMORY_SUFFICIENT = "MemorySufficient"
+    """The data is below 80% of what the members can hold in memory."""
+    MEMORY_NEARLY_FULL = "MemoryNearlyFull"
+    """The data exceeds 80% of what the members can hold in memory."""
+    MEMORY_ALARM = "MemoryAlarm"
+    """Memory is exhausted, and writes that add data are rejected."""
     # CertificatesValid
     CERTIFICATES_CURRENT = "CertificatesCurrent"
     """All certificates are valid for a while."""
@@ -214,6 +222,7 @@ REASONS: Final[dict[ConditionType, tuple[Reason, ...]]] = {
         R.WRITES_REFUSED,
         R.STATE_DIVERGED,
     ),
+    C.MEMORY_HEALTHY: (R.MEMORY_SUFFICIENT, R.MEMORY_NEARLY_FULL, R.MEMORY_ALARM),
     C.CERTIFICATES_VALID: (
         R.CERTIFICATES_CURRENT,
         R.RENEWAL_DUE,

@@ -73,6 +73,24 @@ ALERTS: Final = (
         "volume-nearly-full",
     ),
     Alert(
+        "RaftKeeperMemoryNearlyFull",
+        "max(state_bytes{SERIES} / (state_limit_bytes{SERIES} > 0)) > 0.8"
+        " or max(memory_used_bytes{SERIES} / memory_limit_bytes{SERIES}) > 0.8",
+        "1m",
+        "warning",
+        "{CLUSTER} uses over 80% of its memory budget: raise resources.limits.memory, or delete znodes",
+        "memory-nearly-full",
+    ),
+    Alert(
+        "RaftKeeperMemoryAlarm",
+        # At the limit, every delete clears the alarm until the next create.
+        "max(max_over_time(memory_alarm{SERIES}[2m])) == 1",
+        "0m",
+        "critical",
+        "{CLUSTER} rejects writes that add data: raise resources.limits.memory, or delete znodes",
+        "memory-alarm",
+    ),
+    Alert(
         "RaftKeeperSlowFsync",
         "histogram_quantile(0.99, sum by (le, pod)"
         " (rate(log_fsync_seconds_bucket{SERIES}[5m]))) > 0.2",

@@ -104,6 +104,9 @@ class NodeStatus:
     writes_refused: str = ""
     """Why it accepts no writes (a full disk)."""
     diverged: str = ""
+    memory_level: str = ""
+    """The ensemble's memory state as this member has applied it: ok, warning or alarm."""
+    memory_reason: str = ""
     free_bytes: int = -1
     """Free space in its data folder; -1 when not known."""
     log_free_bytes: int = -1

@@ -77,6 +77,8 @@ def read_status(answer: Mapping[str, Any]) -> NodeStatus:
         damage=text("damage"),
         writes_refused=str(part(answer, "disk", "writes_refused") or ""),
         diverged=text("diverged"),
+        memory_level=str(part(answer, "memory", "level") or ""),
+        memory_reason=str(part(answer, "memory", "reason") or ""),
         free_bytes=-1 if free is None else int(free),
         log_free_bytes=-1 if log_free is None else int(log_free),
         clients=number("clients"),

@@ -124,6 +124,23 @@ def _ready(facts: Facts, plan: Plan) -> Verdict:
     return no(C.READY, R.NO_LEADER, lines)
 
 
+def _memory_healthy(facts: Facts) -> Verdict:
+    """Report the replicated memory alarm as the leader sees it. It never blocks a rollout, which is its remedy."""
+    ensemble = facts.state.ensemble
+    nodes = {pod.node.member_id: pod.node for pod in facts.state.pods if pod.node is not None}
+    leader = nodes.get(ensemble.leader_id) if ensemble is not None else None
+    if leader is None:
+        return unknown(C.MEMORY_HEALTHY, facts)
+    message = f"{leader.memory_reason}: raise spec.resources.limits.memory, or delete znodes"
+    if leader.memory_level == "alarm":
+        return no(
+            C.MEMORY_HEALTHY, R.MEMORY_ALARM, f"writes that add data are rejected because {message}"
+        )
+    if leader.memory_level == "warning":
+        return no(C.MEMORY_HEALTHY, R.MEMORY_NEARLY_FULL, message)
+    return yes(C.MEMORY_HEALTHY, R.MEMORY_SUFFICIENT, "the data fits in the memory of every member")
+
+
 def _progressing(facts: Facts, plan: Plan) -> Verdict:
     if facts.desired.paused:
         return no(C.PROGRESSING, R.PAUSED, plan.message)
@@ -311,6 +328,7 @@ UNSEEN = (
     C.DISRUPTION_ALLOWED,
     C.ZONE_FAULT_TOLERANT,
     C.STORAGE_HEALTHY,
+    C.MEMORY_HEALTHY,
     C.CERTIFICATES_VALID,
     C.RECOVERY_REQUIRED,
 )
@@ -322,6 +340,7 @@ JUDGES: tuple[Judge, ...] = (
     _disruption,
     _zones,
     judge_storage,
+    _memory_healthy,
     _certificates,
     _recovery,
 )

@@ -364,6 +364,27 @@ spec:
       annotations:
         summary: volume {{ $labels.persistentvolumeclaim }} of default/zoo is more than 85 % full
         runbook: docs/runbook/volume-nearly-full.md
+    - alert: RaftKeeperMemoryNearlyFull
+      expr: max(state_bytes{namespace="default",raftkeeper_cluster="zoo"} / (state_limit_bytes{namespace="default",raftkeeper_cluster="zoo"}
+        > 0)) > 0.8 or max(memory_used_bytes{namespace="default",raftkeeper_cluster="zoo"} / memory_limit_bytes{namespace="default",raftkeeper_cluster="zoo"})
+        > 0.8
+      for: 1m
+      labels:
+        severity: warning
+        raftkeeper_cluster: zoo
+      annotations:
+        summary: 'default/zoo uses over 80% of its memory budget: raise resources.limits.memory, or delete
+          znodes'
+        runbook: docs/runbook/memory-nearly-full.md
+    - alert: RaftKeeperMemoryAlarm
+      expr: max(max_over_time(memory_alarm{namespace="default",raftkeeper_cluster="zoo"}[2m])) == 1
+      for: 0m
+      labels:
+        severity: critical
+        raftkeeper_cluster: zoo
+      annotations:
+        summary: 'default/zoo rejects writes that add data: raise resources.limits.memory, or delete znodes'
+        runbook: docs/runbook/memory-alarm.md
     - alert: RaftKeeperSlowFsync
       expr: histogram_quantile(0.99, sum by (le, pod) (rate(log_fsync_seconds_bucket{namespace="default",raftkeeper_cluster="zoo"}[5m])))
         > 0.2
