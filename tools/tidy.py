@@ -55,9 +55,13 @@ def code_lines(path: Path) -> int:
     lines = lines_of(path)
     if path.suffix == ".pyi":
         texts = [
-            node for node in ast.walk(ast.parse("\n".join(lines))) if isinstance(node, ast.Expr)
+            node
+            for node in ast.walk(ast.parse("\n".join(lines)))
+            if isinstance(node, ast.Expr) and ast.unparse(node) != "..."
         ]
-        return len(lines) - sum((text.end_lineno or text.lineno) - text.lineno for text in texts)
+        return len(lines) - sum(
+            (text.end_lineno or text.lineno) - text.lineno + 1 for text in texts
+        )
     if path.suffix == ".rs" and "#[cfg(test)]" in lines:
         at = lines.index("#[cfg(test)]")
         if any(line.startswith("mod tests {") for line in lines[at : at + 3]):
