@@ -23,6 +23,7 @@ from .faults import FAULTS, Fault, Stage
 from .judge import DataFault, judge
 from .kazoo_load import KazooLoad
 from .lab import Lab
+from .lease_probe import LeaseChecker, probe
 from .load import CLIENT_PORT, STALL_S, TIMEOUT_MS, Client, lay_out
 from .node import NodeError
 from .requests import Requests
@@ -131,11 +132,17 @@ class Run:
             for _ in range(CLIENTS)
         ]
         loads = [asyncio.create_task(client.run()) for client in self._clients]
+        leases = LeaseChecker()
+        probes = [asyncio.create_task(probe(leases, slot, ensemble.addresses)) for slot in SLOTS]
         try:
-            await self._break(ensemble, loads)
+            await self._break(ensemble, loads + probes)
         except (NotWellError, NodeError) as error:
             self._wrong.append(str(error))
             self._say(f"WRONG: {error}")
+        for task in probes:
+            task.cancel()
+        self._say(f"lease probes: {len(leases.gone_us)} session expiries checked")
+        self._wrong += leases.violations.values()
         self.board.load_ended_s = int(self.board.elapsed_s())
         for client in self._clients:
             client.stop()

@@ -1,0 +1,24 @@
+"""The fault suite's lease checker reports a response to an expired session, and nothing else."""
+
+import pytest
+from tests.faults.ensemble.lease_probe import LeaseChecker
+
+
+@pytest.mark.parametrize(
+    ("seen", "seen_zxid", "sent_us", "violations"),
+    [
+        pytest.param([], 6, 21, ["holder"], id="request after the expiry"),
+        pytest.param([], 6, 19, [], id="response in flight during the expiry"),
+        pytest.param([], 4, 21, [], id="observer has not applied the create"),
+        pytest.param(["holder"], 6, 21, [], id="session is alive"),
+    ],
+)
+def test_response_to_an_expired_session_is_reported(
+    seen: list[str], seen_zxid: int, sent_us: int, violations: list[str]
+) -> None:
+    """The holder's own member is stale, and still shows its znode."""
+    checker = LeaseChecker()
+    checker.created("holder", zxid=5)
+    checker.listed("observer", seen, zxid=seen_zxid, sent_us=10, received_us=20)
+    checker.listed("holder", ["holder"], zxid=5, sent_us=sent_us, received_us=30)
+    assert list(checker.violations) == violations
