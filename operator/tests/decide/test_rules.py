@@ -3,6 +3,7 @@
 from dataclasses import replace
 
 from tests.decide.states import OPEN, break_pod, change_pod, empty, leaderless, want, well
+from tests.decide.test_rollout import rolling
 
 from raftkeeper_operator.decide.plan import (
     ApplyObject,
@@ -23,6 +24,15 @@ def test_nothing_to_do_is_said_so() -> None:
 def test_settled_in_zones_too() -> None:
     """The same holds with a StatefulSet for each zone."""
     assert decide(well(replicas=5, zones=("a", "b", "c"))).reason == "Reconciled"
+
+
+def test_shared_storage_stall_restarts_no_pod() -> None:
+    """All members run and none is ready, with a leader or without, even during a rollout."""
+    state = well()
+    for pod in state.pods:
+        state = change_pod(state, pod.name, ready=False, unready_since_ms=1)
+    for stalled in (state, leaderless(state), rolling(base=state)):
+        assert decide(stalled).name not in {"DeletePod", "EvictPod"}
 
 
 def test_paused_cluster_is_not_touched() -> None:
