@@ -153,6 +153,7 @@ impl ClientServer {
         out.set_item("silent_expired", metrics.silent_expired.load(Relaxed))?;
         out.set_item("handshakes", metrics.handshakes.load(Relaxed))?;
         out.set_item("handshakes_failed", metrics.handshakes_failed.load(Relaxed))?;
+        out.set_item("evicted", metrics.evicted.load(Relaxed))?;
         out.set_item("handshakes_waited", metrics.handshakes_waited.load(Relaxed))?;
         out.set_item("engine_lock_wait_us", lock_wait_us)?;
         Ok(out)

@@ -121,10 +121,6 @@ impl Engine {
         PyBytes::new(py, &output)
     }
 
-    fn unsent(&mut self, conn: u64, count: usize) {
-        self.with(|front| front.unsent(conn, count));
-    }
-
     fn touch(&mut self, conn: u64) {
         self.with(|front| front.touch(conn));
     }

@@ -1,8 +1,7 @@
 //! Accepts connections, and gives each to the I/O thread that has the fewest.
 //!
-//! The first I/O thread does this beside its own work. A TLS client that says nothing, or garbage, holds one place
-//! among the handshakes until its time is up. When all places are taken, nobody is accepted over TLS until one is free:
-//! the kernel keeps those who knock, so a fleet that reconnects at once gets in by and by.
+//! The first I/O thread does this beside its own work. It never stops accepting: in the kernel's queue, clients
+//! would wait behind whichever address opens the most sockets.
 
 use std::io::{self, ErrorKind};
 use std::net::{SocketAddr, TcpListener as BoundListener};
@@ -13,14 +12,17 @@ use mio::net::{TcpListener, TcpStream};
 use mio::{Interest, Registry, Token};
 use socket2::SockRef;
 
-use crate::limits::{ACCEPT_RETRY, ACCEPTS_MAX, HANDSHAKES_MAX, KERNEL_UNSENT_BYTES};
+use crate::connection_limits::Admitted;
+use crate::limits::{ACCEPT_RETRY, ACCEPTS_MAX, KERNEL_UNSENT_BYTES};
 use crate::notices::Notice;
+use crate::served::Mail;
 use crate::server::Common;
 
 /// A connection on its way to its thread.
 pub struct Accepted {
     pub socket: TcpStream,
     pub peer: SocketAddr,
+    pub ticket: u64,
     /// It begins with a TLS handshake.
     pub is_tls: bool,
 }
@@ -64,13 +66,6 @@ impl Acceptor {
         }
     }
 
-    /// There is room again for TLS handshakes.
-    pub fn wake_tls(&mut self) {
-        for port in self.ports.iter_mut().filter(|port| port.is_tls) {
-            port.is_ready = true;
-        }
-    }
-
     /// `run` would do something now.
     pub fn is_ready(&self) -> bool {
         self.paused_until.is_none() && self.ports.iter().any(|port| port.is_ready)
@@ -84,26 +79,16 @@ impl Acceptor {
         self.ports.clear();
     }
 
-    /// Accepts some of those who wait. `give` gets each with the number of its thread.
-    pub fn run(&mut self, common: &Common, mut give: impl FnMut(usize, Accepted)) {
+    /// Accepts some of those who wait. `give` sends mail to the thread with the given number.
+    pub fn run(&mut self, common: &Common, mut give: impl FnMut(usize, Mail)) {
         if self.paused_until.is_some_and(|until| Instant::now() < until) {
             return;
         }
         self.paused_until = None;
         for port in self.ports.iter_mut().filter(|port| port.is_ready) {
             for _ in 0..ACCEPTS_MAX {
-                if port.is_tls && common.metrics.handshakes.load(Relaxed) >= HANDSHAKES_MAX as u64 {
-                    common.metrics.handshakes_waited.fetch_add(1, Relaxed);
-                    // Whoever ends the next handshake wakes this port.
-                    port.is_ready = false;
-                    break;
-                }
                 match port.listener.accept() {
-                    Ok((socket, peer)) => {
-                        if let Some((thread, accepted)) = admit(common, socket, peer, port.is_tls) {
-                            give(thread, accepted);
-                        }
-                    }
+                    Ok((socket, peer)) => admit(common, socket, peer, port.is_tls, &mut give),
                     Err(error) if error.kind() == ErrorKind::WouldBlock => {
                         port.is_ready = false;
                         break;
@@ -127,13 +112,22 @@ fn admit(
     socket: TcpStream,
     peer: SocketAddr,
     is_tls: bool,
-) -> Option<(usize, Accepted)> {
+    give: &mut impl FnMut(usize, Mail),
+) {
     // A client of version 4 on a socket for all addresses: ACLs and bounds know it by its own address.
     let peer = SocketAddr::new(peer.ip().to_canonical(), peer.port());
-    if let Err(reason) = common.limits().admit(peer.ip()) {
-        common.metrics.rejected.fetch_add(1, Relaxed);
-        common.tell(Notice::Refused { address: peer.ip().to_string(), reason });
-        return None;
+    let loads = common.open.iter().map(|open| open.load(Relaxed)).enumerate();
+    let thread = loads.min_by_key(|(_, open)| *open).map_or(0, |(thread, _)| thread);
+    let admitted = common.limits().admit(peer.ip(), thread, common.now_us());
+    let Admitted { ticket, evicted } = match admitted {
+        Ok(admitted) => admitted,
+        Err(reason) => {
+            common.metrics.rejected.fetch_add(1, Relaxed);
+            return common.tell(Notice::Refused { address: peer.ip().to_string(), reason });
+        }
+    };
+    if let Some((thread, ticket)) = evicted {
+        give(thread, Mail::Evict { ticket });
     }
     let options = SockRef::from(&socket);
     // Answers leave at once. These options only make it faster, so their errors do not matter.
@@ -142,8 +136,6 @@ fn admit(
     if is_tls {
         common.metrics.handshakes.fetch_add(1, Relaxed);
     }
-    let loads = common.open.iter().map(|open| open.load(Relaxed)).enumerate();
-    let (thread, _) = loads.min_by_key(|(_, open)| *open)?;
     common.open[thread].fetch_add(1, Relaxed);
-    Some((thread, Accepted { socket, peer, is_tls }))
+    give(thread, Mail::Accepted(Accepted { socket, peer, ticket, is_tls }));
 }

@@ -2,6 +2,8 @@
 
 use std::net::SocketAddr;
 
+use raftkeeper_engine::front::SocketReport;
+
 use crate::limits::{
     COMMAND_STALL_US_MAX, FIRST_BYTES_US_MAX, UNSENT_HIGH_BYTES, UNSENT_LOW_BYTES,
 };
@@ -14,6 +16,8 @@ pub const FIRST_BYTES: usize = 4;
 /// How far a socket has come.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Stage {
+    /// It is on the TLS port and has no handshake slot yet. `is_queued`: its first record has arrived.
+    Hello { is_queued: bool },
     /// The TLS handshake is under way.
     Handshake,
     /// The first four bytes decide what it speaks. These have come.
@@ -36,6 +40,14 @@ pub enum Stage {
 pub struct Connection {
     pub stream: Stream,
     pub peer: SocketAddr,
+    /// Identifies its connection slot. Never reused.
+    pub ticket: u64,
+    /// The engine has responded to its session request.
+    pub has_session: bool,
+    /// Charged bytes that have arrived from the engine since the last report.
+    pub arrived_bytes: usize,
+    /// The unsent bytes and TLS bytes of the last report.
+    reported: (usize, usize),
     pub stage: Stage,
     pub identity: Option<Identity>,
     pub output: Output,
@@ -75,11 +87,19 @@ pub enum Next {
 }
 
 impl Connection {
-    pub fn new(stream: Stream, peer: SocketAddr, is_tls: bool, now_us: i64) -> Self {
+    pub fn new(stream: Stream, peer: SocketAddr, ticket: u64, is_tls: bool, now_us: i64) -> Self {
         Self {
             stream,
             peer,
-            stage: if is_tls { Stage::Handshake } else { Stage::FirstBytes(Vec::new()) },
+            ticket,
+            has_session: false,
+            arrived_bytes: 0,
+            reported: (0, 0),
+            stage: if is_tls {
+                Stage::Hello { is_queued: false }
+            } else {
+                Stage::FirstBytes(Vec::new())
+            },
             identity: None,
             output: Output::default(),
             is_readable: false,
@@ -108,6 +128,18 @@ impl Connection {
         self.output.unsent() + encrypted
     }
 
+    /// Returns a report for the engine if the memory of this socket has changed, or if a slow client has made progress.
+    pub fn report(&mut self, has_progressed: bool) -> Option<Request> {
+        let Stage::Client(conn) = self.stage else { return None };
+        let held @ (unsent_bytes, tls_bytes) =
+            (self.stream.buffered_bytes(&self.output), self.stream.tls_bytes());
+        let has_changed = std::mem::replace(&mut self.reported, held) != held;
+        let arrived_bytes = std::mem::take(&mut self.arrived_bytes);
+        let report = SocketReport { arrived_bytes, unsent_bytes, tls_bytes, has_progressed };
+        (has_changed || arrived_bytes > 0 || (has_progressed && unsent_bytes > 0))
+            .then_some(Request::Report { conn, report })
+    }
+
     /// Some output was sent, or tried to be. `has_moved`: the kernel took some. Adds what the engine has to know.
     pub fn after_write(
         &mut self,
@@ -123,9 +155,6 @@ impl Connection {
             if unsent == 0 {
                 return Next::Close;
             }
-            if let Stage::Client(conn) = self.stage {
-                requests.push(Request::unsent(conn, unsent));
-            }
             return Next::Nothing;
         }
         match &mut self.stage {
@@ -140,7 +169,7 @@ impl Connection {
         }
     }
 
-    /// A client that does not take its answers is not read, and the engine counts what waits for it.
+    /// A client that does not take its answers is not read.
     fn follow_pressure(
         &mut self,
         conn: u64,
@@ -159,11 +188,9 @@ impl Connection {
             requests.push(Request::Touch { conn });
         }
         if unsent > UNSENT_LOW_BYTES {
-            requests.push(Request::unsent(conn, unsent));
             return Next::Nothing;
         }
         self.is_slow = false;
-        requests.push(Request::Unsent { conn, bytes: 0 });
         Next::Read
     }
 
@@ -178,7 +205,9 @@ impl Connection {
             _ if self.is_closing || self.is_slow => {
                 (stall_us, "takes no answers: client.unsent_stall_ms")
             }
-            Stage::Handshake => (FIRST_BYTES_US_MAX, "TLS: no handshake in time"),
+            Stage::Hello { .. } | Stage::Handshake => {
+                (FIRST_BYTES_US_MAX, "TLS: no handshake in time")
+            }
             Stage::FirstBytes(_) => (FIRST_BYTES_US_MAX, ""),
             Stage::Command { .. } => (COMMAND_STALL_US_MAX, ""),
             Stage::Connecting | Stage::Client(_) => return None,

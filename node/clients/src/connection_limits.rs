@@ -1,52 +1,107 @@
 //! The bounds on connections, in all and per address.
 //!
-//! A connection over a bound is closed without a word, as ZooKeeper does: before its handshake a client cannot be
-//! told anything.
+//! At a limit the largest consumer pays: a new connection takes the slot of a connection without a session, or of an
+//! address with more than twice as many connections. Otherwise it is closed without a response, as in ZooKeeper.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
 
-/// Counts connections against the bounds.
+use raftkeeper_engine::fairness::Ranking;
+
+use crate::limits::SLOT_GRACE_US;
+
 #[derive(Debug)]
+struct Slot {
+    address: IpAddr,
+    thread: usize,
+    since_us: i64,
+}
+
+/// The slot of a new connection.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Admitted {
+    pub ticket: u64,
+    /// The thread and ticket of the connection that held the slot, and must be closed.
+    pub evicted: Option<(usize, u64)>,
+}
+
+/// Counts connections against the bounds.
+#[derive(Debug, Default)]
 pub struct ConnectionLimits {
     in_all_max: usize,
     /// 0 for no bound.
     per_address_max: usize,
-    open: usize,
-    by_address: HashMap<IpAddr, usize>,
+    /// Tickets ascend, so the rankings name the oldest connection of an address.
+    last_ticket: u64,
+    slots: HashMap<u64, Slot>,
+    all: Ranking<IpAddr>,
+    sessionless: Ranking<IpAddr>,
 }
 
 impl ConnectionLimits {
     pub fn new(in_all_max: usize, per_address_max: usize) -> Self {
-        Self { in_all_max, per_address_max, open: 0, by_address: HashMap::new() }
+        Self { in_all_max, per_address_max, ..Self::default() }
     }
 
-    /// Counts a connection in. An error is the reason why it must not come in.
-    pub fn admit(&mut self, address: IpAddr) -> Result<(), String> {
-        let open = self.open;
-        if open >= self.in_all_max {
-            return Err(format!("{open} connections are open, client.connections_max"));
-        }
-        let here = self.by_address.entry(address).or_default();
-        if self.per_address_max > 0 && *here >= self.per_address_max {
-            return Err(format!(
-                "{here} connections from {address}, client.connections_per_address_max"
-            ));
-        }
-        *here += 1;
-        self.open += 1;
-        Ok(())
+    /// Assigns a slot to a connection that `thread` will serve. The error names the limit that rejects it.
+    pub fn admit(
+        &mut self,
+        address: IpAddr,
+        thread: usize,
+        now_us: i64,
+    ) -> Result<Admitted, String> {
+        let (open, here) = (self.slots.len(), self.all.total_of(address));
+        let victim =
+            if self.per_address_max > 0 && here >= self.per_address_max {
+                Some(self.stale_of(address, now_us).ok_or_else(|| {
+                    format!("{here} connections from {address}, client.connections_per_address_max")
+                })?)
+            } else if open >= self.in_all_max {
+                let victim = self.victim(here + 1, now_us);
+                Some(victim.ok_or_else(|| {
+                    format!("{open} connections are open, client.connections_max")
+                })?)
+            } else {
+                None
+            };
+        let evicted = victim.and_then(|ticket| Some((self.leave(ticket)?, ticket)));
+        self.last_ticket += 1;
+        let ticket = self.last_ticket;
+        self.slots.insert(ticket, Slot { address, thread, since_us: now_us });
+        self.all.update(address, ticket, 0, 1);
+        self.sessionless.update(address, ticket, 0, 1);
+        Ok(Admitted { ticket, evicted })
     }
 
-    /// A connection that was admitted is gone.
-    pub fn leave(&mut self, address: IpAddr) {
-        self.open -= 1;
-        if let Some(here) = self.by_address.get_mut(&address) {
-            *here -= 1;
-            if *here == 0 {
-                self.by_address.remove(&address);
-            }
+    /// Records that a connection has a session.
+    pub fn establish(&mut self, ticket: u64) {
+        if let Some(slot) = self.slots.get(&ticket) {
+            self.sessionless.update(slot.address, ticket, 1, 0);
         }
+    }
+
+    /// Frees a slot. Returns the thread of its connection, or `None` if the slot was already taken away.
+    pub fn leave(&mut self, ticket: u64) -> Option<usize> {
+        let slot = self.slots.remove(&ticket)?;
+        self.all.update(slot.address, ticket, 1, 0);
+        self.sessionless.update(slot.address, ticket, 1, 0);
+        Some(slot.thread)
+    }
+
+    /// Chooses the connection that yields to an address that would then have `wanted` connections.
+    fn victim(&self, wanted: usize, now_us: i64) -> Option<u64> {
+        let stale = || self.stale_of(self.sessionless.largest_address()?.0, now_us);
+        let outnumbering = |ranking: &Ranking<IpAddr>| {
+            ranking.largest_address().filter(|(_, count)| *count > 2 * wanted)?;
+            ranking.largest()
+        };
+        stale().or_else(|| outnumbering(&self.sessionless)).or_else(|| outnumbering(&self.all))
+    }
+
+    /// Returns the oldest connection of an address that has had enough time to open a session, and has none.
+    fn stale_of(&self, address: IpAddr, now_us: i64) -> Option<u64> {
+        let (ticket, _) = self.sessionless.largest_of(address)?;
+        (now_us - self.slots.get(&ticket)?.since_us >= SLOT_GRACE_US).then_some(ticket)
     }
 }
 
@@ -59,25 +114,56 @@ mod tests {
     const A: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 0, 1));
     const B: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 0, 2));
 
+    fn evicted(
+        limits: &mut ConnectionLimits,
+        address: IpAddr,
+        now_us: i64,
+    ) -> Result<Option<u64>, String> {
+        Ok(limits.admit(address, 0, now_us)?.evicted.map(|(_, ticket)| ticket))
+    }
+
+    #[test]
+    fn largest_address_yields_slots_and_cannot_take_them_back() {
+        let mut limits = ConnectionLimits::new(9, 0);
+        for ticket in 1..=12 {
+            let (address, victim) = if ticket <= 9 { (A, None) } else { (B, Some(ticket - 9)) };
+            assert_eq!(evicted(&mut limits, address, 0), Ok(victim));
+            limits.establish(ticket);
+        }
+        assert_eq!(limits.leave(1), None, "an evicted connection frees no second slot");
+        assert!(evicted(&mut limits, A, SLOT_GRACE_US).is_err());
+        assert!(evicted(&mut limits, B, SLOT_GRACE_US).is_err());
+    }
+
+    #[test]
+    fn connection_without_session_yields_after_the_grace_period() {
+        for mut limits in [ConnectionLimits::new(2, 0), ConnectionLimits::new(9, 2)] {
+            assert!(limits.admit(A, 0, 0).is_ok() && limits.admit(A, 0, 0).is_ok());
+            limits.establish(1);
+            assert!(evicted(&mut limits, A, SLOT_GRACE_US - 1).is_err());
+            assert_eq!(evicted(&mut limits, A, SLOT_GRACE_US), Ok(Some(2)));
+        }
+    }
+
     /// The connection above the bound stays out, until another one leaves.
     #[test]
     fn bound_in_all_refuses() {
         let mut limits = ConnectionLimits::new(1, 0);
-        assert_eq!(limits.admit(A), Ok(()));
-        assert!(limits.admit(B).is_err_and(|why| why.contains("client.connections_max")));
-        limits.leave(A);
-        assert_eq!(limits.admit(B), Ok(()));
+        assert_eq!(evicted(&mut limits, A, 0), Ok(None));
+        assert!(limits.admit(B, 0, 0).is_err_and(|why| why.contains("client.connections_max")));
+        limits.leave(1);
+        assert_eq!(evicted(&mut limits, B, 0), Ok(None));
     }
 
     /// One host gone wild does not shut out all others.
     #[test]
     fn bound_per_address_leaves_others_in() {
         let mut limits = ConnectionLimits::new(10, 1);
-        assert_eq!(limits.admit(A), Ok(()));
-        let why = limits.admit(A);
+        assert_eq!(evicted(&mut limits, A, 0), Ok(None));
+        let why = limits.admit(A, 0, 0);
         assert!(why.is_err_and(|why| why.contains("client.connections_per_address_max")));
-        assert_eq!(limits.admit(B), Ok(()));
-        limits.leave(A);
-        assert_eq!(limits.admit(A), Ok(()));
+        assert_eq!(evicted(&mut limits, B, 0), Ok(None));
+        limits.leave(1);
+        assert_eq!(evicted(&mut limits, A, 0), Ok(None));
     }
 }

@@ -20,6 +20,7 @@
 mod accept;
 mod connection;
 mod connection_limits;
+mod handshake_slots;
 mod io_thread;
 mod limits;
 mod notices;

@@ -18,7 +18,7 @@ pub const EVENTS_MAX: usize = 64;
 /// Bytes that are read from one socket in a turn. A longer request comes in several.
 pub const READ_BYTES_MAX: usize = 64 * 1024;
 /// The same of encrypted bytes. Each read may end a TLS record that began before, and that has up to 16 KiB.
-pub const ENCRYPTED_BYTES_MAX: usize = READ_BYTES_MAX - 18 * 1024;
+pub const ENCRYPTED_BYTES_MAX: usize = READ_BYTES_MAX - TLS_RECORD_BYTES_MAX;
 /// Room for what is read in one turn from all sockets. The rest is read in the next turn.
 pub const INPUT_BYTES: usize = 8 * READ_BYTES_MAX;
 /// Bytes of requests and answers for which a thread keeps the engine: some hundred small requests, a quarter of a
@@ -42,11 +42,25 @@ pub const SWEEP_EVERY_US: i64 = 500_000;
 pub const FIRST_BYTES_US_MAX: i64 = 10_000_000;
 /// How long the client of a four-letter command may take none of its answer.
 pub const COMMAND_STALL_US_MAX: i64 = 10_000_000;
-/// TLS handshakes under way. Each takes up to a millisecond of a processor and up to 100 KB.
+/// TLS handshakes in progress on all threads. Each takes up to a millisecond of CPU time.
 pub const HANDSHAKES_MAX: usize = 256;
-/// Unsent bytes at which a connection is no longer read: its client takes its answers too slowly. From here on unsent
-/// bytes count for `client.held_bytes_max`. What stays below, on all connections together, is at most a quarter of a
-/// gigabyte.
+/// Bytes of `client.held_bytes_max` for each handshake slot. A handshake can buffer 64 KiB, so all of them together add
+/// at most a quarter to the budget.
+pub const BUDGET_BYTES_PER_HANDSHAKE: usize = 256 * 1024;
+/// How long a handshake, or a connection without a session, keeps its slot against consumers of similar size.
+pub const SLOT_GRACE_US: i64 = 2_000_000;
+/// The memory of an idle TLS connection: keys, state and the smallest receive buffer.
+pub const TLS_STATE_BYTES: usize = 8 * 1024;
+/// The TLS library grows its receive buffer in steps of this size.
+pub const TLS_BUFFER_STEP_BYTES: usize = 4 * 1024;
+/// The largest TLS record, with its overhead.
+pub const TLS_RECORD_BYTES_MAX: usize = 18 * 1024;
+/// The most that the TLS library buffers in each direction.
+pub const TLS_BUFFER_BYTES_MAX: usize = 64 * 1024;
+/// Bytes of one delivery that are not charged between the engine and the first attempt to send them. Small responses
+/// thus need no second call into the engine.
+pub const UNCHARGED_MAIL_BYTES: usize = 32 * 1024;
+/// Unsent bytes at which a connection is no longer read: its client takes its answers too slowly.
 pub const UNSENT_HIGH_BYTES: usize = 16 * 1024;
 /// Unsent bytes at which it is read again; well below the mark, so that it does not flicker.
 pub const UNSENT_LOW_BYTES: usize = 4 * 1024;

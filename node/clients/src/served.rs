@@ -7,10 +7,10 @@ use std::net::SocketAddr;
 use std::ops::Range;
 use std::time::Instant;
 
-use raftkeeper_engine::front::{Action, Front};
+use raftkeeper_engine::front::{Action, Front, SocketReport};
 
 use crate::accept::Accepted;
-use crate::limits::{DISCONNECT_BYTES, KERNEL_UNSENT_BYTES};
+use crate::limits::{DISCONNECT_BYTES, UNCHARGED_MAIL_BYTES};
 use crate::shared_engine::Routing;
 
 /// Bits of what the loop's thread has to do.
@@ -31,14 +31,14 @@ pub enum Mail {
     Connected { socket: u32, conn: u64 },
     /// The node serves no clients now.
     NotServed { socket: u32 },
-    /// Bytes for the client of this connection.
-    Write { socket: u32, conn: u64, bytes: Vec<u8> },
+    /// Bytes for the client of this connection. If `is_charged`, the engine expects a report of their arrival.
+    Write { socket: u32, conn: u64, bytes: Vec<u8>, is_charged: bool },
     /// What the engine wants done with this connection.
     Act { socket: u32, conn: u64, action: Action, reason: Reason },
     /// A new socket for this thread.
     Accepted(Accepted),
-    /// A TLS handshake has ended, so there is room for another one.
-    AcceptAgain,
+    /// The connection slot with this ticket was given to another client.
+    Evict { ticket: u64 },
     /// A piece of the answer to a four-letter command; an empty one is the end.
     CommandAnswer { socket: u32, serial: u32, piece: Vec<u8> },
     /// For all sockets of this thread.
@@ -66,19 +66,12 @@ pub enum Request {
     Connect { socket: u32, peer: SocketAddr, identity: Option<Identity>, data: Vec<u8> },
     /// A client has sent this part of the thread's input; an empty part continues what was kept back.
     Feed { socket: u32, conn: u64, data: Range<usize> },
-    /// So many bytes for the client have not left.
-    Unsent { conn: u64, bytes: usize },
+    /// The memory held for the socket has changed.
+    Report { conn: u64, report: SocketReport },
     /// There is a sign of life of the client.
     Touch { conn: u64 },
     /// The socket is gone.
     Disconnect { conn: u64 },
-}
-
-impl Request {
-    /// `bytes`: what this process holds for the client. The kernel holds as much as it may then.
-    pub const fn unsent(conn: u64, bytes: usize) -> Self {
-        Self::Unsent { conn, bytes: bytes + KERNEL_UNSENT_BYTES as usize }
-    }
 }
 
 /// Who a client is by its certificate.
@@ -165,7 +158,7 @@ impl Served {
                 mail.push(Mail::Connected { socket: *socket, conn });
                 return self.feed(*socket, conn, data, now_us, mail);
             }
-            Request::Unsent { conn, bytes } => self.front.unsent(*conn, *bytes),
+            Request::Report { conn, report } => self.front.report_socket(*conn, *report, now_us),
             Request::Touch { conn } => self.front.touch(*conn),
             Request::Disconnect { conn } => {
                 self.front.disconnect(*conn);
@@ -203,10 +196,26 @@ impl Served {
         let bytes = self.front.take_output(conn);
         let moved = data.len() + bytes.len();
         if !bytes.is_empty() {
-            mail.push(Mail::Write { socket, conn, bytes });
+            mail.push(write_mail(&mut self.front, socket, conn, bytes, &mut 0));
         }
         moved
     }
+}
+
+/// Wraps output for its thread, and keeps it charged on the way. `mailed_bytes` sums up one delivery.
+fn write_mail(
+    front: &mut Front,
+    socket: u32,
+    conn: u64,
+    bytes: Vec<u8>,
+    mailed_bytes: &mut usize,
+) -> Mail {
+    *mailed_bytes += bytes.len();
+    let is_charged = *mailed_bytes > UNCHARGED_MAIL_BYTES;
+    if is_charged {
+        front.charge_in_transit(conn, bytes.len());
+    }
+    Mail::Write { socket, conn, bytes, is_charged }
 }
 
 impl Routing for Served {
@@ -218,10 +227,11 @@ impl Routing for Served {
         }
         let Self { front, places, .. } = self;
         let place = |conn: u64| places.get(conn as u32 as usize).copied().unwrap_or_default();
+        let mut mailed_bytes = 0;
         // Answers first: what is said to a client before it is closed has to leave before that.
         while let Some((conn, bytes)) = front.take_reply() {
             let Place { thread, socket, .. } = place(conn);
-            put(thread.into(), Mail::Write { socket, conn, bytes });
+            put(thread.into(), write_mail(front, socket, conn, bytes, &mut mailed_bytes));
         }
         for (conn, action, reason) in front.take_actions() {
             let Place { thread, socket, .. } = place(conn);

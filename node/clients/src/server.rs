@@ -39,10 +39,12 @@ pub struct Metrics {
     pub rejected: AtomicU64,
     /// Connections that were closed because they said nothing for too long.
     pub silent_expired: AtomicU64,
+    /// Connections that lost their connection slot or handshake slot to another client.
+    pub evicted: AtomicU64,
     /// TLS handshakes under way.
     pub handshakes: AtomicU64,
     pub handshakes_failed: AtomicU64,
-    /// How often nobody was accepted because too many were under way.
+    /// Handshakes that had to wait for a slot.
     pub handshakes_waited: AtomicU64,
 }
 

@@ -6,7 +6,13 @@ use std::mem;
 use mio::net::TcpStream;
 use rustls::ServerConnection;
 
-use crate::limits::SENT_KEPT_BYTES;
+use crate::limits::{
+    KERNEL_UNSENT_BYTES, SENT_KEPT_BYTES, TLS_BUFFER_BYTES_MAX, TLS_BUFFER_STEP_BYTES,
+    TLS_RECORD_BYTES_MAX, TLS_STATE_BYTES,
+};
+
+/// The content type of a TLS record that carries handshake messages.
+const HANDSHAKE_RECORD: u8 = 22;
 
 /// What one read has brought.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -51,6 +57,7 @@ impl Output {
             self.bytes.drain(..self.sent);
             self.frame_end = self.frame_end.saturating_sub(self.sent);
             self.sent = 0;
+            self.bytes.shrink_to_fit();
         }
         Vec::new()
     }
@@ -73,11 +80,45 @@ impl Output {
 pub struct Stream {
     socket: TcpStream,
     tls: Option<Box<ServerConnection>>,
+    /// An estimate of the TLS library's receive buffer, whose size it does not expose.
+    tls_buffered_bytes: usize,
 }
 
 impl Stream {
-    pub fn new(socket: TcpStream, tls: Option<ServerConnection>) -> Self {
-        Self { socket, tls: tls.map(Box::new) }
+    pub const fn new(socket: TcpStream) -> Self {
+        Self { socket, tls: None, tls_buffered_bytes: 0 }
+    }
+
+    /// Switches to TLS. Call it before the first read.
+    pub fn start_tls(&mut self, session: ServerConnection) {
+        self.tls = Some(Box::new(session));
+    }
+
+    /// Returns whether the first TLS record is still incomplete, without consuming it. Errors and invalid records
+    /// return false, so that the handshake reports them. `scratch` must hold a record.
+    pub fn awaits_first_record(&self, scratch: &mut [u8]) -> bool {
+        match self.socket.peek(scratch).map(|count| &scratch[..count]) {
+            Ok([HANDSHAKE_RECORD, _, _, high, low, payload @ ..]) => {
+                let length = usize::from(u16::from_be_bytes([*high, *low]));
+                length <= TLS_RECORD_BYTES_MAX && payload.len() < length
+            }
+            Ok([_, _, _, _, _, ..]) => false,
+            Ok(_) => true,
+            Err(error) => error.kind() == ErrorKind::WouldBlock,
+        }
+    }
+
+    /// Estimates the bytes of TLS state and receive buffers.
+    pub const fn tls_bytes(&self) -> usize {
+        let steps = self.tls_buffered_bytes / TLS_BUFFER_STEP_BYTES;
+        if self.tls.is_some() { TLS_STATE_BYTES + steps * TLS_BUFFER_STEP_BYTES } else { 0 }
+    }
+
+    /// Returns the bytes that are buffered after a `write`. Anything left over means that the kernel's buffer is full,
+    /// and that counts against the container's memory too.
+    pub fn buffered_bytes(&self, output: &Output) -> usize {
+        let own = output.bytes.len() + if self.has_encrypted() { TLS_BUFFER_BYTES_MAX } else { 0 };
+        if own == 0 { 0 } else { own + KERNEL_UNSENT_BYTES as usize }
     }
 
     pub const fn socket(&mut self) -> &mut TcpStream {
@@ -88,14 +129,20 @@ impl Stream {
         self.tls.as_deref()
     }
 
-    /// Reads once. `encrypted` is room for what comes over TLS, and shorter than `into` by a TLS record.
-    pub fn read(&mut self, encrypted: &mut [u8], into: &mut [u8]) -> io::Result<Input> {
+    /// Reads at most `limit` bytes from the socket.
+    /// `encrypted` is room for what comes over TLS, and shorter than `into` by a TLS record.
+    pub fn read(
+        &mut self,
+        encrypted: &mut [u8],
+        into: &mut [u8],
+        limit: usize,
+    ) -> io::Result<Input> {
         let Some(tls) = &mut self.tls else {
-            return read_once(&mut self.socket, into);
+            return read_once(&mut self.socket, into, limit);
         };
-        let mut input = read_once(&mut self.socket, encrypted)?;
+        let mut input = read_once(&mut self.socket, encrypted, limit)?;
         let mut rest = &encrypted[..input.bytes];
-        input.bytes = 0;
+        let received = mem::take(&mut input.bytes);
         while !rest.is_empty() && !input.is_closed {
             tls.read_tls(&mut rest)?;
             let state = tls.process_new_packets().map_err(io::Error::other)?;
@@ -105,6 +152,10 @@ impl Stream {
             input.bytes = end;
             input.is_closed = state.peer_has_closed();
         }
+        self.tls_buffered_bytes = match input.bytes {
+            0 => (self.tls_buffered_bytes + received).min(TLS_BUFFER_BYTES_MAX),
+            decrypted => decrypted.max(received).min(TLS_RECORD_BYTES_MAX),
+        };
         Ok(input)
     }
 
@@ -133,7 +184,9 @@ impl Stream {
     }
 }
 
-fn read_once(socket: &mut TcpStream, into: &mut [u8]) -> io::Result<Input> {
+fn read_once(socket: &mut TcpStream, into: &mut [u8], limit: usize) -> io::Result<Input> {
+    let limit = limit.min(into.len());
+    let into = &mut into[..limit];
     match socket.read(into) {
         Ok(0) => Ok(Input { is_closed: true, is_drained: true, ..Input::default() }),
         // A short read means that nothing is left.

@@ -17,6 +17,7 @@
 pub mod auth;
 pub mod entry;
 pub mod error;
+pub mod fairness;
 mod folded_multiply;
 pub mod foreign;
 pub mod front;

@@ -86,9 +86,6 @@ class Engine:
         Each call is a sign of life of the client, and so is `touch`.
         """
 
-    def unsent(self, conn: int, count: int) -> None:
-        """So many bytes of what was written to it have not left; with too many in all, some are to be aborted."""
-
     def touch(self, conn: int) -> None:
         """Some of what was written to it has left: it has a client, who takes its answers.
 

@@ -4,6 +4,7 @@ import socket
 import ssl
 import subprocess
 from collections.abc import Callable, Iterator
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
@@ -207,20 +208,30 @@ def test_silent_and_garbled_strangers_keep_nobody_out(tmp_path: Path, connect: C
         assert node.figure("num_alive_connections") == 1
 
 
-def test_more_handshakes_than_places_wait_for_one(tmp_path: Path, connect: Connect) -> None:
-    """The kernel keeps who knocks; they get in when others are done or gone."""
-    with TlsNode(tmp_path) as node:
+@pytest.mark.parametrize(
+    ("sent", "takes_slots"),
+    [
+        (b"", False),
+        (b"\x16", False),
+        (b"\x16\x03\x01\x02\x00" + bytes(256), False),
+        pytest.param(b"\x16\x03\x01\x00\x04\x01\x00\x02\x00", True, marks=pytest.mark.slow),
+    ],
+    ids=["silent", "one byte", "half a record", "first record of a longer ClientHello"],
+)
+def test_stalled_handshakes_do_not_block_other_clients(
+    tmp_path: Path, sent: bytes, *, takes_slots: bool
+) -> None:
+    """An incomplete record takes no handshake slot, and a stalled handshake loses its slot."""
+    with TlsNode(tmp_path) as node, ExitStack() as stack:
         place = ("127.0.0.1", node.tls_port)
-        silent = [socket.create_connection(place, 5) for _ in range(256)]
-        wait_until(lambda: node.figure("tls_handshake_exceeded") == 1)
-        late = socket.create_connection(place, 5)
-        silent.pop().close()
+        for _ in range(300):
+            stack.enter_context(socket.create_connection(place, 30, ("127.0.0.2", 0))).sendall(sent)
+        late = socket.create_connection(place, 30)
         with node.context().wrap_socket(late, server_hostname="localhost") as secure:
-            secure.settimeout(5)
             secure.sendall(b"ruok")
             assert secure.recv(100) == b"imok"
-        for sock in silent:
-            sock.close()
+        assert bool(node.figure("tls_handshake_exceeded")) == takes_slots
+        assert bool(node.figure("connection_slots_evicted")) == takes_slots
 
 
 def test_node_with_handshakes_under_way_stops_at_once(tmp_path: Path) -> None:

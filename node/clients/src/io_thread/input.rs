@@ -5,9 +5,9 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use super::IoThread;
 use crate::connection::{FIRST_BYTES, Stage, is_command};
-use crate::limits::{HANDSHAKES_MAX, READ_BYTES_MAX};
+use crate::limits::READ_BYTES_MAX;
 use crate::notices::{CommandId, Notice};
-use crate::served::{Identity, Mail, Reason, Request};
+use crate::served::{Identity, Reason, Request};
 use crate::stream::Input;
 use crate::tls::subject_of_client;
 
@@ -28,8 +28,12 @@ impl IoThread {
             if !connection.wants_input() {
                 continue;
             }
+            if matches!(connection.stage, Stage::Hello { .. }) {
+                self.follow_hello(socket);
+                continue;
+            }
             let room = &mut self.input[used..used + READ_BYTES_MAX];
-            let input = match connection.stream.read(&mut self.encrypted, room) {
+            let input = match connection.stream.read(&mut self.encrypted, room, self.read_bytes) {
                 Ok(input) => input,
                 Err(error) => {
                     self.fail(socket, &error);
@@ -48,6 +52,7 @@ impl IoThread {
                 // The TLS library has something to say of its own, during the handshake mostly.
                 self.dirty.push(socket);
             }
+            self.reports.extend(connection.report(false));
             self.take_input(socket, used, input);
             used += input.bytes;
         }
@@ -79,6 +84,41 @@ impl IoThread {
         }
     }
 
+    /// Queues a socket for a handshake slot once its first TLS record has arrived.
+    fn follow_hello(&mut self, socket: u32) {
+        let Some(connection) = self.sockets[socket as usize].as_deref_mut() else { return };
+        if connection.has_ended {
+            return self.end_input(socket);
+        }
+        if connection.stage == (Stage::Hello { is_queued: false })
+            && !connection.stream.awaits_first_record(&mut self.encrypted)
+        {
+            connection.stage = Stage::Hello { is_queued: true };
+            let must_wait = self.handshakes.is_full();
+            self.common.metrics.handshakes_waited.fetch_add(must_wait.into(), Relaxed);
+            self.handshakes.request(connection.ticket, connection.peer.ip());
+            self.start_handshakes();
+        }
+    }
+
+    /// Starts the handshakes of waiting sockets while slots are free.
+    pub(super) fn start_handshakes(&mut self) {
+        while let Some(ticket) = self.handshakes.grant(self.now_us) {
+            let Some(&socket) = self.by_ticket.get(&ticket) else {
+                self.handshakes.release(ticket);
+                continue;
+            };
+            match (self.sockets[socket as usize].as_deref_mut(), self.common.accept_tls()) {
+                (Some(connection), Some(session)) => {
+                    connection.stream.start_tls(session);
+                    (connection.stage, connection.since_us) = (Stage::Handshake, self.now_us);
+                    self.read_again(socket);
+                }
+                _ => self.remove(socket, "the connection cannot be served".into()),
+            }
+        }
+    }
+
     fn follow_handshake(&mut self, socket: u32) {
         let Some(connection) = self.sockets[socket as usize].as_deref_mut() else { return };
         let Some(session) = connection.stream.tls().filter(|session| !session.is_handshaking())
@@ -100,14 +140,12 @@ impl IoThread {
     }
 
     pub(super) fn end_handshake(&self) {
-        let before = self.common.metrics.handshakes.fetch_sub(1, Relaxed);
-        if before == HANDSHAKES_MAX as u64 {
-            self.engine.send(0, Mail::AcceptAgain);
-        }
+        self.common.metrics.handshakes.fetch_sub(1, Relaxed);
     }
 
     fn follow_first_bytes(&mut self, socket: u32, data: Vec<u8>) {
         let Some(connection) = self.sockets[socket as usize].as_deref_mut() else { return };
+        self.handshakes.release(connection.ticket);
         let word: [u8; FIRST_BYTES] = data.first_chunk().copied().unwrap_or_default();
         if !is_command(&word) {
             let (peer, identity) = (connection.peer, connection.identity.take());
@@ -131,7 +169,9 @@ impl IoThread {
     fn end_input(&mut self, socket: u32) {
         let Some(connection) = self.sockets[socket as usize].as_deref_mut() else { return };
         match connection.stage {
-            Stage::Handshake => self.remove(socket, "TLS: closed during the handshake".into()),
+            Stage::Hello { .. } | Stage::Handshake => {
+                self.remove(socket, "TLS: closed during the handshake".into())
+            }
             Stage::Command { .. } => {}
             _ => self.close(socket, Reason::default()),
         }

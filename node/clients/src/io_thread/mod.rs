@@ -14,6 +14,7 @@
 mod input;
 mod output;
 
+use std::collections::HashMap;
 use std::mem;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -22,9 +23,10 @@ use mio::{Events, Poll};
 
 use crate::accept::Acceptor;
 use crate::connection::{Connection, Stage};
+use crate::handshake_slots::HandshakeSlots;
 use crate::limits::{
-    BATCH_TURNS_MAX, ENCRYPTED_BYTES_MAX, ENGINE_BYTES_MAX, ENGINE_STEPS_MAX, EVENTS_MAX,
-    INPUT_BYTES,
+    BATCH_TURNS_MAX, BUDGET_BYTES_PER_HANDSHAKE, ENCRYPTED_BYTES_MAX, ENGINE_BYTES_MAX,
+    ENGINE_STEPS_MAX, EVENTS_MAX, HANDSHAKES_MAX, INPUT_BYTES, READ_BYTES_MAX,
 };
 use crate::served::{Mail, Reason, Request, Served};
 use crate::server::Common;
@@ -46,6 +48,10 @@ pub struct IoThread {
     now_us: i64,
     sockets: Vec<Option<Box<Connection>>>,
     free: Vec<u32>,
+    by_ticket: HashMap<u64, u32>,
+    handshakes: HandshakeSlots,
+    /// Bytes that are read from a socket at a time. The engine may have to buffer them for every connection.
+    read_bytes: usize,
     /// Sockets that have something to be read.
     readable: Vec<u32>,
     /// Sockets that have something to be written.
@@ -55,6 +61,8 @@ pub struct IoThread {
     sweep_at_us: i64,
     /// For the engine, in this turn or the next one.
     requests: Vec<Request>,
+    /// Memory reports. They precede all requests, so that the engine decides on current figures.
+    reports: Vec<Request>,
     mail: Vec<Mail>,
     /// Buffers that were sent, for the engine to use again.
     spent: Vec<Vec<u8>>,
@@ -73,10 +81,13 @@ impl IoThread {
     pub fn new(
         common: Arc<Common>,
         engine: Arc<SharedEngine<Served>>,
-        key: IoKey,
+        mut key: IoKey,
         poll: Poll,
         acceptor: Acceptor,
     ) -> Self {
+        let mut mail = Vec::new();
+        let budget = engine.enter(&mut key, &mut mail, |served, _| served.front.held_bytes_max());
+        let slots = (budget / BUDGET_BYTES_PER_HANDSHAKE).min(HANDSHAKES_MAX) / common.open.len();
         Self {
             common,
             engine,
@@ -87,12 +98,16 @@ impl IoThread {
             now_us: 0,
             sockets: Vec::new(),
             free: Vec::new(),
+            by_ticket: HashMap::new(),
+            handshakes: HandshakeSlots::new(slots),
+            read_bytes: READ_BYTES_MAX,
             readable: Vec::new(),
             dirty: Vec::new(),
             watched: Vec::new(),
             sweep_at_us: 0,
             requests: Vec::new(),
-            mail: Vec::new(),
+            reports: Vec::new(),
+            mail,
             spent: Vec::new(),
             input: vec![0; INPUT_BYTES].into(),
             encrypted: vec![0; ENCRYPTED_BYTES_MAX].into(),
@@ -119,14 +134,17 @@ impl IoThread {
                 }
             }
             self.sweep();
+            self.start_handshakes();
         }
     }
 
     // ---- events
 
     fn wait_for_events(&mut self) {
-        let has_work =
-            !self.readable.is_empty() || !self.requests.is_empty() || self.acceptor.is_ready();
+        let has_work = !self.readable.is_empty()
+            || !self.requests.is_empty()
+            || !self.reports.is_empty()
+            || self.acceptor.is_ready();
         if self.engine.owes_wake() {
             // What the clients are just sending joins the batch that the loop's thread is woken for.
             self.poll_events(Some(Duration::ZERO));
@@ -186,12 +204,9 @@ impl IoThread {
         }
         let mut acceptor = mem::take(&mut self.acceptor);
         let common = Arc::clone(&self.common);
-        acceptor.run(&common, |thread, accepted| {
-            if thread == self.key.thread() {
-                self.adopt(accepted);
-            } else {
-                self.engine.send(thread, Mail::Accepted(accepted));
-            }
+        acceptor.run(&common, |thread, mail| match mail {
+            Mail::Accepted(accepted) if thread == self.key.thread() => self.adopt(accepted),
+            mail => self.engine.send(thread, mail),
         });
         self.acceptor = acceptor;
     }
@@ -200,10 +215,13 @@ impl IoThread {
 
     /// Does some of the requests, and takes this thread's mail.
     fn use_engine(&mut self, requests: &mut Vec<Request>) {
+        if !self.reports.is_empty() {
+            requests.splice(..0, self.reports.drain(..));
+        }
         if requests.is_empty() {
             return self.engine.take_mail(&self.key, &mut self.mail);
         }
-        let Self { engine, key, mail, spent, input, now_us, common, .. } = self;
+        let Self { engine, key, mail, spent, input, now_us, common, read_bytes, .. } = self;
         let thread = key.thread();
         let (done, has_emptied) = engine.enter(key, mail, |served, mail| {
             served.clock = Some(common.clock);
@@ -222,6 +240,7 @@ impl IoThread {
                     break;
                 }
             }
+            *read_bytes = served.front.fair_share_bytes();
             (done, connected > 0 && served.connected() == 0)
         });
         requests.drain(..done);
@@ -235,8 +254,8 @@ impl IoThread {
         let mut mail = mem::take(&mut self.mail);
         for letter in mail.drain(..) {
             match letter {
-                Mail::Write { socket, conn, bytes } => {
-                    self.queue(socket, &Stage::Client(conn), bytes);
+                Mail::Write { socket, conn, bytes, is_charged } => {
+                    self.queue_response(socket, conn, bytes, is_charged);
                 }
                 Mail::Act { socket, conn, action, reason } => {
                     if self.is_at(socket, &Stage::Client(conn)) {
@@ -249,7 +268,7 @@ impl IoThread {
                     self.remove(socket, "this node does not serve clients now".into());
                 }
                 Mail::Accepted(accepted) => self.adopt(accepted),
-                Mail::AcceptAgain => self.acceptor.wake_tls(),
+                Mail::Evict { ticket } => self.evict(ticket, output::LOST_CONNECTION_SLOT),
                 Mail::CommandAnswer { socket, serial, piece } => {
                     let stage = Stage::Command { serial, is_asked: true };
                     if !self.is_at(socket, &stage) {

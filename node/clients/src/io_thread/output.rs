@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use mio::{Interest, Token};
 use raftkeeper_engine::front::Action;
-use raftkeeper_engine::front::limits::BUFFER_KEPT_BYTES_MAX;
+use raftkeeper_engine::front::limits::{BUFFER_KEPT_BYTES_MAX, BUFFERS_KEPT_MAX};
 
 use super::{FIRST_SOCKET, IoThread};
 use crate::accept::Accepted;
@@ -16,16 +16,17 @@ use crate::notices::Notice;
 use crate::served::{ForAll, Reason, Request};
 use crate::stream::Stream;
 
+pub const LOST_CONNECTION_SLOT: &str = "its slot was given to another client: client.connections_max or client.connections_per_address_max";
+const LOST_HANDSHAKE_SLOT: &str = "TLS: the handshake stalled while other clients were waiting";
+
 impl IoThread {
     // ---- beginnings
 
     /// Takes over a new connection.
     pub(super) fn adopt(&mut self, accepted: Accepted) {
-        let Accepted { socket, peer, is_tls } = accepted;
-        let session = if is_tls { self.common.accept_tls() } else { None };
-        let has_begun = session.is_some() == is_tls;
+        let Accepted { socket, peer, ticket, is_tls } = accepted;
         let mut connection =
-            Box::new(Connection::new(Stream::new(socket, session), peer, is_tls, self.now_us));
+            Box::new(Connection::new(Stream::new(socket), peer, ticket, is_tls, self.now_us));
         let number = self.free.pop().unwrap_or_else(|| {
             self.sockets.push(None);
             self.sockets.len() as u32 - 1
@@ -34,8 +35,9 @@ impl IoThread {
         let interest = Interest::READABLE | Interest::WRITABLE;
         let registered = self.poll.registry().register(connection.stream.socket(), token, interest);
         self.sockets[number as usize] = Some(connection);
+        self.by_ticket.insert(ticket, number);
         self.watch(number);
-        if !has_begun || registered.is_err() {
+        if registered.is_err() {
             self.remove(number, "the connection cannot be served".into());
         }
     }
@@ -44,6 +46,7 @@ impl IoThread {
     pub(super) fn begin_client(&mut self, socket: u32, conn: u64) {
         let Some(connection) = self.sockets[socket as usize].as_deref_mut() else { return };
         connection.stage = Stage::Client(conn);
+        self.reports.extend(connection.report(false));
         if connection.is_closing {
             self.mark_dirty(socket);
         }
@@ -57,6 +60,26 @@ impl IoThread {
     }
 
     // ---- output
+
+    /// Queues output of the engine, if the socket still belongs to `conn`.
+    pub(super) fn queue_response(
+        &mut self,
+        socket: u32,
+        conn: u64,
+        bytes: Vec<u8>,
+        is_charged: bool,
+    ) {
+        let stage = Stage::Client(conn);
+        let connection = self.sockets.get_mut(socket as usize).and_then(Option::as_deref_mut);
+        let Some(connection) = connection.filter(|c| c.stage == stage) else { return };
+        if is_charged {
+            connection.arrived_bytes += bytes.len();
+        }
+        if !mem::replace(&mut connection.has_session, true) {
+            self.common.limits().establish(connection.ticket);
+        }
+        self.queue(socket, &stage, bytes);
+    }
 
     /// Adds bytes to what is sent to this socket, if it is still at this stage.
     pub(super) fn queue(&mut self, socket: u32, stage: &Stage, bytes: Vec<u8>) {
@@ -73,16 +96,8 @@ impl IoThread {
             *is_asked = false;
         }
         let left_over = connection.output.push(bytes);
-        self.recycle(left_over);
+        recycle(&mut self.spent, left_over);
         self.mark_dirty(socket);
-    }
-
-    /// Keeps a buffer for the engine.
-    fn recycle(&mut self, buffer: Vec<u8>) {
-        // Freeing a long buffer may be a system call, which must not happen in the engine.
-        if (1..=BUFFER_KEPT_BYTES_MAX).contains(&buffer.capacity()) {
-            self.spent.push(buffer);
-        }
     }
 
     pub(super) fn mark_dirty(&mut self, socket: u32) {
@@ -101,8 +116,9 @@ impl IoThread {
             connection.is_dirty = false;
             match connection.stream.write(&mut connection.output) {
                 Ok((has_moved, buffer)) => {
+                    self.reports.extend(connection.report(has_moved));
                     let next = connection.after_write(has_moved, self.now_us, &mut self.requests);
-                    self.recycle(buffer);
+                    recycle(&mut self.spent, buffer);
                     self.resume(socket, next);
                 }
                 Err(error) => self.fail(socket, &error),
@@ -151,7 +167,7 @@ impl IoThread {
     }
 
     /// A reason not to read the socket is gone. If there is another one, nothing happens.
-    fn read_again(&mut self, socket: u32) {
+    pub(super) fn read_again(&mut self, socket: u32) {
         let Some(connection) = self.sockets[socket as usize].as_deref_mut() else { return };
         if connection.is_stopped && !connection.is_slow {
             if let Stage::Client(conn) = connection.stage {
@@ -196,6 +212,14 @@ impl IoThread {
         }
     }
 
+    /// Closes a socket whose slot another client needs.
+    pub(super) fn evict(&mut self, ticket: u64, reason: &'static str) {
+        if let Some(&socket) = self.by_ticket.get(&ticket) {
+            self.common.metrics.evicted.fetch_add(1, Relaxed);
+            self.remove(socket, reason.into());
+        }
+    }
+
     /// The socket has failed.
     pub(super) fn fail(&mut self, socket: u32, error: &io::Error) {
         let Some(connection) = self.sockets[socket as usize].as_deref_mut() else { return };
@@ -223,7 +247,9 @@ impl IoThread {
         self.free.push(socket);
         let common = &self.common;
         common.open[self.key.thread()].fetch_sub(1, Relaxed);
-        common.limits().leave(connection.peer.ip());
+        common.limits().leave(connection.ticket);
+        self.by_ticket.remove(&connection.ticket);
+        self.handshakes.release(connection.ticket);
         let reason = if reason.is_empty() { connection.reason } else { reason };
         let peer = connection.peer;
         match connection.stage {
@@ -236,7 +262,7 @@ impl IoThread {
                 connection.stream.say_end();
                 return;
             }
-            Stage::Handshake => {
+            Stage::Hello { .. } | Stage::Handshake => {
                 common.metrics.handshakes_failed.fetch_add(1, Relaxed);
                 self.end_handshake();
             }
@@ -271,6 +297,11 @@ impl IoThread {
             return;
         }
         self.sweep_at_us = self.now_us + SWEEP_EVERY_US;
+        self.handshakes.forget_closed(|ticket| self.by_ticket.contains_key(&ticket));
+        while let Some(ticket) = self.handshakes.evict(self.now_us) {
+            self.evict(ticket, LOST_HANDSHAKE_SLOT);
+            self.start_handshakes();
+        }
         let mut watched = mem::take(&mut self.watched);
         // A socket that was closed may be listed once more under the number of a new one.
         watched.sort_unstable();
@@ -299,5 +330,28 @@ impl IoThread {
             }
             self.watch(socket);
         }
+    }
+}
+
+/// Keeps a few buffers for the engine to reuse.
+fn recycle(spent: &mut Vec<Vec<u8>>, buffer: Vec<u8>) {
+    // Freeing a long buffer may be a system call, which must not happen in the engine.
+    if (1..=BUFFER_KEPT_BYTES_MAX).contains(&buffer.capacity()) && spent.len() < BUFFERS_KEPT_MAX {
+        spent.push(buffer);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Nothing takes the buffers of a thread that serves only four-letter commands.
+    #[test]
+    fn spent_buffers_are_bounded() {
+        let mut spent = Vec::new();
+        for _ in 0..3000 {
+            recycle(&mut spent, Vec::with_capacity(12_000));
+        }
+        assert!(spent.iter().map(Vec::capacity).sum::<usize>() < 1 << 20);
     }
 }

@@ -4,6 +4,8 @@ use std::io::{Read, Write};
 use std::net::Shutdown;
 use std::sync::atomic::Ordering;
 
+use raftkeeper_engine::front::Value;
+
 use super::node::{Node, settings, wait_until};
 use super::wire::{ADD_WATCH, CLOSE_SESSION, CREATE, Client, GET_DATA, SET_DATA, request};
 use crate::notices::{CommandId, Notice};
@@ -116,6 +118,28 @@ fn client_that_takes_nothing_for_too_long_is_closed() {
         Notice::Closed { reason, .. } => reason.contains("client.unsent_stall_ms").then_some(()),
         _ => None,
     });
+}
+
+#[test]
+fn unread_responses_are_charged_until_they_are_read() {
+    let node = Node::start(2, None, Settings { unsent_bytes_max: 64 << 20, ..settings() });
+    let mut client = client(&node);
+    let charged = || {
+        let metrics = node.with(|served| served.front.metrics())?;
+        metrics.into_iter().find_map(|metric| match metric {
+            ("held_answers_bytes", Value::Count(bytes)) => Some(bytes),
+            _ => None,
+        })
+    };
+    assert!(client.send(&request(0, CREATE, "/big", &vec![7; 500_000], false)).is_ok());
+    let pair = [request(1, GET_DATA, "/big", b"", false), request(2, SET_DATA, "/", b"", false)];
+    assert!(client.send(&pair.concat().repeat(40)).is_ok());
+    assert!(wait_until(|| charged().filter(|bytes| *bytes > 0)).is_some());
+    for _ in 0..=80 {
+        assert!(charged().is_some_and(|bytes| bytes < 4 << 20));
+        assert!(client.read().is_ok());
+    }
+    assert!(wait_until(|| charged().filter(|bytes| *bytes == 0)).is_some());
 }
 
 fn command(notice: &Notice) -> Option<(CommandId, [u8; 4])> {

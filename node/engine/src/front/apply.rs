@@ -186,6 +186,7 @@ impl Front {
         if let Some(audit) = self.audit.as_mut().filter(|_| ours) {
             audit.add_outcome(request, auth, &effects);
         }
+        self.admission.note_writer(request.session, now_us);
         self.follow_sessions(&effects);
         let mut outcome = Ok(());
         if ours && request.conn != 0 {

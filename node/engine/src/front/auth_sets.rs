@@ -19,6 +19,7 @@ pub const NOBODY: AuthSetId = AuthSetId(0);
 #[derive(Debug)]
 struct AuthSet {
     ids: Vec<AuthId>,
+    bytes: usize,
     references: u32,
     /// The batch that this list was last added to, and its index there.
     epoch: u64,
@@ -35,7 +36,7 @@ pub struct AuthSets {
 
 impl AuthSets {
     pub fn new(hash: KeyedState) -> Self {
-        let nobody = AuthSet { ids: Vec::new(), references: 1, epoch: 0, index: 0 };
+        let nobody = AuthSet { ids: Vec::new(), bytes: 0, references: 1, epoch: 0, index: 0 };
         Self { sets: vec![nobody], free: Vec::new(), by_ids: KeyedMap::with_hasher(hash) }
     }
 
@@ -49,7 +50,10 @@ impl AuthSets {
             self.sets[number as usize].references += 1;
             return AuthSetId(number);
         }
-        let set = AuthSet { ids: ids.clone(), references: 1, epoch: 0, index: 0 };
+        // The list is stored twice: here and as the key of the index.
+        let bytes =
+            ids.iter().map(|id| 2 * (size_of::<AuthId>() + id.scheme.len() + id.id.len())).sum();
+        let set = AuthSet { ids: ids.clone(), bytes, references: 1, epoch: 0, index: 0 };
         let number = if let Some(number) = self.free.pop() {
             self.sets[number as usize] = set;
             number
@@ -59,6 +63,16 @@ impl AuthSets {
         };
         self.by_ids.insert(ids, number);
         AuthSetId(number)
+    }
+
+    /// Returns the memory of a list in bytes.
+    pub fn bytes(&self, set: AuthSetId) -> usize {
+        self.sets[set.0 as usize].bytes
+    }
+
+    /// Adds a reference to a list, to be dropped with `release`.
+    pub fn retain(&mut self, set: AuthSetId) {
+        self.sets[set.0 as usize].references += u32::from(set != NOBODY);
     }
 
     pub fn release(&mut self, set: AuthSetId) {

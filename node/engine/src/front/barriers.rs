@@ -116,8 +116,9 @@ impl Front {
         now_us: i64,
     ) {
         let Some(connection) = self.connections.get_mut(id) else { return };
-        let weight = self.machine.weight(op, body.len(), connection.session);
-        let local = LocalRequest { body: body.into(), weight };
+        let response_bytes =
+            self.machine.estimate_response(op, body, connection.largest_write_bytes);
+        let local = LocalRequest { body: body.into(), response_bytes };
         let kind = PendingKind::Barrier(self.barriers.join(id), local);
         connection.push(PendingRequest { xid, op, start_us: now_us, kind });
         self.outstanding += 1;

@@ -1,12 +1,14 @@
 //! Writes on their way to the log are gathered in batches of bounded size.
-
-use std::collections::VecDeque;
+//!
+//! Writes go straight into the next batch while it has space. The rest wait in a fair queue with one flow for each
+//! connection, so a client that sends one write passes the backlog of clients that pipeline thousands.
 
 use super::auth_sets::{AuthSetId, AuthSets};
-use super::limits::BATCHES_WAITING_MAX;
+use super::limits::{BATCH_RESERVE_PARTS, BATCHES_WAITING_MAX};
 use super::prompt_clients::PromptClients;
 use crate::auth::AuthId;
 use crate::entry::{BatchBuilder, BatchId};
+use crate::fairness::FairQueue;
 
 /// What a write is, besides its body.
 #[derive(Clone, Copy, Debug)]
@@ -18,17 +20,28 @@ pub struct WriteHeader {
     pub auth: AuthSetId,
 }
 
-/// The gathered writes, in the order they came.
+#[derive(Debug)]
+struct QueuedWrite {
+    header: WriteHeader,
+    body: Box<[u8]>,
+}
+
+impl QueuedWrite {
+    fn bytes(&self) -> usize {
+        size_of::<Self>() + self.body.len()
+    }
+}
+
+/// The gathered writes. Those of one connection stay in order.
 #[derive(Debug)]
 pub struct Batches {
-    /// Batches that reached their size, oldest first.
-    full: VecDeque<BatchBuilder>,
+    /// Writes behind `filling`. Each holds a reference to its auth list.
+    backlog: FairQueue<u64, QueuedWrite>,
     filling: BatchBuilder,
     /// Names the batch being filled, for the auth lists that are in it; 0 is none.
     epoch: u64,
     bytes_max: usize,
-    /// Bytes of all full batches.
-    full_bytes: usize,
+    backlog_bytes: usize,
     pub clients: PromptClients,
     /// Each auth list says so: see `AuthId::knows_sasl`.
     pub knows_sasl: bool,
@@ -37,87 +50,103 @@ pub struct Batches {
 impl Batches {
     pub fn new(bytes_max: usize) -> Self {
         Self {
-            full: VecDeque::new(),
+            backlog: FairQueue::default(),
             filling: BatchBuilder::default(),
             epoch: 1,
             bytes_max,
-            full_bytes: 0,
+            backlog_bytes: 0,
             clients: PromptClients::new(),
             knows_sasl: false,
         }
     }
 
     pub fn push(&mut self, sets: &mut AuthSets, header: WriteHeader, body: &[u8]) {
-        let auth = self.auth_index(sets, header.auth);
+        if !self.has_full_batch() && self.append(sets, header, body) {
+            return;
+        }
+        sets.retain(header.auth);
+        let write = QueuedWrite { header, body: body.into() };
+        self.backlog_bytes += write.bytes();
+        self.backlog.push(header.conn, write.bytes(), write);
+    }
+
+    /// Fills the next batch from the backlog. Call it before `finish`.
+    pub fn fill(&mut self, sets: &mut AuthSets) {
+        let mut backlog = core::mem::take(&mut self.backlog);
+        while self.filling.bytes() < self.bytes_max
+            && let Some(write) = backlog.peek()
+            && self.append(sets, write.header, &write.body)
+        {
+            self.backlog_bytes -= write.bytes();
+            sets.release(write.header.auth);
+            backlog.pop();
+        }
+        self.backlog = backlog;
+    }
+
+    /// Adds a write to the next batch. Returns false if the batch cannot take another auth list.
+    fn append(&mut self, sets: &mut AuthSets, header: WriteHeader, body: &[u8]) -> bool {
+        let Some(auth) = self.auth_index(sets, header.auth) else { return false };
         let WriteHeader { conn, session, xid, op, .. } = header;
         self.filling.push(conn, session, xid, op, auth, body);
-        if self.filling.bytes() >= self.bytes_max {
-            self.rotate();
-        }
+        true
     }
 
-    fn auth_index(&mut self, sets: &mut AuthSets, set: AuthSetId) -> u16 {
+    fn auth_index(&mut self, sets: &mut AuthSets, set: AuthSetId) -> Option<u16> {
         if let Some(index) = sets.index_in(set, self.epoch) {
-            return index;
+            return Some(index);
         }
         let also = self.knows_sasl.then(AuthId::knows_sasl);
-        let index = self.filling.add_auth(sets.ids(set), also.as_ref()).or_else(|| {
-            self.rotate();
-            self.filling.add_auth(sets.ids(set), also.as_ref())
-        });
-        // An empty batch always takes a list: `None` cannot come twice.
-        let index = index.unwrap_or_default();
+        let index = self.filling.add_auth(sets.ids(set), also.as_ref())?;
         sets.set_index(set, self.epoch, index);
-        index
+        Some(index)
     }
 
-    fn rotate(&mut self) {
-        self.full_bytes += self.filling.bytes();
-        self.full.push_back(core::mem::take(&mut self.filling));
-        self.epoch += 1;
+    fn has_full_batch(&self) -> bool {
+        let unreserved = self.bytes_max - self.bytes_max / BATCH_RESERVE_PARTS;
+        !self.backlog.is_empty() || self.filling.bytes() >= unreserved
     }
 
     pub fn is_empty(&self) -> bool {
-        self.full.is_empty() && self.filling.is_empty()
+        self.backlog.is_empty() && self.filling.is_empty()
     }
 
     /// Whether the log must take some before more is gathered.
-    pub fn is_full(&self) -> bool {
-        self.full.len() >= BATCHES_WAITING_MAX
+    pub const fn is_full(&self) -> bool {
+        self.bytes() >= BATCHES_WAITING_MAX * self.bytes_max
     }
 
     /// Whether the next batch will not grow: it is full, or nearly all who were answered have joined it.
     pub fn is_whole(&self) -> bool {
-        !self.full.is_empty() || self.clients.have_returned()
+        self.has_full_batch() || self.clients.have_returned()
     }
 
     /// Bytes of everything that is gathered.
     pub const fn bytes(&self) -> usize {
-        self.full_bytes + self.filling.bytes()
+        self.backlog_bytes + self.filling.bytes()
     }
 
     /// Bytes that `finish` will append.
-    pub fn next_bytes(&self) -> usize {
-        self.full.front().unwrap_or(&self.filling).finished_bytes()
+    pub const fn next_bytes(&self) -> usize {
+        self.filling.finished_bytes()
     }
 
-    /// Appends the oldest batch to `out`.
+    /// Appends the next batch to `out`.
     pub fn finish(&mut self, id: BatchId, out: &mut Vec<u8>) {
         self.clients.batch_left();
-        if let Some(mut batch) = self.full.pop_front() {
-            self.full_bytes -= batch.bytes();
-            return batch.finish(id, out);
-        }
         self.epoch += 1;
         self.filling.finish(id, out);
     }
 
     /// Drops everything that was gathered, and names the connection of each write.
-    pub fn forget(&mut self, each: impl FnMut(u64)) {
-        self.rotate();
-        self.full.iter().flat_map(BatchBuilder::conns).for_each(each);
-        self.full.clear();
-        self.full_bytes = 0;
+    pub fn forget(&mut self, sets: &mut AuthSets, mut each: impl FnMut(u64)) {
+        core::mem::take(&mut self.filling).conns().for_each(&mut each);
+        self.epoch += 1;
+        while let Some(write) = self.backlog.pop() {
+            sets.release(write.header.auth);
+            each(write.header.conn);
+        }
+        self.backlog_bytes = 0;
     }
 }
 
@@ -133,10 +162,11 @@ mod tests {
         WriteHeader { conn: 1, session: 2, xid, op: 5, auth }
     }
 
-    fn build(batches: &mut Batches) -> Option<Vec<u8>> {
+    fn build(batches: &mut Batches, sets: &mut AuthSets) -> Option<Vec<u8>> {
         if batches.is_empty() {
             return None;
         }
+        batches.fill(sets);
         let mut payload = begin_entry(1, Rules::default(), 0);
         let expected = payload.len() + batches.next_bytes();
         batches.finish(BatchId::of_leader(9), &mut payload);
@@ -167,7 +197,7 @@ mod tests {
                 batches.push(&mut sets, header(xid, auth), b"");
             }
             let expected = vec![(0, 0, 0), (1, 1, 0), (2, 0, 0), (3, 1, 0)];
-            assert_eq!(decoded(build(&mut batches)), (2, expected), "round {round}");
+            assert_eq!(decoded(build(&mut batches, &mut sets)), (2, expected), "round {round}");
             assert!(batches.is_empty());
         }
     }
@@ -196,7 +226,7 @@ mod tests {
         }
         assert!(!batches.is_full());
         let mut seen = Vec::new();
-        while let Some(payload) = build(&mut batches) {
+        while let Some(payload) = build(&mut batches, &mut sets) {
             assert!(payload.len() < 1000 + 400);
             seen.extend(decoded(Some(payload)).1.iter().map(|request| request.0));
         }
@@ -206,7 +236,7 @@ mod tests {
         }
         assert!(batches.is_full());
         let mut conns = Vec::new();
-        batches.forget(|conn| conns.push(conn));
+        batches.forget(&mut sets, |conn| conns.push(conn));
         assert_eq!(conns, [1; 100]);
         assert!(batches.is_empty() && !batches.is_full());
     }

@@ -1,157 +1,276 @@
 //! Bounds the memory that all connections together hold (`client.held_bytes_max`).
 //!
-//! **The problem.** A client can make the node hold memory: it sends half a request, or does not read its answers. Each
-//! connection has a bound, but sixteen thousand connections add up.
+//! **Charging.** Operations do not report what they allocate, because a new one could forget to. Instead
+//! `Connections::get_mut` marks the connection, and `settle` measures the marked ones after every request, response
+//! and watch event. The budget is therefore exceeded by one response at most.
 //!
-//! - With a much smaller bound for each connection, honest requests would be refused: a znode may have a megabyte.
-//! - If nobody were served while the memory is full, a few bad clients could shut out all others.
-//! - If the connection were closed that holds most, that could be an honest client that reads a long znode.
+//! **Backpressure comes first** (`admission.rs`): large requests and responses wait while memory is short.
 //!
-//! **The solution** is to look at progress. An honest client finishes its requests and takes its answers, even if
-//! there are always more. So connections that hold memory stand in a queue, and one that gives some back goes to its
-//! end. When the memory is full, the first in the queue is closed: it has given nothing back for longest.
+//! **Then the largest consumer pays.** While the budget is exceeded, the largest connection of the address that holds
+//! most is closed. Size alone would pick a client that is reading one large response before many that read nothing. So
+//! bytes that wait for the client count once more for every 100 ms in which it has made no progress.
 //!
-//! ```text
-//! first                                                                  last
-//! A: half a request, for a minute     C: a new request     B: has just taken an answer
-//! ▲ closed next
-//! ```
-//!
-//! Each kind of memory has a share of the bound:
-//!
-//! | memory | share | when the share is used up |
+//! | memory | limit | at the limit |
 //! |---|---|---|
-//! | watches | 1/2 | a further watch is refused |
-//! | answers that clients have not taken | 1/4 | the first in the queue is closed, if the whole bound is used up too |
-//! | input: unfinished requests, and requests behind such answers | 1/8 | the same, with a queue of its own |
-//! | requests that wait for the log | 1/8 | requests are left in their sockets until the log has taken some |
-//!
-//! Source: the queue is the rule *least recently used* of caches, with progress in the place of use.
+//! | watches | 1/2 | the largest consumers get no more, and are closed if others need the memory (`watches.rs`) |
+//! | requests that wait for the log | 1/8 | only connections with little outstanding are read |
+//! | unsent responses and partial requests | as much as is still free | large ones wait |
+//! | all of these, blocked input, identities, TLS buffers | the budget | the largest consumer is closed |
 
-use std::collections::BTreeSet;
-
-use super::connections::{Pause, State};
-use super::limits::SHARE_OF_REQUESTS;
+use super::auth_sets::AuthSets;
+use super::connections::{Connection, Pause, PendingRequest, State};
+use super::ledger::Ledger;
+use super::limits::{SMALL_BYTES, STALL_PERIOD_US, STALLED_PERIODS_MAX, STALLED_PERIODS_MIN};
 use super::{Action, Front};
 
-/// What one connection holds.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Holding {
-    bytes: usize,
-    /// Its number among the holders, while it holds something; a new one, behind all others, when it gives some back.
-    since: u64,
+const EVICTED: &str =
+    "client memory is exhausted and this connection is the largest consumer: client.held_bytes_max";
+const EVICTED_FOR_WATCHES: &str =
+    "watch memory is exhausted and this connection is the largest consumer: client.held_bytes_max";
+
+/// Bytes held for one connection, or for all.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Usage {
+    /// Responses and events that the client has not received.
+    pub responses: usize,
+    /// The request that is being received, at its declared length.
+    pub partial: usize,
+    /// Input and queued reads that are held back.
+    pub blocked: usize,
+    /// Queued requests that wait for the log or the driver.
+    pub queued: usize,
+    /// Identities and TLS state.
+    pub overhead: usize,
+    /// The part of `in_transfer` whose client makes no progress.
+    pub stalled: usize,
 }
 
-/// What all connections hold of one kind, and the bound of that.
-#[derive(Debug)]
-pub struct Share {
-    bytes: usize,
-    bytes_max: usize,
-    /// (since, connection) of all that hold something.
-    holders: BTreeSet<(u64, u64)>,
-    last_since: u64,
+impl Usage {
+    /// Returns the bytes that are freed only if the client reads or sends.
+    pub const fn in_transfer(&self) -> usize {
+        self.responses + self.partial
+    }
+
+    const fn total(&self) -> usize {
+        self.in_transfer() + self.blocked + self.queued + self.overhead
+    }
+
+    const fn replace(&mut self, before: &Self, after: &Self) {
+        self.responses = self.responses + after.responses - before.responses;
+        self.partial = self.partial + after.partial - before.partial;
+        self.blocked = self.blocked + after.blocked - before.blocked;
+        self.queued = self.queued + after.queued - before.queued;
+        self.overhead = self.overhead + after.overhead - before.overhead;
+        self.stalled = self.stalled + after.stalled - before.stalled;
+    }
 }
 
-impl Share {
-    pub const fn new(bytes_max: usize) -> Self {
-        Self { bytes: 0, bytes_max, holders: BTreeSet::new(), last_since: 0 }
+/// What an I/O thread reports about the socket of a connection.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct SocketReport {
+    /// Bytes passed to `charge_in_transit` that have reached the thread since its last report.
+    pub arrived_bytes: usize,
+    /// Bytes that are buffered for sending.
+    pub unsent_bytes: usize,
+    /// Bytes of TLS state and receive buffers.
+    pub tls_bytes: usize,
+    /// The client has received something since the last report.
+    pub has_progressed: bool,
+}
+
+/// The budget's record of one connection.
+#[derive(Debug, Default)]
+pub struct Charge {
+    usage: Usage,
+    stalled_periods: usize,
+    /// Bytes of an event that is about to be written.
+    reserved_bytes: usize,
+    in_transit_bytes: usize,
+    unsent_bytes: usize,
+    tls_bytes: usize,
+    /// The socket is being closed immediately, which frees everything.
+    pub is_released: bool,
+}
+
+/// The usage of all connections.
+#[derive(Debug, Default)]
+pub struct Budget {
+    pub usage: Usage,
+    pub ledger: Ledger,
+    /// The session clock at the last tick, in stall periods.
+    period: i64,
+}
+
+impl Connection {
+    /// Returns the bytes of responses and events that were produced and not sent, wherever they are.
+    pub const fn unsent_bytes(&self) -> usize {
+        self.out.len() + self.charge.in_transit_bytes + self.charge.unsent_bytes
     }
 
-    pub const fn bytes(&self) -> usize {
-        self.bytes
-    }
-
-    /// A connection holds this many bytes from now on.
-    pub fn set(&mut self, conn: u64, holding: &mut Holding, bytes: usize) {
-        let gives_back = bytes < holding.bytes;
-        if gives_back {
-            self.holders.remove(&(holding.since, conn));
+    /// Measures the connection. Every buffer that a client can make grow belongs here.
+    fn usage(&self, auth_sets: &AuthSets) -> Usage {
+        if self.charge.is_released {
+            return Usage::default();
         }
-        if bytes > 0 && (gives_back || holding.bytes == 0) {
-            self.last_since += 1;
-            holding.since = self.last_since;
-            self.holders.insert((holding.since, conn));
+        let input = self.held.capacity().max(self.receiving_bytes);
+        let slots = if self.queue.is_empty() { 0 } else { self.queue.capacity() };
+        let asked = if self.state == State::Asking { self.asked_bytes } else { 0 };
+        let queued = slots * size_of::<PendingRequest>() + self.queued_bytes + asked;
+        // Reads that wait for a client must not use up the share that every write needs.
+        let parked = if self.pause == Pause::Answers || self.waits_for_memory { queued } else { 0 };
+        Usage {
+            stalled: 0,
+            responses: self.unsent_bytes() + self.charge.reserved_bytes,
+            partial: self.receiving_bytes,
+            blocked: input - self.receiving_bytes + parked,
+            queued: queued - parked,
+            overhead: auth_sets.bytes(self.auth) + self.charge.tls_bytes,
         }
-        self.bytes = self.bytes - holding.bytes + bytes;
-        holding.bytes = bytes;
-    }
-
-    /// The connection to close next, while all together exceed the share.
-    pub fn to_shed(&self) -> Option<u64> {
-        let first = self.holders.first().filter(|_| self.bytes > self.bytes_max);
-        first.map(|&(_, conn)| conn)
     }
 }
 
 impl Front {
-    /// Counts anew what a connection has sent and what is not answered yet. Requests that wait for the log count as
-    /// requests. Everything that waits for the client itself counts as its input.
-    pub(super) fn recount(&mut self, id: u64) {
-        let Some(connection) = self.connections.get_mut(id) else { return };
-        let queued = connection.queued_bytes;
-        let waits_for_client = if connection.pause == Pause::Answers { queued } else { 0 };
-        let input = connection.splitter.bytes() + connection.held.len() + waits_for_client;
-        self.input.set(id, &mut connection.input, input);
-        self.queued_bytes = self.queued_bytes + queued - waits_for_client - connection.queued;
-        connection.queued = queued - waits_for_client;
+    /// Keeps output charged after `take_output` or `take_reply`, until `report_socket` reports that it has arrived.
+    pub fn charge_in_transit(&mut self, id: u64, bytes: usize) {
+        if let Some(connection) = self.connections.get_mut(id) {
+            connection.charge.in_transit_bytes += bytes;
+        }
     }
 
-    /// Whether no further request is taken, from any client, until the log has done some.
-    pub(super) fn requests_are_full(&self) -> bool {
-        let share = self.config.held_bytes_max / SHARE_OF_REQUESTS;
-        self.requests_bytes() >= share.max(2 * self.config.frame_bytes_max)
+    /// Charges what an I/O thread holds for a connection. May close connections, or resume ones that wait for memory.
+    pub fn report_socket(&mut self, id: u64, report: SocketReport, now_us: i64) {
+        self.observe(now_us);
+        self.begin_turn();
+        let Some(Connection { charge, .. }) = self.connections.get_mut(id) else { return };
+        charge.in_transit_bytes = charge.in_transit_bytes.saturating_sub(report.arrived_bytes);
+        (charge.unsent_bytes, charge.tls_bytes) = (report.unsent_bytes, report.tls_bytes);
+        if report.has_progressed {
+            charge.stalled_periods = 0;
+        }
+        self.settle();
+        self.resume_memory_waiters();
     }
 
-    /// Bytes of reads that wait to be answered, and of writes that wait for the log.
+    /// Returns the size of the budget in bytes.
+    pub const fn held_bytes_max(&self) -> usize {
+        self.config.held_bytes_max
+    }
+
+    /// Returns the size of the largest response that can be served.
+    pub const fn response_bytes_max(&self) -> usize {
+        self.config.unsent_bytes_max
+    }
+
+    /// Returns the bytes of queued requests, and of writes that are not applied yet.
     pub(super) const fn requests_bytes(&self) -> usize {
-        self.queued_bytes + self.batches.bytes()
+        self.budget.usage.queued + self.batches.bytes() + self.unsettled.bytes
     }
 
-    /// This many bytes written to a connection are still unsent. Closes connections when all have too many.
-    pub fn unsent(&mut self, id: u64, bytes: usize) {
+    /// Returns the bytes that are not part of any connection's `Usage`.
+    fn shared_bytes(&self) -> usize {
+        let bytes = self.watches.bytes() + self.batches.bytes() + self.unsettled.bytes;
+        // Each has its own limit, and evictions do not free it. An overshoot must not close every connection.
+        bytes.min(self.config.held_bytes_max / 4 * 3)
+    }
+
+    /// Returns the bytes that are charged to the budget.
+    pub(super) fn held_bytes(&self) -> usize {
+        self.budget.usage.total() + self.shared_bytes()
+    }
+
+    pub(super) fn free_bytes(&self) -> usize {
+        self.config.held_bytes_max.saturating_sub(self.held_bytes())
+    }
+
+    /// Charges every change since the last call, and closes the largest consumers while the budget is exceeded.
+    pub(super) fn settle(&mut self) {
+        while let Some(id) = self.watches.evicted.pop() {
+            self.evict(id, EVICTED_FOR_WATCHES);
+        }
+        self.measure_changed();
+        while self.held_bytes() > self.config.held_bytes_max
+            && let Some(id) = self.budget.ledger.largest()
+        {
+            self.evict(id, EVICTED);
+            self.measure_changed();
+        }
+    }
+
+    fn measure_changed(&mut self) {
+        while let Some(connection) = self.connections.next_changed() {
+            let mut usage = connection.usage(&self.auth_sets);
+            let charge = &mut connection.charge;
+            let freed = charge.usage.in_transfer().saturating_sub(usage.in_transfer());
+            if freed > 0 {
+                charge.stalled_periods = 0;
+            }
+            if freed > SMALL_BYTES && !charge.is_released {
+                self.admission.progress_us = self.seen_us;
+            }
+            if charge.stalled_periods >= STALLED_PERIODS_MIN {
+                usage.stalled = usage.in_transfer();
+            }
+            self.budget.usage.replace(&charge.usage, &usage);
+            charge.usage = usage;
+            let weight = usage.total() + usage.in_transfer() * charge.stalled_periods;
+            self.budget.ledger.set(connection.id, weight);
+        }
+    }
+
+    /// Frees memory for an event of `bytes` to each connection in `reached`, before any copy is made.
+    pub(super) fn make_space_for_event(&mut self, bytes: usize) {
+        if self.reached.len().saturating_mul(bytes) <= self.free_bytes() {
+            return;
+        }
+        self.reserve_for_reached(bytes);
+        self.settle();
+        self.reserve_for_reached(0);
+    }
+
+    fn reserve_for_reached(&mut self, bytes: usize) {
+        for &id in &self.reached {
+            if let Some(connection) = self.connections.get_mut(id) {
+                connection.charge.reserved_bytes = bytes;
+            }
+        }
+    }
+
+    /// Counts the time since the last tick against every connection whose client has something to read or to send.
+    pub(super) fn age_transfers(&mut self) {
+        let period = self.clock.now_us() / STALL_PERIOD_US;
+        let elapsed = period.abs_diff(core::mem::replace(&mut self.budget.period, period)) as usize;
+        self.measure_changed();
+        if self.budget.usage.in_transfer() > 0 {
+            let holders = self.connections.iter().filter(|c| c.charge.usage.in_transfer() > 0);
+            for id in holders.map(|connection| connection.id).collect::<Vec<_>>() {
+                if let Some(Connection { charge, .. }) = self.connections.get_mut(id) {
+                    charge.stalled_periods =
+                        (charge.stalled_periods + elapsed).min(STALLED_PERIODS_MAX);
+                }
+            }
+        }
+        self.settle();
+    }
+
+    fn evict(&mut self, id: u64, reason: &'static str) {
         let Some(connection) = self.connections.get_mut(id) else { return };
-        self.unsent.set(id, &mut connection.unsent, bytes);
-        while let Some(id) = self.next_to_shed(&self.unsent) {
-            self.shed(
-                id,
-                "of all unread answers its own have waited longest: client.held_bytes_max",
-            );
+        if core::mem::replace(&mut connection.charge.is_released, true) {
+            return;
         }
-    }
-
-    /// Closes connections while all together hold more input than their share.
-    pub(super) fn shed_input(&mut self) {
-        while let Some(id) = self.next_to_shed(&self.input) {
-            self.shed(
-                id,
-                "of all unfinished requests its own is the oldest: client.held_bytes_max",
-            );
-        }
-    }
-
-    /// A share may be exceeded while the others leave room: when a long znode changes that everybody watches, honest
-    /// clients have more unread answers for a moment than their share has room for.
-    fn next_to_shed(&self, share: &Share) -> Option<u64> {
-        let bytes = self.watches.bytes() + self.unsent.bytes() + self.input.bytes();
-        let is_full = bytes + self.requests_bytes() > self.config.held_bytes_max;
-        share.to_shed().filter(|_| is_full)
-    }
-
-    fn shed(&mut self, id: u64, reason: &'static str) {
         self.metrics.connections_shed += 1;
-        if self.connections.get(id).is_some_and(|connection| connection.state == State::Closed) {
-            // It was waiting to close until its client had taken everything.
+        if connection.state == State::Closed {
+            // It was waiting for its client to read the remaining responses.
+            connection.out = Vec::new();
             self.actions.push((id, Action::Abort, reason.into()));
         }
         self.end(id, Action::Abort, reason);
-        self.release(id);
     }
 
-    /// Counts nothing for this connection any more: it is closed, or will be at once.
+    /// Removes the charge of a connection whose socket is gone.
     pub(super) fn release(&mut self, id: u64) {
-        let Some(connection) = self.connections.get_mut(id) else { return };
-        self.input.set(id, &mut connection.input, 0);
-        self.queued_bytes -= core::mem::take(&mut connection.queued);
-        self.unsent.set(id, &mut connection.unsent, 0);
+        if let Some(connection) = self.connections.get_mut(id) {
+            connection.charge.is_released = true;
+        }
+        self.measure_changed();
     }
 }

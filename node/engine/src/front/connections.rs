@@ -6,10 +6,10 @@
 use std::collections::VecDeque;
 
 use super::auth_sets::AuthSetId;
-use super::budget::Holding;
+use super::budget::Charge;
 use super::lease::SessionLease;
+use super::limits::QUEUE_SLOTS_KEPT_MAX;
 use super::metrics::ConnectionMetrics;
-use super::splitter::Splitter;
 use crate::error::ErrorCode;
 
 /// How far a connection has come.
@@ -62,8 +62,9 @@ impl PendingRequest {
         }
     }
 
-    fn weight(&self) -> usize {
-        self.local().map_or(0, |local| local.weight)
+    /// Returns the estimated size of the response to a read, and 0 for any other request.
+    pub fn response_bytes(&self) -> usize {
+        self.local().map_or(0, |local| local.response_bytes)
     }
 
     fn bytes(&self) -> usize {
@@ -75,8 +76,8 @@ impl PendingRequest {
 #[derive(Debug)]
 pub struct LocalRequest {
     pub body: Box<[u8]>,
-    /// Its bytes, and the steps of work that its answer may take.
-    pub weight: usize,
+    /// The estimated size of its response.
+    pub response_bytes: usize,
 }
 
 #[derive(Debug)]
@@ -127,9 +128,14 @@ pub struct Connection {
     pub id: u64,
     pub address: Box<str>,
     pub state: State,
-    pub splitter: Splitter,
-    /// Input that was kept back: while the session is being opened, or while the answers are many.
+    /// Input that is not handled yet: a partial frame, or frames that have to wait.
     pub held: Vec<u8>,
+    /// `held` waits for this node, and not for more bytes.
+    pub is_blocked: bool,
+    /// The full size of the partial frame in `held` once it is admitted, otherwise 0.
+    pub receiving_bytes: usize,
+    /// It is in the queue of connections that wait for memory.
+    pub waits_for_memory: bool,
     /// What is to be written to the socket.
     pub out: Vec<u8>,
     /// It is in the list of connections that have something to be written.
@@ -149,16 +155,20 @@ pub struct Connection {
     pub timeout_ms: i32,
     pub auth: AuthSetId,
     /// Requests in order. Invariant: if the queue is neither empty nor paused, the first request is a write, or waits
-    /// for a barrier or for the driver.
+    /// for a barrier, the driver or memory.
     pub queue: VecDeque<PendingRequest>,
-    /// How much the requests weigh that are in the queue.
-    pub queued_weight: usize,
+    /// The estimated size of the responses to the queued reads.
+    pub queued_response_bytes: usize,
     /// How many bytes those requests have.
     pub queued_bytes: usize,
-    /// What `budget` has counted for this connection: input, queued requests, unsent answers.
-    pub input: Holding,
-    pub queued: usize,
-    pub unsent: Holding,
+    /// Bytes of the writes in flight, and of the largest write since the queue was last empty.
+    pub write_bytes: usize,
+    pub largest_write_bytes: usize,
+    /// The size of the last request. In state `Asking` the driver holds a copy of it.
+    pub asked_bytes: usize,
+    pub charge: Charge,
+    /// It is in `Connections::changed`.
+    is_changed: bool,
     /// When there was a sign of life of its client, by the session clock.
     pub touched_us: i64,
     pub lease: SessionLease,
@@ -168,7 +178,7 @@ pub struct Connection {
 impl Connection {
     /// Puts a request behind those that wait.
     pub fn push(&mut self, pending: PendingRequest) {
-        self.queued_weight += pending.weight();
+        self.queued_response_bytes += pending.response_bytes();
         self.queued_bytes += pending.bytes();
         self.queue.push_back(pending);
     }
@@ -176,13 +186,42 @@ impl Connection {
     /// Takes the request whose turn it is.
     pub fn pop(&mut self) -> Option<PendingRequest> {
         let pending = self.queue.pop_front()?;
-        self.queued_weight = self.queued_weight.saturating_sub(pending.weight());
+        self.queued_response_bytes =
+            self.queued_response_bytes.saturating_sub(pending.response_bytes());
         self.queued_bytes = self.queued_bytes.saturating_sub(pending.bytes());
+        if self.queue.is_empty() {
+            (self.write_bytes, self.largest_write_bytes) = (0, 0);
+            if self.queue.capacity() > QUEUE_SLOTS_KEPT_MAX {
+                self.queue = VecDeque::new();
+            }
+        }
         Some(pending)
     }
 
     pub const fn timeout_us(&self) -> i64 {
         self.timeout_ms as i64 * 1000
+    }
+
+    /// Appends input to `held`. The buffer grows with the bytes that arrive, and not beyond the frame being received.
+    pub fn hold(&mut self, data: &[u8]) {
+        let needed = self.held.len() + data.len();
+        if needed > self.held.capacity() {
+            let capacity = (2 * self.held.len()).min(self.receiving_bytes).max(needed);
+            self.held.reserve_exact(capacity - self.held.len());
+        }
+        self.held.extend_from_slice(data);
+    }
+
+    /// Returns the bytes of its requests that have no response yet.
+    pub fn outstanding_bytes(&self) -> usize {
+        self.write_bytes + self.queued_bytes + self.queue.len() * size_of::<PendingRequest>()
+    }
+
+    fn mark_changed(&mut self, changed: &mut Vec<u32>) -> &mut Self {
+        if !core::mem::replace(&mut self.is_changed, true) {
+            changed.push(self.id as u32);
+        }
+        self
     }
 
     /// How many requests of it count as outstanding.
@@ -201,6 +240,8 @@ struct Slot {
 pub struct Connections {
     slots: Vec<Slot>,
     free: Vec<u32>,
+    /// Slots that were borrowed mutably since the budget last measured them.
+    changed: Vec<u32>,
 }
 
 impl Connections {
@@ -212,12 +253,15 @@ impl Connections {
         let slot = &mut self.slots[number as usize];
         slot.generation += 1;
         let id = u64::from(slot.generation) << 32 | u64::from(number);
+        self.changed.push(number);
         slot.connection.insert(Box::new(Connection {
             id,
             address: address.into(),
             state: State::Handshake,
-            splitter: Splitter::default(),
             held: Vec::new(),
+            is_blocked: false,
+            receiving_bytes: 0,
+            waits_for_memory: false,
             out: Vec::new(),
             dirty: false,
             stopped: false,
@@ -230,11 +274,13 @@ impl Connections {
             timeout_ms: 0,
             auth,
             queue: VecDeque::new(),
-            queued_weight: 0,
+            queued_response_bytes: 0,
             queued_bytes: 0,
-            input: Holding::default(),
-            queued: 0,
-            unsent: Holding::default(),
+            write_bytes: 0,
+            largest_write_bytes: 0,
+            asked_bytes: 0,
+            charge: Charge::default(),
+            is_changed: true,
             touched_us,
             lease: SessionLease::default(),
             metrics: ConnectionMetrics::default(),
@@ -248,7 +294,16 @@ impl Connections {
 
     pub fn get_mut(&mut self, id: u64) -> Option<&mut Connection> {
         let connection = self.slots.get_mut(id as u32 as usize)?.connection.as_deref_mut()?;
-        (connection.id == id).then_some(connection)
+        (connection.id == id).then(|| connection.mark_changed(&mut self.changed))
+    }
+
+    /// Returns a connection that may have changed since this function last returned it.
+    pub fn next_changed(&mut self) -> Option<&mut Connection> {
+        let mut slots = core::iter::from_fn(|| self.changed.pop());
+        let slot = slots.find(|&slot| self.slots[slot as usize].connection.is_some())?;
+        let connection = self.slots[slot as usize].connection.as_deref_mut()?;
+        connection.is_changed = false;
+        Some(connection)
     }
 
     pub fn remove(&mut self, id: u64) -> Option<Box<Connection>> {
@@ -276,7 +331,8 @@ impl Connections {
     }
 
     pub fn iter_mut(&mut self) -> impl Iterator<Item = &mut Connection> {
-        self.slots.iter_mut().filter_map(|slot| slot.connection.as_deref_mut())
+        let all = self.slots.iter_mut().filter_map(|slot| slot.connection.as_deref_mut());
+        all.map(|connection| connection.mark_changed(&mut self.changed))
     }
 }
 

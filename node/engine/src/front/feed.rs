@@ -1,10 +1,13 @@
 //! A connection's beginning, its bytes, its end.
 
+use std::hash::BuildHasher;
+
+use super::admission::Obstacle;
 use super::connections::{Pause, State};
-use super::flow::{Obstacle, obstacle};
+use super::keyed_hash::KeyedState;
 use super::limits::HANDSHAKE_US_MAX;
-use super::splitter::{BadLength, Cut};
-use super::{Action, Front};
+use super::splitter::{BadLength, Frame, LENGTH_BYTES};
+use super::{Action, Cow, Front};
 use crate::auth::AuthId;
 
 impl Front {
@@ -19,6 +22,9 @@ impl Front {
         let connection = self.connections.insert(address, auth, touched_us);
         connection.metrics.established_us = now_us;
         let id = connection.id;
+        let address = KeyedState::new(self.config.origin).hash_one(address);
+        self.budget.ledger.open(id, address);
+        self.watches.ledger.open(id, address);
         self.handshakes.push_back((touched_us + HANDSHAKE_US_MAX, id));
         self.metrics.connections_accepted += 1;
         id
@@ -52,19 +58,12 @@ impl Front {
             let Some(again) = self.connections.get_mut(id) else { return };
             connection = again;
         }
-        if takes_input(connection.state) {
-            let full = self.requests_are_full();
-            let Some(connection) = self.connections.get_mut(id) else { return };
-            let is_free = obstacle(connection, &self.config, full, false) == Obstacle::Nothing;
-            if is_free && connection.held.is_empty() {
-                self.consume(id, data, now_us);
-            } else {
-                connection.held.extend_from_slice(data);
-                self.consume_held(id, now_us);
-            }
+        if connection.held.is_empty() {
+            self.consume(id, Cow::Borrowed(data), now_us);
+        } else {
+            connection.hold(data);
+            self.consume_held(id, now_us);
         }
-        self.recount(id);
-        self.shed_input();
         let Some(connection) = self.connections.get_mut(id) else { return };
         connection.dirty = was_dirty;
         if connection.stopped {
@@ -72,80 +71,82 @@ impl Front {
         } else {
             self.stop_when_full(id);
         }
+        self.resume_memory_waiters();
     }
 
     /// Keeps input back until the request is finished that is being applied.
     fn feed_later(&mut self, id: u64, data: &[u8]) {
         let Some(connection) = self.connections.get_mut(id) else { return };
-        connection.held.extend_from_slice(data);
+        connection.hold(data);
+        connection.is_blocked = !connection.held.is_empty();
         if !connection.stopped {
             self.stop(id);
         }
         self.postpone(id);
-        self.recount(id);
-        self.shed_input();
+        self.settle();
     }
 
     /// Goes on with what was kept back.
     pub(super) fn consume_held(&mut self, id: u64, now_us: i64) {
-        let (full, worked) = (self.requests_are_full(), self.has_worked_enough());
         let Some(connection) = self.connections.get_mut(id) else { return };
-        if connection.held.is_empty() || !takes_input(connection.state) {
+        if connection.held.is_empty() || connection.held.len() < connection.receiving_bytes {
+            connection.is_blocked = false;
             return;
         }
-        match obstacle(connection, &self.config, full, worked) {
-            Obstacle::Nothing => {
-                let held = core::mem::take(&mut connection.held);
-                self.consume(id, &held, now_us);
-            }
-            Obstacle::Feed if connection.pause == Pause::Not => self.pause(id, Pause::Input),
-            Obstacle::Feed | Obstacle::Log => {}
-        }
+        connection.receiving_bytes = 0;
+        let held = core::mem::take(&mut connection.held);
+        self.consume(id, Cow::Owned(held), now_us);
     }
 
-    /// Cuts bytes into frames and handles each, until the connection takes no more.
-    fn consume(&mut self, id: u64, data: &[u8], now_us: i64) {
-        let Some(connection) = self.connections.get_mut(id) else { return };
-        let mut splitter = core::mem::take(&mut connection.splitter);
-        let mut rest = data;
-        loop {
-            match splitter.next(&mut rest, self.config.frame_bytes_max) {
-                Ok(Cut::Whole(frame)) => self.on_frame(id, frame, now_us),
-                Ok(Cut::Gathered) => self.on_frame(id, splitter.gathered(), now_us),
-                Ok(Cut::Unfinished) => break,
+    /// Handles the frames in `input` until one is incomplete or has to wait, and keeps the rest in `held`.
+    fn consume(&mut self, id: u64, input: Cow<'_, [u8]>, now_us: i64) {
+        let mut rest = &*input;
+        let (obstacle, receiving_bytes) = loop {
+            let connection = self.connections.get(id).filter(|c| takes_input(c.state));
+            let Some(connection) = connection else {
+                rest = &[];
+                break (None, 0);
+            };
+            let max = self.config.frame_bytes_max;
+            let frame = match Frame::peek(rest, max) {
+                Ok(Some(frame)) => frame,
+                Ok(None) => break (None, 0),
                 Err(BadLength(length)) => {
                     self.metrics.large_requests_refused += 1;
-                    let max = self.config.frame_bytes_max;
                     let reason = format!("a frame of {length} bytes; 0 to {max} are allowed");
                     self.end(id, Action::Close, reason);
-                    break;
+                    continue;
                 }
+            };
+            if let Some(obstacle) = self.obstacle(connection, &frame) {
+                break (Some(obstacle), 0);
             }
-            let (full, worked) = (self.requests_are_full(), self.has_worked_enough());
-            let Some(connection) = self.connections.get_mut(id) else { break };
-            match obstacle(connection, &self.config, full, worked) {
-                Obstacle::Nothing if connection.state == State::Open => continue,
-                Obstacle::Nothing => {}
-                Obstacle::Log => connection.held.extend_from_slice(rest),
-                Obstacle::Feed if rest.is_empty() => {}
-                Obstacle::Feed => {
-                    connection.held.extend_from_slice(rest);
-                    self.pause(id, Pause::Input);
-                }
+            if !frame.is_complete() {
+                // A connection without a session cannot reserve memory by declaring a length.
+                let has_session = connection.state != State::Handshake;
+                break (None, if has_session { LENGTH_BYTES + frame.length } else { 0 });
             }
-            break;
+            rest = &rest[LENGTH_BYTES + frame.length..];
+            self.on_frame(id, frame.payload, now_us);
+            self.settle();
+        };
+        let Some(connection) = self.connections.get_mut(id) else { return };
+        connection.held =
+            if rest.len() == input.len() { input.into_owned() } else { rest.to_vec() };
+        (connection.is_blocked, connection.receiving_bytes) = (obstacle.is_some(), receiving_bytes);
+        match obstacle {
+            Some(Obstacle::Feed) if connection.pause == Pause::Not => self.pause(id, Pause::Input),
+            Some(Obstacle::Memory) => self.wait_for_memory(id),
+            _ => {}
         }
-        if let Some(connection) = self.connections.get_mut(id)
-            && connection.state != State::Closed
-        {
-            connection.splitter = splitter;
-        }
+        self.settle();
     }
 
     fn on_frame(&mut self, id: u64, frame: &[u8], now_us: i64) {
         self.metrics.received += 1;
         let Some(connection) = self.connections.get_mut(id) else { return };
         connection.metrics.received += 1;
+        connection.asked_bytes = frame.len();
         if connection.state == State::Handshake {
             self.on_connect_request(id, frame, now_us);
             self.check_lease(id);

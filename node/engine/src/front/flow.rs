@@ -5,7 +5,7 @@
 //! answers. In both cases the client waits for this node, so it does not count as silent.
 
 use super::connections::{Connection, Pause, State};
-use super::limits::{HELD_BYTES_MAX, OUTPUT_BYTES_MAX, QUEUED_WEIGHT_MAX, STEPS_MAX};
+use super::limits::{OUTPUT_BYTES_MAX, QUEUED_BYTES_MAX, SMALL_BYTES, STEPS_MAX};
 use super::{Action, Config, Front};
 
 impl Front {
@@ -21,9 +21,7 @@ impl Front {
 
     /// Whether so many requests are outstanding in all that connections with such requests are not read.
     fn is_full(&self) -> bool {
-        self.outstanding >= self.config.outstanding_max
-            || self.batches.is_full()
-            || self.requests_are_full()
+        self.outstanding >= self.config.outstanding_max || self.batches.is_full()
     }
 
     /// Pauses this connection until its next feed. The driver is asked for that feed only once, because it feeds once
@@ -64,8 +62,8 @@ impl Front {
             return;
         }
         // Connections without outstanding requests are read, as in ZooKeeper: a ping must not wait for a slow disk.
-        let has_part = full && (connection.outstanding() > 0 || !connection.held.is_empty());
-        if has_part || is_busy(connection, &self.config) || connection.held.len() > HELD_BYTES_MAX {
+        let has_part = full && connection.outstanding() > 0;
+        if has_part || is_busy(connection, &self.config) || has_backlog(connection) {
             self.stop(id);
         }
     }
@@ -82,13 +80,15 @@ impl Front {
 
     /// Does the same for all connections, after something was answered. Goes on with input that they sent before.
     pub(super) fn read_stopped_again(&mut self) {
+        self.forget_settled();
+        self.resume_memory_waiters();
         if self.stopped.is_empty() || self.is_amid_request() {
             return;
         }
         for at in 0..self.stopped.len() {
             let (id, full) = (self.stopped[at], self.is_full());
             let Some(connection) = self.connections.get(id) else { continue };
-            if !connection.held.is_empty() && may_go_on(connection, &self.config, full) {
+            if connection.is_blocked && may_go_on(connection, &self.config, full) {
                 self.consume_held(id, self.seen_us);
             }
         }
@@ -114,51 +114,31 @@ fn release(connection: &mut Connection, actions: &mut Actions) {
     }
 }
 
-/// What has to happen before more is taken of a connection's input.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Obstacle {
-    Nothing,
-    /// The log has to answer: the session does not exist yet, or as many requests of the connection wait as may.
-    Log,
-    /// It has answers to take first, or others have their turn.
-    Feed,
-}
-
-pub(super) fn obstacle(
-    connection: &Connection,
-    config: &Config,
-    full: bool,
-    worked: bool,
-) -> Obstacle {
-    match connection.state {
-        _ if connection.pause != Pause::Not => Obstacle::Feed,
-        State::Opening | State::Asking => Obstacle::Log,
-        State::Open if full || is_busy(connection, config) => Obstacle::Log,
-        State::Open if worked || has_enough(connection) => Obstacle::Feed,
-        _ => Obstacle::Nothing,
-    }
-}
-
 /// Whether its client must take answers before more are made.
 pub(super) const fn has_enough(connection: &Connection) -> bool {
-    connection.out.len() >= OUTPUT_BYTES_MAX
+    connection.unsent_bytes() >= OUTPUT_BYTES_MAX
 }
 
-fn is_busy(connection: &Connection, config: &Config) -> bool {
+pub(super) fn is_busy(connection: &Connection, config: &Config) -> bool {
     connection.queue.len() >= config.connection_outstanding_max
-        || connection.queued_weight >= QUEUED_WEIGHT_MAX
+        || connection.queued_bytes >= QUEUED_BYTES_MAX
 }
 
 /// Half of the bound must be free again. Otherwise the connection would be stopped and read again all the time.
 fn may_go_on(connection: &Connection, config: &Config, full: bool) -> bool {
     connection.pause == Pause::Not
         && connection.queue.len() <= config.connection_outstanding_max / 2
-        && connection.queued_weight <= QUEUED_WEIGHT_MAX / 2
+        && connection.queued_bytes <= QUEUED_BYTES_MAX / 2
         && (!full || connection.queue.is_empty())
 }
 
 fn has_room(connection: &Connection, config: &Config, full: bool) -> bool {
-    let waits = matches!(connection.state, State::Opening | State::Asking);
-    let held_max = if waits { HELD_BYTES_MAX } else { 0 };
-    connection.held.len() <= held_max && may_go_on(connection, config, full)
+    !has_backlog(connection) && may_go_on(connection, config, full)
+}
+
+/// Returns whether reading more would only add to input that has to wait.
+const fn has_backlog(connection: &Connection) -> bool {
+    // Clients send a few requests right behind their handshake. Reading on lets the node notice if they disconnect.
+    let is_starting = matches!(connection.state, State::Opening | State::Asking);
+    connection.is_blocked && !(is_starting && connection.held.len() <= SMALL_BYTES)
 }

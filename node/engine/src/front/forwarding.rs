@@ -31,7 +31,7 @@ pub type BatchBytes = Arc<[u8]>;
 #[derive(Debug, Default)]
 pub struct PendingBatches {
     batches: VecDeque<(u64, BatchBytes)>,
-    bytes: usize,
+    pub bytes: usize,
 }
 
 impl Front {
@@ -56,11 +56,13 @@ impl Front {
         if self.batches.is_empty() || self.unsettled.bytes >= unsettled_bytes_max {
             return None;
         }
+        self.batches.fill(&mut self.auth_sets);
         let mut batch = Vec::with_capacity(self.batches.next_bytes());
         self.finish_own(&mut batch);
         let taken = (self.numbering.before + self.numbering.sequence, BatchBytes::from(batch));
         self.unsettled.bytes += taken.1.len();
         self.unsettled.batches.push_back(taken.clone());
+        self.read_stopped_again();
         Some(taken)
     }
 
@@ -75,7 +77,7 @@ impl Front {
         !(self.batches.is_empty() && self.unsettled_batches().is_empty())
     }
 
-    fn forget_settled(&mut self) {
+    pub(super) fn forget_settled(&mut self) {
         let settled = self.batches_settled();
         let Self { unsettled: PendingBatches { batches, bytes }, .. } = self;
         while let Some((number, batch)) = batches.front()
@@ -110,7 +112,6 @@ impl Front {
         let (member, origin) = (self.config.member, self.config.origin);
         let id = BatchId { member, run: numbering.run, origin, sequence: numbering.sequence };
         self.batches.finish(id, out);
-        self.read_stopped_again();
     }
 
     /// This batch is not applied. If it was applied before, its clients were answered then.
@@ -137,7 +138,7 @@ impl Front {
         (numbering.run, numbering.sequence) = (0, 0);
         // Gathered writes are dropped too. They come from the same connections, and must not be done without the lost
         // ones.
-        batches.forget(|_| {});
+        batches.forget(&mut self.auth_sets, |_| {});
         let waits = connections.iter().filter(|connection| {
             connection.queue.iter().any(|pending| matches!(pending.kind, PendingKind::Write))
         });

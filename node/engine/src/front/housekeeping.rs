@@ -40,6 +40,8 @@ impl Front {
         self.go_on_with_postponed(now_us);
         self.touch_waiting();
         self.watches.sweep();
+        self.age_transfers();
+        self.resume_overdue_waiters();
         self.end_late_handshakes();
         // While writes are refused no session may end: its client could not have kept it alive
         // through another node either, and the expiry could not be written.
@@ -133,7 +135,7 @@ impl Front {
     /// behind writes that were taken, and before requests that waited for the refused ones.
     fn refuse_gathered(&mut self) {
         let mut refused: BTreeMap<u64, usize> = BTreeMap::new();
-        self.batches.forget(|conn| *refused.entry(conn).or_default() += 1);
+        self.batches.forget(&mut self.auth_sets, |conn| *refused.entry(conn).or_default() += 1);
         self.decisions = BatchBuilder::default();
         self.collecting = 0;
         for (id, count) in refused {

@@ -14,8 +14,6 @@ pub const BATCHES_WAITING_MAX: usize = 4;
 /// A client that asks for a write so soon after its last answer does not think in between. A batch waits as long for
 /// it (`BATCH_SPACING_US`).
 pub const PROMPT_US: i64 = 3_000;
-/// Bytes a connection may send ahead while its session is being opened in the log.
-pub const HELD_BYTES_MAX: usize = 64 * 1024;
 /// What the session clock moves at most in one tick: the longest interval the driver promises.
 /// A node that stalled must not count its own absence against its sessions.
 pub const TICK_INTERVAL_MAX_US: i64 = 500_000;
@@ -46,10 +44,10 @@ pub const OUTPUT_BYTES_MAX: usize = 1 << 20;
 pub const STEPS_MAX: u64 = 100_000;
 /// The same for writes that are applied: some six milliseconds. A batch of usual size is applied in one turn.
 pub const APPLY_STEPS_MAX: usize = 600_000;
-/// The weight of a connection's queue at which nothing more is taken from the connection. A request weighs its bytes,
-/// and the steps of work that its answer may take. A thousand reads have a tenth of this bound. Counting znodes for
-/// ten milliseconds has all of it, and must be done at once if a write stands behind it.
-pub const QUEUED_WEIGHT_MAX: usize = 1 << 20;
+/// Bytes of queued reads at which a connection is no longer read. A thousand typical reads take a tenth of it.
+pub const QUEUED_BYTES_MAX: usize = 1 << 20;
+/// Slots that an empty request queue keeps. A larger allocation is left over from a burst, and is freed.
+pub const QUEUE_SLOTS_KEPT_MAX: usize = 8;
 /// A member that gets no grants keeps a connection for this fraction (1/n) of its session timeout. A client is silent
 /// for a third at most, which leaves it another third to move to a healthy member.
 pub const UNRENEWED_PARTS: i64 = 3;
@@ -79,15 +77,33 @@ pub const WATCHES_SWEPT_PER_ADD: usize = 2;
 pub const LISTED_PER_ROW: usize = 100;
 /// Bytes of paths at which a row ends earlier: one path may have a megabyte.
 pub const LISTED_BYTES_PER_ROW: usize = 64 * 1024;
-/// The four shares of `held_bytes_max`: 2 is a half of it, 8 an eighth. Watches get the most, as they stay for as long
+/// Shares of `held_bytes_max`: 2 is a half of it, 8 an eighth. Watches get the most, as they stay for as long
 /// as their clients, and thousands of clients have a million of them.
 pub const SHARE_OF_WATCHES: usize = 2;
-/// For answers that clients have not taken. When a znode changes that all watch, all read it at once.
-pub const SHARE_OF_ANSWERS: usize = 4;
-/// For requests that have come in part, or that wait until their clients take earlier answers.
-pub const SHARE_OF_INPUT: usize = 8;
 /// For requests that wait for the log.
 pub const SHARE_OF_REQUESTS: usize = 8;
+/// The last eighth of the watch memory is reserved for smaller consumers, so that one leaking client is rejected
+/// before any connection has to be closed.
+pub const WATCH_RESERVE_PARTS: usize = 8;
+/// The budget holds at least this many of the largest requests, since only a quarter of it is certain to be available.
+pub const HELD_FRAMES_MIN: usize = 4;
+/// Requests and responses up to this size never wait for memory. Most are far smaller.
+pub const SMALL_BYTES: usize = 4096;
+/// How long no large transfer may complete before backpressure gives way to eviction. Clients that do read
+/// finish some response sooner, even after a TCP retransmission.
+pub const MEMORY_PROGRESS_US_MAX: i64 = 1_000_000;
+/// A request waits for memory for at most a quarter of the session timeout. Clients may time out after a third.
+pub const MEMORY_WAIT_PARTS: i64 = 4;
+/// The unit in which time without progress is counted: about the time to transfer the largest znode.
+pub const STALL_PERIOD_US: i64 = 100_000;
+/// Periods without progress after which a transfer counts as stalled: half a second, more than a TCP retransmission.
+pub const STALLED_PERIODS_MIN: usize = 5;
+/// Periods without progress that count against a connection. The cap keeps a few stalled bytes from outranking megabytes.
+pub const STALLED_PERIODS_MAX: usize = 64;
+/// How long the log counts as contended after writes of two sessions: covers clients that write every few seconds.
+pub const CONTENTION_US: i64 = 10_000_000;
+/// The last eighth of a batch is always filled by fair queuing, so that a late small write still joins it.
+pub const BATCH_RESERVE_PARTS: usize = 8;
 /// Memory of a watched path beside its text: its entry in the list, its key in the index, the counts of its `Rc`.
 pub const WATCHED_PATH_BYTES: usize = 120;
 /// Memory of each connection that watches a path.

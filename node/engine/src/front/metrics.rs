@@ -66,6 +66,8 @@ pub struct Metrics {
     pub throttled: u64,
     /// Connections closed because all held too much.
     pub connections_shed: u64,
+    /// Times that a connection had to wait for memory.
+    pub memory_waits: u64,
     pub auth_failed: u64,
     /// Writes of this node's clients that a hard limit of a quota was in the way of.
     pub quota_exceeded: u64,

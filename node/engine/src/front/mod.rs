@@ -12,6 +12,7 @@
 //! after that write and before the next. Events are written before a reply that shows what they
 //! tell. Nothing here may change the replicated state except by what it puts into a batch.
 
+mod admission;
 mod apply;
 mod audit;
 mod auth_sets;
@@ -31,6 +32,7 @@ mod handshake;
 mod housekeeping;
 mod keyed_hash;
 mod lease;
+mod ledger;
 pub mod limits;
 mod listings;
 mod local;
@@ -53,18 +55,20 @@ mod watches;
 use std::borrow::Cow;
 use std::collections::{BTreeSet, VecDeque};
 
+use admission::Admission;
 use apply::Progress;
 use audit::Audit;
 use auth_sets::AuthSets;
 use barriers::Barriers;
 use batch::Batches;
-use budget::Share;
+use budget::Budget;
+pub use budget::SocketReport;
 use connections::Connections;
 use entry_time::EntryTime;
 use forwarding::{Numbering, PendingBatches};
 use keyed_hash::KeyedState;
 use lease::MemberLease;
-use limits::{SHARE_OF_ANSWERS, SHARE_OF_INPUT, SHARE_OF_WATCHES};
+use limits::{HELD_FRAMES_MIN, SHARE_OF_WATCHES};
 use metrics::Metrics;
 use proposals::ProposalQueue;
 pub use proposals::{BatchRefused, Proposal};
@@ -100,7 +104,7 @@ pub struct Config {
     pub outstanding_max: usize,
     /// Bytes of answers that may be made for one connection at once; with more, it is cut off.
     pub unsent_bytes_max: usize,
-    /// Memory that all clients together can make this node hold beside the tree; each kind has its share.
+    /// Memory that all clients together can make this node hold beside the tree; see `budget.rs`.
     pub held_bytes_max: usize,
     /// The hash of scheme `digest`; `None` switches the scheme off.
     pub digest_algorithm: Option<DigestAlgorithm>,
@@ -165,13 +169,8 @@ pub struct Front {
     draining: bool,
     touches: Touches,
     watches: Watches,
-    /// Bytes that wait for the clients themselves: of unfinished requests, and of requests behind answers that
-    /// they do not take.
-    input: Share,
-    /// Bytes of reads that wait for the log or the leader.
-    queued_bytes: usize,
-    /// Bytes of answers that clients have not taken.
-    unsent: Share,
+    budget: Budget,
+    admission: Admission,
     clock: SessionTracker,
     metrics: Metrics,
     /// Only if there is to be an audit log.
@@ -210,12 +209,12 @@ pub struct Front {
 
 impl Front {
     pub fn new(mut config: Config) -> Self {
+        config.held_bytes_max = config.held_bytes_max.max(HELD_FRAMES_MIN * config.frame_bytes_max);
+        config.unsent_bytes_max = config.unsent_bytes_max.min(config.held_bytes_max);
         // The length of an answer has 31 bits.
         config.unsent_bytes_max = config.unsent_bytes_max.min(i32::MAX as usize);
         config.apply_steps_max = config.apply_steps_max.max(1);
         let hash = KeyedState::new(config.origin);
-        let two_requests = 2 * config.frame_bytes_max;
-        let answers = config.held_bytes_max / SHARE_OF_ANSWERS;
         Self {
             machine: Machine::new(config.origin),
             connections: Connections::default(),
@@ -235,9 +234,8 @@ impl Front {
             draining: false,
             touches: Touches::default(),
             watches: Watches::new(hash, config.held_bytes_max / SHARE_OF_WATCHES),
-            input: Share::new((config.held_bytes_max / SHARE_OF_INPUT).max(two_requests)),
-            queued_bytes: 0,
-            unsent: Share::new(answers.max(config.unsent_bytes_max)),
+            budget: Budget::default(),
+            admission: Admission::default(),
             clock: SessionTracker::new(hash),
             metrics: Metrics::default(),
             audit: None,

@@ -3,7 +3,7 @@
 use super::connections::{Connection, Pause, PendingKind, PendingRequest, State};
 use super::flow::has_enough;
 use super::handshake::ConnectResponse;
-use super::replies::{begin_reply, end_reply, put_event};
+use super::replies::{EVENT_HEADER_BYTES, begin_reply, end_reply, put_event};
 use super::{Action, Front, Refusal};
 use crate::entry::Request;
 use crate::machine::{Effects, EventKind};
@@ -19,15 +19,21 @@ impl Front {
         acl: u32,
         zxid: i64,
     ) -> usize {
-        let Self { machine, connections, watches, auth_sets, buffers, dirty, .. } = self;
+        let Self { machine, connections, watches, auth_sets, .. } = self;
         let may_hear = |id| {
             let connection = connections.get(id).filter(|c| c.state != State::Closed);
             connection.is_some_and(|c| machine.can_read(acl, auth_sets.ids(c.auth)))
         };
         watches.fire(kind, path, may_hear, &mut self.reached);
+        if self.reached.is_empty() {
+            return 0;
+        }
+        self.make_space_for_event(EVENT_HEADER_BYTES + path.len());
+        let Self { connections, buffers, dirty, .. } = self;
         let mut sent: usize = 0;
         for &id in &self.reached {
-            let Some(connection) = connections.get_mut(id) else { continue };
+            let connection = connections.get_mut(id).filter(|c| c.state != State::Closed);
+            let Some(connection) = connection else { continue };
             Self::mark_dirty(buffers, dirty, connection);
             put_event(&mut connection.out, kind as i32, zxid, path);
             connection.metrics.sent += 1;
@@ -37,6 +43,7 @@ impl Front {
             self.metrics.sent += sent as u64;
             self.metrics.events[kind as usize - 1].add(sent as i64);
         }
+        self.settle();
         sent
     }
 
@@ -76,6 +83,7 @@ impl Front {
             return Err(Refusal("a write came back that its connection does not wait for".into()));
         };
         self.outstanding -= 1;
+        connection.write_bytes = connection.write_bytes.saturating_sub(request.body.len());
         self.metrics.quota_exceeded += u64::from(effects.over_quota);
         match request.op {
             // A rejected handshake would mean "session expired". A closed connection makes the client retry.
@@ -112,13 +120,13 @@ impl Front {
             return self.postpone(id);
         }
         self.answer_some(id, now_us);
-        self.recount(id);
     }
 
     fn answer_some(&mut self, id: u64, now_us: i64) {
         let mut may_pause = None;
         loop {
             let worked = self.has_worked_enough();
+            let lacks_memory = self.next_response_lacks_memory(id);
             let Some(connection) = self.connections.get_mut(id) else { return };
             if connection.pause == Pause::Answers {
                 return;
@@ -139,6 +147,9 @@ impl Front {
                 && *may_pause.get_or_insert_with(|| !has_writes(connection))
             {
                 return self.pause(id, Pause::Answers);
+            }
+            if lacks_memory && *may_pause.get_or_insert_with(|| !has_writes(connection)) {
+                return self.wait_for_memory(id);
             }
             if let Some(pending) = connection.pop() {
                 self.outstanding -= 1;
@@ -182,7 +193,7 @@ impl Front {
         }
     }
 
-    /// Counts one answer.
+    /// Counts one response and charges its memory, which may close any connection.
     pub(super) fn account(&mut self, id: u64, xid: i32, op: i32, latency_us: i64, now_us: i64) {
         let Some(connection) = self.connections.get_mut(id) else { return };
         let Connection { metrics: own, .. } = connection;
@@ -205,6 +216,7 @@ impl Front {
         } else {
             all.reads.add(latency_us);
         }
+        self.settle();
     }
 }
 

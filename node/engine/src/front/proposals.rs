@@ -1,13 +1,15 @@
 //! On a leader: the batches that wait for the next entry, its own and those that followers have forwarded.
 //!
-//! They leave in the order in which they came. The queue is bounded by what each member may keep unsettled. The batcher
+//! Members share the entries equally, by bytes, and the batches of each member stay in order.
+//! The queue is bounded by what each member may keep unsettled. The batcher
 //! decides when an entry leaves (`server/write_path/batchers.py`); this file tells it whether anybody is missing.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 
 use super::Front;
 use super::forwarding::BatchBytes;
 use crate::entry::{Batch, BatchId, begin_entry};
+use crate::fairness::FairQueue;
 
 /// Why a follower's batch is not taken. No sound member sends such a batch, so its link should end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,7 +36,7 @@ struct Queued {
 
 #[derive(Debug, Default)]
 pub struct ProposalQueue {
-    batches: VecDeque<Queued>,
+    batches: FairQueue<u32, Queued>,
     /// The number that comes next over each follower's link.
     expected: BTreeMap<u32, u64>,
     /// Members with prompt clients in the last entry, of whom no further batch is here.
@@ -46,16 +48,19 @@ pub struct ProposalQueue {
 }
 
 impl ProposalQueue {
+    fn push(&mut self, queued: Queued) {
+        self.batches.push(queued.member, queued.bytes.len(), queued);
+    }
+
     /// What fits into one entry; one batch at least, if there is any.
     fn take(&mut self, bytes_max: usize) -> Vec<Queued> {
-        let mut bytes = 0;
-        let fits = |queued: &&Queued| {
-            let is_first = bytes == 0;
-            bytes += queued.bytes.len();
-            is_first || bytes <= bytes_max
-        };
-        let count = self.batches.iter().take_while(fits).count();
-        let taken: Vec<Queued> = self.batches.drain(..count).collect();
+        let (mut taken, mut bytes) = (Vec::new(), 0);
+        while let Some(next) = self.batches.peek()
+            && (taken.is_empty() || bytes + next.bytes.len() <= bytes_max)
+        {
+            bytes += next.bytes.len();
+            taken.extend(self.batches.pop());
+        }
         self.awaited.clear();
         self.awaited.extend(taken.iter().filter(|one| one.is_prompt).map(|one| one.member));
         self.was_prompt = !self.awaited.is_empty();
@@ -86,7 +91,7 @@ impl Front {
         }
         *expected = number.saturating_add(1);
         queue.awaited.retain(|&awaited| awaited != member);
-        queue.batches.push_back(Queued { member, bytes: bytes.into(), is_prompt });
+        queue.push(Queued { member, bytes: bytes.into(), is_prompt });
         Ok(())
     }
 
@@ -103,9 +108,9 @@ impl Front {
         self.proposals = ProposalQueue::default();
         if self.leading {
             let member = self.config.member;
-            let unsettled = self.unsettled_batches().iter().cloned();
-            self.proposals.batches =
-                unsettled.map(|(_, bytes)| Queued { member, bytes, is_prompt: false }).collect();
+            for (_, bytes) in self.unsettled_batches().clone() {
+                self.proposals.push(Queued { member, bytes, is_prompt: false });
+            }
         }
     }
 
@@ -114,7 +119,7 @@ impl Front {
     pub fn next_entry(&mut self, wall_ms: i64, unsettled_bytes_max: usize) -> Option<Proposal> {
         let (member, is_prompt) = (self.config.member, self.batches.clients.are_prompt());
         if let Some((_, bytes)) = self.next_batch(unsettled_bytes_max) {
-            self.proposals.batches.push_back(Queued { member, bytes, is_prompt });
+            self.proposals.push(Queued { member, bytes, is_prompt });
         }
         // A stream of full batches must not delay the memory alarm or session expiry indefinitely.
         let taken = if self.proposals.deferred_decisions && !self.decisions.is_empty() {

@@ -51,7 +51,7 @@ impl Front {
         let mut body = Vec::new();
         body.put_string(CONFIG_PATH);
         body.put_bool(false);
-        let kind = PendingKind::Local(LocalRequest { body: body.into(), weight: 0 });
+        let kind = PendingKind::Local(LocalRequest { body: body.into(), response_bytes: 0 });
         self.answer_asked(id, ops::RECONFIG, (ops::GET_DATA, kind), now_us);
     }
 

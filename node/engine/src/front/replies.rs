@@ -1,9 +1,10 @@
 //! How replies and events are written into the buffers of their connections, and handed out.
 
+use std::collections::VecDeque;
+
 use super::Front;
 use super::connections::{Answer, Connection, PendingRequest, State};
 use super::limits::{BUFFER_KEPT_BYTES_MAX, BUFFERS_KEPT_MAX};
-use super::splitter::Splitter;
 use super::{Action, Cow};
 use crate::error::ErrorCode;
 use crate::jute::{Writer, patch_i32};
@@ -11,6 +12,8 @@ use crate::jute::{Writer, patch_i32};
 /// Bytes of a reply in front of its body: length, xid, zxid, err.
 pub const REPLY_HEADER_BYTES: usize = 4 + 4 + 8 + 4;
 pub const ERROR_AT: usize = 4 + 4 + 8;
+/// Bytes of an event in front of its path: the header, kind, state and path length.
+pub const EVENT_HEADER_BYTES: usize = REPLY_HEADER_BYTES + 4 + 4 + 4;
 const EVENT_XID: i32 = -1;
 /// The one state that a server tells: connected.
 const SYNC_CONNECTED: i32 = 3;
@@ -51,6 +54,7 @@ impl Front {
     /// Everything to be written to one connection; give the buffer back with `recycle`.
     pub fn take_output(&mut self, id: u64) -> Vec<u8> {
         self.enforce_lease(id);
+        self.settle();
         let Some(connection) = self.connections.get_mut(id) else { return Vec::new() };
         let out = core::mem::take(&mut connection.out);
         if out.len() > self.config.unsent_bytes_max {
@@ -139,12 +143,13 @@ impl Front {
         }
         connection.state = State::Closed;
         connection.held = Vec::new();
-        connection.splitter = Splitter::default();
+        (connection.is_blocked, connection.receiving_bytes) = (false, 0);
         self.outstanding -= connection.outstanding();
-        connection.queue.clear();
+        connection.queue = VecDeque::new();
         connection.queued_bytes = 0;
         if action == Action::Abort {
             connection.out = Vec::new();
+            connection.charge.is_released = true;
         }
         self.metrics.connections_dropped += u64::from(action == Action::Abort);
         self.actions.push((id, action, reason.into()));

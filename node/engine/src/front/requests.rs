@@ -256,8 +256,9 @@ impl Front {
             self.run_local(id, xid, op, body);
             self.account(id, xid, op, 0, now_us);
         } else {
-            let weight = self.machine.weight(op, body.len(), connection.session);
-            let kind = PendingKind::Local(LocalRequest { body: body.into(), weight });
+            let response_bytes =
+                self.machine.estimate_response(op, body, connection.largest_write_bytes);
+            let kind = PendingKind::Local(LocalRequest { body: body.into(), response_bytes });
             connection.push(PendingRequest { xid, op, start_us: now_us, kind });
             self.outstanding += 1;
             self.metrics.reads_behind_writes += 1;
@@ -304,6 +305,8 @@ impl Front {
         }
         connection.push(PendingRequest { xid, op, start_us: now_us, kind: PendingKind::Write });
         self.outstanding += 1;
+        connection.write_bytes += body.len();
+        connection.largest_write_bytes = connection.largest_write_bytes.max(body.len());
         let (session, auth) = (connection.session, connection.auth);
         let header = WriteHeader { conn: id, session, xid, op, auth };
         let pause_us = now_us - connection.metrics.last_response_us;

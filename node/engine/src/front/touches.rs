@@ -11,7 +11,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::Front;
-use super::connections::{Connection, State};
+use super::connections::{Connection, Pause, State};
 use super::limits::{
     ARRIVING_MAX, REPORT_SESSIONS_MAX, REPORTS_IN_FLIGHT_MAX, TOUCHES_IN_FLIGHT_MAX,
 };
@@ -101,7 +101,11 @@ impl Front {
     /// Clients that are not read because the log is slow count as heard of: what they say is still in their sockets.
     /// Called by each tick.
     pub(super) fn touch_waiting(&mut self) {
-        let waits = |id: &u64| self.connections.get(*id).is_some_and(|c| c.outstanding() > 0);
+        let waits = |id: &u64| {
+            self.connections
+                .get(*id)
+                .is_some_and(|c| c.outstanding() > 0 || (c.is_blocked && c.pause == Pause::Not))
+        };
         let waiting: Vec<u64> = self.stopped.iter().copied().filter(waits).collect();
         for id in waiting {
             self.touch(id);

@@ -41,6 +41,7 @@ impl Front {
             ("session_leases_lapsed", all.leases_lapsed),
             ("throttled_ops", all.throttled),
             ("connections_shed", all.connections_shed),
+            ("client_memory_waits", all.memory_waits),
             ("auth_failed_count", all.auth_failed),
             ("quota_exceeded_count", all.quota_exceeded),
             ("stale_sessions_expired", all.sessions_expired),
@@ -70,7 +71,7 @@ impl Front {
     }
 
     fn gauges(&self) -> Vec<(&'static str, Value)> {
-        let machine = &self.machine;
+        let (machine, usage) = (&self.machine, &self.budget.usage);
         vec![
             ("num_alive_connections", count(self.connections.len() as u64)),
             ("outstanding_requests", count(self.outstanding as u64)),
@@ -86,8 +87,9 @@ impl Front {
             ("memory_rejected_writes_total", count(machine.memory_rejections())),
             ("snapshot_backlog_bytes", count(machine.store().walk_backlog_bytes() as u64)),
             ("held_watches_bytes", count(self.watches.bytes() as u64)),
-            ("held_answers_bytes", count(self.unsent.bytes() as u64)),
-            ("held_input_bytes", count(self.input.bytes() as u64)),
+            ("held_answers_bytes", count(usage.responses as u64)),
+            ("held_input_bytes", count((usage.partial + usage.blocked) as u64)),
+            ("held_connections_bytes", count(usage.overhead as u64)),
             ("held_requests_bytes", count(self.requests_bytes() as u64)),
             ("writes_refused", count(u64::from(self.refusing.is_some()))),
             ("read_only", count(u64::from(self.read_only()))),

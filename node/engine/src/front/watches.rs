@@ -8,9 +8,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::keyed_hash::{KeyedMap, KeyedState};
+use super::ledger::Ledger;
 use super::limits::{
-    LISTED_BYTES_PER_ROW, WATCHED_PATH_BYTES, WATCHER_BYTES, WATCHES_SWEPT_MAX,
-    WATCHES_SWEPT_PER_ADD,
+    LISTED_BYTES_PER_ROW, WATCH_RESERVE_PARTS, WATCHED_PATH_BYTES, WATCHER_BYTES,
+    WATCHES_SWEPT_MAX, WATCHES_SWEPT_PER_ADD,
 };
 use crate::machine::EventKind;
 
@@ -57,6 +58,8 @@ struct Watching {
     paths: BTreeSet<u32>,
     /// At how many of them it is in the data table.
     in_data_table: u32,
+    /// The memory of its watches, as if it shared no path with other connections.
+    bytes: usize,
 }
 
 /// All watches of this node's connections.
@@ -80,6 +83,9 @@ pub struct Watches {
     bytes_max: usize,
     /// Watches that there was no room for.
     pub refused: u64,
+    pub ledger: Ledger,
+    /// Connections that lost their watches to smaller consumers. `Front::settle` closes them, so their clients know.
+    pub evicted: Vec<u64>,
 }
 
 impl Watches {
@@ -98,6 +104,8 @@ impl Watches {
             bytes: 0,
             bytes_max,
             refused: 0,
+            ledger: Ledger::default(),
+            evicted: Vec::new(),
         }
     }
 
@@ -106,8 +114,12 @@ impl Watches {
         if !self.leaving.is_empty() {
             self.sweep_some(WATCHES_SWEPT_PER_ADD);
         }
-        let more = path.len() + WATCHED_PATH_BYTES + WATCHER_BYTES;
-        if self.bytes + more > self.bytes_max && self.kinds(conn, path) == 0 {
+        let more = watch_bytes(path);
+        let unreserved = self.bytes_max - self.bytes_max / WATCH_RESERVE_PARTS;
+        if self.bytes + more > unreserved
+            && self.kinds(conn, path) == 0
+            && !self.make_space(conn, more, unreserved)
+        {
             self.refused += 1;
             return;
         }
@@ -122,11 +134,42 @@ impl Watches {
             Err(at) => {
                 watchers.insert(at, Watcher { conn, kinds });
                 self.bytes += WATCHER_BYTES;
-                self.by_conn.entry(conn).or_default().paths.insert(number);
+                let watching = self.by_conn.entry(conn).or_default();
+                watching.paths.insert(number);
+                watching.bytes += more;
+                self.ledger.set(conn, watching.bytes);
                 (0, kinds)
             }
         };
         self.count(conn, number, before, after);
+    }
+
+    /// Finds `more` bytes for `conn` in the reserve, or takes them from the largest consumers. Returns false if `conn`
+    /// would be one of those itself.
+    fn make_space(&mut self, conn: u64, more: usize, unreserved: usize) -> bool {
+        let own = self.by_conn.get(&conn).map_or(0, |watching| watching.bytes);
+        self.ledger.set(conn, own + more);
+        // Watches of closed connections go first. Freeing as much as is added is enough.
+        let target = unreserved.max(self.bytes);
+        let has_space = loop {
+            while self.bytes + more > target && !self.leaving.is_empty() {
+                self.sweep_some(1);
+            }
+            if self.bytes + more <= target {
+                break true;
+            }
+            if self.ledger.is_among_largest(conn) {
+                break false;
+            }
+            if self.bytes + more <= self.bytes_max {
+                break true;
+            }
+            let Some(largest) = self.ledger.largest() else { break false };
+            self.evicted.push(largest);
+            self.disconnect(largest);
+        };
+        self.ledger.set(conn, own);
+        has_space
     }
 
     /// The kinds that `conn` watches at `path`.
@@ -184,6 +227,7 @@ impl Watches {
             self.count(watcher.conn, number, before, watcher.kinds);
             watcher.kinds != 0
         });
+        shrink(&mut watchers);
         let empty = watchers.is_empty();
         self.paths[number as usize].watchers = watchers;
         if empty {
@@ -220,6 +264,7 @@ impl Watches {
     /// Forgets what `conn` watched: up to a bound now, the rest by `sweep`. Until then an event may
     /// still name the connection, whose id nobody else ever has.
     pub fn disconnect(&mut self, conn: u64) {
+        self.ledger.set(conn, 0);
         if let Some(watching) = self.by_conn.remove(&conn) {
             self.data_conns -= usize::from(watching.in_data_table > 0);
             self.leaving.push((conn, watching.paths));
@@ -250,6 +295,7 @@ impl Watches {
         let entry = &mut self.paths[number as usize];
         if let Ok(at) = entry.watchers.binary_search_by_key(&conn, |watcher| watcher.conn) {
             let kinds = entry.watchers.remove(at).kinds;
+            shrink(&mut entry.watchers);
             let empty = entry.watchers.is_empty();
             self.count(conn, number, kinds, 0);
             if empty {
@@ -290,6 +336,7 @@ impl Watches {
         watchers[at].kinds = after;
         if after == 0 {
             watchers.remove(at);
+            shrink(watchers);
         }
         let empty = watchers.is_empty();
         self.count(conn, number, before, after);
@@ -325,6 +372,8 @@ impl Watches {
         recount(&mut watching.in_data_table, &mut self.data_conns, was, is);
         if after == 0 {
             watching.paths.remove(&number);
+            watching.bytes -= watch_bytes(&path.path);
+            self.ledger.set(conn, watching.bytes);
             if watching.paths.is_empty() {
                 self.by_conn.remove(&conn);
             }
@@ -370,6 +419,17 @@ impl Watches {
         let watchers = path.watchers.iter().filter(|watcher| watcher.kinds & DATA_TABLE != 0);
         Some((&*path.path, watchers.map(|watcher| watcher.conn)))
     }
+}
+
+/// Frees the slots of watchers that are gone, which are no longer charged.
+fn shrink(watchers: &mut Vec<Watcher>) {
+    if watchers.capacity() > 4 * watchers.len() {
+        watchers.shrink_to_fit();
+    }
+}
+
+const fn watch_bytes(path: &str) -> usize {
+    path.len() + WATCHED_PATH_BYTES + WATCHER_BYTES
 }
 
 /// The kinds that a connection has among the watchers of a path.

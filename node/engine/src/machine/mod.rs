@@ -34,6 +34,7 @@ mod delete_subtree;
 mod describe;
 mod digest;
 mod effects;
+mod estimate;
 mod ip;
 mod list_cache;
 mod lists;

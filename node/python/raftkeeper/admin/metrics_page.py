@@ -18,7 +18,7 @@ COUNTERS = node_metrics.COUNTERS | frozenset(
         "audit_lines_dropped batches_given_up batches_skipped clients_ahead_count connections_shed "
         "log_lines_suppressed remote_work_seconds_total "
         "engine_lock_wait_seconds_total http_connections_evicted loop_stalls process_cpu_seconds_total "
-        "quota_exceeded_count memory_rejected_writes_total"
+        "quota_exceeded_count memory_rejected_writes_total client_memory_waits connection_slots_evicted"
     ).split()
 )
 """Metrics that only grow: ZooKeeper's counters, and our own."""
@@ -104,7 +104,9 @@ def _family(name: str, kind: str, samples: Mapping[str, float]) -> str:
 OWN = {
     "apply_seconds": "Loop time to apply committed entries and answer",
     "audit_lines_dropped": "Lines that the audit log lacks: its disk was full or too slow",
+    "client_memory_waits": "Large requests that had to wait for memory: client.held_bytes_max",
     "clients_ahead_count": "Clients that had seen a zxid which is not reached here: the data were set back",
+    "connection_slots_evicted": "Connections that lost their connection or TLS handshake slot to another client",
     "connections_shed": "Connections closed because clients held too much in all: client.held_bytes_max",
     "engine_lock_wait_seconds_total": "Time that the loop has waited for threads that serve clients",
     "ensemble_feature_level": "Feature level in use in the ensemble",
@@ -112,6 +114,7 @@ OWN = {
     "batches_given_up": "Batches of writes given up, with the connections that waited",
     "batches_skipped": "Batches of writes that came twice and counted once",
     "held_answers_bytes": "Answers that clients have not taken",
+    "held_connections_bytes": "Identities and TLS state of client connections",
     "held_input_bytes": "Requests that have come in part, or wait until their client takes answers",
     "held_requests_bytes": "Requests that wait for the log",
     "held_watches_bytes": "Memory of watches",

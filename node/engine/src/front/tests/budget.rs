@@ -1,34 +1,38 @@
-//! What all clients together can make a node hold: each kind has its share, and a way out that harms few.
+//! The limits on watches and queued requests, and what else is charged. See also `fairness.rs`.
 
-use super::super::limits::{
-    SHARE_OF_REQUESTS, SHARE_OF_WATCHES, WATCHED_PATH_BYTES, WATCHER_BYTES,
-};
+use super::super::SocketReport;
+use super::super::limits::{SHARE_OF_REQUESTS, SHARE_OF_WATCHES};
 use super::*;
 
 const HELD_BYTES_MAX: usize = 80_000;
-/// Shares of both nodes: a connection's own bounds always have room.
-const INPUT_BYTES_MAX: usize = 10_000;
-const UNSENT_BYTES_MAX: usize = 20_000;
+const THROTTLED: i32 = ErrorCode::THROTTLED_OP.0;
 
 fn small() -> Node {
-    with_held_bytes_max(HELD_BYTES_MAX)
-}
-
-/// A node with so little memory that no share leaves room for another.
-fn tiny() -> Node {
-    with_held_bytes_max(INPUT_BYTES_MAX)
-}
-
-fn with_held_bytes_max(held_bytes_max: usize) -> Node {
-    let (frame_bytes_max, unsent_bytes_max) = (INPUT_BYTES_MAX / 2, UNSENT_BYTES_MAX);
-    Node::with(Config { frame_bytes_max, unsent_bytes_max, held_bytes_max, ..config() })
+    Node::with(Config { frame_bytes_max: 5000, held_bytes_max: HELD_BYTES_MAX, ..config() })
 }
 
 impl Node {
-    /// Watches, answers, input, requests.
-    fn held(&self) -> [usize; 4] {
-        let front = &self.front;
-        [front.watches.bytes(), front.unsent.bytes(), front.input.bytes(), front.requests_bytes()]
+    /// Watches, responses, input, requests.
+    pub(super) fn held(&mut self) -> [usize; 4] {
+        self.front.settle();
+        let (front, usage) = (&self.front, self.front.budget.usage);
+        [
+            front.watches.bytes(),
+            usage.responses,
+            usage.partial + usage.blocked,
+            front.requests_bytes(),
+        ]
+    }
+
+    pub(super) fn client_at(&mut self, address: &str) -> Client {
+        let conn = self.front.connect(address, self.now_us);
+        self.greet(conn)
+    }
+
+    /// Sets up to `count` watches, and returns how many were accepted.
+    fn watch(&mut self, client: Client, count: usize) -> usize {
+        let frames = (0..count).map(|number| read(1, ops::EXISTS, &watched(client, number), true));
+        frames.take_while(|frame| self.ask(client, frame).error != THROTTLED).count()
     }
 
     /// Takes the actions, and closes the connections that they name.
@@ -41,167 +45,136 @@ impl Node {
     }
 }
 
-/// Half a request from each of many connections is as much as one big one: the oldest goes, the others
-/// finish theirs, and small requests are not concerned.
-#[test]
-fn oldest_unfinished_request_goes() {
-    let mut node = tiny();
-    let frame = create(1, "/a", &[7; 4000]);
-    let clients = [node.client(), node.client(), node.client()];
-    for client in clients {
-        node.feed(client.conn, &frame[..3500]);
-        node.feed(client.conn, &[]);
-    }
-    assert_eq!(node.obey(), [(clients[0].conn, Action::Abort)]);
-    assert_eq!(node.held()[2], 2 * 3500);
-    assert!(node.held()[2] <= INPUT_BYTES_MAX);
-    assert_eq!(node.feed(clients[1].conn, &frame[3500..]), []);
-    assert_eq!(outline(&node.commit()[&clients[1].conn]), [(1, OK)]);
-    let small = node.client();
-    assert_eq!(node.ask(small, &delete(2, "/a")).error, OK);
-    node.front.disconnect(clients[2].conn);
-    assert_eq!(node.held(), [0; 4]);
+fn watched(client: Client, number: usize) -> String {
+    format!("/{}-{number:0100}", client.session)
 }
 
-/// A client that sends requests one after the other always has an unfinished one, but never the same.
-#[test]
-fn client_that_goes_on_with_its_requests_stays() {
-    let mut node = tiny();
-    let frame = create(1, "/a", &[7; 4000]);
-    let clients = [node.client(), node.client(), node.client()];
-    node.feed(clients[0].conn, &frame[..3500]);
-    node.feed(clients[1].conn, &frame[..3500]);
-    node.feed(clients[0].conn, &[&frame[3500..], &frame[..3000]].concat());
-    node.feed(clients[2].conn, &frame[..3600]);
-    assert_eq!(node.obey(), [(clients[1].conn, Action::Abort)]);
-}
-
-/// Nobody is closed for unread answers while the other shares leave room, as when all read a long znode at once.
-#[test]
-fn answers_may_take_what_the_others_leave() {
-    let mut node = small();
-    let clients = [(); 4].map(|()| node.client());
-    for client in clients {
-        node.front.unsent(client.conn, UNSENT_BYTES_MAX);
-    }
-    assert_eq!(node.actions(), []);
-    node.feed(clients[3].conn, &create(1, "/a", &[7; 4000])[..3500]);
-    node.front.unsent(clients[3].conn, UNSENT_BYTES_MAX);
-    assert_eq!(node.obey(), [(clients[0].conn, Action::Abort)]);
-    assert_eq!(node.held(), [0, 3 * UNSENT_BYTES_MAX, 3500, 0]);
-}
-
-/// Where clients do not take their answers, the one that has waited for longest is closed.
-#[test]
-fn oldest_unread_answers_go() {
-    let mut node = tiny();
-    let clients = [node.client(), node.client(), node.client()];
-    let third = UNSENT_BYTES_MAX / 3;
-    for client in clients {
-        node.front.unsent(client.conn, third);
-    }
-    node.front.unsent(clients[0].conn, third - 1);
-    node.front.unsent(clients[0].conn, third);
-    assert_eq!(node.actions(), []);
-    node.front.unsent(clients[2].conn, 2 * third);
-    assert_eq!(
-        node.actions(),
-        [(clients[1].conn, Action::Abort)],
-        "the first has taken some since"
-    );
-    node.front.disconnect(clients[1].conn);
-    node.ask(clients[2], &request(1, ops::CLOSE_SESSION, &[]));
-    assert_eq!(node.actions(), [(clients[2].conn, Action::Close)]);
-    node.front.unsent(clients[2].conn, 9 * third);
-    node.front.unsent(clients[0].conn, 0);
-    assert_eq!(node.actions(), [(clients[2].conn, Action::Abort)], "though it was closing");
-    node.front.disconnect(clients[0].conn);
-    node.front.disconnect(clients[2].conn);
-    assert_eq!(node.held(), [0; 4]);
-}
-
-/// A watch for which there is no room is refused, with its request. Clients keep the watches that they have, and can
-/// still remove them, write and disconnect.
-#[test]
-fn watches_have_room_or_are_refused() {
-    let mut node = small();
-    let (client, other) = (node.client(), node.client());
-    node.ask(client, &create(0, "/a", b"x"));
-    let own = |number| format!("/{number:01000}");
-    let room = HELD_BYTES_MAX / SHARE_OF_WATCHES / (1001 + WATCHED_PATH_BYTES + WATCHER_BYTES);
-    for number in 0..room {
-        let answer = node.ask(client, &read(1, ops::EXISTS, &own(number), true));
-        assert_eq!(answer.error, ErrorCode::NO_NODE.0, "{number}");
-    }
-    let throttled = ErrorCode::THROTTLED_OP.0;
-    assert_eq!(node.ask(other, &read(1, ops::EXISTS, &own(room), true)).error, throttled);
-    let long = "/a".repeat(600);
-    let mut recursive = text(&long);
-    recursive.put_i32(1);
-    assert_eq!(node.ask(other, &request(1, ops::ADD_WATCH, &recursive)).error, throttled);
-    assert_eq!(
-        node.ask(other, &read(1, ops::EXISTS, &own(room), false)).error,
-        ErrorCode::NO_NODE.0
-    );
-    assert_eq!(
-        node.ask(client, &read(1, ops::GET_CHILDREN, &own(0), true)).error,
-        ErrorCode::NO_NODE.0
-    );
-    assert_eq!(node.ask(other, &delete(2, "/a")).error, OK);
-    let mut removed = text(&own(3));
-    removed.put_i32(2);
-    assert_eq!(node.ask(client, &request(2, ops::REMOVE_WATCHES, &removed)).error, OK);
-    assert_eq!(
-        node.ask(other, &read(1, ops::EXISTS, &own(room), true)).error,
-        ErrorCode::NO_NODE.0
-    );
-    assert_eq!(node.front.metrics.throttled, 2);
-    node.front.disconnect(client.conn);
-    node.front.disconnect(other.conn);
-    assert_eq!(node.held(), [0; 4]);
-}
-
-/// A client that brings its watches along believes that it has them: it is told by its connection's end.
-#[test]
-fn client_whose_watches_have_no_room_is_closed() {
-    let mut node = small();
-    let client = node.client();
+fn set_watches(client: Client, numbers: core::ops::Range<usize>) -> Vec<u8> {
     let mut body = Vec::new();
     body.put_i64(i64::MAX);
     body.put_i32(0);
-    body.put_i32(4);
-    for number in 0..4 {
-        body.put_string(&format!("/{number:01000}"));
-    }
+    body.put_i32(numbers.len() as i32);
+    numbers.for_each(|number| body.put_string(&watched(client, number)));
     body.put_i32(0);
-    let other = node.client();
-    for number in 0..34 {
-        node.ask(other, &read(1, ops::EXISTS, &format!("/{number:01001}"), true));
+    request(1, ops::SET_WATCHES, &body)
+}
+
+#[test]
+fn watch_hog_is_rejected_and_others_are_served() {
+    let mut node = small();
+    let [hog, other, returning] = [(); 3].map(|()| node.client());
+    let count = node.watch(hog, 1000);
+    assert!((100..200).contains(&count), "{count}");
+    let mut recursive = text(&watched(hog, count));
+    recursive.put_i32(1);
+    assert_eq!(node.ask(hog, &request(1, ops::ADD_WATCH, &recursive)).error, THROTTLED);
+    let mut removed = text(&watched(hog, 0));
+    removed.put_i32(2);
+    assert_eq!(node.ask(hog, &request(2, ops::REMOVE_WATCHES, &removed)).error, OK);
+    assert_eq!(node.watch(hog, count), count, "it can replace and renew its watches");
+    assert_eq!(node.watch(other, 5), 5);
+    assert_eq!(node.ask(returning, &set_watches(returning, 0..5)).error, OK);
+    assert_eq!((node.actions(), node.front.metrics.throttled), (vec![], 2));
+    for client in [hog, other, returning] {
+        node.front.disconnect(client.conn);
     }
-    node.feed(client.conn, &request(1, ops::SET_WATCHES, &body));
-    assert_eq!(node.obey(), [(client.conn, Action::Abort)]);
-    node.front.disconnect(other.conn);
     assert_eq!(node.held(), [0; 4]);
+}
+
+/// Clients ignore the response to setWatches, so a rejection has to close the connection.
+#[test]
+fn evicted_watch_hog_cannot_displace_others_by_reconnecting() {
+    let mut node = small();
+    let [hog, other, again] = [(); 3].map(|()| node.client());
+    let count = node.watch(hog, 1000);
+    assert_eq!(node.watch(other, 40), 40);
+    assert_eq!(node.obey(), [(hog.conn, Action::Abort)]);
+    for from in (0..count).step_by(20) {
+        node.feed(again.conn, &set_watches(again, from..from + 20));
+    }
+    assert_eq!(node.obey(), [(again.conn, Action::Abort)]);
+    assert_eq!(node.front.watches.watch_count(), 40);
+}
+
+#[test]
+fn watch_hog_gains_nothing_from_many_connections() {
+    let mut node = small();
+    let other = node.client_at("10.0.0.1");
+    for _ in 0..100 {
+        let hog = node.client();
+        node.watch(hog, 3);
+    }
+    assert_eq!(node.watch(other, 40), 40);
+    let closed = node.obey();
+    assert!(!closed.is_empty() && closed.iter().all(|(conn, _)| *conn != other.conn));
+    assert!(node.held()[0] <= HELD_BYTES_MAX / SHARE_OF_WATCHES);
+}
+
+#[test]
+fn identities_are_charged() {
+    let mut node = small();
+    let other = node.client();
+    for number in 0..20 {
+        let hog = node.client();
+        node.feed(hog.conn, &auth("digest", format!("{number:03000}:x").as_bytes()));
+    }
+    assert!(node.obey().len() >= 7);
+    assert_eq!(node.ask(other, &ping()).error, OK);
+}
+
+#[test]
+fn closing_connection_is_evicted_for_its_socket_buffers() {
+    let mut node = small();
+    let client = node.client();
+    node.ask(client, &request(1, ops::CLOSE_SESSION, &[]));
+    assert_eq!(node.actions(), [(client.conn, Action::Close)]);
+    let (unsent_bytes, tls_bytes) = (HELD_BYTES_MAX / 2, HELD_BYTES_MAX / 2);
+    let report = SocketReport { unsent_bytes, tls_bytes, ..SocketReport::default() };
+    node.front.report_socket(client.conn, report, node.now_us);
+    assert_eq!(node.obey(), [(client.conn, Action::Abort)]);
+    assert_eq!(node.front.held_bytes(), 0);
+}
+
+#[test]
+fn input_may_be_split_anywhere_and_leaves_no_buffer() {
+    let mut node = small();
+    let client = node.client();
+    let stream = [ping(), get(1, &"/a".repeat(100)), get(2, "/")].concat();
+    let expected = node.feed(client.conn, &stream);
+    let capacity = |node: &Node| node.front.connections.get(client.conn).map(|c| c.held.capacity());
+    for size in 1..stream.len() {
+        let answers: Vec<_> =
+            stream.chunks(size).flat_map(|part| node.feed(client.conn, part)).collect();
+        assert_eq!((&answers, capacity(&node)), (&expected, Some(0)), "{size}");
+    }
+    node.feed(client.conn, &create(1, "/a", &[0; 4000])[..20]);
+    assert_eq!(capacity(&node), Some(20), "a declared length allocates nothing");
 }
 
 /// While the log takes nothing, requests wait where they came from. The log's return lets all go on.
 #[test]
 fn requests_wait_for_the_log_within_their_share() {
     let mut node = small();
+    let light = node.client();
     let clients = [(); 6].map(|()| node.client());
     for client in clients {
         let path = format!("/{}", client.conn);
-        node.feed(client.conn, &create(1, &path, &[7; 3000]));
+        node.feed(client.conn, &create(1, &path, &[7; 4200]));
         node.feed(client.conn, &get(2, &path));
     }
     let [_, _, input, requests] = node.held();
-    assert!(requests <= HELD_BYTES_MAX / SHARE_OF_REQUESTS + 3100, "{requests}");
-    assert!(input > 2 * 3000, "{input}");
-    assert!(node.actions().iter().all(|(_, action)| *action == Action::StopReading));
+    assert!(requests <= HELD_BYTES_MAX / SHARE_OF_REQUESTS + 4600, "{requests}");
+    assert!(input > 2 * 4200, "{input}");
+    assert_eq!(node.feed(light.conn, &[ping(), delete(1, "/a")].concat()).len(), 1);
+    assert!(
+        node.actions()
+            .iter()
+            .all(|&(conn, action)| conn != light.conn && action == Action::StopReading)
+    );
     let mut answered = 0;
     while let Some(payload) = node.front.take_entry(1) {
         answered += node.apply(&payload).values().map(|bytes| replies(bytes).len()).sum::<usize>();
     }
-    assert_eq!((answered, node.held()), (2 * clients.len(), [0; 4]));
+    assert_eq!((answered, node.held()), (2 * clients.len() + 1, [0; 4]));
     assert!(node.actions().iter().all(|(_, action)| *action == Action::ReadAgain));
 }

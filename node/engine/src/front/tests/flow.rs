@@ -1,7 +1,7 @@
 //! Who is read and who goes on when: bounds on answers and work, and the clients who must not pay for them.
 
 use super::super::connections::State;
-use super::super::limits::{OUTPUT_BYTES_MAX, QUEUED_WEIGHT_MAX};
+use super::super::limits::{OUTPUT_BYTES_MAX, QUEUED_BYTES_MAX};
 use super::*;
 
 const BIG: usize = 300_000;
@@ -36,6 +36,19 @@ fn resume(node: &mut Node, conn: u64) -> (Vec<Reply>, usize) {
         feeds += 1;
     }
     (answers, feeds)
+}
+
+/// Commits and reads until the connection gets nothing more.
+fn drain(node: &mut Node, conn: u64) -> Vec<Reply> {
+    let mut answers = Vec::new();
+    loop {
+        let before = answers.len();
+        answers.extend(node.commit().remove(&conn).unwrap_or_default());
+        answers.extend(node.feed(conn, &[]));
+        if answers.len() == before && !node.front.wants_batch() {
+            return answers;
+        }
+    }
 }
 
 /// What waited behind a write is answered in portions too, as the client takes them, and in order.
@@ -101,29 +114,23 @@ fn reads_between_writes_keep_their_order() {
     let [first, second, third] = &writes;
     let frames = [first, &gets(2..=11), second, &gets(13..=22), third, &gets(24..=40)];
     node.feed(client.conn, &frames.map(Vec::as_slice).concat());
-    let mut answers = node.commit().remove(&client.conn).unwrap_or_default();
-    assert_eq!(xids(&answers), (1..=23).collect::<Vec<_>>());
-    answers.extend(resume(&mut node, client.conn).0);
+    let answers = drain(&mut node, client.conn);
     assert_eq!(xids(&answers), (1..=40).collect::<Vec<_>>());
     for (written, read) in [(1, 2..12), (12, 13..23), (23, 24..41)] {
         assert!(read.into_iter().all(|xid: usize| data_of(&answers[xid - 1]) == big(written)));
     }
 }
 
-/// Who asks for more than may be unsent, where it cannot wait, is cut off. Its writes count.
+/// The later write waits, so the reads need not fit into the bound together.
 #[test]
-fn reads_between_writes_are_cut_off_at_the_bound() {
+fn large_reads_hold_back_a_later_write() {
     let (mut node, client) = with_big(Config { unsent_bytes_max: 2_000_000, ..config() });
     let witness = node.client();
     let frames = [set(1, "/big", &big(8)), gets(2..=200), set(201, "/big", b"last")];
     node.feed(client.conn, &frames.concat());
-    let batch = node.front.take_entry(1).unwrap_or_default();
-    node.index += 1;
-    assert_eq!(node.front.apply(node.index, &batch, 1), Ok(true));
-    let actions = node.front.take_actions();
-    assert_eq!(node.written(), BTreeMap::new());
-    assert_eq!((actions.len(), actions[0].0, actions[0].1), (1, client.conn, Action::Abort));
-    assert!(actions[0].2.contains("client.unsent_bytes_max"), "{}", actions[0].2);
+    assert_eq!(node.commit()[&client.conn].len(), 5);
+    assert!(data_of(&node.ask(witness, &get(1, "/big"))) == big(8));
+    assert_eq!(xids(&drain(&mut node, client.conn)), (6..=201).collect::<Vec<_>>());
     assert_eq!(node.front.outstanding, 0);
     assert_eq!(data_of(&node.ask(witness, &get(1, "/big"))), b"last");
 }
@@ -251,10 +258,10 @@ fn much_work_is_done_in_turns() {
     answers.extend(more);
     assert_eq!((feeds, xids(&answers)), (3, (1..=10).collect::<Vec<_>>()));
 
-    // Where a write may be behind them they are few, however small.
+    // A write behind them waits, so they still come in turns.
     let frames = [set(1, "/a", b""), counts.repeat(10), set(2, "/a", b"")].concat();
     assert_eq!(node.feed(client.conn, &frames), []);
-    assert_eq!(node.front.outstanding, 1 + 31);
+    assert_eq!(node.front.outstanding, 1 + 100);
     assert_eq!(node.actions(), [(client.conn, Action::StopReading)]);
     let mut answers = node.commit().remove(&client.conn).unwrap_or_default();
     answers.extend(resume(&mut node, client.conn).0);
@@ -293,27 +300,28 @@ fn bytes_of_waiting_reads_are_bounded() {
         node.feed(client.conn, &long);
     }
     assert_eq!(node.actions(), [(client.conn, Action::StopReading)]);
-    let queued = node.front.connections.get(client.conn).map_or(0, |c| c.queued_weight);
-    assert!((QUEUED_WEIGHT_MAX..QUEUED_WEIGHT_MAX + long.len()).contains(&queued));
+    let queued = node.front.connections.get(client.conn).map_or(0, |c| c.queued_bytes);
+    assert!((QUEUED_BYTES_MAX..QUEUED_BYTES_MAX + long.len()).contains(&queued));
     assert_eq!(node.commit()[&client.conn].len(), 31);
     assert_eq!(node.actions(), [(client.conn, Action::ReadAgain)]);
-    assert_eq!(node.front.connections.get(client.conn).map(|c| c.queued_weight), Some(0));
+    assert_eq!(node.front.connections.get(client.conn).map(|c| c.queued_bytes), Some(0));
 }
 
-/// So are those that may ask for much, where there is much.
+/// A multiRead delays a later write only if its response is large.
 #[test]
-fn multi_reads_that_wait_are_few() {
-    let mut node = Node::with(Config { frame_bytes_max: 20 << 20, ..config() });
+fn only_large_multi_reads_hold_back_a_later_write() {
+    let mut node = Node::new();
     let client = node.client();
     let body = [[0, 0, 0, 4, 0].to_vec(), vec![0xFF; 4], text("/a"), vec![0]].concat();
     let end = [[0xFF; 4].to_vec(), vec![1], vec![0xFF; 4]].concat();
     let multi_read = request(2, ops::MULTI_READ, &[body, end].concat());
-    for (bytes, expected) in [(0, 11), (17 << 20, 5)] {
-        node.ask(client, &create(0, &format!("/b{bytes}"), &vec![7; bytes]));
-        let frames = [create(1, "/a", b""), multi_read.repeat(10)].concat();
+    node.ask(client, &create(0, "/a", b""));
+    for (bytes, expected) in [(0, 12), (BIG, 11)] {
+        node.ask(client, &set(0, "/a", &vec![7; bytes]));
+        let frames = [create(1, "/a", b""), multi_read.repeat(10), set(3, "/", b"")].concat();
         assert_eq!(node.feed(client.conn, &frames), []);
         assert_eq!(node.front.outstanding, expected);
-        assert_eq!(node.commit()[&client.conn].len(), 1 + 10);
+        assert_eq!(drain(&mut node, client.conn).len(), 12);
     }
 }
 

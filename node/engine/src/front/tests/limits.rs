@@ -1,6 +1,6 @@
 //! Bounds: reaching one slows or refuses the connection that reaches it, and is undone.
 
-use super::super::limits::{BATCHES_WAITING_MAX, HELD_BYTES_MAX};
+use super::super::limits::{BATCHES_WAITING_MAX, SMALL_BYTES};
 use super::*;
 
 /// A connection with too much outstanding is not read until half of it is answered.
@@ -104,7 +104,7 @@ fn bytes_ahead_of_the_session_are_bounded() {
     let mut node = Node::new();
     let conn = node.front.connect("::1", 1);
     node.feed_raw(conn, &connect_request(0, [0; 16], 5000));
-    let pings = ping().repeat(HELD_BYTES_MAX / 12 + 1);
+    let pings = ping().repeat(SMALL_BYTES / 12 + 1);
     node.feed_raw(conn, &pings);
     assert_eq!(node.actions(), [(conn, Action::StopReading)]);
     let written = node.commit_raw().remove(&conn).unwrap_or_default();

@@ -8,6 +8,7 @@ mod certificates;
 mod clickhouse;
 mod ensemble;
 mod entry_time;
+mod fairness;
 mod flow;
 mod forwarding;
 mod lease;

@@ -161,3 +161,15 @@ fn full_batches_delay_a_decision_by_one_entry_at_most() {
     three.leader().propose_capacities(&[]);
     assert_eq!([three.entry(), three.entry(), three.entry()], [[(2, 2)], [(0, 0)], [(2, 3)]]);
 }
+
+#[test]
+fn small_batch_passes_the_backlog_of_another_member() {
+    let mut three = Three::new(10_000);
+    for number in 2..10 {
+        three.forward(2, number, 9000, false);
+    }
+    three.forward(3, 2, 0, false);
+    assert_eq!(three.entry(), [(3, 2), (2, 2)]);
+    three.write(1, 0);
+    assert_eq!(three.entry(), [(1, 2), (2, 3)]);
+}

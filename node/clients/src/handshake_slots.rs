@@ -1,0 +1,95 @@
+//! The TLS handshake slots of one I/O thread.
+//!
+//! A socket asks for a slot only once its first TLS record has arrived in full, so silent sockets and partial records
+//! take neither a slot nor TLS state. It keeps the slot until its first request, from which on the engine charges its
+//! memory. Waiting sockets are served round-robin by address. While any wait, the addresses with the most slots lose
+//! those that have stalled.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use raftkeeper_engine::fairness::{FairQueue, Ranking};
+
+use crate::limits::SLOT_GRACE_US;
+
+/// Slots and the sockets that wait for one, both identified by ticket.
+#[derive(Debug, Default)]
+pub struct HandshakeSlots {
+    count: usize,
+    /// The address of each holder, and when it got its slot.
+    holders: BTreeMap<u64, (IpAddr, i64)>,
+    ranking: Ranking<IpAddr>,
+    waiting: FairQueue<IpAddr, (u64, IpAddr)>,
+}
+
+impl HandshakeSlots {
+    pub fn new(count: usize) -> Self {
+        Self { count: count.max(1), ..Self::default() }
+    }
+
+    pub fn is_full(&self) -> bool {
+        self.holders.len() >= self.count
+    }
+
+    /// Queues a socket for a slot.
+    pub fn request(&mut self, ticket: u64, address: IpAddr) {
+        self.waiting.push(address, 1, (ticket, address));
+    }
+
+    /// Gives a free slot to the next waiting socket, and returns its ticket.
+    pub fn grant(&mut self, now_us: i64) -> Option<u64> {
+        if self.is_full() {
+            return None;
+        }
+        let (ticket, address) = self.waiting.pop()?;
+        self.holders.insert(ticket, (address, now_us));
+        self.ranking.update(address, ticket, 0, 1);
+        Some(ticket)
+    }
+
+    /// Frees the slot of a socket, if it has one.
+    pub fn release(&mut self, ticket: u64) {
+        if let Some((address, _)) = self.holders.remove(&ticket) {
+            self.ranking.update(address, ticket, 1, 0);
+        }
+    }
+
+    /// Removes closed sockets from the queue.
+    pub fn forget_closed(&mut self, is_open: impl Fn(u64) -> bool) {
+        self.waiting.retain(|&(ticket, _)| is_open(ticket));
+    }
+
+    /// Frees one slot for a waiting socket if possible. Returns the ticket of its holder, which must be closed.
+    pub fn evict(&mut self, now_us: i64) -> Option<u64> {
+        if self.waiting.is_empty() || !self.is_full() {
+            return None;
+        }
+        let (&ticket, _) = self.holders.iter().find(|(_, (address, since_us))| {
+            now_us - since_us >= SLOT_GRACE_US && self.ranking.is_among_largest(*address)
+        })?;
+        self.release(ticket);
+        Some(ticket)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stalled_handshakes_of_the_largest_address_yield_to_other_addresses() {
+        let [slow, hog, late] = [1, 2, 3].map(|host| IpAddr::from([10, 0, 0, host]));
+        let mut slots = HandshakeSlots::new(8);
+        slots.request(0, slow);
+        (1..600).for_each(|ticket| slots.request(ticket, hog));
+        assert_eq!(std::iter::from_fn(|| slots.grant(0)).count(), 8);
+        slots.request(600, late);
+        assert_eq!(slots.evict(SLOT_GRACE_US - 1), None);
+        for (evicted, granted) in [(1, 8), (2, 600)] {
+            assert_eq!(slots.evict(SLOT_GRACE_US), Some(evicted));
+            assert_eq!(slots.grant(SLOT_GRACE_US), Some(granted));
+        }
+        slots.forget_closed(|_| false);
+        assert_eq!(slots.evict(2 * SLOT_GRACE_US), None, "no socket is waiting");
+    }
+}

@@ -1,0 +1,80 @@
+//! A queue that is shared equally between flows and preserves the order within each flow.
+//!
+//! Each item is tagged with the service that its flow will have received once the item has left, and items leave in
+//! tag order. A flow that was idle starts at the tag of the last item that left, so it passes the backlog of the
+//! others but cannot save up credit. Source: Golestani, self-clocked fair queueing (1994).
+
+use std::collections::BTreeMap;
+
+/// Items of type `T` in flows named by `F`. The caller bounds its length.
+#[derive(Debug)]
+pub struct FairQueue<F, T> {
+    /// Keyed by (tag, arrival number).
+    items: BTreeMap<(u64, u64), (F, T)>,
+    /// The tag of the newest item of each flow that has items.
+    last_tags: BTreeMap<F, u64>,
+    served_tag: u64,
+    arrivals: u64,
+}
+
+impl<F, T> Default for FairQueue<F, T> {
+    fn default() -> Self {
+        Self { items: BTreeMap::new(), last_tags: BTreeMap::new(), served_tag: 0, arrivals: 0 }
+    }
+}
+
+impl<F: Ord + Copy, T> FairQueue<F, T> {
+    /// Appends an item to its flow. `cost` is its size in any unit, and counts as at least 1.
+    pub fn push(&mut self, flow: F, cost: usize, item: T) {
+        let tag = self.last_tags.entry(flow).or_insert(self.served_tag);
+        *tag += cost.max(1) as u64;
+        self.arrivals += 1;
+        self.items.insert((*tag, self.arrivals), (flow, item));
+    }
+
+    /// Returns the item that `pop` would remove.
+    pub fn peek(&self) -> Option<&T> {
+        self.items.first_key_value().map(|(_, (_, item))| item)
+    }
+
+    /// Removes the next item.
+    pub fn pop(&mut self) -> Option<T> {
+        let ((tag, _), (flow, item)) = self.items.pop_first()?;
+        self.served_tag = tag;
+        if self.last_tags.get(&flow) == Some(&tag) {
+            self.last_tags.remove(&flow);
+        }
+        Some(item)
+    }
+
+    /// Removes the items for which `keep` returns false.
+    pub fn retain(&mut self, keep: impl Fn(&T) -> bool) {
+        self.items.retain(|_, (_, item)| keep(item));
+        self.last_tags.clear();
+        self.last_tags.extend(self.items.iter().map(|((tag, _), (flow, _))| (*flow, *tag)));
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.items.is_empty()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn flows_get_equal_service_and_keep_their_order() {
+        let mut queue = FairQueue::default();
+        for (cost, item) in [(10, 'A'), (10, 'B'), (10, 'C'), (0, 'D')] {
+            queue.push(1, cost, item);
+        }
+        assert_eq!(queue.pop(), Some('A'));
+        for item in 'a'..='g' {
+            queue.push(2, 4, item);
+        }
+        queue.retain(|item| *item != 'g');
+        assert_eq!(core::iter::from_fn(|| queue.pop()).collect::<String>(), "abBcdCeDf");
+        assert!(queue.last_tags.is_empty());
+    }
+}

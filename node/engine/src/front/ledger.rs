@@ -1,0 +1,71 @@
+//! Records what each connection uses of one resource, and ranks the connections only when asked.
+//!
+//! Amounts change with every request, but the largest consumer is needed only when the resource has run out. So `set`
+//! takes constant time, and a query first brings the ranking up to date.
+
+use crate::fairness::Ranking;
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Account {
+    conn: u64,
+    address: u64,
+    amount: usize,
+    /// The amount that the ranking has.
+    ranked: usize,
+    is_stale: bool,
+}
+
+/// One account for each connection slot.
+#[derive(Debug, Default)]
+pub struct Ledger {
+    accounts: Vec<Account>,
+    /// Slots whose amount has changed since the last query, each once.
+    stale: Vec<u32>,
+    ranking: Ranking<u64>,
+}
+
+impl Ledger {
+    /// Opens an empty account. `address` is a hash of the client's address.
+    pub fn open(&mut self, conn: u64, address: u64) {
+        let slot = conn as u32 as usize;
+        if slot >= self.accounts.len() {
+            self.accounts.resize(slot + 1, Account::default());
+        }
+        let old = self.accounts[slot];
+        self.ranking.update(old.address, old.conn, old.ranked, 0);
+        self.accounts[slot] = Account { conn, address, amount: 0, ranked: 0, ..old };
+    }
+
+    /// Sets the amount of a connection. Does nothing if it has no account.
+    pub fn set(&mut self, conn: u64, amount: usize) {
+        let account = self.accounts.get_mut(conn as u32 as usize);
+        let Some(account) = account.filter(|account| account.conn == conn) else { return };
+        account.amount = amount;
+        if !core::mem::replace(&mut account.is_stale, true) {
+            self.stale.push(conn as u32);
+        }
+    }
+
+    /// Returns the largest consumer.
+    pub fn largest(&mut self) -> Option<u64> {
+        self.rank();
+        self.ranking.largest()
+    }
+
+    /// Returns whether a connection is within a factor of two of the largest, both by address and within its address.
+    pub fn is_among_largest(&mut self, conn: u64) -> bool {
+        self.rank();
+        self.accounts.get(conn as u32 as usize).is_none_or(|own| {
+            let largest = self.ranking.largest_of(own.address).map_or(0, |(_, amount)| amount);
+            self.ranking.is_among_largest(own.address) && 2 * own.amount >= largest
+        })
+    }
+
+    fn rank(&mut self) {
+        for slot in self.stale.drain(..) {
+            let account = &mut self.accounts[slot as usize];
+            self.ranking.update(account.address, account.conn, account.ranked, account.amount);
+            (account.ranked, account.is_stale) = (account.amount, false);
+        }
+    }
+}

@@ -1,0 +1,225 @@
+//! Clients that compete for memory and for the log, behind simulated sockets.
+
+use std::collections::VecDeque;
+
+use super::super::SocketReport;
+use super::*;
+
+const BIG: usize = 100_000;
+const BUDGET: usize = 20 * BIG;
+
+#[derive(Default)]
+struct Socket {
+    /// Bytes that the client reads in one round.
+    speed: usize,
+    input: VecDeque<u8>,
+    output: Vec<u8>,
+    received: usize,
+    is_stopped: bool,
+    is_closed: bool,
+}
+
+/// A node with the znode `/big`, driven as the I/O threads drive it.
+struct World {
+    node: Node,
+    sockets: BTreeMap<u64, Socket>,
+}
+
+impl World {
+    fn new() -> Self {
+        let mut node =
+            Node::with(Config { frame_bytes_max: 2 * BIG, held_bytes_max: BUDGET, ..config() });
+        let client = node.client();
+        node.ask(client, &create(0, "/big", &vec![7; BIG]));
+        Self { node, sockets: BTreeMap::new() }
+    }
+
+    fn add(&mut self, count: usize, speed: usize, input: &[u8]) -> Vec<u64> {
+        let conns: Vec<u64> = (0..count).map(|_| self.node.client().conn).collect();
+        for &conn in &conns {
+            self.sockets
+                .insert(conn, Socket { speed, input: input.to_vec().into(), ..Socket::default() });
+        }
+        conns
+    }
+
+    /// Runs ten rounds for each tick.
+    fn run(&mut self, ticks: usize) {
+        for round in 1..=10 * ticks {
+            for conn in self.sockets.keys().copied().collect::<Vec<_>>() {
+                self.serve(conn);
+                self.deliver(None);
+            }
+            if let Some(payload) = self.node.front.take_entry(1) {
+                self.node.index += 1;
+                while !self.node.apply_some(&payload) {}
+            }
+            self.node.tick(usize::from(round % 10 == 0));
+            self.deliver(None);
+        }
+    }
+
+    fn serve(&mut self, conn: u64) {
+        let Node { front, now_us, .. } = &mut self.node;
+        let Some(socket) = self.sockets.get_mut(&conn).filter(|s| !s.is_closed) else { return };
+        let arrived_bytes = socket.speed.min(socket.output.len() - socket.received);
+        socket.received += arrived_bytes;
+        front.report_socket(
+            conn,
+            SocketReport { arrived_bytes, ..SocketReport::default() },
+            *now_us,
+        );
+        if socket.received == socket.output.len() {
+            let count = if socket.is_stopped { 0 } else { socket.input.len().min(8000) };
+            front.feed(conn, &socket.input.drain(..count).collect::<Vec<_>>(), *now_us);
+            let output = front.take_output(conn);
+            self.deliver(Some((conn, output)));
+        }
+    }
+
+    /// Moves output to the sockets, and checks the real size of all buffers against the budget.
+    fn deliver(&mut self, mut first: Option<(u64, Vec<u8>)>) {
+        let front = &mut self.node.front;
+        let buffers = |front: &Front| {
+            front.connections.iter().map(|c| c.out.len() + c.held.capacity()).sum::<usize>()
+        };
+        assert!(buffers(front) <= BUDGET);
+        while let Some((conn, bytes)) = first.take().or_else(|| front.take_reply()) {
+            front.charge_in_transit(conn, bytes.len());
+            self.sockets.entry(conn).or_default().output.extend(bytes);
+        }
+        for (conn, action, _) in front.take_actions() {
+            let socket = self.sockets.entry(conn).or_default();
+            socket.is_stopped = action == Action::StopReading;
+            socket.is_closed |= matches!(action, Action::Abort | Action::Close);
+        }
+        let open = self.sockets.values().filter(|socket| !socket.is_closed);
+        let unsent: usize = open.map(|socket| socket.output.len() - socket.received).sum();
+        assert!(unsent + buffers(front) <= BUDGET);
+    }
+
+    #[track_caller]
+    fn assert_served(&self, conns: &[u64], count: usize) {
+        for socket in conns.iter().map(|conn| &self.sockets[conn]) {
+            assert_eq!((socket.is_closed, socket.received), (false, socket.output.len()));
+            assert_eq!(replies(&socket.output).len(), count);
+        }
+    }
+}
+
+fn reads_between_writes(count: usize) -> Vec<u8> {
+    [set(1, "/", b""), get(2, "/big").repeat(count), set(3, "/", b"")].concat()
+}
+
+#[test]
+fn clients_that_read_get_backpressure_and_stay_connected() {
+    let large_write = set(1, "/big", &vec![8; BIG]);
+    for (input, count) in
+        [(reads_between_writes(5), 7), (get(1, "/big").repeat(5), 5), (large_write, 1)]
+    {
+        let mut world = World::new();
+        let conns = world.add(40, BIG / 2, &input);
+        world.run(15);
+        world.assert_served(&conns, count);
+        assert!(world.node.front.metrics.memory_waits > 0);
+        assert_eq!(world.node.held(), [0; 4]);
+    }
+}
+
+#[test]
+fn stalled_clients_pay_and_small_requests_never_wait() {
+    let partial = set(1, "/big", &vec![8; BIG / 2])[..7000].to_vec();
+    for input in [reads_between_writes(60), get(1, "/big"), partial] {
+        let mut world = World::new();
+        world.add(60, 0, &input);
+        let small = world.add(1, BIG, &[get(1, "/"), set(2, "/", b""), ping()].concat());
+        world.run(1);
+        world.assert_served(&small, 3);
+        world.run(25);
+        assert!(world.node.front.metrics.connections_shed > 0);
+        let large = world.add(30, BIG / 2, &get(1, "/big"));
+        world.run(8);
+        world.assert_served(&large, 1);
+    }
+}
+
+#[test]
+fn wait_for_memory_ends_before_the_client_times_out() {
+    let mut world = World::new();
+    world.add(12, 1, &get(1, "/big"));
+    let late = world.add(1, 2 * BIG, &get(1, "/big"));
+    for _ in 0..24 {
+        world.node.front.admission.progress_us = world.node.now_us;
+        world.run(1);
+    }
+    world.assert_served(&late, 0);
+    world.run(2);
+    world.assert_served(&late, 1);
+}
+
+#[test]
+fn every_watcher_gets_a_long_event_or_is_disconnected() {
+    let mut world = World::new();
+    let mut recursive = text("/");
+    recursive.put_i32(1);
+    let mut watchers = world.add(60, BIG, &request(1, ops::ADD_WATCH, &recursive));
+    let writer = world.add(1, BIG, &create(1, &format!("/{}", "x".repeat(BIG)), b""));
+    world.run(3);
+    watchers.retain(|conn| !world.sockets[conn].is_closed);
+    assert!((15..20).contains(&watchers.len()), "{}", watchers.len());
+    world.assert_served(&watchers, 2);
+    world.assert_served(&writer, 1);
+}
+
+#[test]
+fn one_response_may_use_most_of_the_budget() {
+    let mut world = World::new();
+    let names = (0..17).flat_map(|at| create(1, &format!("/{at}{}", "x".repeat(BIG)), b""));
+    let input: Vec<u8> = names.chain(read(2, ops::GET_CHILDREN, "/", false)).collect();
+    let client = world.add(1, BIG, &input);
+    world.run(30);
+    world.assert_served(&client, 18);
+}
+
+#[test]
+fn small_reads_between_writes_do_not_split_the_batch() {
+    let mut node = World::new().node;
+    let client = node.client();
+    let round = [set(1, "/", b"x"), get(2, "/"), read(3, ops::GET_CHILDREN, "/", true), ping()];
+    node.feed(client.conn, &round.concat().repeat(100));
+    let entry = node.front.take_entry(1).unwrap_or_default();
+    assert_eq!(replies(&node.apply(&entry)[&client.conn]).len(), 400);
+}
+
+#[test]
+fn single_write_joins_the_next_batch_ahead_of_pipelined_backlogs() {
+    let mut node = Node::with(Config { batch_bytes_max: 10_000, ..config() });
+    let (hogs, single) = ([(); 5].map(|()| node.client()), node.client());
+    let writes: Vec<u8> = (0..2000).flat_map(|xid| set(xid, "/", b"hog")).collect();
+    for hog in hogs {
+        node.feed(hog.conn, &writes);
+    }
+    for _ in 0..3 {
+        node.feed(single.conn, &set(1, "/", b"one"));
+        let entry = node.front.take_entry(1).unwrap_or_default();
+        assert!(node.apply(&entry).contains_key(&single.conn));
+    }
+    let rest = node.commit();
+    for hog in hogs {
+        let xids = rest[&hog.conn].iter().map(|reply| reply.xid);
+        assert!(xids.rev().zip((0..2000).rev()).all(|(xid, expected)| xid == expected));
+    }
+}
+
+#[test]
+fn writes_in_flight_are_limited_only_under_contention() {
+    for (is_contended, expected) in [(false, 30), (true, 10)] {
+        let mut node = Node::with(Config { batch_bytes_max: 10_000, ..config() });
+        let (hog, other) = (node.client(), node.client());
+        node.ask(hog, &set(1, "/", b""));
+        node.ask(if is_contended { other } else { hog }, &set(1, "/", b""));
+        node.feed(hog.conn, &set(2, "/", &[0; 1000]).repeat(30));
+        assert_eq!(node.front.outstanding, expected);
+        assert_eq!(node.commit()[&hog.conn].len(), 30);
+    }
+}

@@ -1,0 +1,78 @@
+//! Estimates the size of a response before it is produced, in bounded time.
+//!
+//! The estimate only decides whether a request waits. It can be wrong, because the tree may change: memory is always
+//! charged at its real size. An operation that is not listed here is assumed to return the whole tree.
+
+use super::{Listing, Machine, read_header};
+use crate::jute::{Malformed, Reader};
+use crate::ops;
+
+/// A response header and a Stat, rounded up.
+const FIXED_BYTES: usize = 100;
+/// Children from which the size of a list is extrapolated.
+const SAMPLED_CHILDREN: usize = 8;
+/// The longest multiRead that is inspected: some hundred operations.
+const INSPECTED_BYTES_MAX: usize = 16 * 1024;
+/// Larger than any threshold that an estimate is compared with, and safe to add up.
+const LARGE_BYTES: usize = 16 << 20;
+
+impl Machine {
+    /// Estimates the bytes of the response to a read. `written_bytes` is the size of the largest write that the same
+    /// client has in flight, since the read may return what that writes.
+    pub fn estimate_response(&self, op: i32, body: &[u8], written_bytes: usize) -> usize {
+        let mut reader = Reader::new(body);
+        let bytes = match op {
+            ops::PING
+            | ops::AUTH
+            | ops::SASL
+            | ops::WHO_AM_I
+            | ops::EXISTS
+            | ops::ADD_WATCH
+            | ops::CHECK_WATCHES
+            | ops::REMOVE_WATCHES => Ok(0),
+            ops::SYNC | ops::SET_WATCHES | ops::SET_WATCHES2 => Ok(body.len()),
+            ops::MULTI_READ if body.len() > INSPECTED_BYTES_MAX => Ok(LARGE_BYTES),
+            ops::MULTI_READ => self.estimate_multi_read(&mut reader, written_bytes),
+            _ => self.estimate_read(op, &mut reader).map(|bytes| bytes.max(written_bytes)),
+        };
+        FIXED_BYTES + bytes.unwrap_or_else(|Malformed| self.estimate_tree()).min(LARGE_BYTES)
+    }
+
+    fn estimate_multi_read(
+        &self,
+        body: &mut Reader<'_>,
+        written_bytes: usize,
+    ) -> Result<usize, Malformed> {
+        let mut bytes = 0;
+        while let Some(op) = read_header(body)? {
+            bytes += FIXED_BYTES + self.estimate_read(op, body)?.max(written_bytes);
+        }
+        Ok(bytes)
+    }
+
+    fn estimate_read(&self, op: i32, body: &mut Reader<'_>) -> Result<usize, Malformed> {
+        let store = &self.tree.store;
+        let (path, _watch) = (body.string()?, body.bool()?);
+        let data_bytes = |id| store.data(id).map_or(0, <[u8]>::len);
+        let has_details = match op {
+            ops::EXISTS => return Ok(0),
+            ops::GET_DATA => return Ok(self.tree.find(path).map_or(0, data_bytes)),
+            ops::GET_CHILDREN | ops::GET_CHILDREN2 => false,
+            ops::FILTERED_LIST | ops::LIST_WITH_STATS_AND_DATA => {
+                Listing::read(op, body)?.has_details
+            }
+            _ => return Ok(self.estimate_tree()),
+        };
+        let Ok(parent) = self.tree.find(path) else { return Ok(0) };
+        let sizes = store.children(parent).take(SAMPLED_CHILDREN).map(|id| {
+            let details = if has_details { FIXED_BYTES + data_bytes(id) } else { 0 };
+            size_of::<i32>() + store.name_bytes(id).len() + details
+        });
+        Ok((sizes.max().unwrap_or(0) * store.num_children(parent) as usize).min(LARGE_BYTES))
+    }
+
+    const fn estimate_tree(&self) -> usize {
+        let store = &self.tree.store;
+        store.data_bytes() as usize + store.node_count() as usize * FIXED_BYTES
+    }
+}
