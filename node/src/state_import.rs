@@ -96,6 +96,10 @@ impl StateImport {
         self.state.zxid = zxid;
     }
 
+    fn contains(&self, path: &str) -> bool {
+        self.state.find(path).is_some()
+    }
+
     fn need(&mut self, zxid: i64) {
         self.state.need(zxid);
     }
@@ -161,6 +165,11 @@ impl ZookeeperSnapshot {
     #[new]
     fn new(engine: Py<Engine>) -> Self {
         Self { engine, export: ZookeeperExport::default() }
+    }
+
+    #[getter]
+    const fn largest_znode_bytes(&self) -> usize {
+        self.export.largest_znode_bytes()
     }
 
     const fn __iter__(slf: Py<Self>) -> Py<Self> {

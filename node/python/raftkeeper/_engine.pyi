@@ -464,6 +464,9 @@ class StateImport:
         Returns its error code; for a multi that of the operation that failed.
         """
 
+    def contains(self, path: str) -> bool:
+        """Return whether the znode exists."""
+
     def need(self, zxid: int) -> None:
         """`finish` refuses a state that does not reach this transaction."""
 
@@ -488,6 +491,10 @@ class ZookeeperSnapshot:
     """The state of an engine as the pieces of a ZooKeeper snapshot. Nothing may be applied meanwhile."""
 
     def __new__(cls, engine: Engine) -> Self: ...
+    @property
+    def largest_znode_bytes(self) -> int:
+        """Size of the largest znode record written so far: path, data and Stat."""
+
     def __iter__(self) -> Self: ...
     def __next__(self) -> bytes: ...
 

@@ -22,9 +22,15 @@ enum Stage {
 pub struct ZookeeperExport {
     stage: Stage,
     checksum: Adler32,
+    largest_znode_bytes: usize,
 }
 
 impl ZookeeperExport {
+    /// Returns the size of the largest znode record written so far: path, data and Stat.
+    pub const fn largest_znode_bytes(&self) -> usize {
+        self.largest_znode_bytes
+    }
+
     /// Appends the next piece, about `bytes_max` long; nothing at the end.
     pub fn next(&mut self, machine: &Machine, bytes_max: usize, out: &mut Vec<u8>) {
         let start = out.len();
@@ -37,6 +43,7 @@ impl ZookeeperExport {
                 }
                 Stage::Znodes(id) => {
                     put_znode(machine.store(), id, out);
+                    self.largest_znode_bytes = self.largest_znode_bytes.max(out.len() - record);
                     machine.store().next_below(ROOT, id).map_or(Stage::Done, Stage::Znodes)
                 }
                 Stage::Done => return,

@@ -58,6 +58,10 @@ pub struct StateImport {
     pub zxid: i64,
     /// Transactions of the log that were carried out.
     pub transactions: u64,
+    /// Znodes in the tree before `finish` removed or added any.
+    znodes_read: u64,
+    /// Ephemeral znodes that `finish` removed because their session had ended.
+    ephemerals_expired: u64,
 }
 
 impl StateImport {
@@ -73,6 +77,8 @@ impl StateImport {
             without_acl: BTreeSet::new(),
             zxid: 0,
             transactions: 0,
+            znodes_read: 0,
+            ephemerals_expired: 0,
         }
     }
 
@@ -269,22 +275,33 @@ impl StateImport {
     }
 
     /// Everything is in. Checks that it is a whole state, and makes it one of ours.
-    pub fn finish(&mut self) -> Result<(), Refused> {
+    pub fn finish(&mut self) -> Result<(), String> {
         if !self.awaited.is_empty() {
-            return Err("a znode has children, and is not there itself");
+            return Err(format!(
+                "missing znodes that have children: {}. Convert another member, or remove the \
+                 orphans on the old server",
+                self.list_paths(&self.awaited)
+            ));
         }
         if !self.without_acl.is_empty() {
-            return Err("a znode has an ACL that neither the snapshot nor the log holds");
+            return Err(format!(
+                "znodes whose ACL is in neither the snapshot nor the log: {}. Convert another \
+                 member, or delete and recreate them on the old server",
+                self.list_paths(&self.without_acl)
+            ));
         }
         if self.zxid < self.needed {
             return Err(
-                "the log ends before the snapshot was finished, so a part of the state is missing",
+                "the log ends before the snapshot was finished, so a part of the state is missing"
+                    .into(),
             );
         }
         if self.check.differ {
-            return Err(DIFFERENT);
+            return Err(DIFFERENT.into());
         }
+        self.znodes_read = self.machine.tree.store.node_count();
         self.end_dead_sessions();
+        self.ephemerals_expired = self.znodes_read - self.machine.tree.store.node_count();
         let machine = &mut self.machine;
         let tree = &mut machine.tree;
         tree.add_special().map_err(|_| NO_ROOM)?;
@@ -315,11 +332,13 @@ impl StateImport {
     }
 
     /// What is in the state, by name, for the report.
-    pub fn counts(&self) -> [(&'static str, u64); 10] {
+    pub fn counts(&self) -> [(&'static str, u64); 12] {
         let (tree, count) = (&self.machine.tree, |number: usize| number as u64);
         let with_acl = tree.store.ids().filter(|id| tree.store.meta(*id).acl != acl::OPEN);
         [
             ("znodes", tree.store.node_count()),
+            ("znodes_read", self.znodes_read),
+            ("ephemerals_expired", self.ephemerals_expired),
             ("data_bytes", tree.store.data_bytes()),
             ("znodes_with_acl", count(with_acl.count())),
             ("containers", count(tree.containers.len())),
@@ -330,6 +349,13 @@ impl StateImport {
             ("transactions", self.transactions),
             ("digests_compared", self.check.compared),
         ]
+    }
+
+    /// Formats the first paths and the total count for an error message.
+    fn list_paths(&self, ids: &BTreeSet<NodeId>) -> String {
+        let first = ids.iter().take(LISTED_PATHS_MAX);
+        let paths: Vec<String> = first.map(|id| self.machine.tree.path_of(*id)).collect();
+        format!("{} ({} in total)", paths.join(", "), ids.len())
     }
 
     fn remove(&mut self, id: NodeId) {
@@ -400,6 +426,8 @@ impl StateImport {
     }
 }
 
+/// Keeps an error message readable when a large part of the tree is affected.
+const LISTED_PATHS_MAX: usize = 100;
 const NO_ROOM: Refused = "there are more znodes than an ensemble may hold";
 const DIFFERENT: Refused = "the tree is not what the server had: the digests differ";
 const BAD_PATH: Refused = "a path is none";

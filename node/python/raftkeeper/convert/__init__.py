@@ -14,7 +14,7 @@ more than one each, so Python reads them: that takes some microseconds for each 
 | `keeper_source.py` | the same for ClickHouse Keeper and RaftKeeper 2.x (C++) |
 | `clickhouse_….py`, `raftkeeper_cpp_….py` | read the files of these two: they yield `records.py` |
 | `keeper_replay.py` | what these records mean; it puts them into the state |
-| `recognition.py` | which server a folder belongs to, and whether its data are whole |
+| `recognition.py` | which server a folder belongs to, whether its data is complete, and which member is most recent |
 | `targets.py` | what is written: the data of a first member, or those of a ZooKeeper |
 
 A further format needs:

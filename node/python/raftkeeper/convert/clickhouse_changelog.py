@@ -94,13 +94,11 @@ def read_changelogs(
                     ) from error
 
 
-def find_last_entry(log: Path) -> int:
-    """The highest index in there. Damage is told when the log is read."""
-    last = 0
+def read_positions(log: Path) -> Iterator[tuple[int, int]]:
+    """Yield (term, index) of each record. Stops at corruption, which `read_changelogs` reports."""
     with suppress(DamagedFile):
         for _, record in _read_records([log], [], ignore_progress):
-            last = max(last, record.index)
-    return last
+            yield record.term, record.index
 
 
 @dataclass(slots=True)

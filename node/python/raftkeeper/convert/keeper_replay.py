@@ -8,7 +8,7 @@ The log does not say how a request ended. A request whose result may have been d
 import base64
 import hashlib
 import struct
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Protocol
 
 from raftkeeper.convert.content import ConversionError
@@ -23,6 +23,7 @@ from raftkeeper.convert.records import (
     SnapshotHeader,
     Znode,
 )
+from raftkeeper.server.system_paths import KEEPER, ZOOKEEPER, is_server_metadata
 
 CREATE, DELETE, SET_DATA, SET_ACL, CHECK, MULTI, CREATE2 = 1, 2, 5, 7, 13, 14, 15
 CREATE_CONTAINER, CREATE_TTL = 19, 21
@@ -53,9 +54,6 @@ SCHEMES = {b"world", b"auth", b"digest"}
 
 RECONFIG = 16
 """Names members of the old ensemble."""
-
-SYSTEM = {"keeper", "zookeeper"}
-"""Top znodes of the server itself, which is another one now."""
 
 ZNODES_AT_ONCE = 2_000
 """Handed over together. Each may have a megabyte, but few have."""
@@ -92,8 +90,15 @@ class State(Protocol):
 class Replay:
     """Follows a snapshot and its log."""
 
-    def __init__(self, state: State) -> None:
+    def __init__(self, state: State, *, is_clickhouse: bool = False) -> None:
         self._state = state
+        self._is_clickhouse = is_clickhouse
+        self._uncertain_roots = {KEEPER} if is_clickhouse else {KEEPER, ZOOKEEPER}
+        """Subtrees in which the result of a logged write depends on the old server's release or build."""
+        self.skipped: list[str] = []
+        """Paths of the old server's own znodes."""
+        self.snapshot_position = (0, 0)
+        """Term and index of the last entry in the snapshot."""
         self._next_session = 1
         self._sessions: dict[int, tuple[AuthIdentity, ...]] = {}
         self._acls = {OPEN: 0}
@@ -104,10 +109,10 @@ class Replay:
     def take_snapshot(self, records: Iterable[Record]) -> None:
         """All of it. The state is then that of the last entry in the snapshot."""
         znodes: list[PlainZnode] = []
-        for record in records:
+        for record in self._without_server_znodes(records):
             if isinstance(record, Znode):
-                if record.path.split("/", 2)[1] not in SYSTEM:
-                    znodes.append(self._plain(record))
+                self._uncertain_roots.discard(record.path)
+                znodes.append(self._plain(record))
                 if len(znodes) == ZNODES_AT_ONCE:
                     self._state.put_znodes(znodes)
                     znodes = []
@@ -117,6 +122,7 @@ class Replay:
                 self._put_session(record)
             elif isinstance(record, SnapshotHeader):
                 self._state.zxid, self._next_session = record.zxid, record.next_session
+                self.snapshot_position = record.term, record.log_index
         self._state.put_znodes(znodes)
 
     def take_log(self, requests: Iterable[LogRequest]) -> None:
@@ -127,6 +133,26 @@ class Replay:
             except (ValueError, struct.error) as error:
                 said = f"entry {request.log_index} of the log does not decode: {error}"
                 raise ConversionError(said) from error
+
+    def _without_server_znodes(self, records: Iterable[Record]) -> Iterator[Record]:
+        """Filter out the old server's own znodes. Its empty /keeper stays only as a parent of user data."""
+        keeper, has_children = None, False
+        for record in records:
+            if not isinstance(record, Znode):
+                yield record
+            elif is_server_metadata(record.path, record.czxid):
+                self.skipped.append(record.path)
+            elif record.path == KEEPER:
+                keeper = record
+            else:
+                has_children = has_children or record.path.startswith(f"{KEEPER}/")
+                yield record
+        if keeper is None:
+            return
+        if has_children or keeper.data or (keeper.czxid and not self._is_clickhouse):
+            yield keeper
+        else:
+            self.skipped.append(KEEPER)
 
     def _plain(self, znode: Znode) -> PlainZnode:
         acl = self._acls.get(znode.acl)
@@ -167,9 +193,9 @@ class Replay:
 
     def _write(self, request: LogRequest) -> None:
         if request.op == MULTI:
-            _check_multi(request)
+            _check_multi(request, self._uncertain_roots)
         else:
-            _check_operation(request, 0, request.op)
+            _check_operation(request, 0, request.op, self._uncertain_roots)
         error = self._carry_out(request)
         if error not in CERTAIN_ENDS:
             raise _doubtful(request, f"fails here with error {error}, and may have succeeded there")
@@ -227,7 +253,7 @@ def _encode_acl(entries: Sequence[AclEntry]) -> bytes:
     return b"".join(out)
 
 
-def _check_multi(request: LogRequest) -> None:
+def _check_multi(request: LogRequest, uncertain_roots: set[str]) -> None:
     """Each operation in it must be known, or what our machine makes of it would be wrong."""
     body, at = request.body, 0
     while True:
@@ -237,13 +263,18 @@ def _check_multi(request: LogRequest) -> None:
             return
         if op not in IN_MULTI:
             raise _unknown(request, op)
-        at = _check_operation(request, at, op)
+        at = _check_operation(request, at, op, uncertain_roots)
 
 
-def _check_operation(request: LogRequest, at: int, op: int) -> int:
+def _check_operation(request: LogRequest, at: int, op: int, uncertain_roots: set[str]) -> int:
     """Returns where it ends."""
     body = request.body
-    _, at = _take_string(body, at)
+    encoded, at = _take_string(body, at)
+    path = encoded.decode(errors="replace")
+    if "/".join(path.split("/", 2)[:2]) in uncertain_roots:
+        raise _doubtful(
+            request, f"writes to {path}, with a result that depends on the old server's build"
+        )
     has_path_only = op in {DELETE, CHECK, CHECK_NOT_EXISTS, TRY_REMOVE, REMOVE_RECURSIVE}
     if not has_path_only and op != SET_ACL:
         _, at = _take_string(body, at)

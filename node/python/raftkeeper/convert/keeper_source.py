@@ -5,8 +5,9 @@ given folders and in those that are directly in them.
 """
 
 import filecmp
-import re
-from collections.abc import Iterable, Iterator
+import math
+from collections import deque
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -23,14 +24,19 @@ from raftkeeper.convert.clickhouse_changelog import read_changelogs
 from raftkeeper.convert.content import ConversionError, Damaged, Progress
 from raftkeeper.convert.keeper_replay import Replay
 from raftkeeper.convert.raftkeeper_cpp_log import read_last_committed, read_log
-from raftkeeper.convert.records import LogRequest, Record
-from raftkeeper.convert.source import Loaded, Unchanged, new_state
+from raftkeeper.convert.records import LogRequest, Record, SnapshotHeader, Znode
+from raftkeeper.convert.source import Loaded, Position, Unchanged, new_state, reject_reserved
+from raftkeeper.server.system_paths import CONFIG, VIRTUAL
+from raftkeeper.storage.foreign_data import (
+    CLICKHOUSE_LOG,
+    CLICKHOUSE_SNAPSHOT,
+    CPP_OBJECT,
+    CPP_SEGMENT,
+)
 
-_CLICKHOUSE_SNAPSHOT = re.compile(r"snapshot_(\d+)(?:_[0-9a-f]{16})?\.bin(?:\.zstd)?")
-_CLICKHOUSE_LOG = re.compile(r"changelog_(\d+)_(\d+)\.bin(?:\.zstd)?")
-_CPP_OBJECT = re.compile(r"snapshot_(\d{14})_(?:(\d+)_)?(\d+)_(\d+)")
-_CPP_SEGMENT = re.compile(r"log_(\d+)_(\d+|open)_\d+")
 _CPP_COMMITTED = "last_committed_index.bin"
+
+_EMPTY_ROOT = Znode("/", b"", 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0)
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,7 +77,7 @@ class _Reader(Protocol):
         self, files: SnapshotFiles, remarks: list[str], progress: Progress
     ) -> Iterator[Record]: ...
 
-    def last_entry(self, log: Path) -> int: ...
+    def positions(self, log: Path) -> Iterator[tuple[int, int]]: ...
 
     def log(
         self, files: ServerFiles, after: int, remarks: list[str], progress: Progress
@@ -87,8 +93,8 @@ class _ClickhouseReader:
     ) -> Iterator[Record]:
         return clickhouse_snapshot.read_snapshot(files.files[0], progress)
 
-    def last_entry(self, log: Path) -> int:
-        return clickhouse_changelog.find_last_entry(log)
+    def positions(self, log: Path) -> Iterator[tuple[int, int]]:
+        return clickhouse_changelog.read_positions(log)
 
     def log(
         self, files: ServerFiles, after: int, remarks: list[str], progress: Progress
@@ -112,8 +118,8 @@ class _RaftkeeperReader:
                 " number of znodes with that of the old server"
             )
 
-    def last_entry(self, log: Path) -> int:
-        return raftkeeper_cpp_log.find_last_entry(log)
+    def positions(self, log: Path) -> Iterator[tuple[int, int]]:
+        return raftkeeper_cpp_log.read_positions(log)
 
     def log(
         self, files: ServerFiles, after: int, remarks: list[str], progress: Progress
@@ -123,7 +129,7 @@ class _RaftkeeperReader:
         if last is None:
             return
         taken = max(last, files.needed)
-        written = next(filter(None, map(self.last_entry, reversed(files.logs))), 0)
+        _, written = _find_last_position(self, files.logs)
         if written > taken:
             remarks.append(
                 f"entries {taken + 1} to {written} are left out: {files.committed} does not call them committed."
@@ -165,7 +171,7 @@ class KeeperSource:
     def has_log(self) -> bool:
         """Whether it reaches the newest snapshot. Old logs may be left where the log was before."""
         logs, needed = self._files.logs, self._files.needed
-        return any(not needed or self._reader.last_entry(log) >= needed for log in reversed(logs))
+        return bool(logs) and (not needed or _find_last_position(self._reader, logs)[1] >= needed)
 
     def load(self, progress: Progress, *, checks_digest: bool) -> Loaded:
         """Raises Damaged where the files do not make a whole state. Their digests are not compared."""
@@ -177,12 +183,38 @@ class KeeperSource:
             replay.take_log(requests)
         state.zxid = max(state.zxid, 0)  # of a RaftKeeper that never had a client
         files = [*(snapshot.files if snapshot else ()), *self._files.logs]
+        reject_reserved(state, (CONFIG, *VIRTUAL))
         try:
             state.finish()
         except EngineError as error:
             raise Damaged(f"{files[0]}: {error}") from error
         self._unchanged.check()
-        return Loaded(state, files, remarks, keeps_sessions=False)
+        return Loaded(
+            state,
+            files,
+            remarks,
+            keeps_sessions=False,
+            position=self._find_position(replay),
+            skipped=replay.skipped,
+        )
+
+    def _find_position(self, replay: Replay) -> Position:
+        """Return the term and index of the last entry in the converted state.
+
+        Zxids cannot be compared: RaftKeeper 2.x consumes one for each getACL or multiRead, on that member only.
+        """
+        files = self._files
+        written = replayed = _find_last_position(self._reader, files.logs)
+        if files.committed:
+            committed = max(read_last_committed(files.committed), files.needed)
+            if committed < written[1]:
+                replayed = _find_last_position(self._reader, files.logs, committed)
+        term, index = max(replayed, replay.snapshot_position, key=lambda position: position[1])
+        # On a tie the longer log wins, so that its report lists the entries that were left out.
+        return Position((term, index, *written), f"term {term}, log index {index}")
+
+    def _new_replay(self, state: StateImport) -> Replay:
+        return Replay(state, is_clickhouse=isinstance(self._reader, _ClickhouseReader))
 
     def _load_snapshot(
         self, remarks: list[str], progress: Progress
@@ -190,7 +222,7 @@ class KeeperSource:
         """The newest that is whole. The log may reach back to the one before."""
         for snapshot in self._files.snapshots:
             state = new_state("keeper", checks_digest=False)
-            replay = Replay(state)
+            replay = self._new_replay(state)
             try:
                 with _translated():
                     replay.take_snapshot(self._reader.snapshot(snapshot, remarks, progress))
@@ -206,9 +238,19 @@ class KeeperSource:
                 " in another folder, name that one, and this one with --log-dir"
             )
         state = new_state("keeper", checks_digest=False)
-        state.begin_empty()
-        state.zxid = self._reader.first_zxid - 1
-        return state, Replay(state), None
+        replay = self._new_replay(state)
+        replay.take_snapshot([SnapshotHeader(0, 0, self._reader.first_zxid - 1, 1), _EMPTY_ROOT])
+        return state, replay, None
+
+
+def _find_last_position(
+    reader: _Reader, logs: Sequence[Path], index_max: float = math.inf
+) -> tuple[int, int]:
+    """Return (term, index) of the last entry written, up to `index_max`; (0, 0) if there is none."""
+    for log in reversed(logs):
+        if last := deque((at for at in reader.positions(log) if at[1] <= index_max), maxlen=1):
+            return last[0]
+    return 0, 0
 
 
 @contextmanager
@@ -228,12 +270,12 @@ def find_clickhouse_files(*folders: Path) -> ServerFiles | None:
     snapshots = [
         SnapshotFiles(int(match[1]), 0, (path,))
         for path in found
-        if (match := _CLICKHOUSE_SNAPSHOT.fullmatch(path.name)) and not _is_unfinished(path)
+        if (match := CLICKHOUSE_SNAPSHOT.fullmatch(path.name)) and not _is_unfinished(path)
     ]
     logs = [
         (int(match[1]), path)
         for path in found
-        if (match := _CLICKHOUSE_LOG.fullmatch(path.name)) and path.stat().st_size
+        if (match := CLICKHOUSE_LOG.fullmatch(path.name)) and path.stat().st_size
     ]
     return _together(snapshots, logs, None)
 
@@ -243,7 +285,7 @@ def find_raftkeeper_files(*folders: Path) -> ServerFiles | None:
     found = _list_files(folders)
     objects: dict[tuple[int, int], dict[int, tuple[str, Path]]] = {}
     for path in found:
-        if match := _CPP_OBJECT.fullmatch(path.name):
+        if match := CPP_OBJECT.fullmatch(path.name):
             known = objects.setdefault((int(match[3]), int(match[2] or 0)), {})
             newest = max((match[1], path), known.get(int(match[4]), ("", path)))
             known[int(match[4])] = newest
@@ -252,7 +294,7 @@ def find_raftkeeper_files(*folders: Path) -> ServerFiles | None:
         for (index, term), parts in objects.items()
         if sorted(parts) == list(range(1, len(parts) + 1))
     ]
-    logs = [(int(match[1]), path) for path in found if (match := _CPP_SEGMENT.fullmatch(path.name))]
+    logs = [(int(match[1]), path) for path in found if (match := CPP_SEGMENT.fullmatch(path.name))]
     notes = [path for path in found if path.name == _CPP_COMMITTED]
     committed = max(notes, key=lambda note: note.read_bytes()[::-1], default=None)
     return _together(snapshots, logs, committed)

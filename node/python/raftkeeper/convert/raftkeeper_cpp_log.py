@@ -68,14 +68,13 @@ def read_log(
         raise DamagedFile(segments[-1] if segments else "the log", 0, said)
 
 
-def find_last_entry(segment: Path) -> int:
-    """The last index in there. Damage is told when the log is read."""
-    content, last = Content(segment, read_pieces(segment)), 0
+def read_positions(segment: Path) -> Iterator[tuple[int, int]]:
+    """Yield (term, index) of each entry. Stops at corruption, which `read_log` reports."""
+    content = Content(segment, read_pieces(segment))
     with suppress(DamagedFile):
         take_version(content, MAGIC, VERSION_MAX)
         while not content.is_at_end():
-            _, last, _ = content.take(_parse_entry)
-    return last
+            yield content.take(_parse_entry)[:2]
 
 
 def read_last_committed(file: Path) -> int:

@@ -1,11 +1,12 @@
 """Finds out which server a folder belongs to, and refuses folders that hold only a part of its data."""
 
 import os
+from collections.abc import Sequence
 from pathlib import Path
 
-from raftkeeper.convert.content import ConversionError
+from raftkeeper.convert.content import ConversionError, Progress
 from raftkeeper.convert.keeper_source import KeeperSource
-from raftkeeper.convert.source import Source
+from raftkeeper.convert.source import Loaded, Source
 from raftkeeper.convert.zookeeper_source import ZookeeperSource
 
 FLAGS = 3
@@ -30,6 +31,40 @@ def recognise(folder: Path, log_folder: Path | None = None) -> Source:
             " If the log is lost, name the folder of the snapshots there too"
         )
     return source
+
+
+def load_most_recent(
+    members: Sequence[tuple[Path, Source]], progress: Progress, *, checks_digest: bool
+) -> tuple[Path, Loaded, dict[str, str]]:
+    """Read every member, and select the one with the most recent data.
+
+    Each is read in full, because a corrupt log would otherwise make a member look stale.
+
+    Returns:
+        The directory and state of the selected member, and every member's position by directory.
+
+    Raises:
+        ConversionError: The members are of different products, or one of them cannot be converted.
+    """
+    if len({source.server for _, source in members}) > 1:
+        kinds = ", ".join(f"{directory} is {source.server}" for directory, source in members)
+        raise ConversionError(f"expected the members of one ensemble, but {kinds}")
+    positions: dict[str, str] = {}
+
+    def load(directory: Path, source: Source) -> tuple[Path, Loaded]:
+        try:
+            loaded = source.load(progress, checks_digest=checks_digest)
+        except ConversionError as error:
+            if len(members) == 1:
+                raise
+            raise ConversionError(
+                f"{error}. You can omit {directory} if the other directories are a majority of the voters"
+            ) from error
+        positions[str(directory)] = loaded.position.text
+        return directory, loaded
+
+    selected = max((load(*member) for member in members), key=lambda found: found[1].position)
+    return *selected, positions
 
 
 def check_stopped(source: Source) -> None:

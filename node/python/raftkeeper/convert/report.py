@@ -1,16 +1,21 @@
 """What a conversion has found and done, for people and as JSON."""
 
+from collections import Counter
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
 from raftkeeper.convert.source import Loaded
+from raftkeeper.server.reconciliation import SERVER_METADATA, Reconciliation
+
+EXPIRED = "ephemeral, and the session had already ended"
 
 SESSIONS_NAMED_MAX = 1000
 """Of those with ephemeral znodes. An ensemble has tens of thousands of sessions at times."""
 
 TITLES = {
     "znodes": "znodes",
+    "system_znodes_added": "of them added by RaftKeeper in /zookeeper",
     "znodes_with_acl": "with an ACL of their own",
     "containers": "containers",
     "ttl_znodes": "with a time to live",
@@ -58,14 +63,26 @@ class Report:
     sessions: list[tuple[int, int, int]]
     """(id, timeout in ms, ephemeral znodes) of the first ones that have any."""
     keeps_sessions: bool
+    position: str
+    reconciliation: Reconciliation
+    members: dict[str, str] = field(default_factory=dict)
+    """Position of every member that was read, by directory."""
+    selected: str = ""
+    """Directory of the member that was converted."""
 
     @classmethod
     def of(cls, server: str, loaded: Loaded) -> "Report":
         state = loaded.state
+        counts = state.counts()
+        read, expired = counts.pop("znodes_read"), counts.pop("ephemerals_expired")
+        counts["system_znodes_added"] = counts["znodes"] - (read - expired)
+        skipped = Counter({SERVER_METADATA: len(loaded.skipped), EXPIRED: expired})
         return cls(
+            position=loaded.position.text,
+            reconciliation=Reconciliation(read + len(loaded.skipped), read - expired, skipped),
             server=server,
             zxid=state.zxid,
-            counts=state.counts(),
+            counts=counts,
             files=[str(path) for path in loaded.files],
             remarks=[*loaded.remarks, *warn_of_schemes(state.schemes())],
             sessions=state.owners(SESSIONS_NAMED_MAX),
@@ -76,6 +93,10 @@ class Report:
         return {
             "server": self.server,
             "zxid": f"0x{self.zxid:x}",
+            "members": self.members,
+            "selected": self.selected,
+            "position": self.position,
+            "reconciliation": self.reconciliation.as_json(),
             **self.counts,
             "files": self.files,
             "remarks": self.remarks,
@@ -91,8 +112,14 @@ class Report:
         }
 
     def as_text(self) -> str:
-        lines = [f"{self.server}, up to transaction 0x{self.zxid:x}, from {', '.join(self.files)}"]
+        lines = [f"{self.server}, up to {self.position}, from {', '.join(self.files)}"]
         lines += [f"{self.counts[name]:>12,} {title}" for name, title in TITLES.items()]
+        if len(self.members) > 1:
+            lines += [
+                f"{directory}: {position}{' (selected)' if directory == self.selected else ''}"
+                for directory, position in self.members.items()
+            ]
+        lines += self.reconciliation.lines()
         if self.counts["sessions"]:
             lines.append(STAYING if self.keeps_sessions else LEAVING)
         lines += [

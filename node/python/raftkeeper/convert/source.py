@@ -5,10 +5,17 @@ import secrets
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Protocol
+from typing import NamedTuple, Protocol
 
 from raftkeeper._engine import EngineError, StateImport
 from raftkeeper.convert.content import ConversionError, Damaged, Progress
+
+
+class Position(NamedTuple):
+    """How far a member's data reaches. The greatest position in an ensemble is the most recent."""
+
+    order: tuple[int, ...] = ()
+    text: str = ""
 
 
 @dataclass(slots=True)
@@ -20,6 +27,9 @@ class Loaded:
     remarks: list[str] = field(default_factory=list)
     keeps_sessions: bool = True
     """Whether clients can prove here that their sessions are theirs."""
+    position: Position = field(default_factory=Position)
+    skipped: list[str] = field(default_factory=list)
+    """Paths of the old server's own znodes, which were not put into the state."""
 
 
 class Source(Protocol):
@@ -47,6 +57,15 @@ class Source(Protocol):
 
 def new_state(server: str, *, checks_digest: bool) -> StateImport:
     return StateImport(server, seed=secrets.randbits(64), checks_digest=checks_digest)
+
+
+def reject_reserved(state: StateImport, paths: Iterable[str]) -> None:
+    """Raise ConversionError if the state has user data at one of these reserved paths."""
+    if found := [path for path in paths if state.contains(path)]:
+        raise ConversionError(
+            f"the source has user data at paths that RaftKeeper reserves: {', '.join(found)}."
+            " Move these znodes on the old server, and convert again"
+        )
 
 
 def take_file(state: StateImport, format_name: str, path: Path, pieces: Iterable[bytes]) -> str:

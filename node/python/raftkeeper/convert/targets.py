@@ -29,6 +29,10 @@ from raftkeeper.storage.layout import (
 
 FIRST_TERM = 1
 
+JUTE_MAXBUFFER_DEFAULT = 0xFFFFF
+JUTE_HEADROOM_BYTES = 1024
+"""For the headers of a request or response that carries the znode."""
+
 REMAINS = (LOCK, LOG, SNAPSHOTS, SUCCESSOR, SWAP, SWAP + UNFINISHED)
 """What a conversion or a restore leaves that was cut short. The next one begins anew."""
 
@@ -78,15 +82,20 @@ def write_first_member(state: StateImport, folder: Path, address: str) -> tuple[
     return identity, next((folder / SNAPSHOTS).glob("*.snap"))
 
 
-def write_zookeeper(engine: Engine, folder: Path) -> Path:
-    """Returns the path of the snapshot. It gets its name when it is durable."""
+def write_zookeeper(engine: Engine, folder: Path) -> tuple[Path, int]:
+    """Write a ZooKeeper snapshot, which gets its name when it is durable.
+
+    Returns:
+        Its path, and the jute.maxbuffer in bytes that its largest znode needs; 0 if the default is enough.
+    """
+    snapshot = ZookeeperSnapshot(engine)
     files = RealFiles()
     path = folder / VERSION_FOLDER / f"{SNAPSHOT}{engine.last_zxid:x}"
     unfinished = folder / "unfinished"
     try:
         files.make_directory(folder)
         with unfinished.open("wb") as file:
-            for piece in ZookeeperSnapshot(engine):
+            for piece in snapshot:
                 file.write(piece)
             file.flush()
             os.fsync(file.fileno())
@@ -99,4 +108,5 @@ def write_zookeeper(engine: Engine, folder: Path) -> Path:
     finally:
         with suppress(OSError):
             unfinished.unlink()
-    return path
+    needed = snapshot.largest_znode_bytes + JUTE_HEADROOM_BYTES
+    return path, needed if needed > JUTE_MAXBUFFER_DEFAULT else 0

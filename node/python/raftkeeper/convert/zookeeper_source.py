@@ -12,6 +12,7 @@ import re
 import struct
 import zlib
 from collections.abc import Callable, Iterable, Iterator
+from functools import cached_property
 from pathlib import Path
 
 from raftkeeper._engine import EngineError, uncompress_snappy
@@ -22,13 +23,26 @@ from raftkeeper.convert.content import (
     Progress,
     read_pieces,
 )
-from raftkeeper.convert.source import Loaded, Unchanged, new_state, take_file
+from raftkeeper.convert.source import (
+    Loaded,
+    Position,
+    Unchanged,
+    new_state,
+    reject_reserved,
+    take_file,
+)
+from raftkeeper.server.system_paths import VIRTUAL
 
 VERSION_FOLDER = "version-2"
 SNAPSHOT, LOG = "snapshot.", "log."
 
 FIRST_ZXIDS = (0x1, 0x1_0000_0001)
 """The first transaction of a server that was always alone, and of an ensemble."""
+
+ZXIDS_PER_EPOCH = 1 << 32
+
+FIRST_SYNC_S_MAX = 600
+"""From a new member's empty snapshot to the one that it receives from the leader. Far above a usual initLimit."""
 
 SESSIONS_MAX = 1 << 30
 """All of them."""
@@ -54,6 +68,7 @@ class ZookeeperSource:
         self._unchanged = Unchanged(self.folders)
         self._snapshots = _numbered(folder, SNAPSHOT)
         self._logs = _numbered(log_folder, LOG)
+        self._epoch_file = folder / "currentEpoch"
 
     @classmethod
     def find(cls, folder: Path, log_folder: Path | None = None) -> "ZookeeperSource | None":
@@ -71,6 +86,57 @@ class ZookeeperSource:
 
     @property
     def has_log(self) -> bool:
+        """Whether the log reaches the newest snapshot, or a synchronization explains why it does not."""
+        return self._log_reaches_snapshot or self._ends_with_synchronization()
+
+    def _ends_with_synchronization(self) -> bool:
+        """Return whether the files are those of a member that logged nothing after synchronizing with a leader.
+
+        A new leader consumes a zxid without logging it, and a snapshot sent by the leader comes without a log.
+        A dataDir whose dataLogDir was not given can look the same, so any sign of one counts against this.
+        """
+        if not self._snapshots or self._has_log_nearby():
+            return False
+        zxid, path = self._snapshots[-1]
+        if zxid <= ZXIDS_PER_EPOCH:  # standalone, or the empty tree of the first election
+            return False
+        if not self._logs and not self._is_new_member():
+            return False
+        if zxid % ZXIDS_PER_EPOCH == 0 or zxid // ZXIDS_PER_EPOCH < self._read_epoch():
+            return True
+        # A follower rewrites currentEpoch after it has stored the leader's snapshot.
+        epoch_file = self._epoch_file
+        return epoch_file.exists() and epoch_file.stat().st_mtime_ns > path.stat().st_mtime_ns
+
+    def _is_new_member(self) -> bool:
+        """Return whether all snapshots can be from the member's first start. An older member has a log somewhere."""
+        oldest, newest = (self._snapshots[at][1].stat().st_mtime for at in (0, -1))
+        after_writes = sum(bool(zxid % ZXIDS_PER_EPOCH) for zxid, _ in self._snapshots)
+        return after_writes <= 1 and newest - oldest <= FIRST_SYNC_S_MAX
+
+    def _has_log_nearby(self) -> bool:
+        """Return whether a directory in or next to dataDir has logs but no snapshots, as a dataLogDir does."""
+        own, logs = (folder.resolve() for folder in self.folders)
+        nearby = {
+            path.parent
+            for base in own.parents[:2]
+            for path in base.glob(f"*/{VERSION_FOLDER}/{LOG}*")
+        }
+        return any(not _numbered(other, SNAPSHOT) for other in nearby - {logs})
+
+    def _read_epoch(self) -> int:
+        """Return the epoch of the last leader that this member synchronized with; 0 for a standalone server."""
+        try:
+            return int(self._epoch_file.read_bytes())
+        except FileNotFoundError:
+            return 0
+        except ValueError:
+            raise Damaged(
+                f"{self._epoch_file} is corrupt: expected a number. Convert another member"
+            ) from None
+
+    @cached_property
+    def _log_reaches_snapshot(self) -> bool:
         """Whether it reaches the newest snapshot. Old logs may be left where the log was before."""
         if not self._logs or not self._snapshots:
             return bool(self._logs)
@@ -86,11 +152,20 @@ class ZookeeperSource:
             loaded.files.append(path)
             if remark:
                 loaded.remarks.append(f"{path}: {remark}")
+        reject_reserved(state, VIRTUAL)
         try:
             state.finish()
         except EngineError as error:
             raise Damaged(f"{loaded.files[-1]}: {error}") from error
         self._unchanged.check()
+        epoch = max(self._read_epoch(), state.zxid // ZXIDS_PER_EPOCH)
+        loaded.position = Position((epoch, state.zxid), f"epoch {epoch}, zxid 0x{state.zxid:x}")
+        if not self._log_reaches_snapshot:
+            loaded.remarks.append(
+                f"WARNING: no transaction log in {self.folders[1]} reaches the newest snapshot. This is normal if"
+                " nothing was written after the member last synchronized with a leader. If zoo.cfg sets a different"
+                " dataLogDir, later writes are MISSING: convert again with --log-dir"
+            )
         ending = sum(session < 0 for session, _, _ in state.owners(SESSIONS_MAX))
         if ending:
             loaded.remarks.append(

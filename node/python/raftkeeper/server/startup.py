@@ -7,6 +7,7 @@ damaged file stops the start with its name and the way out; it is never guessed 
 import asyncio
 import os
 import secrets
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -37,6 +38,7 @@ from raftkeeper.storage import (
     StorageOptions,
     give_up_data,
 )
+from raftkeeper.storage.foreign_data import describe_foreign_data
 
 if TYPE_CHECKING:
     from raftkeeper.server.settings.config import Config
@@ -88,6 +90,9 @@ def build_engine(config: "Config") -> Engine:
 
 def lock_data(config: "Config") -> DataDirectory:
     """Opens the folder for this process alone, having set aside what counts no more."""
+    with suppress(OSError):  # open_directory reports an unusable directory
+        if foreign := describe_foreign_data(config.storage.data_dir):
+            raise NodeError(foreign)
     order = parse_recovery(config.ensemble.recovery)
     if order is not None and order.survivor != config.peer_address:
         try:

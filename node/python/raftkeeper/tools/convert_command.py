@@ -8,8 +8,9 @@ import os
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from dataclasses import replace
 from pathlib import Path
-from typing import Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
@@ -21,17 +22,27 @@ from raftkeeper.tools.backup_places import BackupError
 from raftkeeper.tools.command_result import check_address
 from raftkeeper.tools.inspection import InspectionError, Inspector
 
+if TYPE_CHECKING:
+    from raftkeeper.convert.report import Report
+    from raftkeeper.convert.source import Loaded, Source
+
 JsonOption = Annotated[bool, typer.Option("--json", help="The report as JSON.")]
 
 
 def convert(
-    source: Annotated[
-        Path, typer.Argument(help="The data folder of the old server, which is stopped.")
+    sources: Annotated[
+        list[Path],
+        typer.Argument(
+            help="Data directories of the stopped members. The most recent one is converted."
+        ),
     ],
     *,
     to: Annotated[Path | None, typer.Option(help="The empty folder of the new member.")] = None,
     log_dir: Annotated[
-        Path | None, typer.Option(help="The folder of its log, if that is elsewhere.")
+        list[Path] | None,
+        typer.Option(
+            help="Separate log directory. Give one for each data directory, in the same order."
+        ),
     ] = None,
     address: Annotated[
         str, typer.Option(help="host:port at which other members will reach the new one.")
@@ -51,28 +62,24 @@ def convert(
     """Make the data of another server the data of a first member.
 
     It may be a ZooKeeper 3.4 to 3.9, a ClickHouse Keeper, or a RaftKeeper 2.x (C++); the files tell which.
-    Then start it: raftkeeper server --storage-data-dir FOLDER. The source is only read. Take the member whose
-    data are newest, and stop it first.
+    Then start it: raftkeeper server --storage-data-dir FOLDER. The source is only read. Stop all members and pass
+    all their directories: the most recent is selected by term and log index (epoch and zxid for ZooKeeper).
     """
     from raftkeeper.convert.content import ConversionError
-    from raftkeeper.convert.recognition import check_stopped, recognise
-    from raftkeeper.convert.report import Report
+    from raftkeeper.convert.recognition import recognise
     from raftkeeper.convert.targets import REMAINS, check_empty, write_first_member
 
     with _failures():
         if to is None and not dry_run:
             raise ConfigError(["name the new member's folder with --to, or add --dry-run"])
         check_address(address)
+        directories = _pair_directories(sources, log_dir or [])
         if to is not None:
-            if to.resolve() in {source.resolve(), (log_dir or source).resolve()}:
+            if to.resolve() in {path.resolve() for path in (*sources, *(log_dir or []))}:
                 raise ConversionError("the new member needs a folder of its own: name it with --to")
             check_empty(to, *REMAINS)
-        found = recognise(source, log_dir)
-        if not dry_run:
-            check_stopped(found)
-        with _progress(found.size) as progress:
-            loaded = found.load(progress, checks_digest=not ignore_digest)
-        report = Report.of(found.server, loaded)
+        members = [(data, recognise(data, logs)) for data, logs in directories]
+        report, loaded = _read_members(members, dry_run=dry_run, checks_digest=not ignore_digest)
         answer: dict[str, Any] = {"converted": False, **report.as_json()}
         next_step = "Nothing was written."
         if to is not None and not dry_run:
@@ -100,13 +107,51 @@ def export(
     with _failures():
         check_empty(to)
         engine = _load(source)
-        metrics, path = engine.metrics(), write_zookeeper(engine, to)
+        metrics, (path, maxbuffer) = engine.metrics(), write_zookeeper(engine, to)
         znodes, zxid = int(metrics["znode_count"]), f"0x{engine.last_zxid:x}"
         if as_json:
-            print(json.dumps({"file": str(path), "znodes": znodes, "zxid": zxid}))
+            required = {"jute.maxbuffer": maxbuffer} if maxbuffer else {}
+            print(
+                json.dumps(
+                    {"file": str(path), "znodes": znodes, "zxid": zxid, "java_properties": required}
+                )
+            )
         else:
             print(f"{path}: {znodes:,} znodes, up to transaction {zxid}")
             print("Znodes with a time to live need extendedTypesEnabled=true in zoo.cfg.")
+            if maxbuffer:
+                print(
+                    "The largest znode exceeds ZooKeeper's default limit. Start every ZooKeeper server and Java"
+                    f" client with -Djute.maxbuffer={maxbuffer} or more. The setting has no effect in zoo.cfg."
+                )
+
+
+def _pair_directories(sources: list[Path], logs: list[Path]) -> list[tuple[Path, Path | None]]:
+    if logs and len(logs) != len(sources):
+        raise ConfigError(
+            [
+                f"expected one --log-dir for each of the {len(sources)} data directories, got {len(logs)}"
+            ]
+        )
+    return [(source, logs[at] if logs else None) for at, source in enumerate(sources)]
+
+
+def _read_members(
+    members: "list[tuple[Path, Source]]", *, dry_run: bool, checks_digest: bool
+) -> "tuple[Report, Loaded]":
+    from raftkeeper.convert.recognition import check_stopped, load_most_recent
+    from raftkeeper.convert.report import Report
+
+    sources = [source for _, source in members]
+    if not dry_run:
+        for source in sources:
+            check_stopped(source)
+    with _progress(sum(source.size for source in sources)) as progress:
+        selected, loaded, positions = load_most_recent(
+            members, progress, checks_digest=checks_digest
+        )
+    report = Report.of(sources[0].server, loaded)
+    return replace(report, members=positions, selected=str(selected)), loaded
 
 
 def _load(source: Path) -> Engine:

@@ -5,14 +5,20 @@ from __future__ import annotations
 import json
 import os
 import random
+import shlex
 import shutil
+from collections.abc import Callable
 from pathlib import Path
 
 import pytest
-from tests.unit.convert.test_zookeeper_source import live
-from tests.unit.convert.zookeeper_files import Server, read_snapshot
+from tests.unit.convert.test_keeper_source import write_clickhouse, write_raftkeeper
+from tests.unit.convert.test_zookeeper_source import furnish, live
+from tests.unit.convert.zookeeper_files import Server, log, read_snapshot
 
 from raftkeeper.convert.report import warn_of_schemes
+from raftkeeper.server.node_error import NodeError
+from raftkeeper.server.settings.config import Config
+from raftkeeper.server.startup import lock_data
 from raftkeeper.tools.cli import main
 
 
@@ -143,3 +149,43 @@ def test_refusal_is_a_sentence(
     assert main(given) == (2 if "--address" in given or "--to" not in given else 1)
     assert message in capsys.readouterr().err
     assert not new.exists()
+
+
+@pytest.mark.parametrize("size", [1_000_000, 3_000_000])
+def test_export_reports_the_required_jute_maxbuffer(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], size: int
+) -> None:
+    """ZooKeeper does not start from a snapshot with a much larger znode."""
+    server = Server(zxid=1)
+    server.note(*server.create("/big", bytes(size)))
+    (tmp_path / "log.1").write_bytes(log(server.transactions))
+    assert main(["convert", str(tmp_path), "--to", str(tmp_path / "new")]) == 0
+    assert main(["export", str(tmp_path / "new"), "--to", str(tmp_path / "back")]) == 0
+    advice = capsys.readouterr().out.partition("-Djute.maxbuffer=")[2]
+    assert int(advice.split()[0]) > size if size > 1 << 20 else not advice
+
+
+@pytest.mark.parametrize(
+    ("write", "inner"),
+    [
+        (furnish, "version-2"),
+        (furnish, "data/version-2"),
+        (furnish, ""),
+        (write_clickhouse, "log"),
+        (write_clickhouse, "coordination/log"),
+        (write_raftkeeper, "data/log"),
+    ],
+)
+def test_server_rejects_the_data_of_another_server(
+    tmp_path: Path, write: Callable[[Path], object], inner: str
+) -> None:
+    """It writes nothing, and prints a convert command that works."""
+    directory = tmp_path / "old volume"
+    (directory / inner).mkdir(parents=True)
+    write(directory / inner)
+    before = contents(directory)
+    with pytest.raises(NodeError) as raised:
+        lock_data(Config.model_validate({"storage": {"data_dir": directory}}))
+    assert contents(directory) == before
+    command = str(raised.value).split("`")[1].replace("NEW_DIRECTORY", str(tmp_path / "new"))
+    assert main(shlex.split(command)[1:]) == 0

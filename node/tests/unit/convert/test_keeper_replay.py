@@ -83,7 +83,21 @@ def test_snapshot_is_taken_without_the_znodes_of_the_server_itself() -> None:
     """A znode that is only called alike stays."""
     acl = AclList(1, (AclEntry(31, USER),))
     nodes = [
-        Znode(path, b"x", 1, 1, 2, 3, 4, 5, 6, 7, 8, 0, 9)
+        Znode(
+            path,
+            b"" if path == "/keeper" else b"x",
+            1,
+            int(path in {"/", "/keepers"}),
+            2,
+            3,
+            4,
+            5,
+            6,
+            7,
+            8,
+            0,
+            9,
+        )
         for path in ("/", "/keeper", "/keeper/api_version", "/zookeeper/config", "/keepers")
     ]
     state = replayed(records=[acl, *nodes])

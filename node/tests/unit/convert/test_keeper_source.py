@@ -42,7 +42,7 @@ ZNODES = [
     znode("/queue", creates=42),
     znode("/", creates=3),
     znode("/lock", owner=5),
-    znode("/keeper"),
+    znode("/keeper")._replace(czxid=0),
 ]
 
 
@@ -64,9 +64,9 @@ def requests() -> list[LogRequest]:
     ]
 
 
-def write_clickhouse(folder: Path) -> None:
+def write_clickhouse(folder: Path, *more: Znode) -> None:
     header = SnapshotHeader(INDEX, TERM, ZXID, 7)
-    body = clickhouse_writer.snapshot(6, header, [ACL], ZNODES, SESSIONS)
+    body = clickhouse_writer.snapshot(6, header, [ACL], [*ZNODES, *more], SESSIONS)
     (folder / f"snapshot_{INDEX}.bin.zstd").write_bytes(clickhouse_writer.zstd(body))
     log = [
         clickhouse_writer.log_record(entry.log_index, TERM, clickhouse_writer.request(entry))
@@ -75,13 +75,13 @@ def write_clickhouse(folder: Path) -> None:
     (folder / f"changelog_{INDEX + 1}_200.bin").write_bytes(b"".join(log))
 
 
-def write_raftkeeper(folder: Path) -> None:
+def write_raftkeeper(folder: Path, *more: Znode, zxid: int = ZXID) -> None:
     writer = raftkeeper_cpp_writer
     objects = {
-        "numbers": [writer.number("ZXID", ZXID + 1), writer.number("SESSIONID", 7)],
+        "numbers": [writer.number("ZXID", zxid + 1), writer.number("SESSIONID", 7)],
         "sessions": [writer.session(session, 2) for session in SESSIONS],
         "acls": [writer.acl(ACL)],
-        "znodes": [writer.znode(node, 2) for node in ZNODES],
+        "znodes": [writer.znode(node, 2) for node in (*ZNODES, *more)],
     }
     for place, (kind, elements) in enumerate(objects.items(), start=1):
         path = folder / f"snapshot_20260102030405_{TERM}_{INDEX}_{place}"
@@ -182,7 +182,7 @@ def test_znode_without_its_parent_is_refused(tmp_path: Path) -> None:
     header = SnapshotHeader(INDEX, TERM, ZXID, 7)
     body = clickhouse_writer.snapshot(6, header, [ACL], [ZNODES[0], ZNODES[2]], SESSIONS)
     (tmp_path / f"snapshot_{INDEX}.bin.zstd").write_bytes(clickhouse_writer.zstd(body))
-    with pytest.raises(ConversionError, match="has children, and is not there itself"):
+    with pytest.raises(ConversionError, match="missing znodes that have children: /queue "):
         convert(tmp_path)
 
 
@@ -256,6 +256,7 @@ DOUBTFUL = {
     "empty-acl": (6, 1, text(b"/a") + text(b"") + bytes(8)),
     "scheme": (6, 1, creation("/a", b"ip", b"127.0.0.1")),
     "time-to-live": (-2, 505, text(b"/queue/item-0000000041") + struct.pack(">i", -1)),
+    "below-keeper": (6, 14, in_multi(creation("/b"), creation("/keeper/a"))),
     "ended-session": (5, 1, creation("/a")),
 }
 
@@ -282,3 +283,37 @@ def test_snapshot_that_does_not_count_its_objects_is_remarked_on(tmp_path: Path)
     write_raftkeeper(tmp_path)
     (remark,) = recognise(tmp_path).load(lambda _: None, checks_digest=True).remarks
     assert "does not say how many files" in remark
+
+
+@pytest.mark.parametrize("write", [write_clickhouse, write_raftkeeper])
+def test_user_data_in_system_subtrees_is_copied(tmp_path: Path, write: Callable[..., None]) -> None:
+    """Only the old server's own znodes are skipped, and the report accounts for them."""
+    paths = ["/zookeeper", "/zookeeper/db", "/zookeeper/db/t", "/keeper/mine", "/keeper/config"]
+    skipped = [znode("/keeper/api_version")._replace(czxid=0), znode("/expired", owner=99)]
+    write(tmp_path, *(znode(path, b"mine") for path in paths), *skipped)
+    tree, _ = convert(tmp_path)
+    assert {tree[path].data for path in paths} == {b"mine"}
+    report = Report.of("", recognise(tmp_path).load(lambda _: None, checks_digest=True))
+    assert "12 znodes in the source = 10 copied + 2 skipped" in report.as_text()
+    assert len(tree) == 10 + report.counts["system_znodes_added"]
+
+
+@pytest.mark.parametrize("path", ["/zookeeper/config", "/keeper/feature_flags"])
+def test_user_data_at_a_reserved_path_is_an_error(tmp_path: Path, path: str) -> None:
+    """The new server would return its own value."""
+    write_raftkeeper(tmp_path, znode("/zookeeper"), znode(path, b"mine"))
+    with pytest.raises(ConversionError, match=f"reserves: {path}"):
+        convert(tmp_path)
+
+
+def test_logged_creation_of_the_zookeeper_znode_is_replayed(tmp_path: Path) -> None:
+    """A new ClickHouse Keeper has no /zookeeper, so this multi succeeded there."""
+    bodies = [
+        (997, struct.pack(">qqi", 1, 4000, 1)),
+        (14, in_multi(creation("/zookeeper"), creation("/a"))),
+    ]
+    with (tmp_path / "changelog_1_100.bin").open("wb") as log:
+        for index, (op, body) in enumerate(bodies, start=1):
+            entry = clickhouse_writer.request(LogRequest(index, TERM, index, 9_000, 1, 1, op, body))
+            log.write(clickhouse_writer.log_record(index, TERM, entry))
+    assert "/a" in convert(tmp_path)[0]

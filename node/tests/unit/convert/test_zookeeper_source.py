@@ -306,3 +306,12 @@ def test_compressed_snapshots_are_read(tmp_path: Path) -> None:
         with pytest.raises(ConversionError, match="cut off"):
             load_snapshot(tmp_path)
         path.unlink()
+
+
+def test_znode_with_a_missing_acl_is_named(tmp_path: Path) -> None:
+    """An operator has to find it among millions."""
+    server = Server()
+    server.create("/dangling", None, ACLS[2])
+    (tmp_path / "snapshot.5").write_bytes(snapshot(server.tree.items(), {}, server.acls, known=1))
+    with pytest.raises(ConversionError, match=r"nor the log: /dangling \(1 in total"):
+        load_snapshot(tmp_path)

@@ -1,0 +1,30 @@
+"""The znode paths that a server manages itself. Shared by `convert`, `migrate` and partial backups.
+
+Everything else below /zookeeper and /keeper is user data.
+"""
+
+from typing import Final
+
+ZOOKEEPER: Final = "/zookeeper"
+CONFIG: Final = "/zookeeper/config"
+QUOTA: Final = "/zookeeper/quota"
+KEEPER: Final = "/keeper"
+
+VIRTUAL: Final = tuple(
+    f"{KEEPER}/{name}"
+    for name in ("api_version", "availability_zone", "feature_flags", "max_request_size")
+)
+"""Reads of these paths return the server's own values, so data stored there would be unreachable."""
+
+RESERVED: Final = (CONFIG, QUOTA, *VIRTUAL)
+_RESERVED_PREFIXES: Final = tuple(f"{path}/" for path in RESERVED)
+
+
+def is_reserved(path: str) -> bool:
+    """Return whether the path is in a subtree that cannot hold user data on this server."""
+    return f"{path}/".startswith(_RESERVED_PREFIXES)
+
+
+def is_server_metadata(path: str, czxid: int) -> bool:
+    """Return whether a source znode describes the old server. No client created such a znode, so its czxid is 0."""
+    return czxid == 0 and (path == CONFIG or path.startswith(f"{KEEPER}/"))
