@@ -72,7 +72,7 @@ def test_changes_are_followed_until_the_cut_over(both: tuple[str, str]) -> None:
     assert report["ephemerals"] == {"count": 1, "first": {"/app/member": ""}}
     cut_over = report["cut_over"]
     assert cut_over["source_digest"] == cut_over["target_digest"]
-    assert cut_over["znodes"] == 8
+    assert cut_over["znodes"] == 9, "including /zookeeper"
 
 
 @pytest.fixture

@@ -3,6 +3,8 @@
 from dataclasses import dataclass, field
 from typing import Any, Final
 
+from raftkeeper.server.reconciliation import Reconciliation
+
 NAMED_MAX: Final = 1000
 """Paths that are remembered of each kind; all of them are counted."""
 
@@ -55,6 +57,9 @@ class Findings:
     unreadable: Named = field(default_factory=Named)
     unwritten: Named = field(default_factory=Named)
     uncounted: Named = field(default_factory=Named)
+    reserved: Named = field(default_factory=Named)
+    reconciliation: Reconciliation | None = None
+    """From the last complete read-only pass over the source; None before that."""
 
 
 @dataclass(slots=True)
@@ -90,7 +95,7 @@ class Outcome:
     def is_done(self) -> bool:
         """Whether everything is there that can be, and nothing is in the way."""
         verdict, findings = self.verdict, self.findings
-        hindered = findings.unreadable, findings.unwritten, findings.uncounted
+        hindered = findings.unreadable, findings.unwritten, findings.uncounted, findings.reserved
         return (
             verdict is not None
             and verdict.source_digest == verdict.target_digest
@@ -108,6 +113,7 @@ class Outcome:
             "done": self.is_done,
             **{name: getattr(findings, name) for name in COUNTED},
             **{name: _named_as_json(getattr(findings, name)) for name in NAMED},
+            "reconciliation": findings.reconciliation and findings.reconciliation.as_json(),
             "cut_over": verdict is not None
             and {
                 "znodes": verdict.znodes,
@@ -129,6 +135,8 @@ class Outcome:
         for name, title in NAMED.items():
             if found := getattr(findings, name):
                 lines += [f"{len(found):>14,} {title}", *found.lines()]
+        if findings.reconciliation is not None:
+            lines += findings.reconciliation.lines("to copy" if self.is_dry else "copied")
         return "\n".join([*lines, *self._conclusion()])
 
     def _conclusion(self) -> list[str]:
@@ -165,7 +173,7 @@ UNFINISHED: Final = (
     " --resume now: it takes back what they write"
 )
 COUNTED: Final = {
-    "created": "znodes copied",
+    "created": "znodes created",
     "changed": "changed afterwards",
     "deleted": "deleted",
     "data_bytes": "bytes written",
@@ -176,6 +184,7 @@ NAMED: Final = {
     "ephemerals": "ephemeral znodes, which stay behind with their sessions",
     "unreadable": "could not be read, so these and what is below them are missing",
     "unwritten": "could not be written",
+    "reserved": "hold user data at paths that RaftKeeper reserves: move them in the source",
     "uncounted": "have a counter that could not be moved: sequential names may come again",
 }
 

@@ -28,9 +28,11 @@ from raftkeeper.migrate.session import (
     connected,
     read_by_many,
 )
+from raftkeeper.migrate.source_check import check_source
 from raftkeeper.migrate.tree_copy import TreeCopy
-from raftkeeper.migrate.walk import CHUNK_ZNODES, EXCLUDED
-from raftkeeper.migrate.whole_source import count_all, find_late
+from raftkeeper.migrate.walk import CHUNK_ZNODES
+from raftkeeper.migrate.whole_source import count_all, find_late, reconcile
+from raftkeeper.server.system_paths import is_reserved
 
 REACH_S: Final = 60.0
 """How long a side may be away: longer than an election, or the restart of a server."""
@@ -47,6 +49,8 @@ PATHS_MAX: Final = 1_000_000
 LOOK_S: Final = 5.0
 """Between two looks at all znodes of a server without recursive watches."""
 
+NOT_WRITTEN: Final = "the znode or an ancestor could not be written to the target"
+
 
 @dataclass(frozen=True, slots=True)
 class Plan:
@@ -61,6 +65,8 @@ class Plan:
     """Both sides are looked at, and nothing is written."""
     cuts_over: bool = False
     """The writers have stopped already."""
+    checks_source: bool = True
+    """Reject a RaftKeeper 2.x member that has clients."""
 
 
 class Changes:
@@ -73,11 +79,13 @@ class Changes:
         self.is_overfull = False
         """Some of what was heard is forgotten."""
         self.writers_stopped = False
+        self.stopped_at_s = 0.0
+        """Loop time at which the cut-over was requested."""
         self.woken = asyncio.Event()
 
     def hear(self, _kind: int, path: str) -> None:
         """An event of the watch."""
-        if f"/{path.split('/', 2)[1]}" not in EXCLUDED:
+        if not is_reserved(path):
             self.heard += 1
             self.paths.setdefault(path, asyncio.get_running_loop().time())
             if len(self.paths) > PATHS_MAX:
@@ -94,6 +102,8 @@ class Changes:
 
     def cut_over(self) -> None:
         """The writers of the source have stopped."""
+        if not self.writers_stopped:
+            self.stopped_at_s = asyncio.get_running_loop().time()
         self.writers_stopped = True
         self.woken.set()
 
@@ -106,7 +116,8 @@ class Migration:
         self._plan = plan
         self._tell = tell
         self.changes = Changes()
-        self.changes.writers_stopped = plan.cuts_over
+        if plan.cuts_over:
+            self.changes.cut_over()
         self.outcome = Outcome(
             plan.source.addresses, plan.target.addresses, plan.top, Findings(), is_dry=plan.is_dry
         )
@@ -117,6 +128,11 @@ class Migration:
         self._watches_lost = 0
         """Connections that ended when a watch was asked for, one after the other."""
         self._phase = "copying"
+        self._must_check_source = plan.checks_source
+        self._scan_s = 0.0
+        """Duration of the last complete scan."""
+        self._is_scan_final = False
+        """The last complete scan started after the writers had stopped."""
 
     @property
     def is_following(self) -> bool:
@@ -129,10 +145,15 @@ class Migration:
         if not self.is_following:
             done = "to be copied" if self._plan.is_dry else "copied"
             return f"{self._phase}: {findings.seen:,} znodes read, {findings.created:,} {done}"
+        if not self._can_watch:
+            return f"following: {self._expected_pause()}"
         if not paths:
             return "following: nothing is behind"
         age = asyncio.get_running_loop().time() - next(iter(paths.values()))
         return f"following: {len(paths):,} znodes are behind, by {age:.1f} s"
+
+    def _expected_pause(self) -> str:
+        return f"expected write pause at cut-over: about {self._scan_s:.1f} s, for one scan of the source"
 
     async def run(self) -> Outcome:
         """Returns after the cut-over. Before it, it may be cancelled at any moment, and begun again."""
@@ -159,6 +180,8 @@ class Migration:
             seen = self.outcome.findings.seen
             reach_s = REACH_S if seen else FIRST_REACH_S
             try:
+                if self._must_check_source:
+                    await self._check_source()
                 async with (
                     connected(self._plan.source, reach_s, self.changes.hear) as source,
                     read_by_many(source, self._plan.source) as readers,
@@ -175,6 +198,12 @@ class Migration:
                 losses = losses + 1 if self.outcome.findings.seen == seen else 0
                 if losses > LOSSES_MAX:
                     raise MigrationError("connections are lost again and again") from None
+
+    async def _check_source(self) -> None:
+        async with connected(self._plan.source, FIRST_REACH_S) as session:
+            if notice := await check_source(self._plan.source, session):
+                self._tell(notice)
+        self._must_check_source = False
 
     async def _try(self, readers: Readers, target: Session) -> None:
         """Ends as the migration would, if it would end before anything is copied."""
@@ -204,8 +233,10 @@ class Migration:
         if self._can_watch:  # what has come meanwhile, or the writers would have to wait for it
             await self._catch_up(copy, source, enough=CHUNK_ZNODES)
         else:
-            await self._look_through(copy, source)
+            await self._rescan(copy, source)
         if not self.changes.writers_stopped:
+            if not self._can_watch:
+                self._tell(self._expected_pause())
             self._tell(
                 "everything is copied, and changes are followed; when the writers have stopped, press Enter, or:"
                 f" kill -USR1 {os.getpid()}"
@@ -218,7 +249,7 @@ class Migration:
             with suppress(TimeoutError):
                 await asyncio.wait_for(self.changes.woken.wait(), LOOK_S)
             if not self._can_watch:
-                await self._look_through(copy, source)
+                await self._rescan(copy, source)
         self.outcome.verdict = await self._cut_over(copy, source)
 
     async def _watch(self, source: Session) -> None:
@@ -244,13 +275,24 @@ class Migration:
             )
             raise ConnectionLost
 
-    async def _look_through(self, copy: TreeCopy, source: Session) -> None:
+    async def _rescan(self, copy: TreeCopy, source: Session) -> None:
+        """Scan a source without watches. A cut-over abandons the scan, because it needs a complete one of its own."""
+        if not self.changes.writers_stopped:
+            await self._look_through(copy, source, lambda: self.changes.writers_stopped)
+
+    async def _look_through(
+        self, copy: TreeCopy, source: Session, is_abandoned: Callable[[], bool] = lambda: False
+    ) -> None:
         """All znodes, but only those are copied that have changed since the last time."""
+        now = asyncio.get_running_loop().time
+        began, is_final = now(), self.changes.writers_stopped
         await source.ask([wire.path_request(wire.SYNC, self._plan.top)])
         await read_heads(source, [self._plan.top])
         reached = source.zxid
-        await copy.copy_below(self._plan.top, self._since)
-        self._since = max(reached, 1)
+        await copy.copy_below(self._plan.top, self._since, is_abandoned)
+        if not is_abandoned():
+            self._since = max(reached, 1)
+            self._scan_s, self._is_scan_final = now() - began, is_final
 
     async def _catch_up(self, copy: TreeCopy, source: Session, enough: int = 0) -> None:
         """Copies what the watch has told of, until so little is left."""
@@ -271,9 +313,9 @@ class Migration:
     async def _cut_over(self, copy: TreeCopy, source: Session) -> Verdict:
         """The rest, until nothing more comes."""
         now = asyncio.get_running_loop().time
-        began = now()
+        began = self.changes.stopped_at_s
         self._phase = "cutting over"
-        if not self._can_watch:
+        if not self._can_watch and not self._is_scan_final:
             await self._look_through(copy, source)
         looked = now()  # that took as long as there are znodes, whoever writes
         heard = -1
@@ -301,6 +343,10 @@ class Migration:
         verdict, findings = self.outcome.verdict, self.outcome.findings
         assert verdict is not None
         if verdict.source_digest != verdict.target_digest:
+            await reconcile(readers, self._plan.top, findings)
+            assert findings.reconciliation is not None
+            missing = max(findings.reconciliation.copied - verdict.znodes, 0)
+            findings.reconciliation.skip_copied(missing, NOT_WRITTEN)
             return
         self._phase = "reading the source again"
         found, verdict.gone = await find_late(readers, self._plan.top, self._ledger, findings)
@@ -316,4 +362,7 @@ class Migration:
         verdict.amended = sum(
             path not in verdict.late and path not in findings.unwritten for path in found
         )
+        if found and findings.reconciliation is not None:
+            missing = sum(not digest for digest in self._ledger.find(found).values())
+            findings.reconciliation.skip_copied(missing, NOT_WRITTEN)
         verdict.is_confirmed = True

@@ -6,14 +6,15 @@ from raftkeeper.migrate.ledger import Ledger
 from raftkeeper.migrate.reading import Head, read_heads, read_names
 from raftkeeper.migrate.session import AnswerSource, MigrationError
 from raftkeeper.migrate.tree_copy import TreeCopy
-from raftkeeper.migrate.walk import EXCLUDED, parent_of
+from raftkeeper.migrate.walk import parent_of
+from raftkeeper.server.system_paths import RESERVED, ZOOKEEPER, is_reserved
 
 
 def check_path(path: str) -> None:
     """MigrationError for what is no znode, or one that servers keep for themselves."""
     names = path.split("/")[1:]
-    if path != "/" and (path[:1] != "/" or "" in names or f"/{names[0]}" in EXCLUDED):
-        own = " or ".join(sorted(EXCLUDED))
+    if path != "/" and (path[:1] != "/" or "" in names or is_reserved(path)):
+        own = ", ".join(RESERVED)
         raise MigrationError(
             f"{path!r} cannot be copied: name a znode, /like/this, not below {own}"
         )
@@ -27,8 +28,15 @@ async def check_free(source: AnswerSource, target: AnswerSource, top: str, optio
     request = wire.read_request(wire.GET_DATA, top)
     (wanted,), (held,) = await source.ask([request]), await target.ask([request])
     differs = wire.parse_data(held.body) not in (b"", wire.parse_data(wanted.body))
-    children = (await read_names(target, [top], Named())).get(top, [])
-    others = [name for name in children if f"{top.rstrip('/')}/{name}" not in EXCLUDED]
+    listed = await read_names(target, [top, ZOOKEEPER] if top == "/" else [top], Named())
+    children = (
+        f"{parent.rstrip('/')}/{name}" for parent, names in listed.items() for name in names
+    )
+    others = [
+        path.removeprefix(top).lstrip("/")
+        for path in children
+        if path != ZOOKEEPER and not is_reserved(path)
+    ]
     found = f"znodes below {top} already, such as {others[0]}" if others else ""
     if differs and not found:
         found = f"{top} already, with other data"

@@ -8,6 +8,7 @@ from raftkeeper.migrate import wire
 from raftkeeper.migrate.findings import Findings, Named
 from raftkeeper.migrate.session import AnswerSource, CannotReach, Reply
 from raftkeeper.migrate.wire import Stat
+from raftkeeper.server.system_paths import is_server_metadata
 
 PIECE_BYTES: Final = 4 * 1024 * 1024
 """Data that are held at once, or those of one znode."""
@@ -111,6 +112,8 @@ def pick_copied(
             findings.unreadable.add(path, reason)
             continue
         findings.unreadable.drop(path)
+        if isinstance(head, Head) and is_server_metadata(path, head.stat.czxid):
+            continue
         if isinstance(head, Head) and head.stat.owner:
             findings.ephemerals.add(path)
             copied[path] = None

@@ -96,6 +96,10 @@ class Session(asyncio.Protocol):
         self._pings: asyncio.TimerHandle | None = None
         self._silent_pings = 0
         self.is_lost = False
+        self.has_dropped_request = False
+        """The server skipped a request without a response."""
+        self.endpoint = ("", 0)
+        """Host and port of the server."""
         self.zxid = 0
         """Of the newest answer."""
 
@@ -196,6 +200,7 @@ class Session(asyncio.Protocol):
         elif xid != wire.XID_PING and self._asked:
             # A request was dropped. Each answer from here on would be taken for that of another.
             if xid != (self._answered_xid + 1) & 0x7FFFFFFF:
+                self.has_dropped_request = True
                 self.abort()
                 return
             self._answered_xid = xid
@@ -270,6 +275,7 @@ async def _open(server: Server, timeout_s: float, on_event: Callable[[int, str],
     while True:
         for host, port in endpoints:
             session = Session(on_event)
+            session.endpoint = host, port
             try:
                 async with asyncio.timeout(CONNECT_S):
                     await loop.create_connection(

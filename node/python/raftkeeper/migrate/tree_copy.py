@@ -5,7 +5,7 @@ now. So it may be done again at any time, which is all that a lost connection ne
 """
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple
 
 from raftkeeper.migrate import wire
@@ -23,8 +23,9 @@ from raftkeeper.migrate.reading import (
     read_names,
 )
 from raftkeeper.migrate.session import AnswerSource, CannotWrite, ConnectionLost, MigrationError
-from raftkeeper.migrate.walk import CHUNK_ZNODES, EXCLUDED, Visit, Walk, parent_of, visit_all
+from raftkeeper.migrate.walk import CHUNK_ZNODES, Visit, Walk, parent_of, visit_all
 from raftkeeper.migrate.wire import Znode
+from raftkeeper.server.system_paths import ZOOKEEPER, is_reserved
 
 PAIRS_PER_REQUEST: Final = 500
 """Creations and deletions that share a request, to move a counter: far below the longest request."""
@@ -66,11 +67,14 @@ class TreeCopy:
         self.touched: set[str] = set()
         """Znodes whose counter of sequential names may be behind."""
 
-    async def copy_below(self, top: str, since: int) -> None:
+    async def copy_below(
+        self, top: str, since: int, is_abandoned: Callable[[], bool] = lambda: False
+    ) -> None:
         """This znode and all below it that have changed since this zxid; 0 for all."""
         walk = Walk(top)
-        await visit_all(walk, lambda visits: self.visit(walk, visits, since))
-        await self.settle_counters()
+        await visit_all(walk, lambda visits: self.visit(walk, visits, since), is_abandoned)
+        if not is_abandoned():
+            await self.settle_counters()
 
     async def try_again(self) -> None:
         """What was not the same when it was read back. It is named if it still is not."""
@@ -171,7 +175,7 @@ class TreeCopy:
         for parent, found in (await read_names(self._target, parents, self._hidden)).items():
             for name in set(found).difference(names.get(parent, ())):
                 path = f"{parent.rstrip('/')}/{name}"
-                if path not in EXCLUDED:
+                if not is_reserved(path):
                     await self._delete_tree(path)
 
     # -- writing
@@ -276,7 +280,10 @@ class TreeCopy:
                         f"a client of the target has made {name}: it is at work there already, so nothing"
                         " more is copied"
                     )
-                found += [f"{name}/{child}" for child in wire.parse_names(reply.body)]
+                children = (f"{name}/{child}" for child in wire.parse_names(reply.body))
+                found += [child for child in children if not is_reserved(child)]
+        if path == ZOOKEEPER:  # the target always has it, but some sources do not
+            self._note_deletion(found.pop(0), wire.NO_NODE)
         found.reverse()
         for start in range(0, len(found), CHUNK_ZNODES):
             chunk = found[start : start + CHUNK_ZNODES]

@@ -4,13 +4,12 @@ import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Final, NamedTuple
 
+from raftkeeper.server.system_paths import KEEPER, ZOOKEEPER, is_reserved
+
 CHUNK_ZNODES: Final = 512
 """Asked for at once: enough that the way to the server costs little."""
 CHUNKS_AT_ONCE: Final = 4
 """So that source and target work while the other one does."""
-
-EXCLUDED: Final = frozenset({"/zookeeper", "/keeper"})
-"""What servers keep for themselves."""
 
 
 class Visit(NamedTuple):
@@ -24,14 +23,15 @@ class Visit(NamedTuple):
 class Walk:
     """The znodes that are still to be visited, as the lists of names that their parents had."""
 
-    def __init__(self, top: str) -> None:
+    def __init__(self, top: str, *, visits_reserved: bool = False) -> None:
+        self._visits_reserved = visits_reserved
         self._lists: list[tuple[str, list[str], bool]] = []
         self._first: list[Visit] = [Visit(top, is_new=False)]
 
     def enter(self, parent: str, names: list[str], *, is_new: bool) -> None:
         """These children come next."""
-        if parent == "/":
-            names = [name for name in names if f"/{name}" not in EXCLUDED]
+        if parent in {ZOOKEEPER, KEEPER} and not self._visits_reserved:
+            names = [name for name in names if not is_reserved(f"{parent}/{name}")]
         if names:
             self._lists.append((parent.rstrip("/"), names, is_new))
 
@@ -48,8 +48,15 @@ class Walk:
         return chunk
 
 
-async def visit_all(walk: Walk, visit: Callable[[Sequence[Visit]], Awaitable[None]]) -> None:
-    """Chunks are visited side by side. `visit` enters the children of what it was given."""
+async def visit_all(
+    walk: Walk,
+    visit: Callable[[Sequence[Visit]], Awaitable[None]],
+    is_abandoned: Callable[[], bool] = lambda: False,
+) -> None:
+    """Chunks are visited side by side. `visit` enters the children of what it was given.
+
+    Once `is_abandoned` returns true, the chunks in flight are finished and no others are started.
+    """
     running: set[asyncio.Task[None]] = set()
 
     async def run(chunk: list[Visit]) -> None:
@@ -57,7 +64,7 @@ async def visit_all(walk: Walk, visit: Callable[[Sequence[Visit]], Awaitable[Non
 
     try:
         while True:
-            while len(running) < CHUNKS_AT_ONCE and (chunk := walk.take()):
+            while len(running) < CHUNKS_AT_ONCE and not is_abandoned() and (chunk := walk.take()):
                 running.add(asyncio.create_task(run(chunk)))
             if not running:
                 return

@@ -18,7 +18,14 @@ from raftkeeper.migrate.reading import (
 )
 from raftkeeper.migrate.session import AnswerSource
 from raftkeeper.migrate.walk import Visit, Walk, visit_all
-from raftkeeper.migrate.wire import OPEN_ACL
+from raftkeeper.migrate.wire import NO_NODE, OPEN_ACL
+from raftkeeper.server.reconciliation import SERVER_METADATA, Reconciliation
+from raftkeeper.server.system_paths import QUOTA, is_reserved, is_server_metadata
+
+EPHEMERAL = "ephemeral"
+UNREADABLE = "unreadable (descendants cannot be counted)"
+QUOTAS = f"in {QUOTA} (set any quotas again on the target)"
+RESERVED_PATH = "user data at a reserved path"
 
 Heads = list[tuple[str, Head]]
 
@@ -34,6 +41,11 @@ async def count_all(source: AnswerSource, top: str, findings: Findings) -> None:
         findings.data_bytes += sum(head.stat.data_length for _, head in heads)
 
     await _go_through(source, top, findings, count)
+
+
+async def reconcile(source: AnswerSource, top: str, findings: Findings) -> None:
+    """Count the source's znodes into `findings.reconciliation`, without reading their data."""
+    await _go_through(source, top, findings, None)
 
 
 async def find_late(
@@ -71,19 +83,54 @@ async def _read_digests(
 
 
 async def _go_through(
-    source: AnswerSource, top: str, findings: Findings, use: Callable[[Heads], Awaitable[None]]
+    source: AnswerSource,
+    top: str,
+    findings: Findings,
+    use: Callable[[Heads], Awaitable[None]] | None,
 ) -> None:
-    """Every znode that is copied."""
-    walk = Walk(top)
+    """Pass every znode that is copied to `use`, and account for all znodes in `findings.reconciliation`."""
+    walk, account = Walk(top, visits_reserved=True), Reconciliation()
 
     async def visit(visits: Sequence[Visit]) -> None:
         paths = [visit.path for visit in visits]
         findings.seen += len(paths)
-        copied = pick_copied(paths, await read_heads(source, paths), findings)
+        found = dict(zip(paths, await read_heads(source, paths), strict=True))
+        ordinary = {path: head for path, head in found.items() if not is_reserved(path)}
+        copied = pick_copied(list(ordinary), list(ordinary.values()), findings)
         heads = [(path, head) for path, head in copied.items() if head is not None]
-        await use(heads)
-        parents = [path for path, head in heads if head.stat.children]
+        if use is not None:
+            await use(heads)
+        parents = [
+            path
+            for path, head in found.items()
+            if isinstance(head, Head)
+            and head.stat.children
+            and (copied.get(path) or path not in ordinary)
+        ]
         for path, names in (await read_names(source, parents, findings.unreadable)).items():
             walk.enter(path, names, is_new=False)
+        existing = {path: head for path, head in found.items() if head != NO_NODE}
+        account.source += len(existing)
+        account.copied += sum(path not in findings.unreadable for path, _ in heads)
+        for path, head in existing.items():
+            if reason := _why_skipped(path, head, findings):
+                account.skipped[reason] += 1
+                if reason == RESERVED_PATH:
+                    findings.reserved.add(path)
 
     await visit_all(walk, visit)
+    findings.reconciliation = account
+
+
+def _why_skipped(path: str, head: Head | int, findings: Findings) -> str:
+    """Return the reason why an existing znode is not copied, or '' if it is."""
+    if not isinstance(head, Head) or path in findings.unreadable:
+        return UNREADABLE
+    if head.stat.owner:
+        return EPHEMERAL
+    if is_server_metadata(path, head.stat.czxid) or (path == QUOTA and not head.stat.mzxid):
+        return SERVER_METADATA
+    if not is_reserved(path):
+        return ""
+    is_quota = path.endswith(("/zookeeper_limits", "/zookeeper_stats")) or not head.stat.data_length
+    return QUOTAS if is_quota and path.startswith(f"{QUOTA}/") else RESERVED_PATH

@@ -36,7 +36,7 @@ OPEN_ACL: Final = struct.pack(">iii5si6s", 1, 31, 5, b"world", 6, b"anyone")
 _EMPTY_ACL: Final = bytes(4)
 NO_PASSWORD: Final = bytes(16)
 
-_STAT = struct.Struct(">8xq16xiiiqiiq")
+_STAT = struct.Struct(">qq16xiiiqiiq")
 STAT_BYTES: Final = 68
 _LENGTH = struct.Struct(">i")
 
@@ -44,6 +44,7 @@ _LENGTH = struct.Struct(">i")
 class Stat(NamedTuple):
     """What a migration wants to know of a znode's Stat."""
 
+    czxid: int
     mzxid: int
     version: int
     children_version: int

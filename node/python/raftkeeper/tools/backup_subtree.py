@@ -9,8 +9,8 @@ from raftkeeper._engine import Engine
 from raftkeeper.migrate import wire
 from raftkeeper.migrate.preparation import check_path, copy_once
 from raftkeeper.migrate.session import ConnectionLost, MigrationError, Server, connected
-from raftkeeper.migrate.walk import EXCLUDED
 from raftkeeper.server import limits
+from raftkeeper.server.system_paths import CONFIG, QUOTA, ZOOKEEPER
 from raftkeeper.storage import SnapshotMeta, StorageOptions
 from raftkeeper.storage.files import RealFiles
 from raftkeeper.storage.snapshots import SnapshotStore
@@ -38,7 +38,7 @@ def keep_only(engine: Engine, meta: SnapshotMeta, top: str, folder: Path) -> Pat
     for name in top.split("/")[1:]:
         for other in _children(client, parent or "/"):
             path = f"{parent}/{other}"
-            if other != name and path not in EXCLUDED:
+            if other != name:
                 _delete(client, path)
         parent = f"{parent}/{name}"
     client.call(wire.request(wire.CLOSE_SESSION, b""))
@@ -58,8 +58,9 @@ def _children(client: EngineClient, path: str) -> list[str]:
 
 
 def _delete(client: EngineClient, top: str) -> None:
-    """Children first."""
-    waiting = [top]
+    """Delete a subtree, children first, except for the znodes that every server has."""
+    roots = [f"{top}/{name}" for name in _children(client, top)] if top == ZOOKEEPER else [top]
+    waiting = [path for path in roots if path not in {CONFIG, QUOTA}]
     while waiting:
         path = waiting[-1]
         error = client.call(wire.delete_request(path)).error

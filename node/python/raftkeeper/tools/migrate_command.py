@@ -9,6 +9,7 @@ import os
 import signal
 import sys
 from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 from typing import Annotated
 
@@ -26,6 +27,14 @@ EXIT_RESUMABLE = 3
 
 LINE_S = 30.0
 """Between two lines of progress where nobody looks at a terminal."""
+
+SkipCheckOption = Annotated[
+    bool,
+    typer.Option(
+        "--skip-source-check",
+        help="Read a RaftKeeper 2.x member even if it has clients. They can then no longer fail over.",
+    ),
+]
 
 
 def migrate(
@@ -65,6 +74,7 @@ def migrate(
     dry_run: Annotated[
         bool, typer.Option("--dry-run", help="Read the source, write nothing.")
     ] = False,
+    skip_source_check: SkipCheckOption = False,
     as_json: Annotated[bool, typer.Option("--json", help="The report as JSON.")] = False,
 ) -> None:
     """Copy the znodes of a live ZooKeeper, ClickHouse Keeper or RaftKeeper into a running RaftKeeper.
@@ -79,7 +89,7 @@ def migrate(
         target_tls = build_tls(target_ca, target_certificate, target_key)
         new = Server(target, identities, target_tls)
         plan = Plan(old, new, path, is_resumed=resume, is_dry=dry_run, cuts_over=cut_over)
-        outcome = asyncio.run(_run(plan))
+        outcome = asyncio.run(_run(replace(plan, checks_source=not skip_source_check)))
     except (AdminError, MigrationError) as error:
         print(f"raftkeeper: {error}", file=sys.stderr)
         raise typer.Exit(EXIT_FAILED) from error
@@ -100,7 +110,7 @@ def identities_of(given: list[str] | None) -> tuple[tuple[str, str], ...]:
 
 def _exit_code(outcome: Outcome) -> int:
     if outcome.is_dry:
-        return EXIT_FAILED if outcome.findings.unreadable else EXIT_OK
+        return EXIT_FAILED if outcome.findings.unreadable or outcome.findings.reserved else EXIT_OK
     if outcome.verdict is None:
         return EXIT_RESUMABLE
     return EXIT_OK if outcome.is_done else EXIT_FAILED

@@ -56,6 +56,8 @@ class OldServer:
         """Like RaftKeeper 2.x (C++), it gives no answer at all to such a request, and goes on with the next."""
         self.zxids_ahead = 0
         """By how many its answers say more than the last transaction."""
+        self.commands = {b"srvr": "Zookeeper version: 3.4.14\nConnections: 9\n", b"mntr": ""}
+        """Responses to four-letter commands."""
         self._listener: asyncio.Server | None = None
         self._writers: set[asyncio.StreamWriter] = set()
 
@@ -83,7 +85,12 @@ class OldServer:
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self._writers.add(writer)
         with suppress(OSError, asyncio.IncompleteReadError):
-            await self._take(reader)
+            start = await reader.readexactly(4)
+            if start in self.commands:
+                writer.write(self.commands[start].encode())
+                writer.close()
+                return
+            await reader.readexactly(int.from_bytes(start))
             writer.write(SESSION)
             while answer := self._answer(await self._take_request(reader)):
                 await asyncio.sleep(self.delay_s)

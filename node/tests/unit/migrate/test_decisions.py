@@ -69,11 +69,14 @@ def test_a_walk_visits_parents_first_and_leaves_out_what_servers_keep() -> None:
     walk = Walk("/")
     assert walk.take() == [Visit("/", is_new=False)]
     assert walk.take() == []
-    walk.enter("/", ["zookeeper", "keeper", "a", "keeper-of-mine"], is_new=False)
+    walk.enter("/zookeeper", ["config", "quota", "a", "quotas"], is_new=False)
     walk.enter("/b", [str(number) for number in range(CHUNK_ZNODES)], is_new=True)
     first, second = walk.take(), walk.take()
     assert len(first) == CHUNK_ZNODES
-    assert sorted(second) == [Visit("/a", is_new=False), Visit("/keeper-of-mine", is_new=False)]
+    assert sorted(second) == [
+        Visit("/zookeeper/a", is_new=False),
+        Visit("/zookeeper/quotas", is_new=False),
+    ]
 
 
 def test_digests_follow_every_change() -> None:

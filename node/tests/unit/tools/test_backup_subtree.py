@@ -49,9 +49,12 @@ def furnished() -> Engine:
 def test_a_part_keeps_every_field(furnished: Engine, tmp_path: Path) -> None:
     """Znodes beside it are gone, and its file is a snapshot like any other."""
     before = stat(EngineClient(furnished), "/app/queue")
+    user_data = wire.create_request("/zookeeper/db", wire.Znode(b"", wire.OPEN_ACL))
+    assert EngineClient(furnished).call(user_data).error == wire.OK
     meta = SnapshotMeta(furnished.applied_index, 1, furnished.last_zxid, b"{}", bytes(16))
     part = EngineClient(read_snapshot(keep_only(furnished, meta, "/app", tmp_path / "part")).engine)
     assert names(part, "/") == ["app", "zookeeper"]
+    assert names(part, "/zookeeper") == ["config", "quota"]
     assert names(part, "/app/queue") == ["4"]
     assert stat(part, "/app/queue") == before
 
