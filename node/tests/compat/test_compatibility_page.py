@@ -4,8 +4,13 @@ from __future__ import annotations
 
 from tests.compat.compatibility_page import HERE, PAGE, list_rows, make_page, read_seen
 
-NOT_ABOUT_SOFTWARE = {"test_authentication.py", "test_audit_log.py", "test_compatibility_page.py"}
-"""The first two compare what settings do."""
+NOT_ABOUT_SOFTWARE = {
+    "test_authentication.py",
+    "test_audit_log.py",
+    "test_translation.py",
+    "test_compatibility_page.py",
+}
+"""The first three compare what settings do."""
 
 
 def test_page_is_what_the_tests_have_written() -> None:

@@ -19,6 +19,8 @@ FRAME_BYTES_MAX = 16 * MIB
 """ClickHouse Keeper has no bound unless told one, and ClickHouse writes thousands of parts in one multi. Four of the
 longest requests must fit into a segment of the log, so more would cost disk space."""
 
+FRAME_LIMIT = f"requests are now limited to {FRAME_BYTES_MAX // MIB} MiB: raise client.frame_bytes_max if clients send larger ones"
+
 LEVELS = {
     "fatal": "error",
     "critical": "error",
@@ -52,6 +54,7 @@ def translate_clickhouse(file: Path, values: dict[str, str]) -> Translation:
     _put_monitoring(translation, reader)
     secure = reader.flag(f"{KEEPER}.raft_configuration.secure", default=False)
     _put_tls(translation, reader, is_peer_secure=secure)
+    _check_security(translation, reader)
     _put_members(translation, reader)
     translation.add_unused(reader, UNUSED, UNKNOWN)
     return translation
@@ -87,6 +90,8 @@ def _put_clients(translation: Translation, reader: SettingReader) -> None:
     size = reader.number(f"{SETTINGS}.max_request_size", 0)
     origin = "max_request_size" if size else "ClickHouse Keeper has no bound by default"
     translation.put("client.frame_bytes_max", size or FRAME_BYTES_MAX, origin)
+    if not size:
+        translation.changes.append(FRAME_LIMIT)
     if f"{SETTINGS}.quorum_reads" in reader:
         reads = reader.flag(f"{SETTINGS}.quorum_reads", default=False)
         translation.put("client.linearizable_reads", reads, "quorum_reads")
@@ -135,13 +140,12 @@ def _put_monitoring(translation: Translation, reader: SettingReader) -> None:
     if port:
         translation.put("http.port", port, "the port of metrics, or else of http_control")
         translation.put("http.listen", translation.get("client.listen"), "listen_host")
-    words = reader.text(f"{KEEPER}.four_letter_word_white_list").replace(",", " ").split()
     default = [word for word in FOUR_LETTER_WORDS if word not in {"dump", "wchc", "wchp"}]
-    if not words:
-        said = "ClickHouse Keeper answers these unless told otherwise"
-        translation.put("four_letter.whitelist", default, said)
-    else:
-        translation.put_words(words, "four_letter_word_white_list")
+    words, origin = default, "ClickHouse Keeper answers these unless told otherwise"
+    for name in ("four_letter_word_white_list", "four_letter_word_allow_list"):  # the last one wins
+        if f"{KEEPER}.{name}" in reader:
+            words, origin = reader.text(f"{KEEPER}.{name}").replace(",", " ").split(), name
+    translation.put_words(words, origin)
     zone = reader.text(f"{KEEPER}.availability_zone.value")
     if zone:
         translation.put("ensemble.zone", zone, "availability_zone")
@@ -169,6 +173,24 @@ def _put_tls(translation: Translation, reader: SettingReader, *, is_peer_secure:
             if not ca:
                 said = f"put the CA that signed the certificates of each {section} into {missing}"
                 translation.tasks.append(said)
+
+
+def _check_security(translation: Translation, reader: SettingReader) -> None:
+    name = f"{SETTINGS}.check_node_acl_on_remove"
+    if reader.flag(name, default=False):
+        translation.reject(name, "a delete checks only the ACL of the parent")
+    if not translation.get("client.tls_port") and not translation.get("peer.tls_ca"):
+        return
+    tls = "openSSL.server."
+    if reader.peek(f"{tls}cipherList"):
+        translation.reject(f"{tls}cipherList", "cipher suites are not configurable")
+    if "tlsv1_2" in reader.peek(f"{tls}disableProtocols"):
+        translation.reject(f"{tls}disableProtocols", "TLS versions are not configurable")
+    if reader.flag(f"{tls}extendedVerification", default=False):
+        translation.reject(
+            f"{tls}extendedVerification",
+            "client certificates are not matched against client addresses",
+        )
 
 
 def _put_members(translation: Translation, reader: SettingReader) -> None:
@@ -232,7 +254,6 @@ UNUSED: UnusedTable = (
     (_under(f"{SETTINGS}.", "auto_forwarding"), "every member forwards writes to the leader"),
     (_under(f"{SETTINGS}.", "raft_logs_level"), "there is one level, log.level"),
     (_under(f"{SETTINGS}.", "use_xid_64"), "clients must not set it either"),
-    (_under(f"{SETTINGS}.", "check_node_acl_on_remove"), "deleting asks the parent's ACL alone"),
     (
         (
             f"{SETTINGS}.* keeper_server.max_memory_usage_soft_limit* "

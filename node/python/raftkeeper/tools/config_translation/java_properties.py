@@ -8,7 +8,7 @@ import re
 _ESCAPE = re.compile(r"\\(u[0-9a-fA-F]{4}|.)", re.DOTALL)
 _CONTROLS = {"t": "\t", "n": "\n", "r": "\r", "f": "\f"}
 _KEY = re.compile(r"((?:\\.|[^\\=:\s])*)[ \t\f]*[=:]?[ \t\f]*(.*)", re.DOTALL)
-_FLAG = re.compile(r"-D([\w.-]+)(?:=([^\s\"']*))?")
+_FLAG = re.compile(r"-D([\w.-]+)(?:=[\"']?([^\s\"']*))?")
 
 
 def parse_properties(text: str) -> dict[str, str]:

@@ -23,6 +23,11 @@ INCLUDES_MAX = 100
 
 SUBSTITUTIONS = ("incl", "from_zk", "from_env")
 MERGE_ATTRIBUTES = {"replace", "remove", "optional", "merge", *SUBSTITUTIONS}
+SECURITY_TAGS = frozenset(
+    "superdigest four_letter_word_allow_list four_letter_word_white_list openSSL verificationMode caConfig "
+    "secure tcp_port_secure check_node_acl_on_remove".split()
+)
+"""Elements whose default must not silently replace a value that cannot be read."""
 INCLUDE_DEFAULT = Path("/etc/metrika.xml")
 
 
@@ -110,6 +115,8 @@ def _flatten(element: Element, path: str, values: dict[str, str]) -> None:
             _flatten(child, f"{name}.", values)
         elif child.text and child.text.strip():  # an empty element is the same as none
             values[name] = child.text.strip()
+        elif child.tag.startswith("four_letter_word"):  # except for a list that allows nothing
+            values[name] = ""
 
 
 class _Includes:
@@ -146,13 +153,18 @@ class _Includes:
                 self.follow(element)
                 return
         if "encrypted_by" in element.attrib:
-            self._not_followed.append(f"{element.tag}: its value is encrypted, and not read")
+            self._note_unread(element.tag, f"{element.tag}: its value is encrypted, and not read")
             element.text = ""
         for child in list(element):
             self.follow(child)
             if child.tag == "include":  # its content stands where it stood
                 place = list(element).index(child)
                 element[place : place + 1] = list(child)
+
+    def _note_unread(self, tag: str, problem: str) -> None:
+        if tag in SECURITY_TAGS:
+            raise ConfigError([f"cannot translate the security setting {problem}"])
+        self._not_followed.append(problem)
 
     def _find(self, kind: str, name: str, tag: str) -> Element | None:
         self._left -= 1
@@ -169,5 +181,5 @@ class _Includes:
                 "from_env": "is no variable here; set it as the server has it",
                 "from_zk": "is a znode, and not read; write its content into the file",
             }
-            self._not_followed.append(f'<{tag} {kind}="{name}">: {name} {why[kind]}')
+            self._note_unread(tag, f'<{tag} {kind}="{name}">: {name} {why[kind]}')
         return found

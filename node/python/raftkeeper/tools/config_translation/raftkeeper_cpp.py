@@ -5,7 +5,12 @@ Its defaults are written where ours are narrower: sessions of up to an hour, all
 
 from pathlib import Path, PurePosixPath
 
-from raftkeeper.tools.config_translation.clickhouse import put_known, put_log_level
+from raftkeeper.tools.config_translation.clickhouse import (
+    FRAME_BYTES_MAX,
+    FRAME_LIMIT,
+    put_known,
+    put_log_level,
+)
 from raftkeeper.tools.config_translation.members import Member, put_members
 from raftkeeper.tools.config_translation.translation import (
     DATA_DIR,
@@ -61,6 +66,11 @@ UNUSED: UnusedTable = (
         "snapshots are taken by the length of the log, not by time",
     ),
     ("keeper.forwarding_port keeper.cluster.*forwarding_port", "peer.port serves this as well"),
+    ("keeper.host", "did not restrict the client port; set client.listen to do that"),
+    (
+        "keeper.super_digest",
+        "had no effect, because RaftKeeper 2.x reads superdigest; see auth.super_digest",
+    ),
     ("keeper.internal_port", "the list of members has the port of each"),
     ("keeper.cluster.*start_as_follower", "not needed; elections find the leader"),
     ("core_dump.* max_open_files", "is a limit of the service: `ulimit`, or systemd's Limit…"),
@@ -75,7 +85,11 @@ def translate_raftkeeper(file: Path, values: dict[str, str]) -> Translation:
     """What the file says, in our words."""
     translation = Translation(f"{file}, a configuration of RaftKeeper 2.x (C++)")
     reader = SettingReader(str(file), values)
-    translation.put("client.listen", reader.text("keeper.host", "0.0.0.0"), "host")
+    translation.put("client.listen", "0.0.0.0", "RaftKeeper 2.x always listens on all interfaces")
+    translation.put(
+        "client.frame_bytes_max", FRAME_BYTES_MAX, "RaftKeeper 2.x accepts values of up to 256 MiB"
+    )
+    translation.changes.append(FRAME_LIMIT)
     translation.put("client.port", reader.number("keeper.port", 8101), "port")
     for name, place, default in (
         ("min_session_timeout_ms", "session.min_timeout_ms", 1_000),
@@ -84,9 +98,9 @@ def translate_raftkeeper(file: Path, values: dict[str, str]) -> Translation:
         translation.put(place, reader.number(f"{SETTINGS}.{name}", default), name)
     _put_storage(translation, reader)
     put_log_level(translation, reader)
-    words = reader.text("keeper.four_letter_word_white_list", WORDS).replace(",", " ").split()
-    translation.put_words(words, "four_letter_word_white_list")
-    _put_super_digest(translation, reader)
+    _put_commands(translation, reader)
+    if digest := reader.text("keeper.superdigest"):
+        translation.put("auth.super_digest", digest, "superdigest")
     _put_members(translation, reader)
     translation.add_unused(reader, UNUSED, UNKNOWN)
     return translation
@@ -109,15 +123,13 @@ def _put_storage(translation: Translation, reader: SettingReader) -> None:
         translation.put("snapshot.on_exit", reader.flag(name, default=True), name)
 
 
-def _put_super_digest(translation: Translation, reader: SettingReader) -> None:
-    """Its sample file calls it super_digest, and its code reads superdigest."""
-    digest, ignored = reader.text("keeper.superdigest"), reader.text("keeper.super_digest")
-    if digest or ignored:
-        translation.put("auth.super_digest", digest or ignored, "superdigest")
-    if ignored and not digest:
-        translation.tasks.append(
-            "super_digest was without effect in RaftKeeper 2.x, which reads superdigest: here it counts; "
-            "delete auth.super_digest if nobody should pass every ACL"
+def _put_commands(translation: Translation, reader: SettingReader) -> None:
+    name = "keeper.four_letter_word_white_list"
+    listed = reader.text(name).split(",") if name in reader else WORDS.split()
+    translation.put_words([word.split()[0] for word in listed if word[:1].strip()], name)
+    if ignored := [word.strip() for word in listed if word[:1].isspace()]:
+        translation.changes.append(
+            f"{name}: RaftKeeper 2.x ignores commands that follow a space, so these stay off: {', '.join(ignored)}"
         )
 
 

@@ -22,7 +22,10 @@ SECRET = re.compile("password|digest|secret|token", re.IGNORECASE)
 
 
 DATA_DIR = "/var/lib/raftkeeper"
-"""The folder of the service in `examples`, which may write nowhere else."""
+"""The folder of the service in `examples`, which may write its data nowhere else."""
+
+FILE_KEYS = {"tls_certificate", "tls_key", "tls_ca", "kerberos_keytab"}
+"""Settings whose value is a path taken from the old configuration."""
 
 TRUE = {"true", "yes", "on", "1"}
 FALSE = {"false", "no", "off", "0"}
@@ -99,6 +102,15 @@ class Translation:
     """What somebody must do before the node starts."""
     changes: list[str] = field(default_factory=list)
     """What has no counterpart, or not quite the same."""
+    errors: list[str] = field(default_factory=list)
+    """Security settings that cannot be translated."""
+
+    def reject(self, setting: str, reason: str) -> None:
+        """Record a security setting that cannot be translated, which makes `finish` fail."""
+        self.errors.append(
+            f"{self.source}: cannot translate the security setting {setting}: {reason}."
+            " To accept this difference, remove the setting from a copy of the file and translate the copy"
+        )
 
     def put(self, place: str, value: object, origin: str) -> None:
         """Sets `client.port`. A number that we do not allow becomes the nearest that we do."""
@@ -107,6 +119,10 @@ class Translation:
             value = self._put_in_range(section, key, value, origin)
         self.values.setdefault(section, {})[key] = value
         self.origins[(section, key)] = origin
+        if key in FILE_KEYS and value and not str(value).startswith("/"):
+            self.tasks.append(
+                f"make {place} an absolute path: {value} was relative to the old server's working directory"
+            )
 
     def put_ports(self, plain: tuple[str, int], secure: tuple[str, int]) -> None:
         """Sets the ports of clients. Each comes with its name there, and is 0 if it is closed."""
@@ -139,6 +155,8 @@ class Translation:
 
     def finish(self) -> str:
         """The file. ConfigError when a node would not start with it."""
+        if self.errors:
+            raise ConfigError(self.errors)
         config = self._fit_segments()
         places = {place: f"{self.source}, {said}" for place, said in self.origins.items()}
         validate_settings(config, places, [])

@@ -1,19 +1,25 @@
 """zoo.cfg as TOML: what has a counterpart. What has none is in `zookeeper_unused`.
 
-Java properties of `java.env` beside zoo.cfg count as if they stood in it, as in ZooKeeper; zoo.cfg wins.
+`zookeeper_effective` decides which settings count.
 """
 
 from pathlib import Path
 
-from raftkeeper.tools.config_translation.java_properties import parse_flags, parse_properties
-from raftkeeper.tools.config_translation.members import everywhere, put_members
+from raftkeeper.tools.config_translation.members import ALL_ADDRESSES, everywhere, put_members
 from raftkeeper.tools.config_translation.translation import DATA_DIR, SettingReader, Translation
+from raftkeeper.tools.config_translation.zookeeper_effective import read_effective_settings
 from raftkeeper.tools.config_translation.zookeeper_members import (
     ServerLine,
     read_members,
     read_own_number,
 )
 from raftkeeper.tools.config_translation.zookeeper_sasl import put_sasl
+from raftkeeper.tools.config_translation.zookeeper_security import (
+    NO_HTTPS,
+    check_tls,
+    reject_if_set,
+    take_providers,
+)
 from raftkeeper.tools.config_translation.zookeeper_unused import UNKNOWN, UNUSED
 
 TICK_MS = 3000
@@ -24,16 +30,22 @@ EVERYWHERE = "ZooKeeper listens on all addresses unless told otherwise"
 DIGEST = "DigestAuthenticationProvider"
 
 PROPERTIES_ELSEWHERE = (
-    "a Java property -Dzookeeper.NAME=VALUE that this node gets from elsewhere, as from SERVER_JVMFLAGS or a "
-    "service file: write it as NAME=VALUE into a copy of zoo.cfg (superDigest and jute.maxbuffer are often set "
-    "so), and run this again"
+    "if ZooKeeper gets Java properties from elsewhere, such as a service file, add them as -DNAME=VALUE to java.env "
+    "next to zoo.cfg and run this again (superDigest and jute.maxbuffer are often set that way)"
 )
+
+AUDIT_FILE = "/var/log/raftkeeper/zookeeper_audit.log"
+"""In the log directory of the service in `examples`, whose working directory is read-only."""
+
+WORDS = "conf cons crst dirs dump envi isro mntr ruok srst srvr stat wchc wchp wchs".split()
+"""The four-letter commands that both servers have. ZooKeeper's `*` must not enable those that move leadership."""
 
 
 def translate_zookeeper(file: Path, text: str) -> Translation:
     """What zoo.cfg says, in our words."""
     translation = Translation(f"{file}, a configuration of ZooKeeper")
-    reader = SettingReader(str(file), _with_java_flags(file, text, translation))
+    reader = SettingReader(str(file), read_effective_settings(file, text, translation))
+    translation.tasks.append(PROPERTIES_ELSEWHERE)
     data_dir = Path(reader.text("dataDir"))
     servers = read_members(reader, translation, file.parent)
     own_number = read_own_number(data_dir)
@@ -41,6 +53,7 @@ def translate_zookeeper(file: Path, text: str) -> Translation:
     listen = everywhere([line.member for line in servers])
     _put_client_ports(translation, reader, own, listen)
     _put_client_limits(translation, reader)
+    _put_commands(translation, reader)
     _put_storage(translation, reader, data_dir)
     _put_http(translation, reader)
     _put_auth(translation, reader)
@@ -49,17 +62,6 @@ def translate_zookeeper(file: Path, text: str) -> Translation:
     put_members(translation, [line.member for line in servers], own_number, "server.N")
     translation.add_unused(reader, UNUSED, UNKNOWN)
     return translation
-
-
-def _with_java_flags(file: Path, text: str, translation: Translation) -> dict[str, str]:
-    java = file.with_name("java.env")
-    flags: dict[str, str] = {}
-    if java.is_file():
-        flags = parse_flags(java.read_text(encoding="utf-8", errors="replace"))
-        translation.source += f" with the Java properties of {java}"
-    translation.tasks.append(PROPERTIES_ELSEWHERE)
-    found = {**flags, **parse_properties(text)}
-    return {name.removeprefix("zookeeper."): value for name, value in found.items()}
 
 
 def _put_client_ports(
@@ -71,19 +73,31 @@ def _put_client_ports(
     if own and own.client_port:
         plain, listen = own.client_port, own.client_host or listen
     origin = "clientPortAddress" if listen else EVERYWHERE
-    listen = listen or secure_listen or default
+    if secure and not plain:
+        listen, origin = secure_listen, "secureClientPortAddress" if secure_listen else EVERYWHERE
+    listen = listen or default
     translation.put("client.listen", listen, origin)
-    if secure_listen not in {"", listen}:
-        translation.changes.append(f"secureClientPortAddress = {secure_listen}: is {listen} too")
+    if secure and (secure_listen or default) != listen:
+        reason = f"both client ports listen on one address, {listen}"
+        if (secure_listen or default) in ALL_ADDRESSES:
+            translation.tasks.append(f"check that TLS clients can still connect: {reason}")
+        else:
+            translation.reject(f"secureClientPortAddress = {secure_listen}", reason)
+    reject_if_set(
+        translation,
+        reader,
+        {"client.portUnification": "TLS clients need their own port, client.tls_port"},
+    )
     translation.put_ports(("clientPort", plain), ("secureClientPort", secure))
     if secure:
         _put_tls(translation, reader, "client", "ssl")
-        asked = reader.text("ssl.clientAuth", "need")
+        asked = reader.text("ssl.clientAuth", "need").lower()
         translation.put("client.tls_client_auth", asked, "ssl.clientAuth, which is need by default")
 
 
 def _put_tls(translation: Translation, reader: SettingReader, section: str, prefix: str) -> None:
     """Keystores become PEM files beside them."""
+    check_tls(translation, reader, prefix)
     for store, key in (("keyStore", "tls_certificate"), ("trustStore", "tls_ca")):
         name = f"{prefix}.{store}.location"
         location = reader.text(name)
@@ -121,9 +135,25 @@ def _put_client_limits(translation: Translation, reader: SettingReader) -> None:
             value = reader.number(name, 0)
             is_unbounded = name == "maxCnxns" and value == 0
             translation.put(place, 1_000_000 if is_unbounded else value, name)
-    if "4lw.commands.whitelist" in reader:
-        words = reader.text("4lw.commands.whitelist").replace(",", " ").split()
-        translation.put_words(words, "4lw.commands.whitelist")
+
+
+def _put_commands(translation: Translation, reader: SettingReader) -> None:
+    name = "4lw.commands.whitelist"
+    listed = [word.strip() for word in reader.text(name).split(",") if word.strip()]
+    words = WORDS if "*" in listed else [word for word in listed if word in WORDS]
+    implied = ["srvr", "isro"] if reader.peek("readonlymode.enabled") == "true" else ["srvr"]
+    translation.put_words(
+        list(dict.fromkeys(words + implied)), f"{name}; ZooKeeper always allows srvr"
+    )
+    if unknown := [word for word in listed if word not in {*WORDS, "*"}]:
+        translation.changes.append(
+            f"{name}: there is no {', '.join(unknown)} that both servers support"
+        )
+    if "mntr" not in words:
+        translation.tasks.append(
+            "add mntr to four_letter.whitelist if you want to use `raftkeeper status`. ZooKeeper before 3.5.3 allowed "
+            "most commands by default: add those that your monitoring uses"
+        )
 
 
 def _put_storage(translation: Translation, reader: SettingReader, data_dir: Path) -> None:
@@ -160,6 +190,10 @@ def _put_http(translation: Translation, reader: SettingReader) -> None:
     if not has_admin and not has_metrics:
         translation.put("http.enabled", False, "admin.enableServer")
         return
+    if has_admin:
+        reject_if_set(
+            translation, reader, {"admin.forceHttps": NO_HTTPS, "admin.needClientAuth": NO_HTTPS}
+        )
     origin = "admin.serverPort" if has_admin else "metricsProvider.httpPort"
     translation.put("http.listen", admin_host if has_admin else metrics_host, EVERYWHERE)
     translation.put("http.port", admin_port if has_admin else metrics_port, origin)
@@ -171,11 +205,13 @@ def _put_http(translation: Translation, reader: SettingReader) -> None:
 
 
 def _put_auth(translation: Translation, reader: SettingReader) -> None:
+    providers = take_providers(translation, reader)
     if "skipACL" in reader:
         translation.put("auth.skip_acl", reader.flag("skipACL", default=False), "skipACL")
     algorithm = reader.text(f"{DIGEST}.digestAlg").upper().replace("SHA-1", "SHA1")
-    if not reader.flag(f"{DIGEST}.enabled", default=True):
+    if not reader.flag(f"{DIGEST}.enabled", default=True) and "Digest" not in providers:
         translation.put("auth.digest_algorithm", "none", f"{DIGEST}.enabled")
+        reader.text(f"{DIGEST}.superDigest")  # no client could use it
     elif algorithm:
         translation.put("auth.digest_algorithm", algorithm, f"{DIGEST}.digestAlg")
     for name, place in (
@@ -186,29 +222,46 @@ def _put_auth(translation: Translation, reader: SettingReader) -> None:
         if value:
             translation.put(place, value, name)
     names = [name.strip() for name in reader.text("ensembleAuthName").split(",") if name.strip()]
-    if names:
+    if names and "Ensemble" in providers:
         translation.put("auth.ensemble_names", names, "ensembleAuthName")
-    schemes = reader.text("enforce.auth.schemes").replace(",", " ").split()
+    elif names:
+        translation.changes.append(
+            "ensembleAuthName: had no effect without EnsembleAuthenticationProvider"
+        )
+    required = _put_required_schemes(translation, reader)
+    put_sasl(translation, reader, is_enabled="SASL" in providers or "sasl" in required)
+
+
+def _put_required_schemes(translation: Translation, reader: SettingReader) -> list[str]:
+    """Set and return the schemes of which a client must use one."""
+    origin = "enforce.auth.schemes"
+    schemes = reader.text(origin).replace(",", " ").split()
     is_enforced = reader.flag("enforce.auth.enabled", default=False)
-    put_sasl(translation, reader, is_required=is_enforced and "sasl" in schemes)
-    if is_enforced:
-        ours = [scheme for scheme in schemes if scheme in {"digest", "x509", "sasl"}]
-        translation.put("auth.required_schemes", ours, "enforce.auth.schemes")
-        if ours != schemes:
-            others = ", ".join(scheme for scheme in schemes if scheme not in ours)
-            translation.tasks.append(
-                f"enforce.auth.schemes: clients cannot log in by {others} here. "
-                + ("" if ours else "Nobody has to log in now, so decide who may connect")
-            )
+    if reader.flag("sessionRequireClientSASLAuth", default=False):  # overrides enforce.auth
+        schemes, origin = ["sasl"], "sessionRequireClientSASLAuth"
+    elif not is_enforced:
+        return []
+    if "ip" in schemes:
+        translation.changes.append(
+            f"{origin}: had no effect, because every client has an ip identity"
+        )
+        return []
+    if not schemes or not {"digest", "x509", "sasl"}.issuperset(schemes):
+        translation.reject(f"{origin} = {','.join(schemes)}", "expected digest, x509 or sasl")
+    translation.put("auth.required_schemes", schemes, origin)
+    return schemes
 
 
 def _put_features(translation: Translation, reader: SettingReader) -> None:
     if reader.flag("audit.enable", default=False):
-        # The name that ZooKeeper's own configuration of its logs has.
-        translation.put("log.audit_file", "zookeeper_audit.log", "audit.enable")
+        translation.put("log.audit_file", AUDIT_FILE, "audit.enable")
+        translation.tasks.append(
+            f"create {Path(AUDIT_FILE).parent} for the audit log, unless systemd does (LogsDirectory=raftkeeper)"
+        )
+    has_ttl = reader.flag("extendedTypesEnabled", default=False)
+    translation.put("features.ttl_nodes", has_ttl, "extendedTypesEnabled")
     for name, place in (
         ("readonlymode.enabled", "client.read_only_mode"),
-        ("extendedTypesEnabled", "features.ttl_nodes"),
         ("reconfigEnabled", "features.reconfig"),
         ("enforceQuota", "features.enforce_quotas"),
     ):

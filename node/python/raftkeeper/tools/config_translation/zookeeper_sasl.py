@@ -4,25 +4,35 @@ import re
 from pathlib import Path
 
 from raftkeeper.tools.config_translation.translation import SettingReader, Translation
-
-SASL_PROVIDER = "SASLAuthenticationProvider"
+from raftkeeper.tools.config_translation.zookeeper_security import reject_if_set
 
 USERS_FILE = "/etc/raftkeeper/users"
 KEYTAB = "/etc/raftkeeper/zookeeper.keytab"
 """Where the JAAS file does not say it."""
 
+SUPER_PROPERTY = "SASLAuthenticationProvider.superPassword"
 
-def put_sasl(translation: Translation, reader: SettingReader, *, is_required: bool) -> None:
-    """Sets nothing where ZooKeeper had no such provider."""
-    is_required = reader.flag("sessionRequireClientSASLAuth", default=False) or is_required
+SUPER_USER = (
+    "ZooKeeper lets a SASL user named `super` match every ACL of scheme sasl; here it is an ordinary user. If you "
+    'rely on it, set auth.super_user = "super", which also bypasses the ACLs of all other schemes'
+)
+
+UNSUPPORTED = {
+    "allowSaslFailedClients": "a client that fails SASL authentication is always disconnected",
+    "letAnySaslUserDoX": "no ACL entry matches all SASL users",
+}
+
+_STRING_OR_COMMENT = re.compile(r'("(?:\\.|[^"\\])*")|//[^\n]*|/\*.*?\*/', re.DOTALL)
+
+
+def put_sasl(translation: Translation, reader: SettingReader, *, is_enabled: bool) -> None:
+    """Translate the SASL settings, if `is_enabled` or if there is a JAAS file."""
     jaas = reader.text("java.security.auth.login.config")
-    providers = [name for name in reader.names() if name.startswith("authProvider")]
-    ours = [name for name in providers if reader.peek(name).endswith(SASL_PROVIDER)]
-    for name in ours:
-        reader.text(name)
-    if not (jaas or ours or is_required):
+    if not (jaas or is_enabled):
         return
-    _put_mechanism(translation, jaas)
+    reject_if_set(translation, reader, UNSUPPORTED)
+    server = _read_section(jaas, reader.text("sasl.serverconfig", "Server"))
+    _put_mechanism(translation, jaas, server)
     for name, place in (
         ("kerberos.removeHostFromPrincipal", "auth.kerberos_remove_host"),
         ("kerberos.removeRealmFromPrincipal", "auth.kerberos_remove_realm"),
@@ -32,21 +42,41 @@ def put_sasl(translation: Translation, reader: SettingReader, *, is_required: bo
     rules = reader.text("security.auth_to_local")
     if rules:
         translation.put("auth.kerberos_name_rules", rules, "security.auth_to_local")
-    root = reader.text("superUser")
-    if root:
-        translation.put("auth.super_user", root, "superUser")
-    if is_required:
-        translation.put("auth.required_schemes", ["sasl"], "sessionRequireClientSASLAuth")
+    _put_super_user(translation, reader, server)
 
 
-def _put_mechanism(translation: Translation, jaas: str) -> None:
-    """By the section Server of the JAAS file, which may be on another machine."""
+def _put_super_user(translation: Translation, reader: SettingReader, server: str) -> None:
+    names = [name for name in reader.names() if name.partition(".")[0] == "superUser"]
+    users = sorted({reader.text(name) for name in names} - {""})
+    if len(users) > 1:
+        translation.reject(", ".join(names), f"auth.super_user takes one user, not {len(users)}")
+    elif users:
+        translation.put("auth.super_user", users[0], names[0])
+    has_password = bool(reader.text(SUPER_PROPERTY))
+    if has_password:
+        translation.tasks.append(
+            f"add the user super to {USERS_FILE}, with the password in {SUPER_PROPERTY}"
+        )
+    # Not granted automatically: auth.super_user allows more than ZooKeeper did.
+    may_exist = (
+        has_password or "DigestLoginModule" not in server or re.search(r"\buser_super\s*=", server)
+    )
+    if may_exist and users != ["super"]:
+        translation.tasks.append(SUPER_USER)
+
+
+def _read_section(jaas: str, name: str) -> str:
+    """Return a section of the JAAS file without comments; '' if the file is on another machine."""
     try:
-        text = Path(jaas).read_text(encoding="utf-8") if jaas else ""
+        text = Path(jaas).read_text(encoding="utf-8", errors="replace") if jaas else ""
     except OSError:
-        text = ""
-    found = re.search(r"\bServer\s*\{(.*?)\}\s*;", text, re.DOTALL)
-    server = found[1] if found else ""
+        return ""
+    text = _STRING_OR_COMMENT.sub(lambda match: match[1] or " ", text)
+    found = re.search(rf"\b{re.escape(name)}\s*\{{(.*?)\}}\s*;", text, re.DOTALL)
+    return found[1] if found else ""
+
+
+def _put_mechanism(translation: Translation, jaas: str, server: str) -> None:
     origin = jaas or "authProvider"
     if "DigestLoginModule" in server:
         translation.put("auth.sasl_users_file", USERS_FILE, origin)

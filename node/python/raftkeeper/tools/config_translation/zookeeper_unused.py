@@ -89,16 +89,12 @@ UNUSED: UnusedTable = (
     ("emulate353TTLNodes", "TTL nodes that ZooKeeper 3.5.3 made are not read as such"),
     # Who may do what
     (
-        "authProvider*",
-        "there are no plug-ins: clients that log in by this one stay anonymous",
+        "requireClientAuthScheme",
+        "ZooKeeper ignored this and admitted anonymous clients; auth.required_schemes rejects them",
     ),
     ("allowSaslFailedClients", "a client whose login by SASL fails is always refused"),
     (
-        "superUser.*",
-        "one user passes every ACL, auth.super_user; give the others what they need by ACLs",
-    ),
-    (
-        "superUser kerberos.* security.auth_to_local sasl.* requireClientAuthScheme java.security.*",
+        "superUser* kerberos.* security.auth_to_local sasl.* java.security.*",
         "is of no use without authProvider.N = org.apache.zookeeper.server.auth.SASLAuthenticationProvider",
     ),
     ("IPAuthenticationProvider.*", "not needed; an address is that of the connection"),

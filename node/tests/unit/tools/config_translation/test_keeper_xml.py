@@ -105,7 +105,7 @@ def test_parts_and_includes_are_followed_as_the_server_does(
     file.write_text(
         CLICKHOUSE.replace("<server_id>2</server_id>", '<server_id from_env="KEEPER_ID"/>')
         .replace(
-            "<tcp_port>9181</tcp_port>", '<include incl="ports"/><superdigest from_zk="/digest"/>'
+            "<tcp_port>9181</tcp_port>", '<include incl="ports"/><storage_path from_zk="/path"/>'
         )
         .replace("<logger>", "<include_from>parts.xml</include_from><logger>")
     )
@@ -123,7 +123,7 @@ def test_parts_and_includes_are_followed_as_the_server_does(
     assert (ours["ensemble.member"], ours["client.port"]) == (3, 9190)
     assert (ours["client.linearizable_reads"], ours["session.max_timeout_ms"]) == (True, 100_000)
     assert "client.connections_max" not in ours.values
-    assert "/digest is a znode, and not read" in ours.comment
+    assert "/path is a znode, and not read" in ours.comment
     assert "b.yaml: YAML is not read" in ours.comment
 
 
@@ -149,14 +149,22 @@ def test_super_digest_that_raftkeeper_ignored_is_told(
     digest = "super:xQJmxLMiHGwaqBvst5y6rkB6HQs="
     file.write_text(RAFTKEEPER.format(more=f"<super_digest>{digest}</super_digest>"))
     ours = translate(file, capsys)
-    assert ours["auth.super_digest"] == digest
-    assert "super_digest was without effect" in ours.comment
+    assert "auth.super_digest" not in ours.values
+    assert "super_digest = …: had no effect" in ours.comment
 
 
 @pytest.mark.parametrize(
     ("text", "said"),
     [
         ('<!DOCTYPE a [<!ENTITY b "c">]><clickhouse>&b;</clickhouse>', "has a document type"),
+        (
+            CLICKHOUSE.replace("<tcp_port>", '<superdigest from_zk="/a"/><tcp_port>'),
+            "security setting <superdigest",
+        ),
+        (
+            CLICKHOUSE.replace("force_sync", "check_node_acl_on_remove").replace("false", "1"),
+            "only the ACL of the parent",
+        ),
         ("<clickhouse><keeper_server>", "this is not XML that can be read"),
         ("<clickhouse><tcp_port>9000</tcp_port></clickhouse>", "has neither <keeper_server>"),
         ("keeper_server:\n  tcp_port: 9181\n", "this is YAML of ClickHouse Keeper"),
@@ -177,3 +185,27 @@ def test_what_cannot_be_read_is_refused(
     file.with_name("loop.xml").write_text('<clickhouse><a><b incl="a"/></a></clickhouse>')
     assert main(["check-config", str(file)]) == 2
     assert said in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("words", [["ruok", "mntr"], []])
+def test_allow_list_overrides_white_list(
+    file: Path, capsys: pytest.CaptureFixture[str], words: list[str]
+) -> None:
+    """An empty list allows no command."""
+    lists = (
+        f"<four_letter_word_allow_list>{','.join(words)}</four_letter_word_allow_list>"
+        "<four_letter_word_white_list>*</four_letter_word_white_list>"
+    )
+    file.write_text(CLICKHOUSE.replace("<tcp_port>", f"{lists}<tcp_port>"))
+    assert translate(file, capsys)["four_letter.whitelist"] == words
+
+
+def test_raftkeeper_translation_follows_its_behavior(
+    file: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    """It ignores `host` for listening, accepts large values, and does not trim command names."""
+    more = "<host>127.0.0.1</host><four_letter_word_white_list>ruok, ydld</four_letter_word_white_list>"
+    file.write_text(RAFTKEEPER.format(more=more))
+    ours = translate(file, capsys)
+    assert (ours["client.listen"], ours["client.frame_bytes_max"]) == ("0.0.0.0", 16 << 20)
+    assert ours["four_letter.whitelist"] == ["ruok"]

@@ -151,22 +151,22 @@ def test_java_properties_beside_zoo_cfg_count(server: Ensemble) -> None:
 
 def test_longest_requests_get_longer_segments(server: Ensemble) -> None:
     """Our check would refuse them otherwise."""
-    ours = server.translate("clientPort=2181\njute.maxbuffer=50000000\n")
+    (server.folder / "java.env").write_text("JVMFLAGS=-Djute.maxbuffer=50000000")
+    ours = server.translate("clientPort=2181\n")
     assert ours["client.frame_bytes_max"] == 50_000_000
     assert isinstance(ours["storage.segment_bytes"], int)
 
 
 def test_who_may_do_what_is_translated(server: Ensemble) -> None:
-    """A scheme that we do not have is told first, as it may open the door."""
+    """ACL, digest, quota and superuser settings have equivalents."""
     ours = server.translate(
         "clientPort=2181\nskipACL=yes\nDigestAuthenticationProvider.digestAlg=SHA-256\n"
-        "enforce.auth.enabled=true\nenforce.auth.schemes=kerberos,digest\nenforceQuota=true\n"
+        "enforce.auth.enabled=true\nenforce.auth.schemes=digest\nenforceQuota=true\n"
         "X509AuthenticationProvider.superUser=CN=admin\nextendedTypesEnabled=false\n"
     )
     assert (ours["auth.skip_acl"], ours["auth.digest_algorithm"]) == (True, "SHA-256")
     assert (ours["auth.required_schemes"], ours["auth.super_subject"]) == (["digest"], "CN=admin")
     assert (ours["features.enforce_quotas"], ours["features.ttl_nodes"]) == (True, False)
-    assert "clients cannot log in by kerberos here" in ours.comment
 
 
 @pytest.mark.parametrize(
@@ -211,7 +211,7 @@ def test_monitoring_finds_its_port(server: Ensemble) -> None:
     )
     ours = server.translate(prometheus)
     assert (ours["http.port"], ours["snapshot.retain"]) == (8080, 5)
-    assert ours["four_letter.whitelist"] == ["stat", "ruok"]
+    assert ours["four_letter.whitelist"] == ["stat", "ruok", "srvr"]
     assert "there is no gtmk" in ours.comment
     assert server.translate(f"{prometheus}admin.enableServer=false\n")["http.port"] == 7000
 
@@ -219,7 +219,9 @@ def test_monitoring_finds_its_port(server: Ensemble) -> None:
 def test_audit_log_goes_to_a_file_of_the_same_name(server: Ensemble) -> None:
     """Only if it is switched on."""
     ours = server.translate("clientPort=2181\naudit.enable=true\n")
-    assert ours["log.audit_file"] == "zookeeper_audit.log"
+    assert ours["log.audit_file"] == "/var/log/raftkeeper/zookeeper_audit.log"
+    service = Path(__file__).parents[5] / "examples/raftkeeper.service"
+    assert "\nLogsDirectory=raftkeeper\n" in service.read_text()
     assert "audit_file" not in server.translate("clientPort=2181\naudit.enable=false\n").text
 
 
@@ -314,3 +316,111 @@ def test_properties_are_read_as_java_reads_them() -> None:
     expected = {"a": "1", "b": "2", "c": "3", "d=e": "45", "g": "A\t|\\", "h": "last"}
     assert parse_properties(text) == expected
     assert parse_flags("# -Da=1\nX='-Db=2 -Dc.d'\nY=\"-De=f=\"") == {"b": "2", "c.d": "", "e": "f="}
+
+
+PROVIDER = "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider"
+
+
+@pytest.mark.parametrize(
+    ("lines", "script", "place", "expected"),
+    [
+        ("skipACL=true", "", "auth.skip_acl", False),
+        ("skipACL=YES", "", "auth.skip_acl", False),
+        ("zookeeper.skipACL=yes", "", "auth.skip_acl", None),
+        ("", "JVMFLAGS=-DskipACL=yes", "auth.skip_acl", None),
+        ("", 'export CLIENT_JVMFLAGS="-Xmx1g -Dzookeeper.skipACL=yes"', "auth.skip_acl", None),
+        ("", "JVMFLAGS=-Dzookeeper.skipACL=yes", "auth.skip_acl", True),
+        ("", "JVMFLAGS=-Dzookeeper.reconfigEnabled=true", "features.reconfig", None),
+        ("", 'JVMFLAGS=-Dzookeeper.skipACL="yes"', "auth.skip_acl", True),
+        ("jute.maxbuffer=5000", "", "client.frame_bytes_max", None),
+        ("readonlymode.enabled=true", "", "client.read_only_mode", None),
+        ("admin.enableServer=False", "", "http.port", 8080),
+        ("DigestAuthenticationProvider.enabled=yes", "", "auth.digest_algorithm", "none"),
+        ("enforceQuota=TRUE", "", "features.enforce_quotas", True),
+        ("ensembleAuthName=blue", "", "auth.ensemble_names", None),
+        ("enforce.auth.enabled=yes enforce.auth.schemes=digest", "", "auth.required_schemes", None),
+        (
+            "enforce.auth.enabled=true enforce.auth.schemes=ip,digest",
+            "",
+            "auth.required_schemes",
+            None,
+        ),
+        (
+            "sessionRequireClientSASLAuth=true enforce.auth.enabled=true enforce.auth.schemes=digest",
+            "",
+            "auth.required_schemes",
+            ["sasl"],
+        ),
+        (
+            f"{PROVIDER} kerberos.removeHostFromPrincipal=True",
+            "",
+            "auth.kerberos_remove_host",
+            False,
+        ),
+        (f"{PROVIDER} superUser.1=root", "", "auth.super_user", "root"),
+        ("", "", "four_letter.whitelist", ["srvr"]),
+        ("4lw.commands.whitelist=ruok,ydld", "", "four_letter.whitelist", ["ruok", "srvr"]),
+        ("", "JVMFLAGS=-Dreadonlymode.enabled=true", "four_letter.whitelist", ["srvr", "isro"]),
+    ],
+)
+def test_translation_follows_the_effect_of_a_setting(
+    server: Ensemble, lines: str, script: str, place: str, expected: object
+) -> None:
+    """ZooKeeper ignores misplaced settings, and each boolean has its own spelling."""
+    (server.folder / "zookeeper-env.sh").write_text(script)
+    assert server.translate("\n".join(lines.split())).values.get(place) == expected
+
+
+def test_wildcard_enables_only_commands_that_zookeeper_has(server: Ensemble) -> None:
+    """Anonymous clients could not move ZooKeeper's leadership."""
+    words = server.translate("4lw.commands.whitelist=*").values["four_letter.whitelist"]
+    assert {"mntr", "*", "ydld", "rqld", "csnp"}.intersection(words) == {"mntr"}
+
+
+@pytest.mark.parametrize(
+    ("user", "is_reported"), [('user_super="a//b"', True), ('/* user_super="a" */', False)]
+)
+def test_sasl_user_named_super_is_reported(
+    server: Ensemble, user: str, *, is_reported: bool
+) -> None:
+    """It is not made a superuser automatically, which would grant more than ZooKeeper did."""
+    jaas = server.folder / "jaas.conf"
+    jaas.write_text(f'Server {{ x.DigestLoginModule required {user} user_kafka="b"; }};')
+    (server.folder / "java.env").write_text(f"JVMFLAGS=-Djava.security.auth.login.config={jaas}")
+    ours = server.translate(PROVIDER)
+    assert ("set auth.super_user" in ours.comment) == is_reported
+    assert "auth.super_user" not in ours.values
+
+
+def test_relative_certificate_path_is_reported(server: Ensemble) -> None:
+    """The service has a different working directory."""
+    ours = server.translate("secureClientPort=2281\nssl.keyStore.location=conf/node.pem")
+    assert "make client.tls_certificate an absolute path" in ours.comment
+
+
+@pytest.mark.parametrize(
+    "lines",
+    [
+        "authProvider.1=com.example.SASLAuthenticationProvider",
+        "enforce.auth.schemes=kerberos,digest enforce.auth.enabled=true",
+        "admin.forceHttps=true",
+        "client.portUnification=true",
+        "ssl.crl=true secureClientPort=2281",
+        "ssl.enabledProtocols=TLSv1.3 secureClientPort=2281",
+        "ssl.clientHostnameVerification=true secureClientPort=2281",
+        "secureClientPortAddress=10.0.0.1 secureClientPort=2281",
+        "ssl.quorum.ocsp=true sslQuorum=true server.1=a:1:2 server.2=b:1:2",
+        f"superUser.1=a superUser.2=b {PROVIDER}",
+        f"letAnySaslUserDoX=anyone {PROVIDER}",
+    ],
+)
+def test_untranslatable_security_setting_is_an_error(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], lines: str
+) -> None:
+    """The error names the setting, and no configuration is printed."""
+    file = tmp_path / "zoo.cfg"
+    file.write_text("\n".join(["clientPort=2181", *lines.split()]))
+    assert main(["check-config", str(file)]) == 2
+    output = capsys.readouterr()
+    assert f"cannot translate the security setting {lines.partition('=')[0]}" in output.err
+    assert output.out == ""

@@ -1,0 +1,131 @@
+"""Differential test: ZooKeeper started from a zoo.cfg, and RaftKeeper from its translation, allow the same requests."""
+
+from __future__ import annotations
+
+import re
+import sys
+from collections.abc import Callable, Sequence
+from pathlib import Path
+
+import pytest
+from tests.compat.peers import Peer, RaftKeeper, ZooKeeper
+from tests.compat.peers.process import HOST
+from tests.compat.peers.zookeeper import class_path, java
+from tests.compat.transcript.recording import Recording
+from tests.compat.transcript.run import SUPER_DIGEST, SUPER_PASSWORD, Run
+from tests.compat.transcript.verbs import Verbs
+
+from raftkeeper.server.settings import FOUR_LETTER_WORDS
+from raftkeeper.tools.config_translation import translate_config
+
+pytestmark = pytest.mark.compat
+
+SUPER = f"DigestAuthenticationProvider.superDigest={SUPER_DIGEST}"
+
+CASES = {
+    "defaults": "",
+    "ineffective values": "skipACL=true extendedTypesEnabled=yes enforce.auth.enabled=1 enforce.auth.schemes=digest",
+    "misplaced keys": f"zookeeper.skipACL=yes zookeeper.{SUPER} jute.maxbuffer=5000 readonlymode.enabled=true -DskipACL=yes",
+    "ACLs off": "skipACL=yes extendedTypesEnabled=TRUE 4lw.commands.whitelist=*",
+    "properties": f"-Dzookeeper.{SUPER} -Djute.maxbuffer=5000 -Dreadonlymode.enabled=true -Dzookeeper.skipACL=yes skipACL=no",
+    "digest required": f"{SUPER} enforce.auth.enabled=true enforce.auth.schemes=digest 4lw.commands.whitelist=ruok,ydld",
+    "ip is enough": "enforce.auth.enabled=true enforce.auth.schemes=digest,ip requireClientAuthScheme=sasl",
+    "digest off": f"DigestAuthenticationProvider.enabled=yes {SUPER}",
+}
+"""Lines of zoo.cfg, and Java properties."""
+
+CREDENTIALS = {
+    "owner": "owner:secret",
+    "anonymous": "",
+    "other": "owner:guess",
+    "super": SUPER_PASSWORD,
+}
+
+REQUESTS: dict[str, Callable[[Verbs], None]] = {
+    "create private": lambda client: client.create("/private", b"", acl=[(31, "auth", "")]),
+    "read private": lambda client: client.get_data("/private"),
+    "write private": lambda client: client.set_data("/private", b"x"),
+    "read ACL": lambda client: client.get_acl("/private"),
+    "create with TTL": lambda client: client.create_ttl("/ttl", 3_600_000),
+    "write 20 kB": lambda client: client.set_data("/", bytes(20_000)),
+}
+
+
+def write_configuration(peer: Peer, case: str) -> tuple[Path, list[str]]:
+    """Write zoo.cfg and java.env. Return the former and the Java properties."""
+    words = CASES[case].split()
+    properties = [word for word in words if word.startswith("-D")]
+    lines = [
+        f"dataDir={peer.directory}/data",
+        f"clientPort={peer.port}",
+        f"clientPortAddress={HOST}",
+    ]
+    lines += ["admin.enableServer=false", *(word for word in words if word not in properties)]
+    (peer.directory / "zoo.cfg").write_text("\n".join(lines))
+    (peer.directory / "java.env").write_text(f'SERVER_JVMFLAGS="{" ".join(properties)}"')
+    return peer.directory / "zoo.cfg", properties
+
+
+class ConfiguredZooKeeper(ZooKeeper):
+    """Runs with the settings of a case and no others."""
+
+    case = ""
+
+    def command(self) -> Sequence[str]:
+        file, properties = write_configuration(self, self.case)
+        main = "org.apache.zookeeper.server.ZooKeeperServerMain"
+        return [
+            java(),
+            "-XX:TieredStopAtLevel=1",
+            *properties,
+            "-cp",
+            class_path(),
+            main,
+            str(file),
+        ]
+
+
+class TranslatedRaftKeeper(RaftKeeper):
+    """Runs with the translation of a case."""
+
+    case = ""
+
+    def command(self) -> Sequence[str]:
+        file = self.directory / "node.toml"
+        file.write_text(translate_config(write_configuration(self, self.case)[0], {}) or "")
+        options = ["--config", str(file), "--storage-data-dir", str(self.data_directory)]
+        return [sys.executable, "-m", "raftkeeper", "server", *options]
+
+
+def probe(peer: Peer) -> dict[str, str]:
+    """Return the result of each request for each identity, and of each four-letter command."""
+    results = {}
+    for identity, credential in CREDENTIALS.items():
+        for name, request in REQUESTS.items():
+            run = Run(peer, Recording(peer.kind, ""))
+            client = run.client(identity)
+            if credential:
+                client.auth("digest", credential.encode())
+            if "AUTHFAILED" not in str(run.recording.steps[-1].received):
+                request(client)
+            code = re.search(r"err=(\w+)", str(run.recording.steps[-1].received))
+            results[f"{identity}: {name}"] = code[1] if code else "disconnected"
+            run.finish()
+    for word in FOUR_LETTER_WORDS:
+        response = peer.four_letter(word, timeout_s=60)
+        results[word] = "OK" if response and "whitelist" not in response else "rejected"
+    return results
+
+
+@pytest.mark.parametrize("case", CASES)
+def test_translation_allows_what_zookeeper_allowed(case: str) -> None:
+    """Anonymous clients, the owner of a znode, another user and the superuser get the same results."""
+    results = []
+    for kind in (ConfiguredZooKeeper, TranslatedRaftKeeper):
+        peer = kind()
+        peer.case = case
+        with peer:
+            results.append(probe(peer))
+    expected, actual = results
+    assert actual == expected
+    assert (actual["anonymous: read private"] == "OK") == (case == "ACLs off")
