@@ -16,6 +16,7 @@ from pathlib import Path
 
 import pytest
 from kazoo.client import KazooClient
+from tests.compat.peers import RaftKeeper
 from tests.compat.peers.ports import free_port
 from tests.integration.node_process import NodeProcess, wait_until
 from tests.unit.convert.test_keeper_source import write_clickhouse, write_raftkeeper
@@ -224,3 +225,18 @@ def client_config(machines: Machines) -> str:
         text = client.get("/zookeeper/config")[0].decode()
         client.stop()
     return str(text)
+
+
+def test_mntr_table_names_existing_keys(tmp_path: Path) -> None:
+    """Every key that the RaftKeeper 2.x guide recommends is in our mntr output."""
+    table = (DOCUMENTS / "migrating-from-raftkeeper-2.md").read_text().partition("## Monitoring")[2]
+    rows = re.findall(
+        r"^\| (`[^|]*) \| ([^|]*) \|(?! only on the leader)[^|]*\|$", table, re.MULTILINE
+    )
+    keys = {
+        key for old, new in rows for key in re.findall("`(.*?)`", old if new == "same" else new)
+    }
+    with RaftKeeper(directory=tmp_path) as node:
+        actual = set(re.findall(r"^zk_(\w+)", node.four_letter("mntr", DEADLINE_S), re.MULTILINE))
+    assert "cnt_snapshottime" in keys
+    assert {key.replace("*", "avg") for key in keys} - actual == set()
