@@ -191,6 +191,10 @@ def _put_http(translation: Translation, reader: SettingReader) -> None:
         translation.put("http.enabled", False, "admin.enableServer")
         return
     if has_admin:
+        translation.tasks.append(
+            "four_letter.whitelist also restricts /commands on the HTTP port, unlike in ZooKeeper: add the commands "
+            "that your probes use there, such as ruok"
+        )
         reject_if_set(
             translation, reader, {"admin.forceHttps": NO_HTTPS, "admin.needClientAuth": NO_HTTPS}
         )

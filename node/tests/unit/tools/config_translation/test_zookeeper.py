@@ -213,6 +213,7 @@ def test_monitoring_finds_its_port(server: Ensemble) -> None:
     assert (ours["http.port"], ours["snapshot.retain"]) == (8080, 5)
     assert ours["four_letter.whitelist"] == ["stat", "ruok", "srvr"]
     assert "there is no gtmk" in ours.comment
+    assert "also restricts /commands" in ours.comment
     assert server.translate(f"{prometheus}admin.enableServer=false\n")["http.port"] == 7000
 
 
