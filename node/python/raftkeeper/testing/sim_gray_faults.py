@@ -6,6 +6,8 @@ Unlike a crash or a partition, they leave a member looking healthy to some of th
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
+from raftkeeper.testing.sim_sessions import SessionClients
+
 if TYPE_CHECKING:
     from raftkeeper.testing.sim_machine import Machine
     from raftkeeper.testing.sim_world import World
@@ -51,6 +53,10 @@ class GrayFaults:
 
     def _restrict_any(self, limit: int) -> None:
         machine, duration_us = self.rng.pick(self._world.machines), self.rng.below(DURATION_MAX_US)
+        clients = self._world.clients
+        if isinstance(clients, SessionClients):
+            # Leases matter most at the member of the lock's holder.
+            machine = next((c.machine for c in clients.lock_clients if c.acquired_zxid), machine)
         self.restrict(machine, limit, duration_us, outbound=self.rng.happens(600))
 
     def _hang_any(self) -> None:

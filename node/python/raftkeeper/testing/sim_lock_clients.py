@@ -27,6 +27,8 @@ class LockClient:
         self._rng = world.rng.stream(f"lock client {name}")
         self.machines: list[Machine] = world.machines
         """Where it may connect."""
+        self.machine = world.machines[0]
+        """Where it connected last."""
         self.timeout_ms = self._rng.pick([SESSION_MIN_MS, 2 * SESSION_MIN_MS])
         self.session = 0
         self.acquired_zxid = 0
@@ -42,7 +44,8 @@ class LockClient:
             return
         self._world.loop.after(self.timeout_ms * 1000 // 3, self.start)
         if self._connection is None:
-            node = self._rng.pick(self.machines).node
+            self.machine = self._rng.pick(self.machines)
+            node = self.machine.node
             if isinstance(node, FullNode) and hasattr(node, "sockets"):
                 self._connection = node.sockets.accept(self)
                 self._connection.send(wire.connect(self.timeout_ms))

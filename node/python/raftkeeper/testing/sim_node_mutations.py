@@ -169,12 +169,12 @@ def level_forgotten_by_a_change(replace: Replace) -> None:
     "a member renews its leases when it sends a report, without waiting for the grant", level="node"
 )
 def lease_renewed_without_a_grant(replace: Replace) -> None:
-    def report(self: Leases, now_us: int) -> None:
+    def tick(self: Leases, now_us: int) -> None:
         core, touches = self._core, self._engine.take_touches(now_us)
         self._links.send_touches(core.leader_id, core.term, touches)
         self._engine.renew_leases(self._engine.merge_touches(touches, now_us), now_us)
 
-    replace(Leases, "_report", report)
+    replace(Leases, "tick", tick)
 
 
 def _cut_groups(payload: bytes) -> list[bytes]:

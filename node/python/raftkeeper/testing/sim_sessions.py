@@ -212,6 +212,7 @@ class SessionClients:
     def __init__(self, world: "World") -> None:
         self.world = world
         self.sessions = [Session(self, number) for number in range(1, world.options.clients + 1)]
+        self.lock_clients = [LockClient(world, name) for name in ("l1", "l2")]
         self.quiet = False
         """Nobody asks for anything any more."""
         self._told = 0
@@ -220,8 +221,8 @@ class SessionClients:
     def start(self) -> None:
         for session in self.sessions:
             self.world.loop.after(100_000 + 1_000 * session.number, session.start)
-        for name in ("l1", "l2"):
-            self.world.loop.after(300_000, LockClient(self.world, name).start)
+        for client in self.lock_clients:
+            self.world.loop.after(300_000, client.start)
 
     def calm(self) -> None:
         """Answers are counted from now on."""
