@@ -163,7 +163,7 @@ impl Front {
         self.clock.disconnect(connection.session, id);
         self.lease.cancel_check(&connection);
         if connection.lease.unreported {
-            self.touch_unattached(connection.session);
+            self.report_unattached(connection.session, connection.lease.active_us);
         }
         self.auth_sets.release(connection.auth);
         self.outstanding -= connection.outstanding();

@@ -178,7 +178,8 @@ impl Front {
 
     fn ask_for_session(&mut self, id: u64, session: i64, op: i32, body: &[u8], now_us: i64) {
         // Otherwise its expiry could get into the log behind the request that takes it up again.
-        self.touch_unattached(session);
+        self.clock.touch(session);
+        self.report_unattached(session, now_us);
         let Some(connection) = self.connections.get_mut(id) else { return };
         connection.state = State::Opening;
         connection.push(PendingRequest { xid: 0, op, start_us: now_us, kind: PendingKind::Write });

@@ -25,8 +25,8 @@ pub struct Touches {
     unreported: VecDeque<u64>,
     /// When the first of them will have used up half of its lease.
     urgent_us: Option<i64>,
-    /// Active sessions without an open connection here: their clients are reconnecting, or have just left.
-    unattached: Vec<i64>,
+    /// (session, time of its activity) for clients that are reconnecting, or have just left.
+    unattached: Vec<(i64, i64)>,
     /// Oldest first.
     in_flight: VecDeque<Report>,
     /// On the leader: sessions whose expiry it has decided but not applied, with their owner at that time.
@@ -90,11 +90,10 @@ impl Front {
         }
     }
 
-    /// Records activity of a session that has no open connection here.
-    pub(super) fn touch_unattached(&mut self, session: i64) {
-        self.clock.touch(session);
+    /// Queues activity of a session that has no open connection here for the next report.
+    pub(super) fn report_unattached(&mut self, session: i64, active_us: i64) {
         if !self.leading && session != 0 && self.touches.unattached.len() < ARRIVING_MAX {
-            self.touches.unattached.push(session);
+            self.touches.unattached.push((session, active_us));
         }
     }
 
@@ -129,8 +128,8 @@ impl Front {
         let number = config.origin.wrapping_add(touches.reports_taken);
         let mut out = Vec::new();
         out.put_u64(number);
-        for session in touches.unattached.drain(..) {
-            put_touch(&mut out, session, 0, 0);
+        for (session, active_us) in touches.unattached.drain(..) {
+            put_touch(&mut out, session, now_us - active_us, 0);
         }
         let in_flight: usize = touches.in_flight.iter().map(|report| report.activity.len()).sum();
         let capacity = REPORT_SESSIONS_MAX.min(TOUCHES_IN_FLIGHT_MAX - in_flight);

@@ -42,7 +42,8 @@ def build_page(view: NodeView) -> bytes:
 
 
 def _families(view: NodeView) -> Iterator[str]:
-    yield _family("serving", "gauge", {"": 0 if view.not_serving() else 1})
+    has_lease = view.parts is not None and not view.parts.engine.read_only
+    yield _family("serving", "gauge", {"": int(has_lease and not view.not_serving())})
     labels = f'{{version="{view.version}",mode="{describe_mode(view)}"}}'
     yield _family("raftkeeper_info", "gauge", {labels: 1})
     if view.parts is not None:
