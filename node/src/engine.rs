@@ -296,6 +296,10 @@ impl Engine {
         Some((PyBytes::new(py, &proposal.payload), proposal.followers))
     }
 
+    fn abandon_batches(&mut self) {
+        self.with(Front::abandon_batches);
+    }
+
     fn lead(&mut self, leading: bool, now_us: i64) {
         self.with(|front| front.lead(leading, now_us));
     }

@@ -209,6 +209,9 @@ class Engine:
         comes twice is applied once, on every node alike. A leader proposes its own ones again when it is elected.
         """
 
+    def abandon_batches(self) -> None:
+        """Drop the unsettled batches, which may still commit, and close the connections that wait for a write."""
+
     def queue_batch(self, member: int, number: int, data: bytes, is_prompt: bool) -> None:
         """For the leader: a follower's batch waits for the next entry. One that came before is passed over.
 

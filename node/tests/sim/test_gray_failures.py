@@ -6,6 +6,7 @@ import pytest
 
 from raftkeeper.server import limits
 from raftkeeper.server.write_path.driver import Driver
+from raftkeeper.testing import client_wire as wire
 from raftkeeper.testing import sim_full_node, sim_node_mutations  # noqa: F401  registers the mutations
 from raftkeeper.testing.faulty_files import Survival
 from raftkeeper.testing.sim_disk import DiskOptions
@@ -69,9 +70,19 @@ def driver_of(machine: Machine) -> Driver:
 
 
 @pytest.mark.parametrize("timeout_ms", [400, 4_000])
-@pytest.mark.parametrize("limit", [0, 8], ids=["stall", "mtu"])
-@pytest.mark.parametrize("outbound", [True, False], ids=["mute", "deaf"])
-@pytest.mark.parametrize("role", ROLES)
+@pytest.mark.parametrize(
+    ("role", "outbound", "limit"),
+    [
+        pytest.param("follower", True, 0, id="follower-mute-stall"),
+        pytest.param("follower", False, 0, id="follower-deaf-stall"),
+        pytest.param("leader", True, 0, id="leader-mute-stall"),
+        pytest.param("leader", False, 0, id="leader-deaf-stall"),
+        pytest.param("follower", True, 8, id="follower-mute-mtu"),
+        pytest.param("follower", False, 8, id="follower-deaf-mtu"),
+        pytest.param("leader", True, 8, id="leader-mute-mtu"),
+        # A leader that misses only large messages keeps its quorum: see the next test.
+    ],
+)
 def test_holder_is_disconnected_before_its_lock_is_free(
     role: str, outbound: bool, limit: int, timeout_ms: int
 ) -> None:
@@ -87,6 +98,19 @@ def test_holder_is_disconnected_before_its_lock_is_free(
     contest.world.network.calm()
     contest.run(3)
     assert contest.holder.session
+
+
+def test_undeliverable_write_does_not_block_its_member_permanently() -> None:
+    """The leader receives no large messages, but keeps its quorum through the other follower."""
+    contest = Contest("follower")
+    contest.faults.restrict(contest.leader, 1_000, 30 * SECOND_US, outbound=False)
+    driver = driver_of(contest.sick)
+    (holder,) = driver.engine.connections()
+    large = wire.request(1, wire.SET_DATA, wire.set_body("/", bytes(2_000), -1))
+    driver.engine.feed(holder["conn"], large, contest.world.loop.now_us)
+    contest.run(5)
+    assert contest.world.leader() is contest.leader
+    assert (contest.holder.disconnects, bool(contest.holder.session)) == (1, True)
 
 
 def test_checker_catches_a_member_that_renews_its_own_lease() -> None:

@@ -1,7 +1,7 @@
 //! Batches of writes on their way to the leader: they are numbered, and given up when one is lost.
 //!
 //! A batch is kept until it is settled, and the driver sends it again to every new leader. `machine/applied_batches.rs`
-//! explains why it is applied once. So a batch is lost only if its bytes are lost, or if another process has taken
+//! explains why it is applied once. So a batch is lost only if it cannot be delivered, or if another process has taken
 //! the place of this member. Then every connection that waits for a write is closed. Otherwise a client would wait
 //! for ever, or a later write of it would be carried out without the earlier one.
 
@@ -22,6 +22,8 @@ pub struct Numbering {
     sequence: u64,
     /// Batches of earlier runs of this process: they are applied or given up.
     before: u64,
+    /// The latest run that this process began. The log may not show it yet.
+    latest_run: u32,
 }
 
 /// Encoded requests of this node's clients.
@@ -106,12 +108,21 @@ impl Front {
             // Higher than every run of this member that this node knows of. If there was a still higher one, the
             // batches of this run are superseded, and the node begins another.
             let known = self.machine.progress(self.config.member);
-            numbering.run = known.run.saturating_add(1);
+            numbering.run = known.run.max(numbering.latest_run).saturating_add(1);
+            numbering.latest_run = numbering.run;
         }
         numbering.sequence += 1;
         let (member, origin) = (self.config.member, self.config.origin);
         let id = BatchId { member, run: numbering.run, origin, sequence: numbering.sequence };
         self.batches.finish(id, out);
+    }
+
+    /// Stops resending the unsettled batches, and closes the connections that wait for a write.
+    pub fn abandon_batches(&mut self) {
+        self.begin_turn();
+        self.give_up_batches("its writes could not be delivered to the leader");
+        self.forget_settled();
+        self.read_stopped_again();
     }
 
     /// This batch is not applied. If it was applied before, its clients were answered then.

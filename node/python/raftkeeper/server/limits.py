@@ -131,6 +131,9 @@ on two cores: one or two give twice the throughput of four, because the next bat
 BATCHES_UNDER_WAY_MAX: Final = 16
 """Batches under way when what they wait for is the network. More would only queue at the disks."""
 
+BATCH_LINK_LOSSES_MAX: Final = 3
+"""Links to the leader that may break while one batch is unsettled before it is abandoned. A failover costs one."""
+
 BATCH_SPACING_US: Final = 3_000
 """So long after the one before it, a batch leaves though some prompt clients are missing. On busy processors a round
 of thirty clients takes two milliseconds."""

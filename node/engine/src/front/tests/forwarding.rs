@@ -324,3 +324,20 @@ fn member_is_told_before_the_first_batch() {
     node.client();
     assert_eq!(node.front.machine().progress(9).sequence, 2);
 }
+
+/// The abandoned batch was the first of its run, so the log does not show that run yet.
+#[test]
+fn abandoned_batch_that_commits_anyway_does_not_shadow_the_next_one() {
+    let mut node = Node::new();
+    let conn = node.front.connect("::1", 1);
+    node.feed_raw(conn, &connect_request(0, [0; 16], 10_000));
+    let abandoned = node.front.take_entry(1).unwrap_or_default();
+    node.front.abandon_batches();
+    assert_eq!(node.actions(), [(conn, Action::Abort)]);
+    assert!(!node.front.has_own_writes());
+    let conn = node.front.connect("::1", 1);
+    node.feed_raw(conn, &connect_request(0, [0; 16], 10_000));
+    let next = node.front.take_entry(1).unwrap_or_default();
+    assert_eq!(node.apply(&abandoned), BTreeMap::new());
+    assert!(node.apply(&next).contains_key(&conn));
+}

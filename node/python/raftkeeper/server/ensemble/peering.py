@@ -210,6 +210,8 @@ class Peering:
     def link_up(self, member: MemberId) -> None:
         """A link is new. All unsettled batches must be sent over it again."""
         self._engine.forget_link(member)
+        if self.batcher is not self._leading:
+            self._following.count_reconnect(member)
         if member == self._core.leader_id and self.batcher is self._following:
             self._following.send_again()
 

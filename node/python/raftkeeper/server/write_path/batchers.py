@@ -23,9 +23,10 @@ from collections.abc import Callable
 from typing import Protocol
 
 from raftkeeper._engine import Engine
-from raftkeeper.raft import NO_MEMBER, RaftCore
+from raftkeeper.raft import NO_MEMBER, MemberId, RaftCore
 from raftkeeper.server import limits
 from raftkeeper.server.clock import Clock
+from raftkeeper.server.logs import get_logger
 from raftkeeper.server.write_path.driver_metrics import DriverMetrics
 from raftkeeper.server.write_path.interfaces import (
     WANTS_PROMPT_BATCH,
@@ -35,6 +36,8 @@ from raftkeeper.server.write_path.interfaces import (
     PeerLinks,
 )
 from raftkeeper.storage import Writer
+
+log = get_logger(__name__)
 
 
 class Batcher(Protocol):
@@ -174,6 +177,8 @@ class ForwardingBatcher:
         self._pace = _Pace(clock, loop, schedule)
         self._followed = (NO_MEMBER, 0)
         """The leader that has all unsettled batches, and its term."""
+        self._oldest_at_loss = 0
+        self._link_losses = 0
 
     def propose(self) -> bool:
         core, pace, wants = self._core, self._pace, self._engine.wants
@@ -197,6 +202,25 @@ class ForwardingBatcher:
         self._followed = (core.leader_id, core.term)
         for batch in self._engine.unsettled_batches():
             self._links.send_batch(core.leader_id, ForwardedBatch(core.term, *batch))
+
+    def count_reconnect(self, member: MemberId) -> None:
+        """Abandon the unsettled batches if link after link to the leader breaks before the oldest one is settled.
+
+        On a path that drops large packets, resending a large batch would block every new link, and with it this
+        member's lease renewals, indefinitely.
+        """
+        if member != self._followed[0] or not self._engine.batches_unsettled:
+            return
+        oldest, _ = self._engine.unsettled_batches()[0]
+        self._link_losses = self._link_losses + 1 if oldest == self._oldest_at_loss else 1
+        self._oldest_at_loss = oldest
+        if self._link_losses >= limits.BATCH_LINK_LOSSES_MAX:
+            log.warning(
+                "batch.abandoned",
+                reason=f"the link to member {member} broke {self._link_losses} times: check the network and its MTU",
+                effect="clients with writes in flight are disconnected",
+            )
+            self._engine.abandon_batches()
 
 
 class NoBatcher:
