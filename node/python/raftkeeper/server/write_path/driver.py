@@ -351,10 +351,9 @@ class Driver:
             self._membership_uncommitted = self.core.commit_index < self.core.config_index
         if not self.peering.may_serve and self.applier.is_empty:
             self.serving_gate.begin()
-            if self.serving.is_set():
-                self.memory_alarm.tick(
-                    is_current=True
-                )  # set a limit before the first client writes
+            if self.peering.may_serve:
+                # Set a limit before the first client writes.
+                self.memory_alarm.tick(is_current=True)
                 self.schedule()
         if self.waiters.waiting:
             self.waiters.check()
