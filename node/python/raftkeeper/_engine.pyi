@@ -575,7 +575,8 @@ class ClientServer:
         """A piece of a command's answer; an empty one is the end."""
 
     def metrics(self) -> dict[str, int]:
-        """rejected, silent_expired, handshakes, handshakes_failed, handshakes_waited; and engine_lock_wait_us: how long
+        """rejected, evicted, silent_expired, handshakes, handshakes_failed, handshakes_waited;
+        and engine_lock_wait_us: how long
         the loop's thread has waited for the engine, in all.
         """
 

@@ -98,12 +98,10 @@ class Client(Section):
         0,
         ge=0,
         le=1024 * 1024 * MIB,
-        description="Memory that all clients together can make a node hold beside the tree. Half of it is for "
-        "watches: a further one is answered THROTTLEDOP. A quarter is for answers that clients have not taken, "
-        "and an eighth for requests that have come in part. These two may also use what the others leave; when "
-        "nothing is left, the connection is closed that has gone on with its own least recently. An eighth is for "
-        "requests that wait for the log: beyond that no more are read. A million watches of short paths take "
-        "200 MiB; the longest answer and two of the longest requests always have room. "
+        description="Memory for all clients together: watches (up to half), requests that wait for the log (about an "
+        "eighth), unsent responses, partial requests, identities and TLS buffers. Large requests wait while it is "
+        "short. When it runs out, the largest connection of the address that uses most is closed. A million "
+        "watches of short paths take 200 MiB. It is raised to four times `frame_bytes_max` if it is lower. "
         "At least 4 MiB. 0 uses an eighth of the memory limit, up to 512 MiB.",
     )
     linearizable_reads: bool = Field(
