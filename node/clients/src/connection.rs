@@ -129,7 +129,7 @@ impl Connection {
     }
 
     /// Returns a report for the engine if the memory of this socket has changed, or if a slow client has made progress.
-    pub fn report(&mut self, has_progressed: bool) -> Option<Request> {
+    pub fn report(&mut self, has_progressed: bool) -> Option<(u64, SocketReport)> {
         let Stage::Client(conn) = self.stage else { return None };
         let held @ (unsent_bytes, tls_bytes) =
             (self.stream.buffered_bytes(&self.output), self.stream.tls_bytes());
@@ -137,7 +137,7 @@ impl Connection {
         let arrived_bytes = std::mem::take(&mut self.arrived_bytes);
         let report = SocketReport { arrived_bytes, unsent_bytes, tls_bytes, has_progressed };
         (has_changed || arrived_bytes > 0 || (has_progressed && unsent_bytes > 0))
-            .then_some(Request::Report { conn, report })
+            .then_some((conn, report))
     }
 
     /// Some output was sent, or tried to be. `has_moved`: the kernel took some. Adds what the engine has to know.

@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use std::ops::Range;
 use std::time::Instant;
 
-use raftkeeper_engine::front::{Action, Front, SocketReport};
+use raftkeeper_engine::front::{Action, Front};
 
 use crate::accept::Accepted;
 use crate::limits::{DISCONNECT_BYTES, UNCHARGED_MAIL_BYTES};
@@ -66,8 +66,6 @@ pub enum Request {
     Connect { socket: u32, peer: SocketAddr, identity: Option<Identity>, data: Vec<u8> },
     /// A client has sent this part of the thread's input; an empty part continues what was kept back.
     Feed { socket: u32, conn: u64, data: Range<usize> },
-    /// The memory held for the socket has changed.
-    Report { conn: u64, report: SocketReport },
     /// There is a sign of life of the client.
     Touch { conn: u64 },
     /// The socket is gone.
@@ -158,7 +156,6 @@ impl Served {
                 mail.push(Mail::Connected { socket: *socket, conn });
                 return self.feed(*socket, conn, data, now_us, mail);
             }
-            Request::Report { conn, report } => self.front.report_socket(*conn, *report, now_us),
             Request::Touch { conn } => self.front.touch(*conn),
             Request::Disconnect { conn } => {
                 self.front.disconnect(*conn);

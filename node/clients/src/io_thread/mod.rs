@@ -20,6 +20,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use mio::{Events, Poll};
+use raftkeeper_engine::front::SocketReport;
 
 use crate::accept::Acceptor;
 use crate::connection::{Connection, Stage};
@@ -62,7 +63,7 @@ pub struct IoThread {
     /// For the engine, in this turn or the next one.
     requests: Vec<Request>,
     /// Memory reports. They precede all requests, so that the engine decides on current figures.
-    reports: Vec<Request>,
+    reports: Vec<(u64, SocketReport)>,
     mail: Vec<Mail>,
     /// Buffers that were sent, for the engine to use again.
     spent: Vec<Vec<u8>>,
@@ -215,13 +216,11 @@ impl IoThread {
 
     /// Does some of the requests, and takes this thread's mail.
     fn use_engine(&mut self, requests: &mut Vec<Request>) {
-        if !self.reports.is_empty() {
-            requests.splice(..0, self.reports.drain(..));
-        }
-        if requests.is_empty() {
+        if requests.is_empty() && self.reports.is_empty() {
             return self.engine.take_mail(&self.key, &mut self.mail);
         }
-        let Self { engine, key, mail, spent, input, now_us, common, read_bytes, .. } = self;
+        let Self { engine, key, mail, spent, input, now_us, common, read_bytes, reports, .. } =
+            self;
         let thread = key.thread();
         let (done, has_emptied) = engine.enter(key, mail, |served, mail| {
             served.clock = Some(common.clock);
@@ -231,6 +230,12 @@ impl IoThread {
             }
             let connected = served.connected();
             let steps = served.front.machine().steps();
+            if !reports.is_empty() {
+                for (conn, report) in reports.drain(..) {
+                    served.front.report_socket(conn, report, *now_us);
+                }
+                served.front.resume_memory_waiters();
+            }
             let (mut done, mut bytes) = (0, 0);
             for request in requests.iter() {
                 bytes += served.run(thread, request, input, *now_us, mail);

@@ -154,7 +154,7 @@ impl Front {
     }
 
     /// Resumes connections that wait for memory, as far as memory and the work limit of this turn allow.
-    pub(super) fn resume_memory_waiters(&mut self) {
+    pub fn resume_memory_waiters(&mut self) {
         for _ in 0..self.admission.waiters.len() {
             let Some(&(id, deadline_us)) = self.admission.waiters.front() else { return };
             let is_overdue = deadline_us <= self.seen_us;

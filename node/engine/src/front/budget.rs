@@ -33,7 +33,7 @@ const EVICTED_FOR_WATCHES: &str =
 pub struct Usage {
     /// Responses and events that the client has not received.
     pub responses: usize,
-    /// The request that is being received, at its declared length.
+    /// The request that is being received, at its declared length, until it is accepted.
     pub partial: usize,
     /// Input and queued reads that are held back.
     pub blocked: usize,
@@ -137,7 +137,9 @@ impl Front {
         }
     }
 
-    /// Charges what an I/O thread holds for a connection. May close connections, or resume ones that wait for memory.
+    /// Charges what an I/O thread holds for a connection. May close connections.
+    ///
+    /// Reports must arrive in order. Call `resume_memory_waiters` after the last one.
     pub fn report_socket(&mut self, id: u64, report: SocketReport, now_us: i64) {
         self.observe(now_us);
         self.begin_turn();
@@ -148,7 +150,6 @@ impl Front {
             charge.stalled_periods = 0;
         }
         self.settle();
-        self.resume_memory_waiters();
     }
 
     /// Returns the size of the budget in bytes.
@@ -241,7 +242,10 @@ impl Front {
         let elapsed = period.abs_diff(core::mem::replace(&mut self.budget.period, period)) as usize;
         self.measure_changed();
         if self.budget.usage.in_transfer() > 0 {
-            let holders = self.connections.iter().filter(|c| c.charge.usage.in_transfer() > 0);
+            let holders = self
+                .connections
+                .iter()
+                .filter(|c| c.charge.usage.responses > 0 || c.held.len() < c.receiving_bytes);
             for id in holders.map(|connection| connection.id).collect::<Vec<_>>() {
                 if let Some(Connection { charge, .. }) = self.connections.get_mut(id) {
                     charge.stalled_periods =

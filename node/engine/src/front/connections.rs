@@ -132,7 +132,7 @@ pub struct Connection {
     pub held: Vec<u8>,
     /// `held` waits for this node, and not for more bytes.
     pub is_blocked: bool,
-    /// The full size of the partial frame in `held` once it is admitted, otherwise 0.
+    /// The full size of the first frame in `held` if it is complete or being received, otherwise 0.
     pub receiving_bytes: usize,
     /// It is in the queue of connections that wait for memory.
     pub waits_for_memory: bool,

@@ -119,7 +119,9 @@ impl Front {
                 }
             };
             if let Some(obstacle) = self.obstacle(connection, &frame) {
-                break (Some(obstacle), 0);
+                // A received frame stays in transfer while it waits. Otherwise ever more would be let in behind it.
+                let bytes = if frame.is_complete() { LENGTH_BYTES + frame.length } else { 0 };
+                break (Some(obstacle), bytes);
             }
             if !frame.is_complete() {
                 // A connection without a session cannot reserve memory by declaring a length.

@@ -23,6 +23,7 @@ struct Socket {
 struct World {
     node: Node,
     sockets: BTreeMap<u64, Socket>,
+    rounds_per_commit: usize,
 }
 
 impl World {
@@ -31,7 +32,7 @@ impl World {
             Node::with(Config { frame_bytes_max: 2 * BIG, held_bytes_max: BUDGET, ..config() });
         let client = node.client();
         node.ask(client, &create(0, "/big", &vec![7; BIG]));
-        Self { node, sockets: BTreeMap::new() }
+        Self { node, sockets: BTreeMap::new(), rounds_per_commit: 1 }
     }
 
     fn add(&mut self, count: usize, speed: usize, input: &[u8]) -> Vec<u64> {
@@ -50,7 +51,9 @@ impl World {
                 self.serve(conn);
                 self.deliver(None);
             }
-            if let Some(payload) = self.node.front.take_entry(1) {
+            if round % self.rounds_per_commit == 0
+                && let Some(payload) = self.node.front.take_entry(1)
+            {
                 self.node.index += 1;
                 while !self.node.apply_some(&payload) {}
             }
@@ -69,6 +72,7 @@ impl World {
             SocketReport { arrived_bytes, ..SocketReport::default() },
             *now_us,
         );
+        front.resume_memory_waiters();
         if socket.received == socket.output.len() {
             let count = if socket.is_stopped { 0 } else { socket.input.len().min(8000) };
             front.feed(conn, &socket.input.drain(..count).collect::<Vec<_>>(), *now_us);
@@ -124,6 +128,14 @@ fn clients_that_read_get_backpressure_and_stay_connected() {
         assert!(world.node.front.metrics.memory_waits > 0);
         assert_eq!(world.node.held(), [0; 4]);
     }
+}
+
+#[test]
+fn large_writes_wait_in_their_sockets_while_the_log_is_slow() {
+    let mut world = World { rounds_per_commit: 20, ..World::new() };
+    let conns = world.add(60, BIG, &set(1, "/big", &vec![8; BIG]));
+    world.run(60);
+    world.assert_served(&conns, 1);
 }
 
 #[test]
