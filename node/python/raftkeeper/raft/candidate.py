@@ -34,11 +34,12 @@ from raftkeeper.raft.state import RaftState
 class Candidate:
     """At the start no vote counts. The member's own vote counts once it is durable."""
 
-    __slots__ = ("_forced", "_state", "_votes")
+    __slots__ = ("_forced", "_state", "_votes", "age_ticks")
 
     def __init__(self, state: RaftState, *, forced: bool = False) -> None:
         self._state = state
         self._votes: dict[MemberId, bool] = {}
+        self.age_ticks = 0
         self._forced = forced
         """The leader itself has asked for this election."""
 

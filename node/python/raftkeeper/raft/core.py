@@ -114,10 +114,13 @@ class RaftCore(Elections):
     def tick(self) -> None:
         """One unit of the driver's clock went by."""
         self.may_have_ready = True
+        if self.leader_id != NO_MEMBER:
+            self.backoff.tick_with_leader(self.election_ticks)
         if self.leader is None:
             self.follower.reads.tick()
             self._tick_without_leading()
         elif not self.leader.tick():
+            self.backoff.timed_out = True
             self._become_follower(self.term, NO_MEMBER)
 
     def set_election_timeout(self, ticks: int) -> None:
@@ -134,6 +137,17 @@ class RaftCore(Elections):
         self.may_have_ready = True
         if member == self.leader_id and self.role is Role.FOLLOWER:
             self._campaign_soon()
+
+    def note_contact(self, member: MemberId) -> None:
+        """Record that a large message to or from `member` is making progress.
+
+        This postpones elections and the quorum check. It carries no term, so it confirms no read.
+        """
+        if self.leader is None:
+            if member == self.leader_id:
+                self.follower.timer.hear_leader()
+        elif member in self.leader.followers:
+            self.leader.followers[member].ticks_silent = 0
 
     def step(self, message: Message) -> None:
         """A message of a peer arrived. Raises InvalidMessage."""
@@ -271,7 +285,7 @@ class RaftCore(Elections):
                 self.persisted_index = last_index
         if hard_state is not None:
             self.may_have_ready = True
-            self.durable_term = hard_state.term
+            self.durable_hard_state = hard_state
             if hard_state == (self.term, self.config.member_id):
                 self._count_vote(self.config.member_id, granted=True)
         if self.leader is not None:

@@ -5,6 +5,9 @@ the same time.
 
 Priority never decides a vote: a member of lower priority only waits a little longer before it campaigns,
 and only once. So an ensemble whose preferred members are away elects another one all the same.
+
+The configured timeout is a minimum. When timeouts end several terms in quick succession, it is too short for this
+network or CPU, and `Backoff` multiplies it until a leader lasts. See ADR 14.
 """
 
 from collections.abc import Iterable
@@ -24,14 +27,66 @@ PRIORITY_DELAY_PARTS = 4
 """A member waits a quarter of the shortest election timeout longer for each rank of preference
 above its own, and for two of them at most: more would cost more than a transfer later."""
 
+BACKOFF_FREE_TERMS = 2
+"""Timed-out terms that cause no backoff: a failed leader followed by a split vote is normal on healthy machines."""
+
+BACKOFF_FACTOR_MAX = 32
+"""Limits every adaptive timeout, as a multiple of the configured election timeout: 8 seconds by default."""
+
+BACKOFF_DECAY_TIMEOUTS = 8
+"""The backoff halves each time a leader lasts for this many current election timeouts."""
+
+
+class Backoff:
+    """The multiplier of the election timeout.
+
+    A term counts only if this member timed out in it and a new term followed. Leadership transfers, closed connections
+    and the repeated pre-votes of a partitioned member therefore do not slow down the next failover.
+    """
+
+    __slots__ = ("_failed_terms", "_stable_ticks", "timed_out")
+
+    def __init__(self) -> None:
+        self.timed_out = False
+        self._failed_terms = 0
+        self._stable_ticks = 0
+
+    @property
+    def factor(self) -> int:
+        return 1 << max(0, self._failed_terms - BACKOFF_FREE_TERMS)
+
+    def on_new_term(self) -> None:
+        if self.timed_out:
+            self.timed_out, self._stable_ticks = False, 0
+            if self.factor < BACKOFF_FACTOR_MAX:
+                self._failed_terms += 1
+
+    def tick_with_leader(self, election_ticks: int) -> None:
+        """Count a tick with a known leader. `election_ticks` is the current timeout, including the backoff."""
+        self.timed_out = False
+        self._stable_ticks += 1
+        if self._failed_terms and self._stable_ticks >= BACKOFF_DECAY_TIMEOUTS * election_ticks:
+            self._failed_terms -= 1
+            self._stable_ticks = 0
+
 
 class ElectionTimer:
     """Ticks since the last sign of a leader, or since this member began to campaign."""
 
-    __slots__ = ("_member_id", "attempts", "elapsed_ticks", "timeout_ticks")
+    __slots__ = (
+        "_backoff",
+        "_is_shortened",
+        "_member_id",
+        "attempts",
+        "elapsed_ticks",
+        "timeout_ticks",
+    )
 
-    def __init__(self, member_id: MemberId, timeout_ticks: int) -> None:
+    def __init__(self, member_id: MemberId, timeout_ticks: int, backoff: Backoff) -> None:
         self._member_id = member_id
+        self._backoff = backoff
+        self._is_shortened = False
+        """`campaign_within` advanced the timer, so its expiry does not mean that the timeout is too short."""
         self.elapsed_ticks = 0
         self.timeout_ticks = timeout_ticks
         self.attempts = 0
@@ -47,7 +102,12 @@ class ElectionTimer:
         if membership.is_sole_voter(self._member_id):
             return role is Role.FOLLOWER
         wait_ticks = self.timeout_ticks + (0 if self.attempts else priority_delay_ticks)
-        return self.elapsed_ticks >= wait_ticks
+        if self.elapsed_ticks == 1:
+            self._is_shortened = False  # the timer was restarted
+        is_expired = self.elapsed_ticks >= wait_ticks * self._backoff.factor
+        if is_expired and not self._is_shortened:
+            self._backoff.timed_out = True
+        return is_expired
 
     def hear_leader(self) -> None:
         """The leader lives: the timeout begins anew."""
@@ -65,7 +125,9 @@ class ElectionTimer:
 
     def campaign_within(self, ticks: int) -> None:
         """The leader is gone for sure: there is no point in waiting for it to be silent."""
-        self.elapsed_ticks = max(self.elapsed_ticks, self.timeout_ticks - ticks)
+        timeout_ticks = self.timeout_ticks * self._backoff.factor
+        self.elapsed_ticks = max(self.elapsed_ticks, timeout_ticks - ticks)
+        self._is_shortened = True
         self.attempts = max(self.attempts, 1)
 
 

@@ -13,6 +13,10 @@ every committed entry. The third one protects a leader that works.
 
 candidate.py explains why an election begins with a pre-vote.
 
+A vote can take longer than the election timeout to reach a slow disk or to cross a slow link. A new term would only
+restart that work. So a member that is persisting its vote neither times out nor responds to pre-votes, and a candidate
+that has timed out still counts late votes until its next pre-vote succeeds.
+
 A member whose disk has lost the end of its log
 -----------------------------------------------
 The problem: Raft assumes that a disk keeps what was durable once. Some disks do not: a block rots, or somebody puts an
@@ -76,16 +80,30 @@ be elected any more; one false message must not get there. No correct member is 
 would take an election every second for eight years, or 268 forced recoveries, which skip a million terms each.
 """
 
+YIELDS_MAX = 3
+"""How often per term a pre-candidate yields to a preferred rival. The rival may be unable to receive responses."""
+
 
 class Elections(RaftState):
     """A member with its role. `candidate` and `leader` are there as long as it is one."""
 
-    __slots__ = ("_is_told_removed", "candidate", "follower", "leader", "reset_election_timeout")
+    __slots__ = (
+        "_election",
+        "_is_told_removed",
+        "_yields",
+        "candidate",
+        "follower",
+        "leader",
+        "reset_election_timeout",
+    )
 
     def __init__(self, config: RaftConfig, initial: InitialState) -> None:
         super().__init__(config, initial)
         self.follower = Follower(self)
         self.candidate: Candidate | None = None
+        self._election: Candidate | None = None
+        """This member's undecided election in the current term. It stays open during the next pre-vote."""
+        self._yields = 0
         self.leader: Leader | None = None
         self.reset_election_timeout = False
         """The next Ready asks for a new random timeout."""
@@ -120,19 +138,27 @@ class Elections(RaftState):
         was_heard = self.follower.timer.elapsed_ticks < self.config.election_ticks
         return self.leader is not None or (self.leader_id != NO_MEMBER and was_heard)
 
+    def _is_persisting_vote(self) -> bool:
+        """Whether an undecided election is waiting for this member's disk."""
+        return self.leader_id == NO_MEMBER and self.vote != NO_MEMBER and not self.is_vote_durable
+
     # -- how the role changes: each of these leaves a core that `check_core` accepts
+
+    def _enter_term(self, term: Term, vote: MemberId) -> None:
+        self.term, self.vote = term, vote
+        self._yields = 0
+        self.backoff.on_new_term()
 
     def _become_follower(self, term: Term, leader_id: MemberId) -> None:
         """Follows `leader_id`, or nobody yet. In a newer term this member has not voted."""
         if term > self.term:
-            self.term = term
-            self.vote = NO_MEMBER
+            self._enter_term(term, NO_MEMBER)
         if self.leader is not None:
             self.leader.reads.fail()
             self.leader = None
             self.allow_proposals(allowed=False)
             self.follower.timer.hear_leader()
-        self.candidate = None
+        self.candidate = self._election = None
         self.role = Role.FOLLOWER
         if leader_id not in {NO_MEMBER, self.leader_id}:
             # Each new leader means a new timeout. If only campaigns brought new ones, a member with a long timeout
@@ -144,22 +170,22 @@ class Elections(RaftState):
         """A pre-candidate stays in its term. A candidate begins a new one and votes for itself; its vote counts
         once it is durable.
         """
+        self.candidate = candidate = Candidate(self, forced=forced)
         if role is Role.CANDIDATE:
-            self.term += 1
-            self.vote = self.config.member_id
+            self._enter_term(self.term + 1, self.config.member_id)
+            self._election = candidate
         self.role = role
         self._set_leader(NO_MEMBER)
-        self.candidate = candidate = Candidate(self, forced=forced)
         self.follower.timer.begin_campaign()
         self.reset_election_timeout = True
         return candidate
 
-    def _become_leader(self) -> None:
+    def _become_leader(self, election: Candidate) -> None:
         """Leads the term in which it was elected. Its first entry also commits the entries of earlier terms."""
-        self.candidate = None
+        self.candidate = self._election = None
         self.role = Role.LEADER
         self._set_leader(self.config.member_id)
-        self.leader = Leader(self)
+        self.leader = Leader(self, election.age_ticks)
         self.allow_proposals(allowed=True)
 
     def _set_leader(self, leader_id: MemberId) -> None:
@@ -232,7 +258,11 @@ class Elections(RaftState):
             priority_delay_ticks = decide_priority_delay_ticks(
                 config.member_id, self.membership, config.preferred_zones, config.election_ticks
             )
-        is_time = timer.tick(self.role, self.membership, priority_delay_ticks)
+        if self._election is not None:
+            self._election.age_ticks += 1
+        is_time = not self._is_persisting_vote() and timer.tick(
+            self.role, self.membership, priority_delay_ticks
+        )
         if is_time and self.may_campaign:
             self._campaign()
         elif is_time and not self.is_removed:
@@ -280,13 +310,14 @@ class Elections(RaftState):
 
     def _count_vote(self, member: MemberId, *, granted: bool) -> None:
         """A vote of this term, for or against. The member's own vote comes here when it is durable."""
-        if self.candidate is None or self.role is not Role.CANDIDATE:
+        election = self._election
+        if election is None:
             return
-        result = self.candidate.count_vote(member, granted=granted)
+        result = election.count_vote(member, granted=granted)
         # Without its own durable vote it must not lead, even if all others have voted for it.
-        if result is VoteResult.WON and self.candidate.has_own_vote:
-            self._become_leader()
-        elif result is VoteResult.LOST:
+        if result is VoteResult.WON and election.has_own_vote:
+            self._become_leader(election)
+        elif result is VoteResult.LOST and self.role is Role.CANDIDATE:
             self._become_follower(self.term, NO_MEMBER)
 
     def _on_pre_vote_reply(self, reply: PreVoteReply) -> None:
@@ -319,6 +350,8 @@ class Elections(RaftState):
 
     def _on_pre_vote_request(self, request: PreVoteRequest) -> None:
         """Says whether this member would vote for the sender."""
+        if self._is_persisting_vote():
+            return  # the sender repeats its request with every tick
         me, sender = self.config.member_id, request.sender
         is_due = request.term > self.term and not self._has_live_leader()
         granted = is_due and self._has_enough(request)
@@ -326,8 +359,10 @@ class Elections(RaftState):
         self.messages.append(PreVoteReply(me, sender, term, granted))
         if self._knows_removal(sender):
             self.messages.append(Removed(me, sender, self.term))
-        if granted and self.role is Role.PRE_CANDIDATE and self._is_preferred(sender):
+        may_yield = self.role is Role.PRE_CANDIDATE and self._yields < YIELDS_MAX
+        if granted and may_yield and self._is_preferred(sender):
             # Both members would win their pre-votes, and then each would get a part of the votes.
+            self._yields += 1
             self._become_follower(self.term, NO_MEMBER)
             self.follower.timer.restart()
         elif is_due and not granted and self.role is Role.FOLLOWER and self.may_campaign:

@@ -1,6 +1,6 @@
 """What a member does for its leader: it takes entries, removes wrong ones, commits, and forwards reads.
 
-No reply leaves before the disk is ready: replies go into `messages_after_persist`, and are sent when what
+No append reply leaves before the disk is ready: they go into `messages_after_persist`, and are sent when what
 they acknowledge is durable. A committed entry is never removed: no leader of this ensemble asks for that.
 """
 
@@ -31,7 +31,9 @@ class Follower:
 
     def __init__(self, state: RaftState) -> None:
         self._state = state
-        self.timer = ElectionTimer(state.config.member_id, state.config.election_ticks)
+        self.timer = ElectionTimer(
+            state.config.member_id, state.config.election_ticks, state.backoff
+        )
         self.reads = ForwardedReads(state, state.config.nonce)
         self.fetch: SnapshotFetch | None = None
         """The fetch that is under way. There is one at a time."""
@@ -74,12 +76,12 @@ class Follower:
             # such an entry, this disk may be an older copy of itself, and hold other entries than were committed.
             state.commit(commit)
         if heartbeat.sequence:
-            # The reply says which term this member is in, and nothing about entries. So it waits only until the term
-            # is durable.
-            is_durable = state.durable_term == state.term
-            replies = state.messages if is_durable else state.messages_after_persist
+            # The reply only states that this member has not voted in a later term. That is true even if the current
+            # term is not durable yet, so it does not wait for the disk.
             me = state.config.member_id
-            replies.append(HeartbeatReply(me, heartbeat.sender, state.term, heartbeat.sequence))
+            state.messages.append(
+                HeartbeatReply(me, heartbeat.sender, state.term, heartbeat.sequence)
+            )
 
     def on_snapshot_offer(self, offer: SnapshotOffer) -> None:
         """The leader's log begins behind the end of this one. A fetch that is under way goes on, even if a newer

@@ -12,6 +12,7 @@ With the first of them everything before it is committed too. That is why each l
                   term   1  2  2  4          are both of them committed
 """
 
+from raftkeeper.raft.election_timer import BACKOFF_FACTOR_MAX
 from raftkeeper.raft.membership_change import (
     Change,
     ChangeRefusal,
@@ -37,16 +38,17 @@ from raftkeeper.raft.transfer import Transfer
 class Leader(Replication):
     """One leadership."""
 
-    def __init__(self, state: RaftState) -> None:
+    def __init__(self, state: RaftState, campaign_ticks: int) -> None:
         super().__init__(state)
         self.reads = LeaderReads(state)
-        self.transfer = Transfer(state, self.followers)
+        self.transfer = Transfer(state, self.followers, self.latency)
         self.change_open = True
         """A change of the membership is under way: when the leader looked last, it was joint or not committed."""
         self.step_down_due = False
         """This member is no voter any more, and that is committed."""
         self._heartbeat_ticks = 0
-        self._quorum_ticks = 0
+        # The first heartbeat responses may take as long as the votes did.
+        self._quorum_ticks = -min(campaign_ticks, BACKOFF_FACTOR_MAX * state.config.election_ticks)
         self.noop_index = state.append(NOOP, b"")
         """The first entry of the term. Until it is committed, the leader does not know which entries are."""
 
@@ -66,8 +68,10 @@ class Leader(Replication):
         self.transfer.tick()
         if not self.followers:
             return True
+        self.latency.tick()
+        catch_up_ticks = self.latency.catch_up_ticks
         for progress in self.followers.values():
-            progress.tick(state.log.last_index, config.election_ticks)
+            progress.tick(state.log.last_index, catch_up_ticks)
         self._heartbeat_ticks += 1
         if self._heartbeat_ticks >= config.heartbeat_ticks:
             self._heartbeat_ticks = 0
@@ -77,13 +81,13 @@ class Leader(Replication):
                 progress.allow_resend()
             self.appends_due = True
         self._quorum_ticks += 1
-        if self._quorum_ticks < config.election_ticks:
+        if self._quorum_ticks < state.election_ticks:
             return True
         self._quorum_ticks = 0
         active = [
             member
             for member, progress in self.followers.items()
-            if progress.ticks_silent <= config.election_ticks
+            if progress.ticks_silent <= state.election_ticks
         ]
         return has_quorum(state.membership, [*active, config.member_id])
 
@@ -146,7 +150,7 @@ class Leader(Replication):
         membership = decide_change(state.membership, change)
         for member in membership.voters - state.membership.voters:
             progress = self.followers.get(member)
-            if progress is None or not progress.is_caught_up(state.config.election_ticks):
+            if progress is None or not progress.is_caught_up(self.latency.catch_up_ticks):
                 raise ChangeRefused(ChangeRefusal.NOT_CAUGHT_UP, member)
         index = state.append_membership(membership)
         self.change_open = True

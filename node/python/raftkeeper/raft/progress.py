@@ -26,6 +26,8 @@ in a row that took no longer than an election timeout, here of 10 ticks:
     ticks            40         2         1         1
     short rounds      0         1         2         3  ──► it may become a voter
 
+If commits themselves are slow, a round may take correspondingly longer: see `CommitLatency`.
+
 Source: Raft's thesis, section 4.2.1. *Rounds of confirmation* are something else: see reads.py.
 """
 
@@ -33,10 +35,15 @@ from collections import deque
 from enum import Enum
 from typing import NamedTuple
 
+from raftkeeper.raft.election_timer import BACKOFF_FACTOR_MAX
 from raftkeeper.raft.messages import DiskRead, Entry, Index, MemberId
+from raftkeeper.raft.state import RaftState
 
 CAUGHT_UP_ROUNDS = 3
 """So many short rounds in a row are needed. A single one could be luck."""
+
+CATCH_UP_COMMITS = 3
+"""Commit latencies that a healthy follower may lag by. An entry can wait for two earlier fsyncs before its own."""
 
 
 class FollowerState(Enum):
@@ -65,6 +72,35 @@ class FollowerStatus(NamedTuple):
     ineligible: str
 
 
+class CommitLatency:
+    """Measures how long commits take, so that no follower is expected to be faster than the quorum."""
+
+    __slots__ = ("_last_ticks", "_state", "_target", "_ticks")
+
+    def __init__(self, state: RaftState) -> None:
+        self._state = state
+        self._target: Index = 0
+        """The entry that is being timed, or 0."""
+        self._ticks = 0
+        self._last_ticks = 0
+
+    @property
+    def catch_up_ticks(self) -> int:
+        """The time in which a healthy follower persists everything that the leader has now."""
+        ticks = self._state.election_ticks + CATCH_UP_COMMITS * self._last_ticks
+        return min(ticks, BACKOFF_FACTOR_MAX * self._state.config.election_ticks)
+
+    def tick(self) -> None:
+        state = self._state
+        if state.commit_index < self._target:
+            self._ticks += 1
+            return
+        # Without a target, every recent entry was committed between two ticks, or there was none.
+        self._last_ticks = self._ticks if self._target else max(0, self._last_ticks - 1)
+        self._ticks = 0
+        self._target = state.log.last_index if state.log.last_index > state.commit_index else 0
+
+
 class Progress:
     """Invariant: 0 <= match_index < next_index.
 
@@ -86,6 +122,7 @@ class Progress:
         "paused",
         "pending_index",
         "probe_due",
+        "probe_sent",
         "room_bytes",
         "room_count",
         "sent_commit",
@@ -107,6 +144,8 @@ class Progress:
         """Nothing more is sent until an answer comes, or until the next heartbeat allows to send again."""
         self.probe_due = False
         """REPLICATE: no answer came to what is in flight; ask whether it arrived."""
+        self.probe_sent = False
+        """PROBE: the probe at `next_index` has been sent at least once."""
         self.disk_read: DiskRead | None = None
         """The next entries are being read from disk. Nothing more is sent until they are there."""
         self.pending_index: Index = 0
@@ -180,24 +219,24 @@ class Progress:
         self.probe_due = is_stuck and self.match_index < self.next_index - 1
         self._match_at_resend = self.match_index
 
-    def tick(self, last_index: Index, election_ticks: int) -> None:
+    def tick(self, last_index: Index, catch_up_ticks: int) -> None:
         """When a round of catching up is over, the next begins."""
         self.ticks_silent += 1
         self._round_ticks += 1
         if self.match_index >= self._round_target:
-            self._rounds = self._rounds + 1 if self._round_ticks <= election_ticks else 0
+            self._rounds = self._rounds + 1 if self._round_ticks <= catch_up_ticks else 0
             self._round_target = last_index
             self._round_ticks = 0
 
-    def is_caught_up(self, election_ticks: int) -> bool:
+    def is_caught_up(self, catch_up_ticks: int) -> bool:
         """The newest round may be over and not counted yet. It must not have taken too long, over or not."""
         rounds = self._rounds + (self.match_index >= self._round_target)
         ticks = max(self._round_ticks, self.ticks_silent)
-        return rounds >= CAUGHT_UP_ROUNDS and ticks <= election_ticks
+        return rounds >= CAUGHT_UP_ROUNDS and ticks <= catch_up_ticks
 
     def _become(self, state: FollowerState) -> None:
         self.state = state
-        self.paused = self.probe_due = False
+        self.paused = self.probe_due = self.probe_sent = False
         self.disk_read = None
         self.room_count += len(self._window)
         self.room_bytes += sum(size for _, size in self._window)

@@ -20,6 +20,7 @@ follower asks its leader for the index, and serves the read from its own state.
 from collections import deque
 from typing import NamedTuple, TypeAlias
 
+from raftkeeper.raft.election_timer import BACKOFF_FACTOR_MAX
 from raftkeeper.raft.messages import Index, MemberId, ReadGrant, ReadReply, ReadRequest
 from raftkeeper.raft.quorum import has_quorum
 from raftkeeper.raft.state import RaftState
@@ -103,7 +104,7 @@ class _Forwarded:
 class ForwardedReads:
     """Reads of this member while another one leads."""
 
-    __slots__ = ("_context", "_forwarded", "_state", "waiting")
+    __slots__ = ("_context", "_forwarded", "_state", "_timeout_ticks", "waiting")
 
     def __init__(self, state: RaftState, nonce: int) -> None:
         self._state = state
@@ -111,6 +112,7 @@ class ForwardedReads:
         """Names the newest question. No name is used twice, not even after a restart: a late answer must not be taken
         for that to another question."""
         self._forwarded: dict[int, _Forwarded] = {}
+        self._timeout_ticks = 2 * state.config.election_ticks
         self.waiting: list[int] = []
         """Tokens of reads that the leader was not asked for yet."""
 
@@ -124,16 +126,18 @@ class ForwardedReads:
     def on_reply(self, reply: ReadReply) -> None:
         forwarded = self._forwarded.pop(reply.context, None)
         if forwarded is not None:
+            self._set_timeout(forwarded.ticks)
             self._state.reads_granted += [
                 ReadGrant(token, reply.read_index) for token in forwarded.tokens
             ]
 
     def tick(self) -> None:
-        """Asks again with each heartbeat; after two election timeouts nobody will answer."""
+        """Repeat each request with every heartbeat, and fail those that have timed out."""
         config = self._state.config
         for context, forwarded in list(self._forwarded.items()):
             forwarded.ticks += 1
-            if forwarded.ticks >= 2 * config.election_ticks:
+            if forwarded.ticks >= self._timeout_ticks:
+                self._set_timeout(forwarded.ticks)
                 self._state.reads_failed += self._forwarded.pop(context).tokens
             elif forwarded.ticks % config.heartbeat_ticks == 0:
                 self._ask(context)
@@ -145,6 +149,11 @@ class ForwardedReads:
             self._state.reads_failed += forwarded.tokens
         self.waiting.clear()
         self._forwarded.clear()
+
+    def _set_timeout(self, waited_ticks: int) -> None:
+        """Allow twice the latest wait. With a fixed timeout, no read would ever complete over a slow link."""
+        shortest = self._state.config.election_ticks
+        self._timeout_ticks = min(2 * max(shortest, waited_ticks), BACKOFF_FACTOR_MAX * shortest)
 
     def _ask(self, context: int) -> None:
         state = self._state

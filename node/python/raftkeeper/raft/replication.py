@@ -36,7 +36,14 @@ from raftkeeper.raft.messages import (
     MemberId,
     SnapshotOffer,
 )
-from raftkeeper.raft.progress import PROBE, REPLICATE, SNAPSHOT, FollowerStatus, Progress
+from raftkeeper.raft.progress import (
+    PROBE,
+    REPLICATE,
+    SNAPSHOT,
+    CommitLatency,
+    FollowerStatus,
+    Progress,
+)
 from raftkeeper.raft.state import RaftState
 
 
@@ -49,6 +56,7 @@ class Replication:
         """All other members: voters, learners, and those whose removal is not committed."""
         self.match: dict[MemberId, Index] = {state.config.member_id: state.persisted_index}
         """What each is known to have on disk, this member included."""
+        self.latency = CommitLatency(state)
         self.sequence = 1
         """The newest round of confirmation. 0 would mean that nobody has to answer."""
         self.appends_due = False
@@ -181,7 +189,7 @@ class Replication:
 
     def list_followers(self) -> tuple[FollowerStatus, ...]:
         """For the administration."""
-        election_ticks = self._state.config.election_ticks
+        election_ticks = self._state.election_ticks
         return tuple(
             FollowerStatus(
                 member=member,
@@ -190,7 +198,7 @@ class Replication:
                 next_index=progress.next_index,
                 active=progress.ticks_silent <= election_ticks,
                 ticks_silent=progress.ticks_silent,
-                caught_up=progress.is_caught_up(election_ticks),
+                caught_up=progress.is_caught_up(self.latency.catch_up_ticks),
                 in_flight=progress.in_flight,
                 ineligible=progress.ineligible,
             )
@@ -201,7 +209,7 @@ class Replication:
         """The first entry that a living follower may still need from this log."""
         first = self._state.log.last_index + 1
         for progress in self.followers.values():
-            if progress.ticks_silent <= self._state.config.election_ticks:
+            if progress.ticks_silent <= self._state.election_ticks:
                 is_fetching = progress.state is SNAPSHOT
                 has = progress.pending_index if is_fetching else progress.match_index
                 first = min(first, has + 1)
@@ -234,7 +242,9 @@ class Replication:
             self._send_append(member, progress.next_index, ())
 
     def _probe(self, member: MemberId, progress: Progress) -> None:
-        """Asks one question at a time. The message also brings entries, if they are in memory."""
+        """Asks one question at a time. Only the first attempt carries entries, if they are in memory: repeating them
+        with every heartbeat would flood a slow link.
+        """
         if progress.paused:
             return
         log, first = self._state.log, progress.next_index
@@ -243,8 +253,9 @@ class Replication:
             return
         progress.paused = True
         entries: tuple[Entry, ...] = ()
-        if log.first_cached <= first <= log.last_index:
+        if not progress.probe_sent and log.first_cached <= first <= log.last_index:
             entries = log.entries(first, log.last_index, self._state.config.append_bytes_max)
+        progress.probe_sent = True
         self._send_append(member, first, entries)
 
     def _offer_snapshot(self, member: MemberId, progress: Progress) -> None:

@@ -10,6 +10,7 @@ driver is given. They are subclasses because the server reads these fields for e
 
 from collections import deque
 
+from raftkeeper.raft.election_timer import Backoff
 from raftkeeper.raft.errors import broken, invariant
 from raftkeeper.raft.log import RaftLog
 from raftkeeper.raft.membership import Membership, MembershipHistory
@@ -44,10 +45,11 @@ class RaftState:
         "_persisting",
         "applied_index",
         "applying_index",
+        "backoff",
         "commit_index",
         "config",
         "disk_reads",
-        "durable_term",
+        "durable_hard_state",
         "leader_id",
         "log",
         "lost_end",
@@ -68,7 +70,8 @@ class RaftState:
     def __init__(self, config: RaftConfig, initial: InitialState) -> None:
         self.config = config
         self.term, self.vote = initial.hard_state
-        self.durable_term: Term = initial.hard_state.term
+        self.durable_hard_state = initial.hard_state
+        self.backoff = Backoff()
         self.role = Role.FOLLOWER
         self.leader_id: MemberId = NO_MEMBER
         self.may_propose = False
@@ -144,6 +147,16 @@ class RaftState:
     @property
     def is_log_durable(self) -> bool:
         return self.persisted_index >= self.log.last_index
+
+    @property
+    def is_vote_durable(self) -> bool:
+        """Whether the current term and vote are on disk."""
+        return self.durable_hard_state == (self.term, self.vote)
+
+    @property
+    def election_ticks(self) -> int:
+        """The current minimum election timeout: the configured one times the backoff."""
+        return self.config.election_ticks * self.backoff.factor
 
     @property
     def has_lost_entries(self) -> bool:

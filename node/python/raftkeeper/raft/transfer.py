@@ -1,7 +1,7 @@
 """Transfer of leadership without an election timeout (thesis 3.10): the leader stops taking writes, waits
 until the transferee has caught up, and tells it to campaign.
 
-A transfer ends with the end of this leadership, or it is given up after an election timeout and the
+A transfer ends with the end of this leadership, or it is aborted after `CommitLatency.catch_up_ticks` and the
 leader goes on as before. Preference (zones, priorities) is acted on here and not in elections.
 """
 
@@ -11,16 +11,19 @@ from raftkeeper.raft.election_timer import decide_preference
 from raftkeeper.raft.errors import TransferRefused
 from raftkeeper.raft.membership import Member
 from raftkeeper.raft.messages import NO_MEMBER, MemberId, TimeoutNow
-from raftkeeper.raft.progress import REPLICATE, Progress
+from raftkeeper.raft.progress import REPLICATE, CommitLatency, Progress
 from raftkeeper.raft.state import RaftState
 
 
 class Transfer:
     """To whom this leadership goes, and who could take it."""
 
-    __slots__ = ("_followers", "_state", "_ticks", "to")
+    __slots__ = ("_followers", "_latency", "_state", "_ticks", "to")
 
-    def __init__(self, state: RaftState, followers: Mapping[MemberId, Progress]) -> None:
+    def __init__(
+        self, state: RaftState, followers: Mapping[MemberId, Progress], latency: CommitLatency
+    ) -> None:
+        self._latency = latency
         self._state = state
         self._followers = followers
         self._ticks = 0
@@ -50,11 +53,11 @@ class Transfer:
             state.messages.append(TimeoutNow(state.config.member_id, self.to, state.term))
 
     def tick(self) -> None:
-        """Gives the transfer up after an election timeout, because the leader takes no writes meanwhile."""
+        """Abort the transfer if the transferee does not catch up in time, because the leader takes no writes meanwhile."""
         if self.to == NO_MEMBER:
             return
         self._ticks += 1
-        if self._ticks >= self._state.config.election_ticks:
+        if self._ticks >= self._latency.catch_up_ticks:
             self.to = NO_MEMBER
             self._state.allow_proposals(allowed=True)
         else:
@@ -78,7 +81,7 @@ class Transfer:
         able = [
             (decide_preference(member, config.preferred_zones), progress.match_index, -member.id)
             for member, progress in self._in_contact()
-            if progress.is_caught_up(config.election_ticks) and not progress.ineligible
+            if progress.is_caught_up(self._latency.catch_up_ticks) and not progress.ineligible
         ]
         return -max(able)[2] if able else NO_MEMBER
 
@@ -103,6 +106,6 @@ class Transfer:
             progress = self._followers.get(member.id)
             if progress is None or member.id not in membership.voters:
                 continue
-            is_active = progress.ticks_silent <= self._state.config.election_ticks
+            is_active = progress.ticks_silent <= self._state.election_ticks
             if is_active and progress.state is REPLICATE:
                 yield member, progress

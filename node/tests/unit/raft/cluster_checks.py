@@ -79,7 +79,12 @@ class ClusterChecks:
             assert disk.hard_state.term >= message.term, "a vote left before it was durable"
             voted = self.votes.setdefault((message.sender, message.term), message.to)
             assert voted == message.to, f"{message.sender} voted twice in term {message.term}"
-        if isinstance(message, HeartbeatReply):
+        if isinstance(message, HeartbeatReply) and message.sequence:
+            # It confirms reads. The term need not be durable for that, but it must be the latest.
+            assert disk.hard_state.term <= message.term, (
+                "a leader was confirmed after its term had ended"
+            )
+        if isinstance(message, HeartbeatReply) and not message.sequence:
             assert disk.hard_state.term >= message.term, "a term was answered before it was durable"
         if isinstance(message, AppendReply) and message.accepted and message.term == core.term:
             assert disk.last_index >= message.match_index, "an entry was acknowledged too early"

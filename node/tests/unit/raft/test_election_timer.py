@@ -2,7 +2,7 @@
 
 from raftkeeper.raft import InitialState, Membership, RaftConfig, RaftCore, Role
 from raftkeeper.raft.candidate import Candidate
-from raftkeeper.raft.election_timer import ElectionTimer, longest_timeout_ticks
+from raftkeeper.raft.election_timer import Backoff, ElectionTimer, longest_timeout_ticks
 from raftkeeper.raft.quorum import VoteResult
 
 THREE = Membership.of([1, 2, 3])
@@ -10,7 +10,7 @@ THREE = Membership.of([1, 2, 3])
 
 def test_a_member_stands_after_its_timeout() -> None:
     """Not before, and again after a whole timeout more."""
-    timer = ElectionTimer(1, 3)
+    timer = ElectionTimer(1, 3, Backoff())
     assert [timer.tick(Role.FOLLOWER, THREE) for _ in range(3)] == [False, False, True]
     timer.begin_campaign()
     assert [timer.tick(Role.CANDIDATE, THREE) for _ in range(3)] == [False, False, True]
@@ -18,7 +18,7 @@ def test_a_member_stands_after_its_timeout() -> None:
 
 def test_the_timeout_can_be_drawn_anew() -> None:
     """Randomness comes from outside."""
-    timer = ElectionTimer(1, 3)
+    timer = ElectionTimer(1, 3, Backoff())
     timer.timeout_ticks = 1
     assert timer.tick(Role.FOLLOWER, THREE)
 
@@ -30,7 +30,7 @@ def test_the_longest_timeout_leaves_time_to_elect_within_two() -> None:
 
 def test_a_sole_voter_stands_at_once_and_only_once() -> None:
     """A slow disk is no reason for another term."""
-    timer = ElectionTimer(1, 3)
+    timer = ElectionTimer(1, 3, Backoff())
     alone = Membership.of([1], learners=[2])
     assert timer.tick(Role.FOLLOWER, alone)
     timer.begin_campaign()

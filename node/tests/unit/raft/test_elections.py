@@ -165,3 +165,14 @@ def test_nobody_votes_for_a_log_that_lacks_something() -> None:
         core.persisted(ready.number)
     core.step(VoteRequest(3, 2, 6, 2, 2, True))
     assert core.ready().messages_after_persist == (VoteReply(2, 3, 6, True),)
+
+
+def test_progress_of_a_large_message_counts_as_contact() -> None:
+    """Only between the leader and a follower."""
+    scenario = ensemble()
+    cores = [core_of(scenario, member) for member in (1, 2, 3)]
+    for _ in range(50):
+        for core, peer in zip(cores, (2, 1, 2), strict=True):
+            core.note_contact(peer)
+            core.tick()
+    assert [core.leader_id for core in cores] == [1, 1, 0]
