@@ -72,6 +72,7 @@ def test_best_successor_prefers_zone_then_priority_then_log() -> None:
     assert best(state) == 3
     assert best(change_member(state, 2, priority=2)) == 2
     assert best(want(change_member(state, 2, priority=2), leader_zones=("c",))) == 3
+    assert best(change_member(state, 2, priority=2, ineligible="slow disk")) == 3
 
 
 def test_leader_goes_to_a_preferred_zone() -> None:
@@ -88,6 +89,7 @@ def test_leader_stays_while_something_is_wrong() -> None:
         change_ensemble(ZONED, leader_id=9),
         change_ensemble(ZONED, is_joint=True),
         want(ZONED, leader_zones=("d",)),
+        change_member(ZONED, 2, ineligible="slow disk"),
         want(ZONED, leader_zones=("a",)),
     ):
         assert decide(state).action is None

@@ -13,8 +13,8 @@ from raftkeeper_operator.observe.ensemble import Ensemble, Member
 def best_new_leader(
     facts: Facts, ensemble: Ensemble, eligible: Callable[[Member], bool]
 ) -> Member | None:
-    """The healthy voter that should lead next. Preferred are voters that stay, then those in a preferred zone,
-    then those with a higher priority, then those with the longest log.
+    """The healthy voter that should lead next. Preferred are voters that stay, then those that are eligible,
+    then those in a preferred zone, then those with a higher priority, then those with the longest log.
     """
     candidates = [
         member
@@ -26,6 +26,7 @@ def best_new_leader(
         candidates,
         key=lambda m: (
             stays(facts, m),
+            not m.ineligible,
             m.zone in preferred,
             m.priority,
             m.match_index,
@@ -79,7 +80,9 @@ def move_leader(facts: Facts) -> Plan | None:
     if facts.state.now_ms - ensemble.leader_since_ms < LEADER_SETTLE_MS:
         return None
     new_leader = best_new_leader(
-        facts, ensemble, lambda member: member.zone in preferred and stays(facts, member)
+        facts,
+        ensemble,
+        lambda member: member.zone in preferred and stays(facts, member) and not member.ineligible,
     )
     if new_leader is None:
         return None

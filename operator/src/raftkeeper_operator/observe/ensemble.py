@@ -23,6 +23,8 @@ class Member:
     """The leader hears it. Always true for the leader itself."""
     match_index: int = 0
     last_contact_ms: int = 0
+    ineligible: str = ""
+    """Why the member would hand leadership over again, such as a slow disk. Empty if it may lead."""
 
     @property
     def votes(self) -> bool:

@@ -123,6 +123,7 @@ def _read_member(row: Mapping[str, Any], leader_id: int) -> Member:
         active=leads or bool(row.get("active")),
         match_index=number("match_index"),
         last_contact_ms=number("last_contact_ms"),
+        ineligible=text("ineligible"),
     )
 
 
