@@ -41,6 +41,8 @@ def main() -> int:
     directory = Path(tempfile.mkdtemp(prefix="raftkeeper-faults-", dir=arguments.directory))
     print(f"seed {seed}, logs in {directory}", flush=True)
     faults = SABOTAGE if arguments.sabotage else FAULTS
+    if arguments.only:
+        faults = tuple(fault for fault in FAULTS if fault.name in arguments.only)
     run = Run(directory, seed, arguments.minutes, arguments.rate, _say, faults=faults)
     outcome = asyncio.run(run.go())
     print(report.summary(outcome), flush=True)
@@ -81,6 +83,13 @@ def _arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--minutes", type=float, default=20.0)
     parser.add_argument("--seed", type=int)
+    parser.add_argument(
+        "--only",
+        action="append",
+        choices=[fault.name for fault in FAULTS],
+        metavar="FAULT",
+        help="inject only this fault; may be repeated",
+    )
     parser.add_argument("--rate", type=float, default=RATE, help="operations a second")
     parser.add_argument("--directory", type=Path, help="where logs and disks go; default: /tmp")
     parser.add_argument("--docs", type=Path, help="write the picture and the page's figures there")

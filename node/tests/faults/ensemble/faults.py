@@ -20,6 +20,9 @@ HOLD_S = (1.0, 6.0)
 FULL_DEADLINE_S = 90.0
 """The log's segments that lie ready must be used up first."""
 TRANSFERS = 5
+GRAY_HOLD_S = (3.0, 14.0)
+"""Gray failures are detected by timeouts, so they sometimes last longer than a session does."""
+HUNG_MS = 3_600_000
 
 
 @dataclass(slots=True)
@@ -35,6 +38,11 @@ class Stage:
 
     async def hold(self) -> None:
         await asyncio.sleep(self.rng.uniform(*HOLD_S))
+
+    async def hold_with_progress(self) -> None:
+        """Hold a gray failure, and require acknowledged writes before it is repaired."""
+        await asyncio.sleep(self.rng.uniform(*GRAY_HOLD_S))
+        await self.ensemble.progress()
 
     async def a_leader(self) -> int:
         leader = await self.ensemble.leader()
@@ -137,16 +145,82 @@ async def slow_links(stage: Stage) -> None:
             Badness(0.03, 0.0, bytes_per_s=100_000),
         )
     )
+    await _degrade_links(stage, slot, bad, stage.hold)
+
+
+async def limit_bandwidth(stage: Stage) -> None:
+    """Give the leader's links less bandwidth than the load needs, behind a queue that holds several seconds."""
+    bad = Badness(0.015, bytes_per_s=stage.rng.choice((40_000, 80_000)))
+    await _degrade_links(stage, await stage.a_leader(), bad, stage.hold_with_progress)
+
+
+async def _degrade_links(
+    stage: Stage, slot: int, bad: Badness, hold: Callable[[], Awaitable[None]]
+) -> None:
     others = sorted(stage.ensemble.placed - {slot})
     links = [SlowLink(slot, one, bad, random.Random(stage.rng.random())) for one in others]
     async with AsyncExitStack() as stack:
         for link in links:
             await stack.enter_async_context(link)
-        await stage.hold()
+        await hold()
     carried = sum(link.carried for link in links)
     stage.note(f"{bad}; {carried:,} packets, {sum(link.lost for link in links):,} lost")
     if not carried:
         raise NotWellError("no packet went over the slow links")
+
+
+async def stall_one_way(stage: Stage) -> None:
+    """Stop data in one direction. TCP handshakes, acknowledgements and the other direction still work."""
+    await _drop_one_way(stage, "-p", "tcp", "--tcp-flags", "PSH", "PSH")
+
+
+async def drop_large_packets(stage: Stage) -> None:
+    """Act as an MTU black hole. The limit is low because the load's writes are small."""
+    await _drop_one_way(stage, "-m", "length", "--length", "400:65535")
+
+
+async def _drop_one_way(stage: Stage, *match: str) -> None:
+    lab, slot = stage.ensemble.lab, await stage.anybody()
+    receivers, senders = stage.rng.sample([{slot}, stage.ensemble.placed - {slot}], 2)
+    for receiver in receivers:
+        lab.drop(receiver, senders, *match)
+    await stage.hold_with_progress()
+    dropped = sum(map(lab.count_dropped, receivers))
+    stage.note(f"{dropped} packets from {sorted(senders)} to {sorted(receivers)} dropped")
+    lab.heal()
+
+
+async def slow_leader_disk(stage: Stage) -> None:
+    """The leader must hand over."""
+    await _delay_disk(stage, await stage.a_leader(), stage.rng.choice((200, 400)))
+
+
+async def hang_disk(stage: Stage) -> None:
+    await _delay_disk(stage, await stage.anybody(), HUNG_MS)
+
+
+async def _delay_disk(stage: Stage, slot: int, delay_ms: int) -> None:
+    ensemble = stage.ensemble
+
+    async def another_leads() -> bool:
+        return await ensemble.leader() != slot
+
+    ensemble.lab.delay_syncs({slot}, delay_ms)
+    await stage.hold_with_progress()
+    await ensemble.until(another_leads, f"node {slot} hands over leadership")
+    ensemble.lab.delay_syncs({slot}, 0)
+
+
+async def slow_election(stage: Stage) -> None:
+    """Kill the leader while persisting a vote takes longer than the election timeout."""
+    ensemble = stage.ensemble
+    leader = ensemble.nodes[await stage.a_leader()]
+    ensemble.lab.delay_syncs(ensemble.placed, 300)
+    await stage.hold()
+    leader.kill()
+    await stage.hold_with_progress()
+    ensemble.lab.delay_syncs(ensemble.placed, 0)
+    leader.start()
 
 
 async def fill_disk(stage: Stage) -> None:
@@ -285,6 +359,12 @@ FAULTS = (
     Fault("deaf", make_deaf),
     Fault("mute", make_mute),
     Fault("slow links", slow_links),
+    Fault("limited bandwidth", limit_bandwidth),
+    Fault("one-way stall", stall_one_way),
+    Fault("large packets lost", drop_large_packets),
+    Fault("slow leader disk", slow_leader_disk),
+    Fault("all disks slow", slow_election),
+    Fault("disk hung", hang_disk),
     Fault("disk full", fill_disk),
     Fault("volume lost", lose_volume),
     Fault("restarted one by one", restart_one_by_one),

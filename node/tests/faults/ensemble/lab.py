@@ -31,6 +31,7 @@ TOOLS = {
     "iptables": "iptables",
     "mkfs.ext4": "e2fsprogs",
     "mount": "mount",
+    "cc": "gcc",
 }
 
 
@@ -65,9 +66,9 @@ def _check_able() -> None:
         raise UnableError(f"the kernel gives no namespaces: {trial.stderr.strip()}")
 
 
-def run(*command: str, said: str = "") -> None:
+def run(*command: str, said: str = "") -> str:
     """One command of the system, which reads what is `said`; what it says when it fails goes into the
-    error.
+    error. Returns its output.
     """
     done = subprocess.run(
         command,
@@ -79,6 +80,7 @@ def run(*command: str, said: str = "") -> None:
     )
     if done.returncode != 0:
         raise UnableError(f"{' '.join(command)}: {done.stderr.strip()}")
+    return done.stdout
 
 
 def address_of(slot: int) -> str:
@@ -105,6 +107,8 @@ class Lab:
         run("ip", "link", "add", BRIDGE, "type", "bridge")
         run("ip", "address", "add", f"{RUNNER_ADDRESS}/24", "dev", BRIDGE)
         run("ip", "link", "set", BRIDGE, "up")
+        source = Path(__file__).with_name("sync_delay.c")
+        run("cc", "-shared", "-fPIC", "-o", str(self.directory / "sync_delay.so"), str(source))
         for slot in self.slots:
             self._build_place(slot)
             self._build_disk(slot)
@@ -122,10 +126,31 @@ class Lab:
         """What to put before a command that is to run in the slot's namespace."""
         return ["nsenter", f"--net=/run/netns/{namespace_of(slot)}", "--"]
 
-    def drop(self, slot: int, sources: Collection[int]) -> None:
-        """The slot hears nothing more from these. It goes on being heard."""
+    def environment(self, slot: int) -> dict[str, str]:
+        """Return the variables that make a process subject to `delay_syncs`."""
+        return {
+            "LD_PRELOAD": str(self.directory / "sync_delay.so"),
+            "FAULTS_SYNC_DELAY_FILE": str(self.directory / f"sync_delay{slot}"),
+        }
+
+    def delay_syncs(self, slots: Collection[int], delay_ms: int) -> None:
+        """Delay every fsync in these slots.
+
+        Freezing the file system instead would leave unkillable processes behind if the run were interrupted.
+        """
+        for slot in slots:
+            with (self.directory / f"sync_delay{slot}").open("ab") as file:
+                file.truncate(delay_ms)
+
+    def count_dropped(self, slot: int) -> int:
+        """Return how many incoming packets the slot has dropped since `heal`."""
+        rules = run(*self.inside(slot), "iptables", "-w", "-nvxL", "INPUT").splitlines()
+        return sum(int(rule.split()[0]) for rule in rules if "DROP" in rule)
+
+    def drop(self, slot: int, sources: Collection[int], *match: str) -> None:
+        """Drop packets from `sources` to `slot`: all of them, or those selected by the iptables `match`."""
         for source in sources:
-            self._iptables(slot, "-A", "INPUT", "-s", address_of(source), "-j", "DROP")
+            self._iptables(slot, "-A", "INPUT", "-s", address_of(source), *match, "-j", "DROP")
 
     def drop_clients(self, slot: int) -> None:
         self._iptables(slot, "-A", "INPUT", "-s", RUNNER_ADDRESS, "-j", "DROP")

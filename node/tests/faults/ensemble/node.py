@@ -95,6 +95,7 @@ class Node:
         for name, value in settings.items():
             command += [f"--{name.replace('_', '-')}", str(value)]
         environment = {key: value for key, value in os.environ.items() if "RAFTKEEPER" not in key}
+        environment |= self._lab.environment(self.slot)
         with self.log.open("ab") as log:
             self._process = subprocess.Popen(
                 command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=environment
