@@ -24,6 +24,12 @@ pub struct MessageStream {
     route: (u64, u64),
     frame_bytes_max: usize,
     unsent_bytes_max: usize,
+    /// The classes of messages that are subject to flow control.
+    bulk_types: Py<PyTuple>,
+    /// Bytes of such messages that may be written without asking the subclass.
+    credit_bytes: AtomicUsize,
+    /// Bytes that wait in the subclass's queue.
+    queued_bytes: AtomicUsize,
     over: AtomicBool,
     received_us: AtomicI64,
     received_bytes: AtomicUsize,
@@ -45,6 +51,7 @@ impl MessageStream {
         route: (u64, u64),
         frame_bytes_max: usize,
         unsent_bytes_max: usize,
+        bulk_types: Py<PyTuple>,
     ) -> PyResult<Self> {
         Ok(Self {
             received_us: AtomicI64::new(now_us.call0(py)?.extract(py)?),
@@ -57,6 +64,9 @@ impl MessageStream {
             route,
             frame_bytes_max,
             unsent_bytes_max,
+            bulk_types,
+            credit_bytes: AtomicUsize::new(0),
+            queued_bytes: AtomicUsize::new(0),
             over: AtomicBool::new(false),
             received_bytes: AtomicUsize::new(0),
             sent_bytes: AtomicUsize::new(0),
@@ -69,13 +79,23 @@ impl MessageStream {
         if stream.over() {
             return Ok(());
         }
-        if may_drop && stream.unsent_bytes(py)? > stream.unsent_bytes_max {
+        let class = message.get_type();
+        let is_bulk = stream.bulk_types.bind(py).iter_borrowed().any(|bulk| bulk.is(&class));
+        // Other messages overtake the queue, so a full queue is no reason to drop them.
+        let overtaken = if is_bulk { 0 } else { stream.queued_bytes() };
+        if may_drop && stream.unsent_bytes(py)? > stream.unsent_bytes_max + overtaken {
             return stream.count(intern!(py, "messages_dropped"), 1);
         }
         let frame = stream.codec.get().frame(message)?;
         let length = frame.as_bytes().len();
         if length > stream.frame_bytes_max {
             return slf.call_method1("_on_too_long", (length,)).map(drop);
+        }
+        if is_bulk {
+            let Some(credit) = stream.credit_bytes().checked_sub(length) else {
+                return slf.call_method1(intern!(py, "_enqueue"), (frame,)).map(drop);
+            };
+            stream.set_credit_bytes(credit);
         }
         stream.transport.call_method1(py, intern!(py, "write"), (frame,))?;
         stream.sent_bytes.fetch_add(length, Relaxed);
@@ -114,7 +134,28 @@ impl MessageStream {
         if self.over() {
             return Ok(0);
         }
-        self.transport.call_method0(py, intern!(py, "get_write_buffer_size"))?.extract(py)
+        let buffered = self.transport.call_method0(py, intern!(py, "get_write_buffer_size"))?;
+        Ok(buffered.extract::<usize>(py)? + self.queued_bytes())
+    }
+
+    #[getter]
+    fn credit_bytes(&self) -> usize {
+        self.credit_bytes.load(Relaxed)
+    }
+
+    #[setter]
+    fn set_credit_bytes(&self, bytes: usize) {
+        self.credit_bytes.store(bytes, Relaxed);
+    }
+
+    #[getter]
+    fn queued_bytes(&self) -> usize {
+        self.queued_bytes.load(Relaxed)
+    }
+
+    #[setter]
+    fn set_queued_bytes(&self, bytes: usize) {
+        self.queued_bytes.store(bytes, Relaxed);
     }
 
     #[getter]

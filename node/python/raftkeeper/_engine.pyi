@@ -778,6 +778,10 @@ class MessageStream:
 
     over: bool
     """Once this is set, nothing is sent, and the rest of a read is not handed on."""
+    credit_bytes: int
+    """Bytes of `bulk_types` messages that `send` may still write directly. A longer one goes to `_enqueue(frame)`."""
+    queued_bytes: int
+    """Bytes in the subclass's queue, maintained by the subclass. Included in `unsent_bytes`."""
     unsent_bytes: Final[int]
     sent_bytes: Final[int]
     received_bytes: Final[int]
@@ -795,6 +799,7 @@ class MessageStream:
         route: tuple[int, int],
         frame_bytes_max: int,
         unsent_bytes_max: int,
+        bulk_types: tuple[type, ...],
     ) -> Self:
         """`route`: sender and receiver of what comes in. `metrics` has the counters `messages_sent`,
         `messages_received` and `messages_dropped`. Both bounds are for what is sent.

@@ -120,6 +120,9 @@ class Node:
     def on_capacity(self, *arguments: Any) -> None:
         self.heard.append(arguments)
 
+    def on_contact(self, member: int) -> None:
+        pass
+
     def on_digest(self, *arguments: Any) -> None:
         self.heard.append(arguments)
 

@@ -253,3 +253,20 @@ async def test_a_member_whose_state_is_wrong_sends_no_snapshot(
     await until(lambda: len(follower.snapshots) == 2)
     assert disk.finished == [b"x" * 1000]
     await stop(leader, follower)
+
+
+@on_uvloop
+async def test_sender_waits_for_acknowledgements(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Socket buffers would accept far more, and heartbeats would queue behind it."""
+    leader, follower, _ = await members(bytes(3_000_000))
+    add, progress = Receipt.add, []
+
+    def record(receipt: Receipt, data: bytes) -> None:
+        progress.append((receipt.offset, leader.transport.metrics.snapshot_bytes_sent))
+        add(receipt, data)
+
+    monkeypatch.setattr(Receipt, "add", record)
+    follower.transport.fetch_snapshot(1, 7)
+    await until(lambda: follower.snapshots)
+    assert all(sent - got <= 2 * (link_limits.WINDOW_BYTES_MIN + got) for got, sent in progress)
+    await stop(leader, follower)

@@ -18,7 +18,8 @@ COUNTERS = node_metrics.COUNTERS | frozenset(
         "audit_lines_dropped batches_given_up batches_skipped clients_ahead_count connections_shed "
         "log_lines_suppressed remote_work_seconds_total "
         "engine_lock_wait_seconds_total http_connections_evicted loop_stalls process_cpu_seconds_total "
-        "quota_exceeded_count memory_rejected_writes_total client_memory_waits connection_slots_evicted"
+        "quota_exceeded_count memory_rejected_writes_total client_memory_waits connection_slots_evicted "
+        "peer_window_waits"
     ).split()
 )
 """Metrics that only grow: ZooKeeper's counters, and our own."""
@@ -123,6 +124,9 @@ OWN = {
     "log_block_seconds": "Time from handing entries to the log until they are durable",
     "log_fsync_seconds": "Time of one fdatasync of the log",
     "log_lines_suppressed": "Log lines dropped by the rate limit",
+    "raft_election_backoff": "Current multiplier of the election timeout; 1 unless elections failed recently",
+    "log_disk_slow": "1 while this member avoids leadership because its disk is much slower than the others",
+    "peer_window_waits": "Times that appends or forwarded writes waited for a peer link's send window",
     "loop_stalls": "Ticks of the event loop that came more than a second late",
     "memory_bytes": "Memory of the engine's tables",
     "memory_alarm": "1 while the ensemble rejects writes that grow the state",

@@ -188,6 +188,20 @@ LEASE_REPORT_EVERY_US: Final = 250_000
 LEASE_REPORTS_DEFERRED_MAX: Final = 64
 """Reports that a new leader keeps until it may grant leases: a few per member. Members repeat those it drops."""
 
+SLOW_DISK_INTERVAL_US: Final = 1_000_000
+"""Members average their fsync times over this interval, and exchange the result."""
+
+SLOW_DISK_FACTOR: Final = 4
+SLOW_DISK_MARGIN_US: Final = 20_000
+"""A disk is slow if its fsyncs exceed this multiple of the other voters' by this margin, and has recovered at half of
+that. Healthy local and network volumes differ by less."""
+
+SLOW_DISK_INTERVALS: Final = 5
+"""Consecutive slow intervals before a member avoids leadership. A snapshot or a single stall affects fewer."""
+
+SLOW_DISK_RECOVERY_INTERVALS: Final = 30
+"""Consecutive normal intervals before it may lead again, so that intermittent slowness does not cause flapping."""
+
 DEPARTED_LINK_S: Final = 5.0
 """How long a link to a member that was removed stays: it still has to hear that it is committed."""
 

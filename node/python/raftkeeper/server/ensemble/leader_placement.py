@@ -1,5 +1,5 @@
 """Which member should lead: a leader transfers its leadership to a preferred member, and away from itself
-when it should not lead, because it is drained, has a full disk, or is about to stop.
+when it should not lead, because it is drained, has a full or slow disk, or is about to stop.
 
 None of these transfers is urgent. One that fails is tried again after a pause. The core decides who can lead.
 """
@@ -10,6 +10,8 @@ from raftkeeper.server.clock import Clock
 from raftkeeper.server.logs import get_logger
 
 log = get_logger(__name__)
+
+SLOW_DISK = "its disk is much slower than the other voters' disks"
 
 
 class LeaderPlacement:
@@ -34,10 +36,16 @@ class LeaderPlacement:
         """For how long the same leader, or none, has been known; by the last tick."""
         return (self._clock.now_us() - self._leader_since_us) // 1000
 
-    def tick(self, *, ineligible: str) -> None:
-        """`ineligible`: what is wrong with this node ('' for nothing), as a full disk."""
+    def tick(self, *, ineligible: str, slow_disk: bool = False) -> None:
+        """Start a leadership transfer if one is due.
+
+        Args:
+            ineligible: Why this member must hand over immediately, such as a full disk; '' if it need not.
+            slow_disk: Its disk is much slower than the others'. It still works, so such transfers are rate-limited.
+        """
         stops = "it stops" if self.leaving else ""
-        self.ineligible = ineligible or stops or ("it is being drained" if self.drained else "")
+        urgent = ineligible or stops or ("it is being drained" if self.drained else "")
+        self.ineligible = urgent or (SLOW_DISK if slow_disk else "")
         leader = (self._core.term, self._core.leader_id)
         if leader != self._leader:
             self._leader, self._leader_since_us = leader, self._clock.now_us()
@@ -49,15 +57,15 @@ class LeaderPlacement:
             return
         if self.leaving:
             self._move(NO_MEMBER, self.ineligible)
-        elif self.ineligible:
+        elif urgent:
             # Only to one that can take over: to ask others again and again would stop all writes.
             successor = self._core.find_transferee()
             if successor != NO_MEMBER:
                 self._move(successor, self.ineligible)
         elif self._clock.now_us() >= self._not_before_us:
-            preferred = self._core.preferred_leader
+            preferred = self._core.find_transferee() if slow_disk else self._core.preferred_leader
             if preferred != NO_MEMBER:
-                self._move(preferred, "it is preferred")
+                self._move(preferred, self.ineligible or "it is preferred")
                 self._pause()
 
     def _move(self, to: int, reason: str) -> None:

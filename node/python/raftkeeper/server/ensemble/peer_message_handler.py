@@ -52,6 +52,12 @@ class PeerMessageHandler:
     def on_capacity(self, sender: MemberId, report: Capacity) -> None:
         self._driver.guarded(self._driver.memory_alarm.on_report, sender, report)
 
+    def on_contact(self, member: MemberId) -> None:
+        self._driver.guarded(self._driver.core.note_contact, member)
+
+    def on_disk_latency(self, sender: MemberId, fsync_us: int) -> None:
+        self._driver.guarded(self._driver.disk_latency.on_report, sender, fsync_us)
+
     def on_digest(self, sender: MemberId, index: int, zxid: int, digest: int) -> None:
         self._driver.guarded(self._driver.consistency.on_digest, sender, index, zxid, digest)
 

@@ -58,6 +58,22 @@ class Eligibility(NamedTuple):
     ineligible: str
 
 
+class DiskReport(NamedTuple):
+    """The sender's recent mean fsync time."""
+
+    fsync_us: int
+
+
+class Fragment(NamedTuple):
+    """The next bytes of the frames that were queued by flow control."""
+
+    data: bytes
+
+
+class FragmentAck(NamedTuple):
+    """Acknowledges the oldest unacknowledged `Fragment`."""
+
+
 NodeMessage: TypeAlias = (
     ForwardedBatch
     | Touches
@@ -67,6 +83,9 @@ NodeMessage: TypeAlias = (
     | Eligibility
     | LeaseGrant
     | Capacity
+    | DiskReport
+    | Fragment
+    | FragmentAck
 )
 
 NODE_MESSAGES: tuple[type[NodeMessage], ...] = (
@@ -78,6 +97,9 @@ NODE_MESSAGES: tuple[type[NodeMessage], ...] = (
     Eligibility,
     LeaseGrant,
     Capacity,
+    DiskReport,
+    Fragment,
+    FragmentAck,
 )
 """The place of each, and `_FIRST_NODE_MESSAGE`, is its number on the wire: append here, never insert. A word
 that is new needs a new protocol version, because what is not known ends a link.

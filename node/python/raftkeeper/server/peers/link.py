@@ -3,22 +3,30 @@
 `send` and `data_received` only move bytes, so they are in Rust (`node/src/message_stream.rs`). Raft's messages may
 be dropped. A batch of requests is never dropped: the link ends instead. This file must not decide whether there should
 be a link.
+
+`BULK_MESSAGES` are flow-controlled (`send_window`) and stay in order among themselves. All other messages may overtake
+them. To keep small writes out of Python, Rust gets a credit of one fragment's length. The first frame that exceeds the
+credit is sent in fragments, and the first acknowledgement also covers the bytes that were sent on credit.
 """
 
 import asyncio
 import errno
+from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Self
 
 from raftkeeper._engine import FrameReader, MessageStream
-from raftkeeper.raft import Message
+from raftkeeper.raft import Append, Message
 from raftkeeper.server.peers import link_limits
 from raftkeeper.server.peers.codec import (
     FRAME_HEAD_BYTES,
     MESSAGE_CODEC,
     Digest,
+    DiskReport,
     Eligibility,
+    Fragment,
+    FragmentAck,
     NodeMessage,
     ReconfigRequest,
     ReconfigResult,
@@ -26,12 +34,16 @@ from raftkeeper.server.peers.codec import (
 )
 from raftkeeper.server.peers.handshake import Hello, printable, protocol_of
 from raftkeeper.server.peers.peer_metrics import PeerMetrics
+from raftkeeper.server.peers.send_window import SendWindow
 from raftkeeper.server.write_path.interfaces import (
     Capacity,
     ForwardedBatch,
     LeaseGrant,
     PeerHandler,
 )
+
+BULK_MESSAGES = (Append, ForwardedBatch, ReconfigRequest)
+"""The messages that carry client data."""
 
 _NOT_A_RESET = frozenset(
     {errno.ETIMEDOUT, errno.EHOSTUNREACH, errno.ENETUNREACH, errno.EHOSTDOWN, errno.ENETDOWN}
@@ -77,6 +89,7 @@ class Link(MessageStream, asyncio.Protocol):
             route=(hello.member_id, context.own_id),
             frame_bytes_max=hello.frame_bytes_max + FRAME_HEAD_BYTES,
             unsent_bytes_max=link_limits.MESSAGE_QUEUE_BYTES_MAX,
+            bulk_types=BULK_MESSAGES,
         )
 
     def __init__(
@@ -94,6 +107,10 @@ class Link(MessageStream, asyncio.Protocol):
         self._context = context
         self._reason = ""
         self._transport = transport
+        self._window = SendWindow()
+        self._queue: deque[memoryview] = deque()
+        self._fragments = FrameReader(context.frame_bytes_max)
+        self._granted_bytes = self.credit_bytes = self._window.allowance(self.made_us)
 
     def send_batch(self, batch: ForwardedBatch) -> None:
         """In order with other batches, or the end of the link."""
@@ -110,6 +127,12 @@ class Link(MessageStream, asyncio.Protocol):
         match message:
             case ForwardedBatch():
                 handler.on_batch(self.member_id, message)
+            case Fragment(data):
+                self._on_fragment(data)
+            case FragmentAck():
+                self._on_fragment_ack()
+            case DiskReport(fsync_us):
+                handler.on_disk_latency(self.member_id, fsync_us)
             case Touches(term, touches):
                 handler.on_touches(self.member_id, term, touches)
             case LeaseGrant():
@@ -142,6 +165,69 @@ class Link(MessageStream, asyncio.Protocol):
             " on all members"
         )
 
+    def _enqueue(self, frame: bytes) -> None:
+        self._queue.append(memoryview(frame))
+        self.queued_bytes += len(frame)
+        self._send_queued()
+
+    # ---- flow control ----------------------------------------------------------------------------
+
+    def _send_queued(self) -> None:
+        """Send as many fragments as the window allows, and renew the credit if the queue is empty."""
+        now_us = self._context.now_us()
+        spent_bytes = self._granted_bytes - self.credit_bytes
+        while (allowance := self._window.allowance(now_us)) and self._queue:
+            self._window.on_sent(spent_bytes + self._send_fragment(allowance), now_us)
+            spent_bytes = 0
+        if self._queue:
+            self._context.metrics.window_waits += 1
+        # The allowance is 0 while frames are queued, so no later frame can overtake them.
+        self.credit_bytes = max(0, allowance - spent_bytes)
+        self._granted_bytes = spent_bytes + self.credit_bytes
+
+    def _send_fragment(self, length_max: int) -> int:
+        """Send up to `length_max` bytes from the queue, and return how many were sent."""
+        parts, length = [], 0
+        while self._queue and length < length_max:
+            part, room = self._queue.popleft(), length_max - length
+            if len(part) > room:
+                self._queue.appendleft(part[room:])
+            parts.append(part[:room])
+            length += len(parts[-1])
+        self.queued_bytes -= length
+        self.send(Fragment(b"".join(parts)), may_drop=False)
+        return length
+
+    def _on_fragment(self, data: bytes) -> None:
+        if self._transport.get_write_buffer_size() > link_limits.BATCH_QUEUE_BYTES_MAX:
+            self._on_garbage("the peer sends fragments but does not read their acknowledgements")
+            return
+        try:
+            messages = MESSAGE_CODEC.read(self._fragments, data)
+        except ValueError as error:
+            self._on_garbage(str(error))
+            return
+        self.send(FragmentAck(), may_drop=False)
+        handler, route = self._context.handler, (self.member_id, self._context.own_id)
+        handler.on_contact(self.member_id)
+        for message in messages:
+            if self.over:
+                return
+            if isinstance(message, Append) and (message.sender, message.to) == route:
+                handler.on_message(message)
+            elif isinstance(message, BULK_MESSAGES):
+                self._on_other_message(message)
+            else:
+                self._on_garbage(f"unexpected {type(message).__name__} inside a fragment")
+
+    def _on_fragment_ack(self) -> None:
+        if not self._window.in_flight_bytes:
+            self._on_garbage("received an acknowledgement, but no fragment is in flight")
+            return
+        self._window.on_acknowledged(self.received_us)
+        self._context.handler.on_contact(self.member_id)
+        self._send_queued()
+
     # ---- its end ---------------------------------------------------------------------------------
 
     @property
@@ -159,6 +245,8 @@ class Link(MessageStream, asyncio.Protocol):
     def leave(self) -> None:
         """Ends it after what was sent; `on_lost` follows."""
         if not self.over:
+            while self._queue:
+                self._send_fragment(link_limits.FRAGMENT_BYTES_MAX)
             self.over = True
             self._reason = "not needed any more"
             self._transport.close()

@@ -79,10 +79,30 @@ BATCH_QUEUE_BYTES_MAX: Final = 16 * 1024 * 1024
 FRAME_BYTES_MAX: Final = 16 * 1024 * 1024
 """The longest frame between members, unless the longest log entry needs more."""
 
-# ---- snapshots --------------------------------------------------------------------------------
+# ---- flow control of appends, batches and snapshots -------------------------------------------
 
-SNAPSHOT_CHUNK_BYTES: Final = 256 * 1024
-"""Of one frame of a snapshot: well over a millisecond's worth of network, well under a pause."""
+QUEUE_DELAY_US: Final = 50_000
+"""The queueing delay that bulk data may cause on a short path: a fifth of the default election timeout."""
+
+WINDOW_BYTES_MIN: Final = 8 * 1024
+"""Bytes in flight while the bandwidth is unknown: 65 ms at 1 Mbit/s."""
+
+WINDOW_BYTES_MAX: Final = 4 * 1024 * 1024
+"""The same as Raft's append window and Linux's default maximum send buffer."""
+
+WINDOW_FRAGMENTS: Final = 4
+"""Fragments per window: enough to keep the path busy while an acknowledgement returns."""
+
+FRAGMENT_BYTES_MAX: Final = 256 * 1024
+"""Large enough to make the cost per fragment negligible on a fast link."""
+
+WINDOW_MEMORY_US: Final = 1_000_000
+"""How long a measured bandwidth is trusted, so that short pauses between writes do not shrink the window."""
+
+ROUND_TRIP_MEMORY_US: Final = 5_000_000
+"""How long a saturated connection trusts its round-trip time. Measuring it again costs about two round trips."""
+
+# ---- snapshots --------------------------------------------------------------------------------
 
 SNAPSHOT_SENDS_MAX: Final = 2
 """Snapshots sent at a time; each takes disk and network away from appends. A third asker is told

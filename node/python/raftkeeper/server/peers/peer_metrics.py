@@ -14,6 +14,8 @@ class PeerMetrics:
     """Not sent because there was no link."""
     messages_dropped: int = 0
     """Not sent because the link's queue was full."""
+    window_waits: int = 0
+    """Times that queued appends or batches had to wait for a link's send window."""
     frames_too_long: int = 0
     """Not sent because the receiver would refuse them."""
     links_made: int = 0

@@ -4,7 +4,8 @@
 
 The sender's file is open while it is sent, so that its retirement does not hurt; disk reads happen in a
 thread; all sends together keep to one rate. A snapshot is sent as it lies on disk: whoever gets it
-checks every sum.
+checks every sum. The fetcher acknowledges each chunk, so that a `SendWindow` keeps the transfer from filling a queue
+that it shares with heartbeats.
 
 A fetch takes as many connections as it needs. What has come stays on disk and is not sent again while it is the same
 snapshot. It gets its name only when every checksum agrees and it is durable (storage sees to that). There is one fetch
@@ -22,6 +23,7 @@ from raftkeeper.server.peers.codec import CodecError
 from raftkeeper.server.peers.handshake import Refusal, RefusalCause, encode_refusal
 from raftkeeper.server.peers.peer_connection import ConnectionClosed, DialFailed, PeerConnection
 from raftkeeper.server.peers.peer_metrics import PeerMetrics
+from raftkeeper.server.peers.send_window import SendWindow
 from raftkeeper.storage import SnapshotMeta, StorageError
 
 log = get_logger(__name__)
@@ -115,6 +117,7 @@ class SnapshotServer:
         self._snapshots = snapshots
         self._on_missing = on_missing
         self._metrics = metrics
+        self._now_us = now_us
         self._pacer = Pacer(bytes_per_s, now_us)
         self._sends: set[asyncio.Task[None]] = set()
         self._sent: dict[int, tuple[int, int]] = {}
@@ -183,17 +186,22 @@ class SnapshotServer:
         connection.say(codec.pack(what))
         offset = _number(await _answer(connection), "offset")
         log.info("peer.snapshot_send", member=member_id, offset=offset, **what)
-        while offset < file.size:
-            length = min(link_limits.SNAPSHOT_CHUNK_BYTES, file.size - offset)
+        window = SendWindow()
+        while offset < file.size or window.in_flight_bytes:
+            length = min(window.allowance(self._now_us()), file.size - offset)
+            if not length:
+                await _answer(connection)
+                window.on_acknowledged(self._now_us())
+                continue
             if pause_s := self._pacer.pause_s(length):
                 await asyncio.sleep(pause_s)
             chunk = await loop.run_in_executor(self._thread, file.read, offset, length)
             if len(chunk) != length:
                 raise ConnectionClosed(f"the file ends at byte {offset + len(chunk)}")
+            window.on_sent(length, self._now_us())
             await connection.send(chunk, link_limits.SNAPSHOT_ANSWER_TIMEOUT_S)
             offset += length
             self._metrics.snapshot_bytes_sent += length
-        await _answer(connection)  # that all is there, so that the close loses nothing
         self._sent[member_id] = (file.index, file.term)
         self._metrics.snapshots_sent += 1
         log.info("peer.snapshot_sent", member=member_id, index=file.index)
@@ -361,7 +369,6 @@ class SnapshotFetcher:
         try:
             await self._copy(connection, receipt, size)
             finished = True  # from here on a failure is one of the content
-            connection.say(codec.pack({"received": size}))
             return await self._in_thread(receipt.finish)
         except StorageError:
             # Of whatever is wrong, nothing may be continued with.
@@ -377,12 +384,13 @@ class SnapshotFetcher:
         connection.say(codec.pack({"offset": offset}))
         while offset < size:
             chunk = await connection.receive(
-                link_limits.SNAPSHOT_CHUNK_BYTES, link_limits.SNAPSHOT_ANSWER_TIMEOUT_S
+                link_limits.FRAGMENT_BYTES_MAX, link_limits.SNAPSHOT_ANSWER_TIMEOUT_S
             )
             if not chunk or offset + len(chunk) > size:
                 raise CodecError("more comes than the snapshot is long")
             await self._in_thread(receipt.add, chunk)
             offset += len(chunk)
+            connection.say(codec.pack({"received": offset}))
             self._metrics.snapshot_bytes_fetched += len(chunk)
 
     async def _in_thread(self, call: Callable[..., T], *arguments: object) -> T:

@@ -33,6 +33,7 @@ from raftkeeper.server.peers.authentication import (
 from raftkeeper.server.peers.codec import (
     CodecError,
     Digest,
+    DiskReport,
     Eligibility,
     ReconfigRequest,
     ReconfigResult,
@@ -275,6 +276,12 @@ class PeerTransport:
         link = self._link_table and self._link_table.links.get(to)
         if link:
             link.send(report)
+
+    def send_disk_latency(self, to: MemberId, fsync_us: int) -> None:
+        """Report this member's mean fsync time. May be lost."""
+        link = self._link_table and self._link_table.links.get(to)
+        if link:
+            link.send(DiskReport(fsync_us))
 
     def send_digest(self, to: MemberId, index: int, zxid: int, digest: int) -> None:
         """May be lost."""

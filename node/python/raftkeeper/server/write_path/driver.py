@@ -19,6 +19,7 @@ from raftkeeper.server import limits
 from raftkeeper.server.clock import Clock
 from raftkeeper.server.ensemble.catch_up_reads import CatchUpReads
 from raftkeeper.server.ensemble.consistency_check import ConsistencyCheck
+from raftkeeper.server.ensemble.disk_latency import DiskLatency
 from raftkeeper.server.ensemble.leader_placement import LeaderPlacement
 from raftkeeper.server.ensemble.leases import Leases
 from raftkeeper.server.ensemble.peering import Peering
@@ -168,6 +169,7 @@ class Driver:
             waiters=self.waiters,
             schedule=self.schedule,
         )
+        self.disk_latency = DiskLatency(core, self.links)
         self.leader_placement = LeaderPlacement(core, clock)
         self.installer = SnapshotInstaller(
             self,
@@ -250,7 +252,9 @@ class Driver:
 
     def count_fsyncs(self) -> None:
         """Brings the histogram of fsyncs up to date. By each tick, and by whoever shows it."""
-        self.metrics.count_fsyncs(self.writer.fsync_us())
+        durations_us = self.writer.fsync_us()
+        self.metrics.count_fsyncs(durations_us)
+        self.disk_latency.record(durations_us)
 
     @property
     def is_idle(self) -> bool:

@@ -145,6 +145,9 @@ class PeerLinks(Protocol):
     def send_capacity(self, to: MemberId, report: Capacity) -> None:
         """Report how much state this member can hold to the leader. May be lost."""
 
+    def send_disk_latency(self, to: MemberId, fsync_us: int) -> None:
+        """Report this member's mean fsync time. May be lost."""
+
     def send_digest(self, to: MemberId, index: int, zxid: int, digest: int) -> None:
         """May be lost."""
 
@@ -186,6 +189,12 @@ class PeerHandler(Protocol):
 
     def on_capacity(self, sender: MemberId, report: Capacity) -> None:
         """Record how much state a follower can hold."""
+
+    def on_contact(self, member: MemberId) -> None:
+        """Handle progress of a fragmented message to or from `member`."""
+
+    def on_disk_latency(self, sender: MemberId, fsync_us: int) -> None:
+        """Handle a member's report of its mean fsync time."""
 
     def on_digest(self, sender: MemberId, index: int, zxid: int, digest: int) -> None:
         """The state of a member at an index."""
@@ -239,6 +248,9 @@ class NoLinks:
         """Lost."""
 
     def send_capacity(self, to: MemberId, report: Capacity) -> None:
+        """Lost."""
+
+    def send_disk_latency(self, to: MemberId, fsync_us: int) -> None:
         """Lost."""
 
     def send_digest(self, to: MemberId, index: int, zxid: int, digest: int) -> None:

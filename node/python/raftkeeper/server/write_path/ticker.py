@@ -69,7 +69,9 @@ class Ticker:
         if driver.peering.has_others:
             stalled = driver.storage_health.why_not_lead
             ineligible = driver.writer.full or driver.installer.diverged or stalled
-            driver.leader_placement.tick(ineligible=ineligible)
+            driver.leader_placement.tick(
+                ineligible=ineligible, slow_disk=driver.disk_latency.is_slow
+            )
             # A leader that does not serve yet gains nothing by moving; a follower is not to become one.
             driver.peering.send_eligibility(
                 driver.leader_placement.ineligible or driver.serving_gate.waits_for()
@@ -85,4 +87,5 @@ class Ticker:
             left = driver.engine.drain(limits.DRAIN_PER_TICK)
             driver.clients_left = max(left, driver.clients.connected)
         driver.count_fsyncs()
+        driver.disk_latency.tick(now_us)
         driver.advance()

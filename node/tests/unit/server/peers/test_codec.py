@@ -29,7 +29,10 @@ from raftkeeper.server.peers.codec import (
     MESSAGE_CODEC,
     NODE_MESSAGES,
     Digest,
+    DiskReport,
     Eligibility,
+    Fragment,
+    FragmentAck,
     ReconfigRequest,
     ReconfigResult,
     Touches,
@@ -107,6 +110,9 @@ ON_THE_WIRE: list[tuple[Any, str]] = [
     (Eligibility(3, "no röom"), "0c000000f93967fb934503a86e6f2072c3b66f6d"),
     (LeaseGrant(b"g", 7, False), "0700000099bc6f7e9446c4016707c2"),
     (Capacity(3, 100, under_pressure=True), "05000000becaf40294470364c3"),
+    (DiskReport(500), "05000000c5bee8e19248cd01f4"),
+    (Fragment(b"part"), "0800000096509b8a9249c40470617274"),
+    (FragmentAck(), "0200000059d15c0c914a"),
 ]
 """Recorded: a member of another release reads and writes them so."""
 

@@ -6,12 +6,14 @@ import pytest
 from tests.unit.server.fakes import FakeTransport
 
 from raftkeeper._engine import frame_body
-from raftkeeper.raft.messages import Heartbeat
+from raftkeeper.raft.messages import Append, Heartbeat
 from raftkeeper.server.peers import link_limits
 from raftkeeper.server.peers.codec import (
     MESSAGE_CODEC,
     Digest,
     Eligibility,
+    Fragment,
+    FragmentAck,
     ReconfigRequest,
     ReconfigResult,
     Touches,
@@ -101,6 +103,21 @@ def test_garbage_ends_the_link_and_nothing_else(wired: Wired, data: bytes) -> No
     wired.link.data_received(data)
     assert wired.transport.aborted
     assert wired.handler.calls == []
+
+
+@pytest.mark.parametrize(
+    "message",
+    [
+        FragmentAck(),
+        Fragment(b"\xff" * 20),
+        Fragment(frame(Fragment(b""))),
+        Fragment(frame(Append(3, 1, 1, 0, 0, (), 0, 1))),
+    ],
+)
+def test_invalid_fragments_end_the_link(wired: Wired, message: Any) -> None:
+    wired.link.data_received(frame(message))
+    assert wired.transport.aborted
+    assert {call[0] for call in wired.handler.calls} <= {"on_contact"}
 
 
 def test_nothing_is_heard_after_the_handler_has_ended_the_link(wired: Wired) -> None:

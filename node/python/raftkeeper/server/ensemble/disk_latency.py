@@ -1,0 +1,81 @@
+"""Decides whether this member's disk is persistently much slower than the other voters' disks.
+
+Members exchange their mean fsync time. The comparison is relative, so disks that are all slow cause no transfer. Each
+member judges itself in every role: a former leader stays ineligible while its disk is slow, so neither its priority
+nor the operator moves leadership back. `leader_placement` acts on the result.
+"""
+
+from raftkeeper.raft import MemberId, RaftCore
+from raftkeeper.raft.quorum import majority
+from raftkeeper.server import limits
+from raftkeeper.server.logs import get_logger
+from raftkeeper.server.write_path.interfaces import PeerLinks
+
+log = get_logger(__name__)
+
+
+class DiskLatency:
+    """Compares fsync times once per interval. Intervals without an fsync change nothing."""
+
+    def __init__(self, core: RaftCore, links: PeerLinks) -> None:
+        self.is_slow = False
+        self._core = core
+        self._links = links
+        self._reported_us: dict[MemberId, int] = {}
+        self._total_us = 0
+        self._count = 0
+        self._due_us = 0
+        self._contrary_intervals = 0
+        """Consecutive intervals that contradict `is_slow`."""
+
+    @property
+    def quorum_us(self) -> int | None:
+        """The fsync time of the fastest quorum without this member, or None if no such quorum has reported."""
+        voters = self._core.membership.voters
+        times = sorted(
+            fsync_us
+            for member, fsync_us in self._reported_us.items()
+            if member in voters and self._links.is_up(member)
+        )
+        needed = majority(len(voters))
+        return times[needed - 1] if len(times) >= needed else None
+
+    def record(self, durations_us: list[int]) -> None:
+        """Add the durations of this member's latest fsyncs."""
+        self._total_us += sum(durations_us)
+        self._count += len(durations_us)
+
+    def on_report(self, sender: MemberId, fsync_us: int) -> None:
+        """Store another member's mean fsync time."""
+        voters = self._core.membership.voters
+        reported = self._reported_us | {sender: fsync_us}
+        self._reported_us = {member: us for member, us in reported.items() if member in voters}
+
+    def tick(self, now_us: int) -> None:
+        """Report and compare the mean fsync time if an interval has ended."""
+        if now_us < self._due_us or not self._count:
+            return
+        self._due_us = now_us + limits.SLOW_DISK_INTERVAL_US
+        own_us = self._total_us // self._count
+        self._total_us = self._count = 0
+        for member in sorted(self._core.members & self._core.membership.voters):
+            self._links.send_disk_latency(member, own_us)
+        self._compare(own_us)
+
+    def _compare(self, own_us: int) -> None:
+        quorum_us = self.quorum_us
+        threshold_us = limits.SLOW_DISK_FACTOR * (quorum_us or 0) + limits.SLOW_DISK_MARGIN_US
+        if self.is_slow:
+            is_contrary, needed = own_us <= threshold_us // 2, limits.SLOW_DISK_RECOVERY_INTERVALS
+        else:
+            is_contrary = quorum_us is not None and own_us > threshold_us
+            needed = limits.SLOW_DISK_INTERVALS
+        self._contrary_intervals = self._contrary_intervals + 1 if is_contrary else 0
+        if self._contrary_intervals < needed:
+            return
+        self.is_slow, self._contrary_intervals = not self.is_slow, 0
+        if self.is_slow:
+            effect = "this member avoids leadership; check its volume"
+            log.warning("storage.slow", fsync_us=own_us, quorum_fsync_us=quorum_us, effect=effect)
+        else:
+            log.info("storage.slow_ended", fsync_us=own_us, effect="this member may lead again")

@@ -1,0 +1,84 @@
+"""End-to-end flow control for bulk data, so that heartbeats never queue behind it for long. No I/O.
+
+A 1 MB entry occupies a 20 Mbit/s link for 400 ms, which is longer than the election timeout. Prioritizing heartbeats in
+our own queue is not enough: the kernel, a proxy or a router accepts megabytes, and we cannot reorder those. A second
+connection would still share the router's queue, and would report a healthy link while large packets are being dropped.
+
+So bulk data is sent in fragments that the receiving process acknowledges, and the bytes in flight are limited to what
+the path recently delivered in a little more than one round trip. The rest waits at the sender, where heartbeats can
+overtake it. While no queue builds up, the limit about doubles with each round trip. See ADR 14.
+"""
+
+from collections import deque
+
+from raftkeeper.server.peers import link_limits
+
+
+class SendWindow:
+    """Limits the unacknowledged bytes on one connection. Fragments are acknowledged individually, in order."""
+
+    def __init__(self) -> None:
+        self.in_flight_bytes = 0
+        self._in_flight: deque[tuple[int, int, bool]] = deque()
+        """Send time and length of each fragment, and whether nothing else was in flight ahead of it."""
+        self._delivered: deque[tuple[int, int]] = deque()
+        """Time and length of recent acknowledgements."""
+        self._delivered_bytes = 0
+        self._peak_bytes = 0
+        self._peak_us = 0
+        self._round_trip_us = 0
+        """The round-trip time without queueing of our own."""
+        self._is_delayed = False
+        """The latest acknowledgement took clearly longer than that."""
+        self._epoch = 0
+        self._is_draining = False
+
+    def allowance(self, now_us: int) -> int:
+        """Return the maximum length of the next fragment, or 0 if the sender must wait for an acknowledgement."""
+        if self._drain(now_us):
+            return 0
+        if now_us - self._peak_us > 2 * link_limits.WINDOW_MEMORY_US + self._round_trip_us:
+            self._peak_bytes = 0
+        window = min(link_limits.WINDOW_BYTES_MIN + self._peak_bytes, link_limits.WINDOW_BYTES_MAX)
+        if self.in_flight_bytes >= window:
+            return 0
+        return min(window // link_limits.WINDOW_FRAGMENTS, link_limits.FRAGMENT_BYTES_MAX)
+
+    def on_sent(self, length: int, now_us: int) -> None:
+        """Record `length` bytes that one acknowledgement will cover."""
+        self._in_flight.append((now_us, length, not self._in_flight))
+        self.in_flight_bytes += length
+
+    def on_acknowledged(self, now_us: int) -> None:
+        """Record the acknowledgement of the oldest fragment. At least one must be in flight."""
+        sent_us, length, was_first = self._in_flight.popleft()
+        self.in_flight_bytes -= length
+        round_trip_us = now_us - sent_us
+        if was_first or round_trip_us < self._round_trip_us:
+            self._round_trip_us = round_trip_us
+        self._is_delayed = round_trip_us > self._round_trip_us + link_limits.QUEUE_DELAY_US // 2
+        self._delivered.append((now_us, length))
+        self._delivered_bytes += length
+        # The extra half round trip leaves headroom for bursts on long paths.
+        since_us = now_us - self._round_trip_us * 3 // 2 - link_limits.QUEUE_DELAY_US
+        while self._delivered[0][0] < since_us:
+            self._delivered_bytes -= self._delivered.popleft()[1]
+        is_expired = now_us - self._peak_us > link_limits.WINDOW_MEMORY_US
+        if is_expired or self._delivered_bytes >= self._peak_bytes:
+            self._peak_bytes, self._peak_us = self._delivered_bytes, now_us
+
+    def _drain(self, now_us: int) -> bool:
+        """Empty a delayed path once per epoch. Return whether sending is paused for that.
+
+        Only an empty path shows whether the delay is a queue or a longer route. All connections of a process drain at
+        the same time and resume slowly. Otherwise each would mistake the others' queue for distance, and add to it.
+        """
+        epoch = now_us // link_limits.ROUND_TRIP_MEMORY_US
+        if epoch != self._epoch:
+            self._epoch, self._is_draining = epoch, self._is_delayed
+        if self._is_draining and not self._in_flight:
+            self._is_draining = False
+            self._peak_bytes //= link_limits.WINDOW_FRAGMENTS
+            self._delivered.clear()
+            self._delivered_bytes = 0
+        return self._is_draining
