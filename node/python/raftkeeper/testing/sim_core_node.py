@@ -115,6 +115,7 @@ class CoreNode:
                 self.loop,
                 self.rng,
                 lambda: self.world.disk_options,
+                sync_delay_us=lambda: machine.sync_delay_us,
                 wake=lambda: self.loop.soon(self.on_durable),
                 on_durable=lambda what: self.world.watch.durable(machine, what),
             ),

@@ -78,6 +78,7 @@ class SimDisk:
         options: Callable[[], DiskOptions],
         *,
         wake: Callable[[], object],
+        sync_delay_us: Callable[[], int],
         on_durable: Callable[[DurableVote | DurableEntries], None],
     ) -> None:
         self._files = files
@@ -85,6 +86,9 @@ class SimDisk:
         self._rng = rng
         self._options = options
         self._wake = wake
+        self._sync_delay_us = sync_delay_us
+        self._sync_began_us = 0
+        self._durations_us: list[int] = []
         self._on_durable = on_durable
         self._jobs: deque[tuple[int, int, bytes, DiskWrite | None]] = deque()
         self._busy = False
@@ -103,7 +107,8 @@ class SimDisk:
         return (self._done, *self._failure)
 
     def fsync_us(self) -> list[int]:
-        return []
+        durations_us, self._durations_us = self._durations_us, []
+        return durations_us
 
     def close(self) -> None:
         """A simulated process never ends in an orderly way; jobs die with it."""
@@ -120,7 +125,8 @@ class SimDisk:
         self._loop.after(1 + delay_us // 4, self._write, delay_us)
 
     def _write(self, delay_us: int) -> None:
-        self._loop.after(1 + delay_us, self._sync)
+        self._sync_began_us = self._loop.now_us()
+        self._loop.after(1 + delay_us + self._sync_delay_us(), self._sync)
         fd, offset, data, _ = self._jobs[0]
         self._try(self._files.write, fd, data, offset)
 
@@ -133,6 +139,7 @@ class SimDisk:
             self._jobs.clear()
             self._wake()
             return
+        self._durations_us.append(self._loop.now_us() - self._sync_began_us)
         fd, _, data, note = self._jobs.popleft()
         if self._try(self._files.sync, fd):
             durable = decode_durable(data)

@@ -61,6 +61,8 @@ class Faults:
         gray = GrayFaults(self._world)
         for pause_ms, fault in gray.enabled():
             self._plan(gray.rng, pause_ms, fault)
+        if pauses.slow:
+            self._plan(self._world.slow.rng, pauses.slow, self._world.slow.inject)
         if pauses.set_back and self._world.level == "core":
             folders = FolderFaults(self._world)
             self._plan(folders.rng, pauses.set_back, folders.set_back)

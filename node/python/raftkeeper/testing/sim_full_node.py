@@ -121,6 +121,7 @@ class FullNode:
                 self.loop,
                 self.rng,
                 lambda: world.disk_options,
+                sync_delay_us=lambda: machine.sync_delay_us,
                 wake=wakeup.notify,
                 on_durable=lambda what: world.watch.durable(machine, what),
             ),

@@ -10,6 +10,8 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, cast
 
 from raftkeeper.raft import Member, MemberId
+from raftkeeper.server.peers.codec import MESSAGE_CODEC
+from raftkeeper.server.peers.link import BULK_MESSAGES
 from raftkeeper.server.write_path.interfaces import Capacity, ForwardedBatch, LeaseGrant
 from raftkeeper.testing.sim_snapshots import receive_snapshot
 
@@ -34,6 +36,8 @@ class Link:
     ends: tuple["FullNode", "FullNode"]
     free_at_us: dict[int, int] = field(default_factory=dict)
     """By sender: nothing arrives before what was sent before it."""
+    bulk_free_at_us: dict[int, int] = field(default_factory=dict)
+    """By sender: the same for appends and batches, which other messages overtake under limited bandwidth."""
     parked: dict[int, list[tuple[str, tuple[Any, ...]]]] = field(default_factory=dict)
     """By sender: what waits for the network to carry it."""
     silent_since_us: int = 0
@@ -101,6 +105,11 @@ class LinkKeeper:
         now_us = self._world.loop.now_us
         at_us = max(link.free_at_us.get(me.number, 0), now_us + delay_us)
         link.free_at_us[me.number] = at_us
+        if isinstance(arguments[-1], BULK_MESSAGES):
+            at_us = max(link.bulk_free_at_us.get(me.number, 0), at_us)
+            if bytes_per_s := me.link_bytes_per_s or peer.machine.link_bytes_per_s:
+                at_us += len(MESSAGE_CODEC.frame(arguments[-1])) * 1_000_000 // bytes_per_s
+            link.bulk_free_at_us[me.number] = at_us
         self._world.trace.add(now_us, f"{me.name}>{peer.machine.name}", what, arguments[-1])
         peer.loop.after(at_us - now_us, self._arrive, link, peer, what, arguments)
 
@@ -222,6 +231,11 @@ class SimLinks:
         link = self._link(to)
         if link is not None:
             self._keeper.whisper(link, self._node, "on_capacity", (self._node.member, report))
+
+    def send_disk_latency(self, to: MemberId, fsync_us: int) -> None:
+        link = self._link(to)
+        if link is not None:
+            self._keeper.whisper(link, self._node, "on_disk_latency", (self._node.member, fsync_us))
 
     def send_digest(self, to: MemberId, index: int, zxid: int, digest: int) -> None:
         link = self._link(to)

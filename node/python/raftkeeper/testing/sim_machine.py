@@ -76,6 +76,10 @@ class Machine:
         """The state that its processes make of this disk is not that of the others."""
         self.refused = False
         """No process starts on this disk any more: it has to be emptied."""
+        self.sync_delay_us = 0
+        """Added to every fsync of the log."""
+        self.link_bytes_per_s = 0
+        """The bandwidth of each of its links; 0 for unlimited."""
         self.node: Node | None = None
         self.loop: MachineLoop | None = None
         self.wipe()

@@ -36,6 +36,8 @@ class Pauses:
     snapshot: int = 0
     leader_fault: int = 0
     """A crash, cut or stall that picks the leader on purpose."""
+    slow: int = 0
+    """A slow disk, limited bandwidth or CPU throttling."""
     full_disk: int = 0
     rot: int = 0
     set_back: int = 0
@@ -120,6 +122,7 @@ def draw_options(seed: int) -> Options:
         disk=_draw_disk(rng),
         pauses=replace(
             _add_disk_faults(_draw_pauses(rng, voters), seed, voters),
+            slow=RandomStream(seed).stream("options of slowness").pick([0] * 8 + [700, 2_000]),
             wrong_state=wrong_state if voters >= 3 else 0,
             one_way_stall=gray.pick([0, 0, 0, 0, 2_000]),
             size_loss=gray.pick([0, 0, 0, 0, 2_000]),

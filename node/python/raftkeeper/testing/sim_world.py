@@ -4,6 +4,7 @@
 when everything that was promised holds and the ensemble works again.
 """
 
+from collections.abc import Callable
 from typing import Protocol
 
 from raftkeeper.raft import Membership, Role
@@ -26,12 +27,15 @@ from raftkeeper.testing.sim_options import Options
 from raftkeeper.testing.sim_random import RandomStream
 from raftkeeper.testing.sim_releases import Releases
 from raftkeeper.testing.sim_sessions import SessionClients
+from raftkeeper.testing.sim_slow_faults import SlowFaults
 from raftkeeper.testing.sim_state_faults import waits_for_healing
 from raftkeeper.testing.sim_strangers import Strangers
 from raftkeeper.testing.sim_trace import Trace
 
 CALM_MAX_US = 20_000_000
 """Progress must come within this much simulated time after the last fault: dozens of elections."""
+SLOW_MAX_US = 60_000_000
+"""The same while slow faults last: a backlog of writes may have to drain first."""
 CALM_STEP_US = 100_000
 RESET_PER_MILLE = 800
 """How often the end of a process is noticed by its peers at once (a reset), and not by silence."""
@@ -92,6 +96,7 @@ class World:
         self.watch = Watch(self, [checker() for checker in CHECKERS])
         self.clients: Clients = self._make_clients()
         self.operator = Operator(self)
+        self.slow = SlowFaults(self)
         self.faults = Faults(self)
         self.calming = False
 
@@ -174,8 +179,13 @@ class World:
             machine.files.fail_at.clear()
             make_room(machine)
         self.clients.calm()
-        deadline_us = self.loop.now_us + CALM_MAX_US
-        while waits := self._waits_for():
+        self._require_progress(self.slow.waits_for, SLOW_MAX_US)
+        self.slow.lift()
+        self._require_progress(self._waits_for, CALM_MAX_US)
+
+    def _require_progress(self, waits_for: Callable[[], str], timeout_us: int) -> None:
+        deadline_us = self.loop.now_us + timeout_us
+        while waits := waits_for():
             if self.loop.now_us >= deadline_us:
                 self.fail(Kind.LIVENESS, "progress", waits)
             # Not only once: the last fault may be one that a process has not noticed yet.

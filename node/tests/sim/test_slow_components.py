@@ -1,0 +1,197 @@
+"""Whole nodes with slow disks, links and CPUs, in simulated time and without any other fault."""
+
+from collections.abc import Callable
+from dataclasses import replace
+
+import pytest
+
+from raftkeeper.raft import RaftCore, Update
+from raftkeeper.testing import sim_links
+from raftkeeper.testing.faulty_files import Survival
+from raftkeeper.testing.sim_disk import DiskOptions
+from raftkeeper.testing.sim_machine import Machine
+from raftkeeper.testing.sim_network import NetworkOptions
+from raftkeeper.testing.sim_options import Pauses, draw_options
+from raftkeeper.testing.sim_world import World
+
+STEP_US = 10_000
+
+
+@pytest.fixture(autouse=True)
+def reliable_links(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(sim_links, "RESET_PER_MILLE", 0)
+
+
+def core_of(machine: Machine) -> RaftCore:
+    assert machine.node is not None
+    return machine.node.core
+
+
+class Cluster(World):
+    """An ensemble that has a leader and one busy client."""
+
+    def __init__(self, seed: int = 1, voters: int = 3) -> None:
+        options = replace(
+            draw_options(1),
+            seed=seed,
+            voters=voters,
+            spares=0,
+            clients=1,
+            network=NetworkOptions(),
+            disk=DiskOptions(),
+            pauses=Pauses(),
+            mixed_releases=False,
+            window_count=64,
+            snapshot_every=10_000,
+        )
+        super().__init__(options, level="node")
+        for machine in self.machines:
+            machine.start()
+        self.links.start()
+        self.clients.start()
+        self.wait(1)
+
+    @property
+    def head(self) -> Machine:
+        leader = self.leader()
+        assert leader is not None
+        return leader
+
+    @property
+    def term(self) -> int:
+        return max(core_of(machine).term for machine in self.running())
+
+    def followers(self) -> list[Machine]:
+        return [machine for machine in self.running() if machine is not self.leader()]
+
+    def wait(self, seconds: float) -> None:
+        self.loop.run_until(self.loop.now_us + int(seconds * 1e6))
+
+    def until(self, condition: Callable[[], object], seconds: float) -> None:
+        deadline_us = self.loop.now_us + seconds * 1e6
+        while not condition():
+            assert self.loop.now_us < deadline_us, f"not within {seconds} s; term {self.term}"
+            self.loop.run_until(self.loop.now_us + STEP_US)
+
+    def commits_within(self, seconds: float) -> None:
+        cores = [core_of(machine) for machine in self.running()]
+        last = max(core.last_index for core in cores)
+        self.until(lambda: any(core.commit_index > last for core in cores), seconds)
+
+    def set_round_trip(self, milliseconds: int) -> None:
+        self.network.options = NetworkOptions(delay_min_us=milliseconds * 500)
+
+
+@pytest.mark.parametrize("fsync_ms", [500, 3_000])
+@pytest.mark.parametrize("slow", [slice(None), slice(1), slice(1, None)], ids=str)
+def test_slow_disks_elect_a_leader_in_one_term(fsync_ms: int, slow: slice) -> None:
+    cluster = Cluster()
+    cluster.slow.slow_disks(cluster.followers()[slow], fsync_ms * 1000)
+    term = cluster.term
+    cluster.wait(1)
+    cluster.head.crash(Survival.KILLED, "test")
+    cluster.commits_within(12 * fsync_ms / 1000)
+    assert cluster.term == term + 1
+
+
+@pytest.mark.parametrize(
+    ("voters", "round_trip_ms", "fsync_ms"), [(3, 600, 0), (3, 2_000, 500), (5, 1_000, 0)]
+)
+def test_distant_members_elect_a_lasting_leader(
+    voters: int, round_trip_ms: int, fsync_ms: int
+) -> None:
+    cluster = Cluster(voters=voters)
+    cluster.slow.slow_disks(cluster.machines, fsync_ms * 1000)
+    cluster.set_round_trip(round_trip_ms)
+    cluster.head.crash(Survival.KILLED, "test")
+    cluster.commits_within(15 * (round_trip_ms + fsync_ms) / 1000)
+    term = cluster.term
+    cluster.wait(3)
+    assert cluster.term == term
+
+
+def test_distant_follower_serves_after_a_restart() -> None:
+    """Its first read barrier takes longer than two election timeouts."""
+    cluster = Cluster()
+    cluster.set_round_trip(300)
+    follower = cluster.followers()[0]
+    follower.crash(Survival.KILLED, "test")
+    follower.start()
+    cluster.until(follower.node.driver.serving.is_set, 5)  # type: ignore[union-attr]
+
+
+def test_repeated_failovers_stay_fast_on_healthy_machines() -> None:
+    cluster = Cluster()
+    for _ in range(6):
+        cluster.head.stall(1_000_000)
+        cluster.commits_within(0.6)
+        cluster.wait(2)
+
+
+@pytest.mark.parametrize("everyone", [False, True])
+def test_cpu_quota_of_a_quarter_causes_no_election(everyone: bool) -> None:
+    cluster = Cluster()
+    term = cluster.term
+    cluster.slow.throttle(cluster.machines if everyone else [cluster.head], 100_000)
+    for _ in range(20):
+        cluster.commits_within(1)
+    assert cluster.term == term
+
+
+def test_timeout_backs_off_while_leaders_keep_pausing_and_decays_afterwards() -> None:
+    cluster = Cluster()
+    term = cluster.term
+    for _ in range(20):
+        cluster.until(cluster.leader, 5)
+        cluster.head.stall(480_000)
+        cluster.wait(0.6)
+    assert cluster.term - term <= 14
+    cores = [core_of(machine) for machine in cluster.machines]
+    assert any(core.backoff.factor > 1 for core in cores)
+    cluster.until(lambda: all(core.backoff.factor == 1 for core in cores), 15)
+
+
+@pytest.mark.slow
+def test_preferred_leader_with_a_slow_disk_hands_over_until_it_has_recovered() -> None:
+    cluster = Cluster()
+    preferred, term = cluster.head, cluster.term
+    core = core_of(preferred)
+    core.change(Update(preferred.member, preferred.address, zone="", priority=9), core.config_index)
+    cluster.slow.slow_disks([preferred], 40_000)
+    cluster.until(lambda: cluster.term > term, 12)
+    cluster.wait(15)
+    cluster.slow.lift()
+    cluster.wait(20)
+    assert cluster.term == term + 1
+    cluster.until(lambda: cluster.leader() is preferred, 20)
+
+
+@pytest.mark.parametrize(("slow_followers", "fsync_ms"), [(1, 100), (2, 100), (2, 1_500)])
+def test_leader_stays_if_no_faster_quorum_exists(slow_followers: int, fsync_ms: int) -> None:
+    cluster = Cluster()
+    term = cluster.term
+    cluster.slow.slow_disks([cluster.head, *cluster.followers()[:slow_followers]], fsync_ms * 1000)
+    cluster.wait(20)
+    assert cluster.term == term
+
+
+def test_leader_stays_through_short_periods_of_slowness() -> None:
+    cluster = Cluster()
+    term = cluster.term
+    for _ in range(3):
+        cluster.slow.slow_disks([cluster.head], 100_000)
+        cluster.wait(2.5)
+        cluster.slow.lift()
+        cluster.wait(2.5)
+    assert cluster.term == term
+
+
+def test_transfer_waits_for_slow_disks() -> None:
+    cluster = Cluster()
+    cluster.slow.slow_disks(cluster.machines, 500_000)
+    cluster.wait(4)
+    core, target = core_of(cluster.head), cluster.followers()[0]
+    last = core.last_index
+    cluster.until(lambda: core.last_index > last, 5)
+    core.transfer(target.member)
+    cluster.until(lambda: cluster.leader() is target, 6)
