@@ -100,7 +100,7 @@ WINDOW_MEMORY_US: Final = 1_000_000
 """How long a measured bandwidth is trusted, so that short pauses between writes do not shrink the window."""
 
 ROUND_TRIP_MEMORY_US: Final = 5_000_000
-"""How long a saturated connection trusts its round-trip time. Measuring it again costs about two round trips."""
+"""How long a saturated connection trusts its round-trip time. Measuring it again costs a few round trips."""
 
 # ---- snapshots --------------------------------------------------------------------------------
 

@@ -29,7 +29,7 @@ class SendWindow:
         self._round_trip_us = 0
         """The round-trip time without queueing of our own."""
         self._is_delayed = False
-        """The latest acknowledgement took clearly longer than that."""
+        """The window was full, and the latest acknowledgement took clearly longer than that."""
         self._epoch = 0
         self._is_draining = False
 
@@ -56,11 +56,14 @@ class SendWindow:
         round_trip_us = now_us - sent_us
         if was_first or round_trip_us < self._round_trip_us:
             self._round_trip_us = round_trip_us
-        self._is_delayed = round_trip_us > self._round_trip_us + link_limits.QUEUE_DELAY_US // 2
+        was_full = self.in_flight_bytes + length >= self._peak_bytes
+        self._is_delayed = (
+            was_full and round_trip_us > self._round_trip_us + link_limits.QUEUE_DELAY_US // 2
+        )
         self._delivered.append((now_us, length))
         self._delivered_bytes += length
-        # The extra half round trip leaves headroom for bursts on long paths.
-        since_us = now_us - self._round_trip_us * 3 // 2 - link_limits.QUEUE_DELAY_US
+        # The extra quarter round trip leaves headroom for bursts on long paths.
+        since_us = now_us - self._round_trip_us * 5 // 4 - link_limits.QUEUE_DELAY_US
         while self._delivered[0][0] < since_us:
             self._delivered_bytes -= self._delivered.popleft()[1]
         is_expired = now_us - self._peak_us > link_limits.WINDOW_MEMORY_US
@@ -78,7 +81,7 @@ class SendWindow:
             self._epoch, self._is_draining = epoch, self._is_delayed
         if self._is_draining and not self._in_flight:
             self._is_draining = False
-            self._peak_bytes //= link_limits.WINDOW_FRAGMENTS
+            self._peak_bytes = 0
             self._delivered.clear()
             self._delivered_bytes = 0
         return self._is_draining
