@@ -166,7 +166,9 @@ def test_preferred_leader_with_a_slow_disk_hands_over_until_it_has_recovered() -
     cluster.until(lambda: cluster.leader() is preferred, 20)
 
 
-@pytest.mark.parametrize(("slow_followers", "fsync_ms"), [(1, 100), (2, 100), (2, 1_500)])
+@pytest.mark.parametrize(
+    ("slow_followers", "fsync_ms"), [(1, 100), (2, 100), (2, 1_500), (2, 3_000)]
+)
 def test_leader_stays_if_no_faster_quorum_exists(slow_followers: int, fsync_ms: int) -> None:
     cluster = Cluster()
     term = cluster.term

@@ -20,8 +20,8 @@ HOLD_S = (1.0, 6.0)
 FULL_DEADLINE_S = 90.0
 """The log's segments that lie ready must be used up first."""
 TRANSFERS = 5
-GRAY_HOLD_S = (3.0, 14.0)
-"""Gray failures are detected by timeouts, so they sometimes last longer than a session does."""
+GRAY_HOLD_S = (6.0, 12.0)
+"""Gray failures are detected by timeouts, so they last longer than the shortest session."""
 HUNG_MS = 3_600_000
 
 

@@ -29,7 +29,7 @@ class DiskLatency:
         """Consecutive intervals that contradict `is_slow`."""
 
     @property
-    def quorum_us(self) -> int | None:
+    def _quorum_us(self) -> int | None:
         """The fsync time of the fastest quorum without this member, or None if no such quorum has reported."""
         voters = self._core.membership.voters
         times = sorted(
@@ -63,7 +63,7 @@ class DiskLatency:
         self._compare(own_us)
 
     def _compare(self, own_us: int) -> None:
-        quorum_us = self.quorum_us
+        quorum_us = self._quorum_us
         threshold_us = limits.SLOW_DISK_FACTOR * (quorum_us or 0) + limits.SLOW_DISK_MARGIN_US
         if self.is_slow:
             is_contrary, needed = own_us <= threshold_us // 2, limits.SLOW_DISK_RECOVERY_INTERVALS

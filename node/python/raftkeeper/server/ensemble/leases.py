@@ -58,7 +58,7 @@ class Leases:
         """Close connections whose lease has lapsed, and send a report if one is due. Called on every Raft tick."""
         core, engine = self._core, self._engine
         # Long enough to replace a frozen leader, so that a failover keeps clients connected.
-        grace_us = limits.LEASE_REPORT_EVERY_US + 2 * core.config.election_ticks * self._tick_us
+        grace_us = limits.LEASE_REPORT_EVERY_US + 2 * core.election_ticks * self._tick_us
         engine.check_leases(now_us, grace_us)
         while self._deferred and self._may_grant:
             self.on_touches(*self._deferred.popleft())

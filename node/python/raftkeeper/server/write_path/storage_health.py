@@ -56,9 +56,10 @@ class StorageHealth:
     def why_not_lead(self) -> str:
         """Why another member should lead. A disk that is only as slow as the others is not a reason."""
         patience = max(self._hung_samples, limits.DISK_STALL_FACTOR * self._previous_write_samples)
-        if self._outrun_samples >= patience or self._write_samples >= self._stall_samples:
+        if self._outrun_samples >= patience:
             return "its disk does not finish a write"
-        return self.behind
+        # Where one write takes seconds, members take turns being behind. `DiskLatency` compares such disks.
+        return self.behind if patience < self._stall_samples else ""
 
     @property
     def why_restart(self) -> str:

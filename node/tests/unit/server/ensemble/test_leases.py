@@ -21,7 +21,8 @@ class Member:
         self.links = RecordingLinks()
         self.rounds: list[int] = []
         core: Any = SimpleNamespace(
-            config=SimpleNamespace(member_id=1, election_ticks=10),
+            config=SimpleNamespace(member_id=1),
+            election_ticks=10,
             leader=SimpleNamespace(noop_index=5) if leader_id == 1 else None,
             leader_id=leader_id,
             term=6,
