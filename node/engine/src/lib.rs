@@ -26,5 +26,6 @@ pub mod log_frame;
 pub mod log_mark;
 pub mod log_writer;
 pub mod machine;
+pub mod meter;
 pub mod ops;
 pub mod store;

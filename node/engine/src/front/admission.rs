@@ -18,7 +18,6 @@ use super::limits::{
 };
 use super::requests::is_write;
 use super::splitter::Frame;
-use crate::machine::BYTES_PER_STEP;
 
 /// What has to happen before the next request of a connection is accepted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -169,8 +168,6 @@ impl Front {
             self.answer_waiting(id, self.seen_us);
             self.consume_held(id, self.seen_us);
             self.admission.exempt = None;
-            let produced = self.connections.get(id).map_or(0, |connection| connection.out.len());
-            self.machine.add_steps(produced / BYTES_PER_STEP);
             self.read_again(id);
         }
     }

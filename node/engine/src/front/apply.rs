@@ -5,14 +5,15 @@
 //!
 //! - Between two requests the state is whole, and other clients are served from it.
 //! - In the middle of a request nobody may see the state. Until it is finished, connections that have something to ask
-//!   or to be answered are postponed, and barriers wait.
+//!   or to be answered are postponed, and barriers wait. Pings are answered. A turn ends with such a request, so
+//!   that no client waits for two of them.
 
 use super::audit::STEPS_PER_LINE;
 use super::{Front, Refusal};
 use crate::auth::AuthId;
 use crate::entry::{Batch, Entry, Request};
 use crate::jute::Malformed;
-use crate::machine::{CannotApply, STEPS_PER_EVENT, STEPS_PER_EVENT_SENT, Verdict};
+use crate::machine::{CannotApply, Effects, Published, STEPS_PER_EVENT_SENT, Turn, Verdict};
 use crate::ops;
 
 /// How far the entry under way is applied. The entry itself comes again with the next call.
@@ -22,8 +23,8 @@ pub struct Progress {
     batches: usize,
     /// Requests that are finished of the next batch; `None` until that batch is admitted.
     requests: Option<usize>,
-    /// Events that watches were told of the next request; `None` until its changes are made.
-    events: Option<usize>,
+    /// The result of the next request is decided, and its events are being published.
+    is_publishing: bool,
 }
 
 impl Front {
@@ -58,7 +59,9 @@ impl Front {
         if self.postponed.is_empty() || self.is_amid_request() {
             return;
         }
+        let count = self.postponed.len();
         for id in core::mem::take(&mut self.postponed) {
+            self.begin_shared_turn(count);
             self.resume(id, now_us);
             self.answer_waiting(id, now_us);
             self.consume_held(id, now_us);
@@ -77,9 +80,8 @@ impl Front {
     }
 
     /// A request is carried out in part. No client may see the state.
-    pub(super) fn is_amid_request(&self) -> bool {
-        self.progress.is_some_and(|progress| progress.events.is_some())
-            || self.machine.is_unfinished()
+    pub(super) const fn is_amid_request(&self) -> bool {
+        self.machine.is_unfinished()
     }
 
     fn apply_payload(&mut self, index: u64, payload: &[u8], now_us: i64) -> Result<bool, Refusal> {
@@ -96,7 +98,7 @@ impl Front {
                 Progress::default()
             }
         };
-        let mut left = self.config.apply_steps_max;
+        let mut left = if self.limit_history() { self.config.apply_steps_max } else { 0 };
         for batch in entry.batches.into_iter().skip(progress.batches) {
             if !self.apply_batch(batch, &mut progress, &mut left, now_us)? {
                 self.progress = Some(progress);
@@ -158,31 +160,23 @@ impl Front {
     ) -> Result<bool, Refusal> {
         let ours = request.origin == self.config.origin;
         let mut effects = core::mem::take(&mut self.effects);
-        if progress.events.is_none() {
-            let has_begun = self.machine.is_unfinished();
-            if !has_begun && ours && request.conn != 0 && self.barriers.has_waiting() {
-                self.answer_ahead(request.conn, now_us);
-            }
-            if !self.machine.apply(request, auth, &mut effects, left) {
-                self.effects = effects;
-                return Ok(false);
-            }
+        let has_begun = self.machine.is_unfinished();
+        if !has_begun && ours && request.conn != 0 && self.barriers.has_waiting() {
+            self.answer_ahead(request.conn, now_us);
         }
-        let told = progress.events.take().unwrap_or_default();
-        for (position, event) in effects.events.iter().enumerate().skip(told) {
-            if *left == 0 {
-                progress.events = Some(position);
-                self.effects = effects;
-                return Ok(false);
-            }
-            let reached =
-                self.tell_watchers(event.kind, effects.path(event), event.acl, effects.zxid);
-            *left = left.saturating_sub(STEPS_PER_EVENT + STEPS_PER_EVENT_SENT * reached);
-            if let Some(audit) = self.audit.as_mut().filter(|_| ours) {
-                audit.add_change(request, auth, event, effects.path(event));
-                *left = left.saturating_sub(STEPS_PER_LINE);
-            }
+        let (before, turn) = (self.machine.steps(), self.machine.turn(*left as u64));
+        progress.is_publishing =
+            progress.is_publishing || self.machine.apply(request, auth, &mut effects, turn);
+        let is_finished = progress.is_publishing && self.publish(request, auth, &mut effects, turn);
+        // Reads have their own allowance in this turn.
+        let used = self.machine.steps() - before;
+        self.steps_before = self.steps_before.wrapping_add(used);
+        if !is_finished {
+            self.effects = effects;
+            return Ok(false);
         }
+        progress.is_publishing = false;
+        self.metrics.writes_too_large += u64::from(effects.too_large);
         if let Some(audit) = self.audit.as_mut().filter(|_| ours) {
             audit.add_outcome(request, auth, &effects);
         }
@@ -195,8 +189,37 @@ impl Front {
             self.collecting = self.collecting.saturating_sub(1);
         }
         self.end_sessions(request, &effects);
+        effects.clear();
         self.effects = effects;
+        let must_yield = has_begun || self.has_worked_enough();
+        *left = if must_yield { 0 } else { left.saturating_sub(used as usize) };
         outcome.map(|()| true)
+    }
+
+    /// Delivers the events of a request until the turn is over. Returns whether the request is finished.
+    fn publish(
+        &mut self,
+        request: &Request<'_>,
+        auth: &[AuthId],
+        effects: &mut Effects,
+        turn: Turn,
+    ) -> bool {
+        loop {
+            let event = match self.machine.next_event(effects, turn) {
+                Published::Event(event) => event,
+                end => return end == Published::Finished,
+            };
+            let path = effects.path(&event);
+            let reached = self.tell_watchers(event.kind, path, event.acl, effects.zxid);
+            self.machine.meter().charge(STEPS_PER_EVENT_SENT * reached);
+            self.machine.meter().charge_copy(path.len() * reached);
+            if let Some(audit) =
+                self.audit.as_mut().filter(|_| request.origin == self.config.origin)
+            {
+                audit.add_change(request, auth, &event, path);
+                self.machine.meter().charge(STEPS_PER_LINE);
+            }
+        }
     }
 }
 

@@ -82,7 +82,7 @@ pub struct SocketReport {
 #[derive(Debug, Default)]
 pub struct Charge {
     usage: Usage,
-    stalled_periods: usize,
+    pub stalled_periods: usize,
     /// Bytes of an event that is about to be written.
     reserved_bytes: usize,
     in_transit_bytes: usize,
@@ -120,7 +120,7 @@ impl Connection {
         let parked = if self.pause == Pause::Answers || self.waits_for_memory { queued } else { 0 };
         Usage {
             stalled: 0,
-            responses: self.unsent_bytes() + self.charge.reserved_bytes,
+            responses: self.unsent_bytes() + self.suspended.bytes() + self.charge.reserved_bytes,
             partial: self.receiving_bytes,
             blocked: input - self.receiving_bytes + parked,
             queued: queued - parked,
@@ -169,7 +169,10 @@ impl Front {
 
     /// Returns the bytes that are not part of any connection's `Usage`.
     fn shared_bytes(&self) -> usize {
-        let bytes = self.watches.bytes() + self.batches.bytes() + self.unsettled.bytes;
+        let bytes = self.watches.bytes()
+            + self.machine.history_bytes()
+            + self.batches.bytes()
+            + self.unsettled.bytes;
         // Each has its own limit, and evictions do not free it. An overshoot must not close every connection.
         bytes.min(self.config.held_bytes_max / 4 * 3)
     }

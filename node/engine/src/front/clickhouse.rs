@@ -10,13 +10,8 @@
 
 use super::local::Scene;
 use super::{Config, Front};
-use crate::error::ErrorCode;
-use crate::jute::{Reader, Writer};
-use crate::machine::{
-    BYTES_PER_STEP, Listing, MULTI_READ_BYTES_MAX, STEPS_PER_PATH, put_end, put_header, put_stat,
-    read_header,
-};
-use crate::ops;
+use crate::jute::Writer;
+use crate::machine::{Listing, Query, ReadRequest, put_stat};
 use crate::store::Meta;
 
 const ROOT: &str = "/keeper";
@@ -90,42 +85,40 @@ impl Front {
 
 impl Scene<'_> {
     /// Answers a read of one of the znodes that are not in the tree. Returns false for any other.
-    pub(super) fn read_keeper_znode(
-        &mut self,
-        op: i32,
-        path: &str,
-        listing: Option<Listing>,
-    ) -> bool {
-        let Some(below) = path.strip_prefix(ROOT) else { return false };
+    pub(super) fn read_keeper_znode(&mut self, request: ReadRequest<'_>) -> bool {
+        let Some(below) = request.path.strip_prefix(ROOT) else { return false };
         let (data, children) = match below.strip_prefix('/') {
             Some(name) => match self.data_of(name) {
                 Some(data) => (data, Vec::new()),
                 None => return false,
             },
             // One of a client's own is shown instead.
-            None if below.is_empty() && self.machine.zxids(ROOT).is_none() => {
+            None if below.is_empty()
+                && self.machine.store().at(self.viewer.version).lookup(ROOT).is_none() =>
+            {
                 (Vec::new(), self.children())
             }
             None => return false,
         };
         let out = &mut *self.out;
-        match op {
-            ops::EXISTS => {}
-            ops::GET_DATA => {
+        match request.query {
+            Query::Exists => {}
+            Query::Data => {
                 *self.speaks_clickhouse |= matches!(below, "/feature_flags" | "/api_version");
                 out.put_buf(Some(&data));
             }
-            _ => {
+            Query::Children(_) => {
                 out.put_i32(children.len() as i32);
                 for (name, _) in &children {
                     out.put_string(name);
                 }
             }
+            _ => return false,
         }
-        if op != ops::GET_CHILDREN {
+        if !matches!(request.query, Query::Children(Listing { parent_stat: false, .. })) {
             put_stat(&Meta::default(), data.len(), children.len() as u32, out);
         }
-        if let Some(Listing { stats, data, has_details: true, .. }) = listing {
+        if let Query::Children(Listing { stats, data, has_details: true, .. }) = request.query {
             let stats = if stats { &*children } else { &[] };
             out.put_i32(stats.len() as i32);
             for (_, data) in stats {
@@ -154,39 +147,5 @@ impl Scene<'_> {
             ZONE if !zone.is_empty() => Some(zone.clone().into_bytes()),
             _ => None,
         }
-    }
-
-    /// multiRead in ClickHouse's form.
-    pub(super) fn multi_read(&mut self, body: &mut Reader<'_>) -> Result<(), ErrorCode> {
-        let start = self.out.len();
-        while let Some(op) = read_header(body)? {
-            let at = self.out.len();
-            if at - start > MULTI_READ_BYTES_MAX {
-                return Err(ErrorCode::BAD_ARGUMENTS);
-            }
-            let answers_as = match op {
-                ops::FILTERED_LIST => ops::GET_CHILDREN2,
-                ops::EXISTS
-                | ops::GET_DATA
-                | ops::GET_CHILDREN
-                | ops::GET_CHILDREN2
-                | ops::LIST_WITH_STATS_AND_DATA
-                | ops::LIST_RECURSIVE => op,
-                _ => return Err(ErrorCode::MARSHALLING_ERROR),
-            };
-            put_header(answers_as, false, 0, self.out);
-            match self.answer(op, body) {
-                Ok(()) => {}
-                // Nobody knows where the next read begins.
-                Err(ErrorCode::MARSHALLING_ERROR) => return Err(ErrorCode::MARSHALLING_ERROR),
-                Err(error) => {
-                    self.out.truncate(at);
-                    put_header(answers_as, false, error.0, self.out);
-                }
-            }
-            self.machine.add_steps(STEPS_PER_PATH + (self.out.len() - at) / BYTES_PER_STEP);
-        }
-        put_end(self.out);
-        Ok(())
     }
 }

@@ -10,6 +10,7 @@ use super::budget::Charge;
 use super::lease::SessionLease;
 use super::limits::QUEUE_SLOTS_KEPT_MAX;
 use super::metrics::ConnectionMetrics;
+use super::suspended::Suspended;
 use crate::error::ErrorCode;
 
 /// How far a connection has come.
@@ -143,6 +144,8 @@ pub struct Connection {
     /// The driver was told to stop reading.
     pub stopped: bool,
     pub pause: Pause,
+    /// Unfinished reads. `out` follows their responses, and the connection is paused while there are any.
+    pub suspended: Suspended,
     /// The client knows the readOnly field of the handshake.
     pub has_read_only: bool,
     /// It is a client of ClickHouse; see `clickhouse`.
@@ -266,6 +269,7 @@ impl Connections {
             dirty: false,
             stopped: false,
             pause: Pause::Not,
+            suspended: Suspended::default(),
             has_read_only: false,
             speaks_clickhouse: false,
             answered_in: 0,

@@ -18,7 +18,7 @@ impl Front {
                 continue;
             }
             more -= 1;
-            if connection.queue.is_empty() {
+            if connection.queue.is_empty() && connection.suspended.is_empty() {
                 idle.push(connection.id);
             } else {
                 connection.state = State::Leaving;
@@ -38,8 +38,14 @@ impl Front {
 
     /// A connection has got every answer. It is closed if it was asked to go.
     pub(super) fn close_when_answered(&mut self, id: u64) {
-        if self.connections.get(id).is_some_and(|c| c.state == State::Leaving) {
-            self.end(id, Action::Close, "the node is being drained");
+        let Some(connection) = self.connections.get(id) else { return };
+        if connection.state == State::Leaving && connection.suspended.is_empty() {
+            let has_closed_session = self.machine.session(connection.session).is_none();
+            self.end(
+                id,
+                Action::Close,
+                if has_closed_session { "" } else { "the node is being drained" },
+            );
         }
     }
 }

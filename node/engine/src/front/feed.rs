@@ -9,6 +9,10 @@ use super::limits::HANDSHAKE_US_MAX;
 use super::splitter::{BadLength, Frame, LENGTH_BYTES};
 use super::{Action, Cow, Front};
 use crate::auth::AuthId;
+use crate::ops;
+
+/// The length field of a ping, which consists of an xid and an opcode.
+const PING_LENGTH: [u8; 4] = 8_i32.to_be_bytes();
 
 impl Front {
     /// A client connected; returns the connection's id.
@@ -49,6 +53,9 @@ impl Front {
             return;
         }
         if must_wait {
+            if self.answer_ping(id, data, now_us) {
+                return;
+            }
             return self.feed_later(id, data);
         }
         // What is written now is fetched with this call: it need not be listed as dirty.
@@ -72,6 +79,19 @@ impl Front {
             self.stop_when_full(id);
         }
         self.resume_memory_waiters();
+    }
+
+    /// Responds to a lone ping while a write is in progress, because a ping reads no state. Returns whether it did.
+    fn answer_ping(&mut self, id: u64, data: &[u8], now_us: i64) -> bool {
+        let Some(frame) = data.strip_prefix(&PING_LENGTH) else { return false };
+        let is_next = frame.get(4..) == Some(&ops::PING.to_be_bytes())
+            && self.connections.get(id).is_some_and(|c| {
+                c.state == State::Open && !c.stopped && c.queue.is_empty() && c.held.is_empty()
+            });
+        if is_next {
+            self.on_frame(id, frame, now_us);
+        }
+        is_next
     }
 
     /// Keeps input back until the request is finished that is being applied.
@@ -159,6 +179,7 @@ impl Front {
 
     /// The socket is gone. Watches go with it; the session stays until its deadline.
     pub fn disconnect(&mut self, id: u64) {
+        self.cancel_suspended(id);
         self.release(id);
         let Some(connection) = self.connections.remove(id) else { return };
         self.watches.disconnect(id);

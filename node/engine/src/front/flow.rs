@@ -5,13 +5,26 @@
 //! answers. In both cases the client waits for this node, so it does not count as silent.
 
 use super::connections::{Connection, Pause, State};
-use super::limits::{OUTPUT_BYTES_MAX, QUEUED_BYTES_MAX, SMALL_BYTES, STEPS_MAX};
+use super::limits::{OUTPUT_BYTES_MAX, QUEUED_BYTES_MAX, SMALL_BYTES, STEPS_MAX, STEPS_MIN};
 use super::{Action, Config, Front};
+use crate::machine::Turn;
 
 impl Front {
     /// Begins what one call of the driver causes: the bound on its work holds from here.
     pub(super) fn begin_turn(&mut self) {
         self.steps_before = self.machine.steps();
+    }
+
+    /// Begins a turn that is one of `count` equal parts of a full turn.
+    pub(super) fn begin_shared_turn(&mut self, count: usize) {
+        let share = (STEPS_MAX / count as u64).max(STEPS_MIN);
+        self.steps_before = self.machine.steps().wrapping_sub(STEPS_MAX - share);
+    }
+
+    /// Returns the rest of this turn, which is always enough for a small read.
+    pub(super) fn read_turn(&self) -> Turn {
+        let used = self.machine.steps().wrapping_sub(self.steps_before);
+        self.machine.turn(STEPS_MAX.saturating_sub(used).max(STEPS_MIN))
     }
 
     /// Whether this turn has done as much work as it may.
@@ -31,16 +44,23 @@ impl Front {
         if pause == Pause::Answers {
             self.outstanding -= connection.queue.len();
         }
-        connection.pause = pause;
-        self.stop(id);
+        if core::mem::replace(&mut connection.pause, pause) == Pause::Not {
+            self.stop(id);
+        }
     }
 
     /// The feed that a paused connection waited for.
     pub(super) fn resume(&mut self, id: u64, now_us: i64) {
+        let was_suspended = self.connections.get(id).is_some_and(|c| !c.suspended.is_empty());
+        if was_suspended && !self.resume_suspended(id, now_us) {
+            return self.stop(id);
+        }
         let Some(connection) = self.connections.get_mut(id) else { return };
         let pause = core::mem::replace(&mut connection.pause, Pause::Not);
         if pause == Pause::Answers {
             self.outstanding += connection.queue.len();
+        }
+        if pause == Pause::Answers || was_suspended {
             self.answer_waiting(id, now_us);
         }
     }

@@ -42,6 +42,7 @@ impl Front {
         self.watches.sweep();
         self.age_transfers();
         self.resume_overdue_waiters();
+        self.machine.prune_history();
         self.end_late_handshakes();
         // While writes are refused no session may end: its client could not have kept it alive
         // through another node either, and the expiry could not be written.

@@ -42,12 +42,21 @@ pub const OUTPUT_BYTES_MAX: usize = 1 << 20;
 /// about a millisecond, in which nobody else is served. A small request with a small answer can ask for
 /// a look at every znode.
 pub const STEPS_MAX: u64 = 100_000;
-/// The same for writes that are applied: some six milliseconds. A batch of usual size is applied in one turn.
-pub const APPLY_STEPS_MAX: usize = 600_000;
 /// Bytes of queued reads at which a connection is no longer read. A thousand typical reads take a tenth of it.
 pub const QUEUED_BYTES_MAX: usize = 1 << 20;
 /// Slots that an empty request queue keeps. A larger allocation is left over from a burst, and is freed.
 pub const QUEUE_SLOTS_KEPT_MAX: usize = 8;
+/// Steps that a read may take even in a turn that is over. Suspending a small read would cost more than finishing it.
+pub const STEPS_MIN: u64 = 500;
+/// Steps of each further turn of a suspended read. Other clients may wait for one at every step of their requests.
+pub const SUSPENDED_STEPS_MAX: u64 = STEPS_MAX / 4;
+/// Old values that are saved for suspended reads may use an eighth of `held_bytes_max`.
+pub const HISTORY_SHARE: usize = 8;
+/// Steps for which writes wait for one connection's reads when that share is used up: about 0.2 s, which is enough to
+/// list a million znodes.
+pub const OVERDUE_STEPS_MAX: u64 = 20_000_000;
+/// Steps of one turn of applying writes: about four milliseconds. A batch of usual size is applied in one turn.
+pub const APPLY_STEPS_MAX: usize = 400_000;
 /// A member that gets no grants keeps a connection for this fraction (1/n) of its session timeout. A client is silent
 /// for a third at most, which leaves it another third to move to a healthy member.
 pub const UNRENEWED_PARTS: i64 = 3;

@@ -74,6 +74,11 @@ pub struct Metrics {
     pub sessions_expired: u64,
     pub sessions_revalidated: u64,
     pub reads_behind_writes: u64,
+    /// Reads that took more than one turn, and those of them that hit a limit.
+    pub reads_suspended: u64,
+    pub reads_aborted: u64,
+    /// Writes that exceeded the size limit of an atomic write.
+    pub writes_too_large: u64,
     /// Batches of the log that were not applied: most of them were sent twice.
     pub batches_skipped: u64,
     /// Runs of this node's batches that were given up, with the connections that waited.

@@ -106,7 +106,14 @@ impl Front {
         }
         self.account(id, pending.xid, pending.op, now_us - pending.start_us, now_us);
         if pending.op == ops::CLOSE_SESSION {
-            self.end(id, Action::Close, "");
+            match self.connections.get_mut(id).filter(|c| !c.suspended.is_empty()) {
+                Some(connection) => {
+                    // It still gets the responses to its earlier reads.
+                    connection.state = State::Leaving;
+                    self.clock.disconnect(connection.session, id);
+                }
+                None => self.end(id, Action::Close, ""),
+            }
         }
         self.answer_waiting(id, now_us);
         Ok(())
@@ -143,7 +150,7 @@ impl Front {
                 }
                 Some(_) => {}
             }
-            if (worked || has_enough(connection))
+            if (worked || has_enough(connection) || !connection.suspended.is_empty())
                 && *may_pause.get_or_insert_with(|| !has_writes(connection))
             {
                 return self.pause(id, Pause::Answers);

@@ -56,7 +56,7 @@ impl Front {
         self.enforce_lease(id);
         self.settle();
         let Some(connection) = self.connections.get_mut(id) else { return Vec::new() };
-        let out = core::mem::take(&mut connection.out);
+        let out = connection.suspended.take_sendable(&mut connection.out);
         if out.len() > self.config.unsent_bytes_max {
             self.end(id, Action::Abort, UNSENT_TOO_MUCH);
             return Vec::new();
@@ -137,6 +137,7 @@ impl Front {
 
     /// Orders the end of a connection. Nothing is written to it after this.
     pub(super) fn end(&mut self, id: u64, action: Action, reason: impl Into<Cow<'static, str>>) {
+        self.cancel_suspended(id);
         let Some(connection) = self.connections.get_mut(id) else { return };
         if connection.state == State::Closed {
             return;

@@ -5,6 +5,7 @@ use super::auth_sets::{authenticate, decode_auth};
 use super::batch::WriteHeader;
 use super::connections::{Answer, LocalRequest, PendingKind, PendingRequest, State};
 use super::handshake::{ConnectRequest, ConnectResponse, is_foreign, passwords_agree};
+use super::local::Header;
 use super::read_only::is_local;
 use super::{Action, Config, Front};
 use crate::auth::AuthId;
@@ -12,9 +13,6 @@ use crate::error::ErrorCode;
 use crate::jute::{Malformed, Reader};
 use crate::machine::{STEPS_PER_PATH, asks_for_ttl};
 use crate::ops;
-
-/// Bytes that are hashed, and copied a few times, in a step of work.
-const HASHED_PER_STEP: usize = 8;
 
 /// Who answers an operation that a client asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -254,8 +252,7 @@ impl Front {
             return self.wait_for_barrier(id, (xid, op), body, now_us);
         }
         if connection.queue.is_empty() {
-            self.run_local(id, xid, op, body);
-            self.account(id, xid, op, 0, now_us);
+            self.run_local(id, Header { xid, op, start_us: now_us }, body, now_us);
         } else {
             let response_bytes =
                 self.machine.estimate_response(op, body, connection.largest_write_bytes);
@@ -333,7 +330,8 @@ impl Front {
         let Some(connection) = self.connections.get_mut(id) else { return };
         let own = own_ids(self.auth_sets.ids(connection.auth), self.config.skip_acl);
         let bytes: usize = own.iter().map(|who| who.id.len()).sum();
-        self.machine.add_steps(own.len() * STEPS_PER_PATH + (bytes + body.len()) / HASHED_PER_STEP);
+        self.machine.meter().charge(own.len() * STEPS_PER_PATH);
+        self.machine.meter().charge_processing(bytes + body.len());
         let mut answer = Answer::error(ErrorCode::OK);
         answer.without_zxid = true;
         let Config { digest_algorithm, super_digest, .. } = &self.config;

@@ -4,7 +4,7 @@
 //! two tables (data and child); here the kinds are bits of one, so that a deletion, which fires in both, finds each
 //! connection once.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::keyed_hash::{KeyedMap, KeyedState};
@@ -71,8 +71,8 @@ pub struct Watches {
     by_conn: KeyedMap<u64, Watching>,
     /// Lost connections, with the paths they still have to be forgotten at.
     leaving: Vec<(u64, BTreeSet<u32>)>,
-    /// Recursive watches in all: while there are none, no ancestor is looked up.
-    recursive_count: usize,
+    /// The number of recursive watches by path length. Hashing every ancestor of a deep path would take quadratic time.
+    recursive_lengths: BTreeMap<usize, usize>,
     data_table_count: usize,
     child_table_count: usize,
     /// Connections, and paths, that are in the data table at all.
@@ -96,7 +96,7 @@ impl Watches {
             by_path: KeyedMap::with_hasher(hash),
             by_conn: KeyedMap::with_hasher(hash),
             leaving: Vec::new(),
-            recursive_count: 0,
+            recursive_lengths: BTreeMap::new(),
             data_table_count: 0,
             child_table_count: 0,
             data_conns: 0,
@@ -204,7 +204,7 @@ impl Watches {
         if let Some(&number) = self.by_path.get(path) {
             self.fire_at(number, (fired, used_up), &may_hear, reached);
         }
-        if self.recursive_count > 0 && event != EventKind::ChildrenChanged {
+        if !self.recursive_lengths.is_empty() && event != EventKind::ChildrenChanged {
             self.fire_at_ancestors(path, &may_hear, reached);
         }
     }
@@ -248,7 +248,9 @@ impl Watches {
                 break;
             }
             rest = if at == 0 { "/" } else { &rest[..at] };
-            if let Some(&number) = self.by_path.get(rest) {
+            if self.recursive_lengths.contains_key(&rest.len())
+                && let Some(&number) = self.by_path.get(rest)
+            {
                 let watchers = &self.paths[number as usize].watchers;
                 let recursive = watchers.iter().filter(|watcher| watcher.kinds & RECURSIVE != 0);
                 let conns = recursive.map(|watcher| watcher.conn);
@@ -362,7 +364,14 @@ impl Watches {
         let recursive = |kinds: u8| usize::from(kinds & RECURSIVE != 0);
         self.data_table_count = self.data_table_count + data(after) - data(before);
         self.child_table_count = self.child_table_count + child(after) - child(before);
-        self.recursive_count = self.recursive_count + recursive(after) - recursive(before);
+        if recursive(before) != recursive(after) {
+            let length = self.paths[number as usize].path.len();
+            let count = self.recursive_lengths.entry(length).or_default();
+            *count = *count + recursive(after) - recursive(before);
+            if *count == 0 {
+                self.recursive_lengths.remove(&length);
+            }
+        }
         self.bytes -= if after == 0 { WATCHER_BYTES } else { 0 };
         let (was, is) = (u32::from(data(before) > 0), u32::from(data(after) > 0));
         let path = &mut self.paths[number as usize];

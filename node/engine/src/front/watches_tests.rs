@@ -114,7 +114,7 @@ fn disconnect_forgets_everything() {
     watches.disconnect(1);
     watches.disconnect(3);
     watches.disconnect(3);
-    assert_eq!((watches.watch_count(), watches.recursive_count), (0, 0));
+    assert_eq!((watches.watch_count(), watches.recursive_lengths.len()), (0, 0));
     assert!(watches.by_path.is_empty());
     assert_eq!(watches.free.len(), watches.paths.len());
 }

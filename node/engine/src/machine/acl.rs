@@ -10,6 +10,8 @@ use std::sync::Arc;
 use crate::auth::AuthId;
 use crate::error::ErrorCode;
 use crate::jute::Writer;
+use crate::meter::Meter;
+use crate::store::{Version, Versions};
 
 use super::acl_index::AclIndex;
 use super::acl_list::{Entries, RawAcl, fix, is_world, matches};
@@ -36,6 +38,8 @@ const LISTS_MAX: usize = 1 << 24;
 const LIST_OVERHEAD_BYTES: usize = 16 + 36;
 /// A list longer than this has an index: reading a few entries takes no longer.
 const INDEXED_BYTES_MIN: usize = 256;
+/// Steps of work for removing a list from the table.
+const SWEEP_STEPS: usize = 50;
 
 #[derive(Debug)]
 struct List {
@@ -71,6 +75,9 @@ pub struct AclTable {
     pub(super) used_bytes: u64,
     /// State size of the lists that lost their last use during the current request.
     pub(super) released_bytes: u64,
+    /// Forgotten lists that pinned versions of the store may still refer to.
+    retired: Versions<u32, List>,
+    pub(super) meter: Meter,
     /// `LISTS_MAX`, or less in a test.
     lists_max: usize,
     /// How often a list was searched for the permissions of a requester.
@@ -88,6 +95,8 @@ impl AclTable {
             lists_bytes: 0,
             used_bytes: 0,
             released_bytes: 0,
+            retired: Versions::default(),
+            meter: Meter::default(),
             lists_max: LISTS_MAX,
             #[cfg(test)]
             looks: core::cell::Cell::default(),
@@ -131,7 +140,10 @@ impl AclTable {
         if encoded == OPEN_BYTES {
             return Ok(OPEN);
         }
-        self.intern(&fix(encoded, auth)?)
+        self.meter.charge(encoded.len() / 2);
+        let fixed = fix(encoded, auth)?;
+        self.meter.charge(fixed.len() / 2);
+        self.intern(&fixed)
     }
 
     /// The id of a list in its wire form. It lives until the next `sweep` unless it is used. That there
@@ -220,18 +232,35 @@ impl AclTable {
         }
     }
 
-    /// Forgets the lists that went out of use, at the start of the next request.
+    /// Forgets all lists that went out of use. No version of the store may be pinned.
     pub fn sweep(&mut self) {
-        while let Some(id) = self.unused.pop() {
-            let Some(slot) = self.lists.get_mut(id as usize) else { continue };
-            if slot.as_ref().is_some_and(|list| list.uses == 0)
-                && let Some(list) = slot.take()
-            {
-                self.ids.remove(&list.encoded);
-                self.lists_bytes -= list.bytes();
-                self.free.push(id);
+        while self.sweep_one(None) {}
+    }
+
+    /// Forgets one list that went out of use. Returns false if none was left.
+    pub fn sweep_one(&mut self, newest_pin: Option<Version>) -> bool {
+        let Some(id) = self.unused.pop() else { return false };
+        self.meter.charge(SWEEP_STEPS);
+        let slot = self.lists.get_mut(id as usize);
+        if let Some(list) = slot.and_then(|slot| slot.take_if(|list| list.uses == 0)) {
+            self.meter.charge_processing(list.encoded.len());
+            self.ids.remove(&list.encoded);
+            self.lists_bytes -= list.bytes();
+            self.free.push(id);
+            if let Some(newest) = newest_pin {
+                self.retired.save(id, newest, list.bytes(), || list);
             }
         }
+        true
+    }
+
+    pub const fn history_bytes(&self) -> usize {
+        self.retired.bytes()
+    }
+
+    /// Frees a bounded number of lists that no reader needs. Returns whether it freed any.
+    pub fn prune_history(&mut self, oldest_pin: Option<Version>) -> bool {
+        self.retired.prune(oldest_pin)
     }
 
     /// Every list but the open one that some znode uses, for a snapshot.
@@ -248,35 +277,37 @@ impl AclTable {
 
     /// The permissions of all these ids together.
     pub fn granted(&self, id: u32, auth: &[AuthId]) -> i32 {
+        self.granted_at(None, id, auth)
+    }
+
+    /// Like `granted`, for the list that had this id at a pinned version.
+    pub fn granted_at(&self, version: Option<Version>, id: u32, auth: &[AuthId]) -> i32 {
         if id == OPEN || auth.iter().any(|who| &*who.scheme == "super") {
             return ALL;
         }
         #[cfg(test)]
         self.looks.set(self.looks.get() + 1);
-        if let Some(index) = self.index(id) {
-            return index.granted(self.encoded(id), auth);
+        let Some(list) = self.list_at(version, id) else { return ALL };
+        if let Some(index) = &list.index {
+            self.meter.charge(4 * index.sizes() + 10 * auth.len());
+            return index.granted(&list.encoded, auth);
         }
-        let entries = Entries::new(self.encoded(id));
+        self.meter.charge(list.encoded.len() / 2 + auth.len());
+        let entries = Entries::new(&list.encoded);
         let own =
             entries.filter(|entry| is_world(entry) || auth.iter().any(|who| matches(who, entry)));
         own.fold(0, |all, entry| all | entry.perms)
     }
 
-    /// What a check costs, in steps of work.
-    pub fn steps(&self, id: u32, auth: &[AuthId]) -> usize {
-        match self.index(id) {
-            Some(index) => 4 * index.sizes() + 10 * auth.len(),
-            None => self.encoded(id).len() / 2,
-        }
-    }
-
-    fn index(&self, id: u32) -> Option<&AclIndex> {
-        self.lists.get(id as usize)?.as_ref()?.index.as_deref()
+    fn list_at(&self, version: Option<Version>, id: u32) -> Option<&List> {
+        let retired = version.and_then(|version| self.retired.get(id, version));
+        retired.or_else(|| self.lists.get(id as usize)?.as_ref())
     }
 
     /// Appends the list for somebody who may see it; without `admin`, digests are blotted out.
-    pub fn put(&self, id: u32, admin: bool, out: &mut Vec<u8>) {
-        let encoded = self.encoded(id);
+    pub fn put(&self, version: Option<Version>, id: u32, admin: bool, out: &mut Vec<u8>) {
+        let encoded = self.list_at(version, id).map_or(OPEN_BYTES, |list| &list.encoded);
+        self.meter.charge_processing(encoded.len());
         if admin {
             out.extend_from_slice(encoded);
             return;
@@ -385,10 +416,10 @@ mod tests {
         let list = encode(&[(31, "digest", "u:secret"), (1, "ip", "::1")]);
         let id = table.intern(&list).unwrap_or(OPEN);
         let mut out = Vec::new();
-        table.put(id, false, &mut out);
+        table.put(None, id, false, &mut out);
         assert_eq!(out, encode(&[(31, "digest", "u:x"), (1, "ip", "::1")]));
         out.clear();
-        table.put(id, true, &mut out);
+        table.put(None, id, true, &mut out);
         assert_eq!(out, encode(&[(31, "digest", "u:secret"), (1, "ip", "::1")]));
     }
 

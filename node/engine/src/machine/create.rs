@@ -113,7 +113,7 @@ impl<'a> Create<'a> {
         let session = context.session?;
         let asked = self.path.ok_or(ErrorCode::MARSHALLING_ERROR)?;
         let (parent_path, _) = path::split(asked)?;
-        let acl = tree.acls.fix_up(self.acl, context.auth)?;
+        let acl = tree.intern_acl(self.acl, context.auth)?;
         let parent = tree.find(parent_path)?;
         let parent_meta = tree.store.meta(parent);
         if !context.allows(&tree.acls, parent_meta.acl, acl::CREATE) {
@@ -138,7 +138,6 @@ impl<'a> Create<'a> {
         if matches!(Kind::of(parent_meta.owner), Kind::Ephemeral(_)) {
             return Err(ErrorCode::NO_CHILDREN_FOR_EPHEMERALS);
         }
-        quota::check_count(tree, path, name)?;
         if context.enforces_quotas {
             let bytes = self.data.map_or(0, <[u8]>::len) as i64;
             if let Err(error) = quota::check(tree, path, 1, bytes) {

@@ -2,7 +2,7 @@
 
 use crate::error::ErrorCode;
 use crate::jute::{Malformed, Reader};
-use crate::store::{Meta, NodeId};
+use crate::store::{Meta, NodeId, SubtreeSize};
 
 use super::acl;
 use super::context::{Context, next_version};
@@ -68,9 +68,23 @@ pub fn remove(
     zxid: i64,
     effects: &mut Effects,
 ) -> Result<(), ErrorCode> {
+    let size = tree.store.leaf_size(id, path.len() as u64);
+    remove_subtree(tree, id, path, size, zxid, effects)
+}
+
+/// Detaches a subtree and records the events of its top. `publish.rs` frees it and generates the other events.
+pub fn remove_subtree(
+    tree: &mut Tree,
+    id: NodeId,
+    path: &str,
+    size: SubtreeSize,
+    zxid: i64,
+    effects: &mut Effects,
+) -> Result<(), ErrorCode> {
     let Meta { acl, owner, .. } = tree.store.meta(id);
     let parent_acl = tree.store.parent(id).map_or(acl::OPEN, |parent| tree.store.meta(parent).acl);
-    tree.delete(id, path, zxid)?;
+    tree.detach(id, path, size, zxid)?;
+    effects.detached.push((effects.events.len(), id));
     let at = effects.add_path(path);
     effects.add_detailed_event(EventKind::Deleted, at, acl, owner);
     effects.add_parent_event(at, parent_acl);

@@ -1,11 +1,11 @@
 //! removeRecursive of ClickHouse Keeper: a znode goes with all that is below it, or nothing goes.
 //!
-//! A subtree may have millions of znodes. So it is first looked at and then deleted a turn's worth at a time; nobody
-//! reads the state in between. Nothing is deleted before all of it may be.
+//! The subtree is first measured and checked, over several turns if necessary, and then detached in one step. The
+//! result does not depend on the order of the traversal.
 
 use crate::error::ErrorCode;
 use crate::jute::{Malformed, Reader};
-use crate::store::NodeId;
+use crate::store::Scan;
 
 use super::acl;
 use super::context::Context;
@@ -13,7 +13,7 @@ use super::delete;
 use super::effects::Effects;
 use super::path;
 use super::tree::Tree;
-use super::work;
+use super::work::Turn;
 
 #[derive(Clone, Copy, Debug)]
 pub struct DeleteSubtree<'a> {
@@ -24,11 +24,10 @@ pub struct DeleteSubtree<'a> {
 
 /// How far one is that takes more than a turn.
 #[derive(Clone, Copy, Debug)]
-pub enum Progress {
-    /// `seen` znodes may go; `next` is looked at next.
-    Look { top: NodeId, next: NodeId, seen: u32 },
-    /// All may go; the next one is at or below `at`.
-    Delete { top: NodeId, at: NodeId },
+pub struct Progress {
+    scan: Scan,
+    /// A permission is missing. The scan continues, because exceeding a limit takes precedence.
+    is_denied: bool,
 }
 
 impl<'a> DeleteSubtree<'a> {
@@ -36,7 +35,7 @@ impl<'a> DeleteSubtree<'a> {
         Ok(Self { path: body.path()?, znodes_max: body.u32()? })
     }
 
-    /// Does as much as is `left` for this turn, and at least one step. Returns whether it is finished. If not,
+    /// Works until the turn is over, and for at least one step. Returns whether it is finished. If not,
     /// `progress` tells where to go on.
     pub fn resume(
         &self,
@@ -44,29 +43,33 @@ impl<'a> DeleteSubtree<'a> {
         context: &Context<'_>,
         effects: &mut Effects,
         progress: &mut Option<Progress>,
-        left: &mut usize,
+        turn: Turn,
     ) -> Result<bool, ErrorCode> {
-        let mut next = match progress.take() {
-            Some(progress) => Some(progress),
-            None => self.begin(tree, context)?,
-        };
-        while let Some(now) = next {
-            next = match now {
-                Progress::Look { top, next, seen } => {
-                    *left = left.saturating_sub(work::ZNODE);
-                    Some(self.look(tree, context, (top, next, seen))?)
-                }
-                Progress::Delete { top, at } => {
-                    *left = left.saturating_sub(work::OPERATION);
-                    delete_leaf(tree, context.zxid, effects, (top, at))?
-                }
-            };
-            if *left == 0 {
-                break;
+        if progress.is_none() {
+            *progress = self.begin(tree, context)?;
+        }
+        let Some(Progress { mut scan, mut is_denied }) = progress.take() else { return Ok(true) };
+        while !scan.is_finished() {
+            // Deleting the znodes one by one would need DELETE on each that has children.
+            if let Some(parent) = scan.step(&tree.store).filter(|znode| znode.num_children > 0) {
+                is_denied |= !context.allows(&tree.acls, parent.meta.acl, acl::DELETE);
+            }
+            // Our limit gives the same error as the client's own, so that it falls back to smaller deletions.
+            effects.too_large = tree.write_size.with_removal(scan.size).check().is_err();
+            if effects.too_large || scan.size.znodes > u64::from(self.znodes_max) {
+                return Err(ErrorCode::NOT_EMPTY);
+            }
+            if tree.is_over(turn) {
+                *progress = Some(Progress { scan, is_denied });
+                return Ok(false);
             }
         }
-        *progress = next;
-        Ok(next.is_none())
+        if is_denied {
+            return Err(ErrorCode::NO_AUTH);
+        }
+        tree.write_size = tree.write_size.with_removal(scan.size);
+        delete::remove_subtree(tree, scan.top, self.path, scan.size, context.zxid, effects)?;
+        Ok(true)
     }
 
     /// `None` if there is nothing to delete, which is no error.
@@ -82,42 +85,6 @@ impl<'a> DeleteSubtree<'a> {
         }
         // As in `delete`: "//a" names nothing.
         let top = tree.child(parent, name).filter(|_| parent_path != "/");
-        Ok(top.map(|top| Progress::Look { top, next: top, seen: 0 }))
+        Ok(top.map(|top| Progress { scan: Scan::new(&tree.store, top), is_denied: false }))
     }
-
-    /// Judges one znode as if a client deleted them one by one: that takes DELETE on each that has children.
-    fn look(
-        &self,
-        tree: &Tree,
-        context: &Context<'_>,
-        (top, id, seen): (NodeId, NodeId, u32),
-    ) -> Result<Progress, ErrorCode> {
-        if seen >= self.znodes_max {
-            return Err(ErrorCode::NOT_EMPTY);
-        }
-        let (store, acls) = (&tree.store, &tree.acls);
-        if store.num_children(id) > 0 && !context.allows(acls, store.meta(id).acl, acl::DELETE) {
-            return Err(ErrorCode::NO_AUTH);
-        }
-        Ok(match store.next_below(top, id) {
-            Some(next) => Progress::Look { top, next, seen: seen + 1 },
-            None => Progress::Delete { top, at: top },
-        })
-    }
-}
-
-/// Deletes the first leaf at or below `at`; `None` when the top is gone.
-fn delete_leaf(
-    tree: &mut Tree,
-    zxid: i64,
-    effects: &mut Effects,
-    (top, mut at): (NodeId, NodeId),
-) -> Result<Option<Progress>, ErrorCode> {
-    while let Some(child) = tree.store.children(at).next() {
-        at = child;
-    }
-    let parent = tree.store.parent(at);
-    let path = tree.path_of(at);
-    delete::remove(tree, at, &path, zxid, effects)?;
-    Ok(parent.filter(|_| at != top).map(|at| Progress::Delete { top, at }))
 }

@@ -6,6 +6,16 @@
 use core::fmt::Write as _;
 
 use crate::error::ErrorCode;
+use crate::store::NodeId;
+
+/// Capacity that a buffer keeps between requests. One large request must not hold memory permanently.
+const KEPT_BYTES_MAX: usize = 64 * 1024;
+
+/// Empties a buffer for reuse, and releases its excess capacity.
+pub(super) fn reset<T>(buffer: &mut Vec<T>) {
+    buffer.clear();
+    buffer.shrink_to(KEPT_BYTES_MAX / size_of::<T>());
+}
 
 /// A change that watches may wait for; the numbers are those of the wire.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,8 +64,13 @@ pub struct Effects {
     pub error: ErrorCode,
     /// The body of the reply; empty if `error` is not OK.
     pub body: Vec<u8>,
-    pub events: Vec<Event>,
-    pub paths: String,
+    /// Incomplete: `Machine::next_event` returns all events.
+    pub(super) events: Vec<Event>,
+    pub(super) paths: String,
+    /// The subtrees to free: the index of the top's `Deleted` event, and the top.
+    pub(super) detached: Vec<(usize, NodeId)>,
+    /// The request exceeded the size limit of an atomic write.
+    pub too_large: bool,
     pub sessions_closed: Vec<i64>,
     pub session_opened: Option<SessionOpened>,
     pub attached: Option<Attached>,
@@ -73,6 +88,8 @@ impl Default for Effects {
             body: Vec::new(),
             events: Vec::new(),
             paths: String::new(),
+            detached: Vec::new(),
+            too_large: false,
             sessions_closed: Vec::new(),
             session_opened: None,
             attached: None,
@@ -80,14 +97,6 @@ impl Default for Effects {
             over_quota: false,
         }
     }
-}
-
-/// A point to go back to when a sub-operation of a multi fails.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Mark {
-    body: usize,
-    events: usize,
-    paths: usize,
 }
 
 impl Effects {
@@ -100,32 +109,28 @@ impl Effects {
     pub fn clear(&mut self) {
         self.zxid = 0;
         self.error = ErrorCode::OK;
-        self.body.clear();
-        self.events.clear();
-        self.paths.clear();
+        reset(&mut self.body);
+        self.forget_events();
         self.sessions_closed.clear();
         self.session_opened = None;
         self.attached = None;
         self.moved = false;
+        self.too_large = false;
         self.over_quota = false;
     }
 
     pub(super) fn fail(&mut self, error: ErrorCode) {
         self.error = error;
         self.moved = error == ErrorCode::SESSION_MOVED;
-        self.body.clear();
-        self.events.clear();
+        reset(&mut self.body);
+        self.forget_events();
+    }
+
+    pub(super) fn forget_events(&mut self) {
+        reset(&mut self.events);
+        reset(&mut self.detached);
         self.paths.clear();
-    }
-
-    pub(super) fn mark(&self) -> Mark {
-        Mark { body: self.body.len(), events: self.events.len(), paths: self.paths.len() }
-    }
-
-    pub(super) fn back_to(&mut self, mark: Mark) {
-        self.body.truncate(mark.body);
-        self.events.truncate(mark.events);
-        self.paths.truncate(mark.paths);
+        self.paths.shrink_to(KEPT_BYTES_MAX);
     }
 
     /// Adds a path to `paths`, for the events that follow, and returns where it is.

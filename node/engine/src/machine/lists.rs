@@ -1,20 +1,22 @@
-//! The lists of ClickHouse Keeper: children of one kind, with what they hold, and all that is below a znode.
+//! The steps of the reads that return lists: children, descendants, and the ephemeral znodes of a session.
 
-use std::collections::BTreeMap;
+use core::ops::Range;
+use std::collections::VecDeque;
 
-use crate::auth::AuthId;
 use crate::error::ErrorCode;
 use crate::jute::{Malformed, Reader, Writer, patch_i32};
 use crate::ops;
 use crate::store::NodeId;
 
-use super::reads::MULTI_READ_BYTES_MAX;
-use super::stat::{self, Kind};
-use super::{Machine, acl, path, work};
+use super::reads::{ReadContext, put_stat};
+use super::stat::Kind;
+use super::work;
 
 /// What a list is to show. The request that asks for it names the path and the watch before this.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[allow(clippy::struct_excessive_bools, reason = "each selects a part of the response")]
 pub struct Listing {
+    pub parent_stat: bool,
     kinds: Kinds,
     pub stats: bool,
     pub data: bool,
@@ -31,7 +33,8 @@ enum Kinds {
 
 impl Listing {
     pub fn read(op: i32, body: &mut Reader<'_>) -> Result<Self, Malformed> {
-        let kinds = match body.u8()? {
+        let is_plain = matches!(op, ops::GET_CHILDREN | ops::GET_CHILDREN2);
+        let kinds = match if is_plain { 0 } else { body.u8()? } {
             0 => Kinds::All,
             1 => Kinds::Persistent,
             2 => Kinds::Ephemeral,
@@ -39,7 +42,7 @@ impl Listing {
         };
         let has_details = op == ops::LIST_WITH_STATS_AND_DATA;
         let (stats, data) = if has_details { (body.bool()?, body.bool()?) } else { (false, false) };
-        Ok(Self { kinds, stats, data, has_details })
+        Ok(Self { parent_stat: op != ops::GET_CHILDREN, kinds, stats, data, has_details })
     }
 
     /// Names tell anybody who may read their parent. Whatever else is told, the kind included, takes READ on the child.
@@ -57,137 +60,213 @@ impl Listing {
     }
 }
 
-impl Machine {
-    /// Names, Stat of the parent; where the request has room for it also the Stats and the data of the children.
-    pub fn list(
+/// Lists children. Each part of the response takes one pass over them.
+#[derive(Debug)]
+pub(super) struct Children {
+    listing: Listing,
+    pass: Pass,
+    next: Option<NodeId>,
+    count: i32,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Pass {
+    Start,
+    Names,
+    Stats,
+    Data,
+}
+
+impl Children {
+    pub const fn new(listing: Listing) -> Self {
+        Self { listing, pass: Pass::Start, next: None, count: 0 }
+    }
+
+    /// Handles one child, or starts the next pass. Returns whether the list is complete.
+    #[inline]
+    pub fn step(
         &mut self,
-        path: &str,
-        listing: Listing,
-        auth: &[AuthId],
+        context: &mut ReadContext<'_>,
         out: &mut Vec<u8>,
-    ) -> Result<(), ErrorCode> {
-        let start = out.len();
-        let children = if listing.needs_permission() {
-            self.put_some_children(path, listing, auth, out)?
+    ) -> Result<bool, ErrorCode> {
+        let Some(id) = self.next else { return self.next_pass(context, out) };
+        let (name, next) = context.store.name_and_next(id);
+        self.next = next;
+        if self.listing.needs_permission() {
+            let child = context.znode(id)?;
+            if !self.listing.takes(child.meta.owner) {
+                return Ok(false);
+            }
+            match self.pass {
+                Pass::Stats => put_stat(&child, out),
+                Pass::Data => out.put_buf(child.data),
+                _ if context.may_read(child.meta.acl) => {}
+                _ => return Err(ErrorCode::NO_AUTH),
+            }
+        }
+        if self.pass == Pass::Names {
+            out.put_buf(Some(name));
+            self.count += 1;
+        }
+        Ok(false)
+    }
+
+    fn next_pass(
+        &mut self,
+        context: &ReadContext<'_>,
+        out: &mut Vec<u8>,
+    ) -> Result<bool, ErrorCode> {
+        let is_cacheable = !self.listing.needs_permission() && context.store.is_current(context.id);
+        let mut cache = context.machine.tree.lists.borrow_mut();
+        match self.pass {
+            Pass::Start => {
+                let Some(names) = cache.get(context.id).filter(|_| is_cacheable) else {
+                    self.start(Pass::Names, true, context, out);
+                    return Ok(false);
+                };
+                out.extend_from_slice(names);
+            }
+            Pass::Names => {
+                patch_i32(out, context.start, self.count);
+                if is_cacheable {
+                    cache.insert(context.id, &out[context.start..]);
+                }
+            }
+            Pass::Stats => {
+                self.start(Pass::Data, self.listing.data, context, out);
+                return Ok(false);
+            }
+            Pass::Data => return Ok(true),
+        }
+        if self.listing.parent_stat {
+            put_stat(&context.znode(context.id)?, out);
+        }
+        if self.listing.has_details {
+            self.start(Pass::Stats, self.listing.stats, context, out);
+        }
+        Ok(!self.listing.has_details)
+    }
+
+    /// Starts a vector of the response. It stays empty unless the client requested it.
+    fn start(
+        &mut self,
+        pass: Pass,
+        is_requested: bool,
+        context: &ReadContext<'_>,
+        out: &mut Vec<u8>,
+    ) {
+        self.pass = pass;
+        self.next = context.store.first_child(context.id).filter(|_| is_requested);
+        out.put_i32(if is_requested { self.count } else { 0 });
+    }
+}
+
+/// Lists the paths below a znode, breadth first. Omits what the client may not read, with everything below it.
+#[derive(Debug)]
+pub(super) struct Descendants {
+    paths_max: u32,
+    count: u32,
+    next: Option<NodeId>,
+    /// The path of the parent of `next`, which is empty for the root.
+    parent_path: Vec<u8>,
+    /// Listed znodes whose children are not listed yet, and where their paths are in the result.
+    parents: VecDeque<(NodeId, Range<u32>)>,
+}
+
+impl Descendants {
+    pub fn new(path: &str, paths_max: u32) -> Self {
+        let parent_path = path.trim_end_matches('/').into();
+        Self { paths_max, count: 0, next: None, parent_path, parents: VecDeque::new() }
+    }
+
+    pub fn memory_bytes(&self) -> usize {
+        self.parent_path.capacity() + self.parents.capacity() * size_of::<(NodeId, Range<u32>)>()
+    }
+
+    /// Handles one znode. Returns whether the list is complete.
+    pub fn step(
+        &mut self,
+        context: &mut ReadContext<'_>,
+        out: &mut Vec<u8>,
+    ) -> Result<bool, ErrorCode> {
+        let start = context.start;
+        if out.len() == start {
+            out.put_i32(0);
+            self.next = context.store.first_child(context.id);
+        } else if let Some(id) = self.next {
+            self.next = context.store.name_and_next(id).1;
+            let znode = context.znode(id)?;
+            if context.may_read(znode.meta.acl) {
+                out.put_i32((self.parent_path.len() + 1 + znode.name.len()) as i32);
+                let from = (out.len() - start) as u32;
+                out.extend_from_slice(&self.parent_path);
+                out.push(b'/');
+                out.extend_from_slice(znode.name);
+                if znode.num_children > 0 {
+                    self.parents.push_back((id, from..(out.len() - start) as u32));
+                }
+                self.count += 1;
+                patch_i32(out, start, self.count as i32);
+            }
         } else {
-            self.get_children(path, auth, out)?;
-            Vec::new()
+            let Some((parent, path)) = self.parents.pop_front() else { return Ok(true) };
+            context.machine.meter().charge_copy(path.len());
+            out[start..][path.start as usize..path.end as usize].clone_into(&mut self.parent_path);
+            self.next = context.store.first_child(parent);
+        }
+        Ok(self.count == self.paths_max)
+    }
+}
+
+/// Lists the ephemeral znodes of the viewer's session whose paths start with a prefix.
+#[derive(Debug)]
+pub(super) struct Ephemerals {
+    prefix: Box<str>,
+    from: NodeId,
+    count: i32,
+}
+
+impl Ephemerals {
+    /// A blank prefix, or "/", matches every path.
+    pub fn new(prefix: &str) -> Self {
+        let prefix = if matches!(prefix.trim(), "" | "/") { "" } else { prefix };
+        Self { prefix: prefix.into(), from: NodeId(0), count: 0 }
+    }
+
+    pub fn memory_bytes(&self) -> usize {
+        self.prefix.len()
+    }
+
+    /// Handles one znode. Returns whether the list is complete.
+    pub fn step(&mut self, context: &ReadContext<'_>, out: &mut Vec<u8>) -> bool {
+        let ReadContext { machine, store, viewer, start, .. } = *context;
+        if out.len() == start {
+            out.put_i32(0);
+        }
+        machine.meter().charge(work::PATH);
+        // A znode that the session owned at the pinned version is either still owned or has changed since.
+        let owned = machine.tree.ephemerals.get(&viewer.session);
+        let owned = owned.and_then(|owned| owned.range(self.from..).next().copied());
+        let Some(id) = owned.into_iter().chain(store.next_changed(self.from)).min() else {
+            patch_i32(out, start, self.count);
+            return true;
         };
-        self.put_stat(self.tree.find(path)?, path, out);
-        if listing.has_details {
-            self.put_details(path, listing, &children, out)?;
-        }
-        self.add_steps((out.len() - start) / work::BYTES);
-        Ok(())
-    }
-
-    /// Writes the names of the children that are asked for, and returns these.
-    fn put_some_children(
-        &self,
-        path: &str,
-        listing: Listing,
-        auth: &[AuthId],
-        out: &mut Vec<u8>,
-    ) -> Result<Vec<NodeId>, ErrorCode> {
-        let parent = self.readable(path, acl::READ, auth)?;
-        let (store, at, mut children) = (&self.tree.store, out.len(), Vec::new());
-        self.add_steps(work::PATH * store.num_children(parent) as usize);
-        let mut may_read = self.readers(auth);
-        out.put_i32(0);
-        for child in store.children(parent) {
-            let meta = store.meta(child);
-            if !listing.takes(meta.owner) {
-                continue;
-            }
-            if !may_read(meta.acl) {
-                return Err(ErrorCode::NO_AUTH);
-            }
-            out.put_buf(Some(store.name_bytes(child)));
-            children.push(child);
-        }
-        patch_i32(out, at, children.len() as i32);
-        Ok(children)
-    }
-
-    /// Two lists as long as that of the names, or empty where they were not asked for.
-    fn put_details(
-        &self,
-        parent: &str,
-        listing: Listing,
-        children: &[NodeId],
-        out: &mut Vec<u8>,
-    ) -> Result<(), ErrorCode> {
-        let data_of = |id: NodeId| {
-            let is_config = parent == path::PROC && self.tree.find(path::CONFIG) == Ok(id);
-            let own = if is_config { self.own_config(path::CONFIG) } else { None };
-            own.or_else(|| self.tree.store.data(id))
-        };
-        let stats = if listing.stats { children } else { &[] };
-        out.put_i32(stats.len() as i32);
-        for &id in stats {
-            let (meta, count) = (self.tree.store.meta(id), self.tree.store.num_children(id));
-            stat::put(&meta, data_of(id).map_or(0, <[u8]>::len), count, out);
-        }
-        let data = if listing.data { children } else { &[] };
-        let start = out.len();
-        out.put_i32(data.len() as i32);
-        for &id in data {
-            out.put_buf(data_of(id));
-            if out.len() - start > MULTI_READ_BYTES_MAX {
-                return Err(ErrorCode::BAD_ARGUMENTS);
-            }
-        }
-        Ok(())
-    }
-
-    /// The paths of all that is below a znode, parents before their children, as many as are wanted. What the client
-    /// may not read is left out, with all below it.
-    pub fn list_recursive(
-        &self,
-        path: &str,
-        paths_max: u32,
-        auth: &[AuthId],
-        out: &mut Vec<u8>,
-    ) -> Result<(), ErrorCode> {
-        let (store, mut may_read) = (&self.tree.store, self.readers(auth));
-        let (start, paths_max) = (out.len(), paths_max as usize);
-        let mut found = vec![self.readable(path, acl::READ, auth)?];
-        out.put_i32(0);
-        let mut parents = 0;
-        'below: while let Some(&parent) = found.get(parents) {
-            parents += 1;
-            self.add_steps(work::PATH * (store.num_children(parent) as usize + 1));
-            for child in store.children(parent) {
-                if !may_read(store.meta(child).acl) {
-                    continue;
-                }
-                if found.len() > paths_max {
-                    break 'below;
-                }
-                found.push(child);
-                let at = out.len();
-                out.put_i32(0);
-                store.push_path(child, out);
+        self.from = NodeId(id.0 + 1);
+        if store
+            .read(id)
+            .is_some_and(|znode| Kind::of(znode.meta.owner) == Kind::Ephemeral(viewer.session))
+        {
+            let at = out.len();
+            out.put_i32(0);
+            store.push_path(id, out);
+            if out[at + 4..].starts_with(self.prefix.as_bytes()) {
                 let length = (out.len() - at - 4) as i32;
                 patch_i32(out, at, length);
-                if out.len() - start > MULTI_READ_BYTES_MAX {
-                    return Err(ErrorCode::BAD_ARGUMENTS);
-                }
+                self.count += 1;
+            } else {
+                out.truncate(at);
             }
         }
-        patch_i32(out, start, found.len() as i32 - 1);
-        Ok(())
-    }
-
-    /// Tells of an ACL whether these ids may read by it. Many znodes share few ACLs, and one may take long to judge.
-    fn readers<'a>(&'a self, auth: &'a [AuthId]) -> impl FnMut(u32) -> bool + 'a {
-        let (acls, mut known) = (&self.tree.acls, BTreeMap::new());
-        move |acl| {
-            acl == acl::OPEN
-                || *known.entry(acl).or_insert_with(|| {
-                    self.add_steps(acls.steps(acl, auth));
-                    acls.allows(acl, acl::READ, auth)
-                })
-        }
+        false
     }
 }

@@ -19,7 +19,8 @@
 //! | `snapshot` | all of it as bytes, and back |
 //! | `successor` | all of it as the beginning of another cluster |
 //! | `state_import` | all of it from the files of another server |
-//! | `work` | how much was worked, for what bounds a turn |
+//! | `work` | the bounds on a turn and on an atomic write |
+//! | `publish` | the events of a write, and freeing what it deleted |
 
 mod acl;
 mod acl_index;
@@ -40,6 +41,7 @@ mod list_cache;
 mod lists;
 mod multi;
 mod path;
+mod publish;
 mod quota;
 mod reads;
 mod sessions;
@@ -75,9 +77,10 @@ pub use create::Create;
 pub use describe::describe;
 pub use effects::{Attached, Effects, Event, EventKind, SessionOpened};
 pub use lists::Listing;
-pub use multi::{put_end, put_header, read_header};
+pub use multi::{put_end, put_error, put_header, read_header};
 pub use path::CONFIG as CONFIG_PATH;
-pub use reads::{MULTI_READ_BYTES_MAX, Zxids};
+pub use publish::Published;
+pub use reads::{Query, Read, ReadRequest, Viewer, Zxids};
 pub use sessions::{CLUSTER_ID_BYTES, ClusterIdentity, SECRET_BYTES, SessionView};
 pub use set::SetAcl;
 pub use snapshot::Damaged;
@@ -86,8 +89,8 @@ pub use state_import::{StateImport, ZnodeHash, no_hash};
 pub use successor::NoSuccessor;
 pub use ttl::asks_for_ttl;
 pub use work::{
-    BYTES as BYTES_PER_STEP, EVENT as STEPS_PER_EVENT, EVENT_SENT as STEPS_PER_EVENT_SENT,
-    PATH as STEPS_PER_PATH,
+    EVENT_SENT as STEPS_PER_EVENT_SENT, PATH as STEPS_PER_PATH, Turn, WRITE_BYTES_MAX,
+    WRITE_ZNODES_MAX,
 };
 
 /// Time does not go back if an entry is behind the one before by up to an hour. Clocks that somebody looks after
@@ -118,6 +121,15 @@ impl fmt::Display for CannotApply {
     }
 }
 
+/// How far the current request is.
+#[derive(Clone, Copy, Debug)]
+enum Phase {
+    Idle,
+    Executing,
+    /// Its result is known. Quota statistics and events may be outstanding.
+    Decided,
+}
+
 pub struct Machine {
     /// Keys the index of the tree, on this node alone.
     seed: u64,
@@ -131,7 +143,9 @@ pub struct Machine {
     /// The rules of the entry under way.
     rules: Rules,
     is_stuck: bool,
-    is_unfinished: bool,
+    phase: Phase,
+    /// The zxid before the current request.
+    zxid_before: i64,
     /// The multi under way, if that takes longer than one turn.
     multi: multi::Multi,
     /// The same of a subtree that is being deleted.
@@ -139,7 +153,7 @@ pub struct Machine {
     /// The data that this node serves for /zookeeper/config. If they are empty, it serves those in the tree.
     config: Vec<u8>,
     round: ttl::Round,
-    work: work::Work,
+    publisher: publish::Publisher,
     writing: Option<snapshot::Writing>,
     reading: Option<snapshot::Reading>,
 }
@@ -158,12 +172,13 @@ impl Machine {
             time_ms: 0,
             rules: Rules::default(),
             is_stuck: false,
-            is_unfinished: false,
+            phase: Phase::Idle,
+            zxid_before: 0,
             multi: multi::Multi::default(),
             subtree: None,
             config: Vec::new(),
             round: ttl::Round::default(),
-            work: work::Work::default(),
+            publisher: publish::Publisher::default(),
             writing: None,
             reading: None,
         }
@@ -232,35 +247,51 @@ impl Machine {
     /// Carries out one request. Every request has an outcome; a client's write takes one zxid, also
     /// when it fails.
     ///
-    /// `left` is how many steps may still be done in this turn, more than 0. Returns whether the request is finished.
-    /// If it is not, call this again with the same arguments, and let nobody read the state before that.
+    /// Returns whether the result is decided. If not, the turn is over: call this again with the same request. If so,
+    /// call `next_event` until the request is finished.
     pub fn apply(
         &mut self,
         request: &Request<'_>,
         auth: &[AuthId],
         effects: &mut Effects,
-        left: &mut usize,
+        turn: Turn,
     ) -> bool {
-        if !core::mem::take(&mut self.is_unfinished) {
+        if matches!(self.phase, Phase::Idle) {
+            while self.tree.acls.sweep_one(self.tree.store.newest_pin()) {
+                if self.is_over(turn) {
+                    return false;
+                }
+            }
             effects.clear();
-            self.tree.acls.sweep();
             self.set_growth_ceiling();
+            self.meter().charge(work::OPERATION);
+            self.meter().charge_copy(request.body.len());
+            self.tree.write_size = work::WriteSize::default();
+            (self.phase, self.zxid_before) = (Phase::Executing, self.zxid);
             if takes_zxid(request.op) {
                 self.zxid = self.zxid.saturating_add(1);
             }
             effects.zxid = self.zxid;
         }
-        match self.dispatch(request, auth, effects, left) {
-            Ok(finished) => self.is_unfinished = !finished,
-            Err(error) => effects.fail(error),
+        if matches!(self.phase, Phase::Executing) {
+            match self.dispatch(request, auth, effects, turn) {
+                Ok(false) => return false,
+                Ok(true) => {}
+                Err(error) => effects.fail(error),
+            }
+            self.phase = Phase::Decided;
         }
-        *left = left.saturating_sub(work::OPERATION);
-        !self.is_unfinished
+        quota::resume(&mut self.tree, turn)
+    }
+
+    /// Returns the zxid of the last request that is finished.
+    pub const fn visible_zxid(&self) -> i64 {
+        if self.is_unfinished() { self.zxid_before } else { self.zxid }
     }
 
     /// A request is carried out in part: what is in the tree now is nothing that anybody may see.
     pub const fn is_unfinished(&self) -> bool {
-        self.is_unfinished
+        !matches!(self.phase, Phase::Idle)
     }
 
     /// Returns whether the request is finished.
@@ -269,7 +300,7 @@ impl Machine {
         request: &Request<'_>,
         auth: &[AuthId],
         effects: &mut Effects,
-        left: &mut usize,
+        turn: Turn,
     ) -> Result<bool, ErrorCode> {
         let owner = (request.origin, request.conn);
         let context = Context {
@@ -290,13 +321,13 @@ impl Machine {
             ops::DELETE => delete::Delete::read(body)?.run(tree, &context, effects)?,
             ops::CHECK_NOT_EXISTS..=ops::TRY_REMOVE if context.speaks_clickhouse => {
                 let operation = multi::Operation::read(request.op, body, true)?;
-                return operation.run(tree, &context, effects, &mut self.subtree, left);
+                return operation.run(tree, &context, effects, &mut self.subtree, turn);
             }
             ops::SET_DATA => set::SetData::read(body)?.run(tree, &context, effects)?,
             ops::SET_ACL => set::SetAcl::read(body)?.run(tree, &context, effects)?,
             ops::MULTI | ops::MULTI_WITHOUT_TTL => {
                 let multi = &mut self.multi;
-                return match multi.resume(tree, request.body, &context, effects, left) {
+                return match multi.resume(tree, request.body, &context, effects, turn) {
                     Ok(finished) => Ok(finished),
                     Err(multi::Failure::Refused(error)) => Err(error),
                     Err(multi::Failure::Stuck) => {
@@ -314,14 +345,8 @@ impl Machine {
             ops::ATTACH_SESSION => {
                 self.sessions.attach(request.session, request.body, owner, effects)?;
             }
-            ops::CLOSE_SESSION => {
-                self.sessions.close(request.session, tree, effects);
-                return sessions::delete_abandoned(tree, self.zxid, effects, left);
-            }
-            ops::EXPIRE_SESSIONS => {
-                self.sessions.expire(request.body, tree, effects)?;
-                return sessions::delete_abandoned(tree, self.zxid, effects, left);
-            }
+            ops::CLOSE_SESSION => self.sessions.close(request.session, effects),
+            ops::EXPIRE_SESSIONS => self.sessions.expire(request.body, effects)?,
             ops::COLLECT => ttl::collect(tree, request.body, self.zxid, self.time_ms, effects)?,
             ops::SET_CAPACITIES => self.capacities = Capacity::decode(body)?,
             ops::BOOTSTRAP => self.sessions.bootstrap(request.body)?,

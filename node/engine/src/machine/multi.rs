@@ -9,10 +9,11 @@ use super::context::Context;
 use super::create::Create;
 use super::delete::Delete;
 use super::delete_subtree::{self, DeleteSubtree};
-use super::effects::{Effects, Mark};
+use super::effects::Effects;
+use super::quota;
 use super::set::{Check, SetData};
 use super::tree::Tree;
-use super::work;
+use super::work::{self, Turn};
 
 /// One operation of a multi.
 #[derive(Clone, Copy, Debug)]
@@ -76,7 +77,7 @@ impl<'a> Operation<'a> {
         context: &Context<'_>,
         effects: &mut Effects,
         subtree: &mut Option<delete_subtree::Progress>,
-        left: &mut usize,
+        turn: Turn,
     ) -> Result<bool, ErrorCode> {
         match self {
             Self::Create(create) => create.run(tree, context, effects),
@@ -87,7 +88,7 @@ impl<'a> Operation<'a> {
             Self::CheckStat(check) => check.run(tree, context),
             Self::TryDelete(delete) => delete.run_if_possible(tree, context, effects),
             Self::DeleteSubtree(delete) => {
-                return delete.resume(tree, context, effects, subtree, left);
+                return delete.resume(tree, context, effects, subtree, turn);
             }
         }
         .map(|()| true)
@@ -120,8 +121,6 @@ pub struct Multi(Option<LastApplied>);
 
 #[derive(Clone, Copy, Debug)]
 struct LastApplied {
-    /// Where its effects begin.
-    start: Mark,
     /// How many operations it has, how many are done, and the bytes of these.
     count: usize,
     done: usize,
@@ -133,7 +132,7 @@ struct LastApplied {
 }
 
 impl Multi {
-    /// Carries out as many operations as are `left` for this turn. Returns whether the multi is finished. That one of
+    /// Carries out operations until the turn is over. Returns whether the multi is finished. That one of
     /// its operations failed is a success: the body of the answer tells.
     pub fn resume(
         &mut self,
@@ -141,19 +140,19 @@ impl Multi {
         body: &[u8],
         context: &Context<'_>,
         effects: &mut Effects,
-        left: &mut usize,
+        turn: Turn,
     ) -> Result<bool, Failure> {
         let mut progress = match self.0.take() {
             Some(progress) => progress,
-            None => begin(tree, body, context, effects)?,
+            None => begin(tree, body, context)?,
         };
         if progress.failed.is_none() {
-            progress.run(tree, body, context, effects, left);
+            progress.run(tree, body, context, effects, turn);
         }
-        let LastApplied { start, count, done, failed, .. } = progress;
+        let LastApplied { count, done, failed, .. } = progress;
         let is_finished = match failed {
-            None => done == count,
-            Some(_) => tree.roll_back(left).map_err(|_| Failure::Stuck)?,
+            None => done == count && quota::resume(tree, turn),
+            Some(_) => tree.roll_back(turn).map_err(|_| Failure::Stuck)?,
         };
         if !is_finished {
             self.0 = Some(progress);
@@ -168,7 +167,8 @@ impl Multi {
                 return Err(Failure::Refused(ErrorCode::SESSION_MOVED));
             }
             Some(error) => {
-                effects.back_to(start);
+                effects.body.clear();
+                effects.forget_events();
                 put_errors(done, error, count, &mut effects.body);
             }
         }
@@ -176,17 +176,12 @@ impl Multi {
     }
 }
 
-fn begin(
-    tree: &mut Tree,
-    body: &[u8],
-    context: &Context<'_>,
-    effects: &Effects,
-) -> Result<LastApplied, Failure> {
+fn begin(tree: &mut Tree, body: &[u8], context: &Context<'_>) -> Result<LastApplied, Failure> {
     let count = count_operations(body, context.speaks_clickhouse)
         .map_err(|_| Failure::Refused(ErrorCode::MARSHALLING_ERROR))?;
     tree.begin();
-    let start = effects.mark();
-    Ok(LastApplied { start, count, done: 0, done_bytes: 0, subtree: None, failed: None })
+    tree.store.meter().charge_processing(body.len());
+    Ok(LastApplied { count, done: 0, done_bytes: 0, subtree: None, failed: None })
 }
 
 impl LastApplied {
@@ -196,22 +191,27 @@ impl LastApplied {
         body: &[u8],
         context: &Context<'_>,
         effects: &mut Effects,
-        left: &mut usize,
+        turn: Turn,
     ) {
         let mut reader = Reader::new(body.get(self.done_bytes..).unwrap_or_default());
-        while self.done < self.count && *left > 0 {
-            *left = left.saturating_sub(work::OPERATION);
+        while self.done < self.count && quota::resume(tree, turn) && !tree.is_over(turn) {
+            if let Err(error) = tree.write_size.check() {
+                (self.failed, effects.too_large) = (Some(error), true);
+                return;
+            }
             let before = reader;
             let outcome = match next_operation(&mut reader, context.speaks_clickhouse) {
                 Ok(Some(operation)) => {
                     if self.subtree.is_none() {
                         put_header(operation.result_op(), false, 0, &mut effects.body);
                     }
-                    operation.run(tree, context, effects, &mut self.subtree, left)
+                    operation.run(tree, context, effects, &mut self.subtree, turn)
                 }
                 // All of them were read before the first one was carried out.
                 Ok(None) | Err(Malformed) => Err(ErrorCode::MARSHALLING_ERROR),
             };
+            tree.store.meter().charge(work::OPERATION);
+            tree.store.meter().charge_processing(before.rest().len() - reader.rest().len());
             match outcome {
                 Ok(true) => self.done += 1,
                 Ok(false) => reader = before,

@@ -5,13 +5,15 @@
 //! whose version and times stay, as in ZooKeeper. A quota counts its whole subtree; before feature level 3 it
 //! counted, as ZooKeeper's does, only what no other quota in there did.
 
-use std::collections::BTreeSet;
+use core::ops::Bound;
+use std::collections::BTreeMap;
 
 use crate::error::ErrorCode;
-use crate::store::{NodeId, Store};
+use crate::store::{NodeId, Scan, Store, SubtreeSize};
 
 use super::path;
 use super::tree::Tree;
+use super::work::{self, Turn};
 
 pub const LIMITS: &str = "zookeeper_limits";
 pub const STATS: &str = "zookeeper_stats";
@@ -19,9 +21,6 @@ const UNLIMITED: i64 = -1;
 /// Longer limits or statistics are as good as unreadable: they are read with every write below them, and
 /// those that can be read have less than a hundred bytes.
 const DATA_BYTES_MAX: usize = 1024;
-/// When one entry has counted so many znodes for new statistics, it refuses further ones. That is some milliseconds
-/// of work, and a multi of a megabyte could ask for thousands of counts. One subtree is counted however large it is.
-const COUNTED_MAX: u64 = 100_000;
 /// Quotas that count one znode; of more the nearest ones do. Each costs every write below it some microseconds, and
 /// one client can make any number of them.
 const AROUND_MAX: usize = 16;
@@ -34,19 +33,29 @@ pub(super) const fn state_bytes(path: &str) -> u64 {
 /// The paths that have a quota.
 #[derive(Debug, Default)]
 pub(super) struct Quotas {
-    paths: BTreeSet<Box<str>>,
+    /// With the number of `zookeeper_limits` znodes for each: a detached one and its replacement can coexist.
+    paths: BTreeMap<Box<str>, u32>,
     /// State size of `paths`.
     pub state_bytes: u64,
-    /// Znodes counted for new statistics in the entry under way.
-    counted: u64,
-    /// Whether quotas also count what is below another quota in their subtree, in that entry.
+    /// Work that the last operation left for `resume`.
+    pending: Option<Pending>,
+    /// Changes are not counted while this is set.
+    pub is_paused: bool,
+    /// Whether quotas also count what is below another quota in their subtree, in the current entry.
     counts_nested: bool,
+}
+
+#[derive(Debug)]
+enum Pending {
+    /// Measure the subtree of a new quota.
+    Count { subject: Box<str>, scan: Scan },
+    /// Reset the statistics of the quotas in a removed subtree: those that start with `prefix` and follow `after`.
+    Reset { prefix: Box<str>, after: Box<str> },
 }
 
 impl Quotas {
     /// Another entry.
     pub const fn begin_entry(&mut self, counts_nested: bool) {
-        self.counted = 0;
         self.counts_nested = counts_nested;
     }
 
@@ -58,22 +67,22 @@ impl Quotas {
         self.paths.len()
     }
 
-    /// A znode named `zookeeper_limits` came to be.
-    pub fn add(&mut self, store: &Store, limits: NodeId) {
-        if let Some(path) = limited_path(store, limits) {
-            let bytes = state_bytes(&path);
-            if self.paths.insert(path) {
-                self.state_bytes += bytes;
-            }
+    /// Registers a new znode, if it holds the limits of a quota.
+    pub fn add(&mut self, path: &str) {
+        if let Some(subject) = subject_of(path, LIMITS) {
+            *self.paths.entry(subject.into()).or_default() += 1;
+            self.state_bytes += state_bytes(subject);
         }
     }
 
-    /// It is about to go.
-    pub fn remove(&mut self, store: &Store, limits: NodeId) {
-        if let Some(path) = limited_path(store, limits)
-            && self.paths.remove(&path)
-        {
-            self.state_bytes -= state_bytes(&path);
+    /// Reverses `add`.
+    pub fn remove(&mut self, path: &str) {
+        let Some(subject) = subject_of(path, LIMITS) else { return };
+        let Some(count) = self.paths.get_mut(subject) else { return };
+        *count -= 1;
+        self.state_bytes -= state_bytes(subject);
+        if *count == 0 {
+            self.paths.remove(subject);
         }
     }
 
@@ -82,36 +91,34 @@ impl Quotas {
         let most = if self.counts_nested { AROUND_MAX } else { 1 };
         let (mut around, mut at) = (Vec::new(), path);
         while !at.is_empty() && around.len() < most {
-            if self.paths.contains(at) {
+            // Any quota above `at` is also a prefix of the closest preceding key. Skipping to their common prefix
+            // avoids a search for every level of a deep path.
+            let mut before = self.paths.range::<str, _>((Bound::Unbounded, Bound::Included(at)));
+            let Some((closest, _)) = before.next_back() else { break };
+            if **closest == *at {
                 around.push(at);
             }
-            at = at.rsplit_once('/').map_or("", |(parent, _)| parent);
+            let common = closest.bytes().zip(at.bytes()).take_while(|(a, b)| a == b).count();
+            let slash = at.bytes().take(common + 1).rposition(|byte| byte == b'/');
+            at = at.get(..slash.unwrap_or(0)).unwrap_or_default();
         }
         around
     }
 }
 
-/// `/a/b` for the znode `/zookeeper/quota/a/b/zookeeper_limits`.
-fn limited_path(store: &Store, limits: NodeId) -> Option<Box<str>> {
-    let mut bytes = Vec::new();
-    store.push_path(limits, &mut bytes);
-    let text = core::str::from_utf8(&bytes).ok()?;
-    quoted_path(text.rsplit_once('/')?.0).map(Into::into)
+/// Returns `/a/b` for the path `/zookeeper/quota/a/b/<name>`.
+fn subject_of<'a>(path: &'a str, name: &str) -> Option<&'a str> {
+    quoted_path(path.strip_suffix(name)?.strip_suffix('/')?)
+}
+
+/// Returns whether the znode at `path` holds the limits or the statistics of a quota.
+pub(super) fn is_definition(path: &str) -> bool {
+    subject_of(path, LIMITS).or_else(|| subject_of(path, STATS)).is_some()
 }
 
 /// The path that a znode under `/zookeeper/quota` stands for.
 fn quoted_path(quota_path: &str) -> Option<&str> {
     quota_path.strip_prefix(path::QUOTA).filter(|rest| rest.starts_with('/'))
-}
-
-/// Refuses new statistics when this entry has counted enough. It is the same for all members, as the same
-/// entries have counted the same.
-pub(super) fn check_count(tree: &Tree, path: &str, name: &str) -> Result<(), ErrorCode> {
-    let is_due = begins_count(&tree.quotas, name) && path.starts_with(path::QUOTA);
-    if is_due && tree.quotas.counted >= COUNTED_MAX {
-        return Err(ErrorCode::SYSTEM_ERROR);
-    }
-    Ok(())
 }
 
 /// Whether creating a znode of this name counts the subtree. New limits do so too: without limits the statistics were
@@ -123,34 +130,83 @@ fn begins_count(quotas: &Quotas, name: &str) -> bool {
 /// A znode was created.
 pub(super) fn on_create(tree: &mut Tree, path: &str, name: &str, bytes: i64) {
     if begins_count(&tree.quotas, name)
-        && let Some((parent, _)) = path.rsplit_once('/')
-        && let Some(subject) = quoted_path(parent)
+        && let Some(subject) = subject_of(path, name)
+        && tree.find(&stats_path(subject)).is_ok()
     {
-        let stats_path = [parent, "/", STATS].concat();
-        if let Ok(stats) = tree.find(&stats_path) {
-            let (count, bytes) = measure(&tree.store, subject);
-            tree.quotas.counted = tree.quotas.counted.saturating_add(count as u64);
-            rewrite(tree, stats, &stats_path, count, bytes);
+        match tree.store.lookup(subject).map(|top| Scan::new(&tree.store, top)) {
+            Some(scan) => {
+                tree.quotas.pending = Some(Pending::Count { subject: subject.into(), scan });
+            }
+            None => set_stats(tree, subject, (0, 0)),
         }
     }
     add(tree, path, 1, bytes);
 }
 
+/// Updates the quotas after a subtree was detached.
+pub(super) fn on_detach(tree: &mut Tree, path: &str, size: SubtreeSize) {
+    tree.quotas.remove(path);
+    if !tree.quotas.is_paused {
+        add(tree, path, -(size.znodes as i64), -(size.data_bytes as i64));
+    }
+    if size.znodes > 1 {
+        let prefix: Box<str> = [path, "/"].concat().into();
+        tree.quotas.pending = Some(Pending::Reset { after: prefix.clone(), prefix });
+    }
+}
+
+/// Continues the work that the last operation left, until the turn is over. Returns whether it is finished. No other
+/// operation may run before that.
+pub(super) fn resume(tree: &mut Tree, turn: Turn) -> bool {
+    while tree.quotas.pending.is_some() && !tree.is_over(turn) {
+        tree.quotas.pending = tree.quotas.pending.take().and_then(|pending| step(tree, pending));
+    }
+    tree.quotas.pending.is_none()
+}
+
+fn step(tree: &mut Tree, mut pending: Pending) -> Option<Pending> {
+    match &mut pending {
+        Pending::Count { subject, scan } if scan.is_finished() => {
+            tree.write_size.znodes += scan.size.znodes;
+            set_stats(tree, subject, (scan.size.znodes as i64, scan.size.data_bytes as i64));
+            return None;
+        }
+        Pending::Count { scan, .. } => {
+            scan.step(&tree.store);
+        }
+        Pending::Reset { prefix, after } => {
+            let range = (Bound::Excluded(&**after), Bound::Unbounded);
+            let next = tree.quotas.paths.range::<str, _>(range).next();
+            after.clone_from(next.filter(|(subject, _)| subject.starts_with(&**prefix))?.0);
+            tree.write_size.znodes += 1;
+            set_stats(tree, after, (0, 0));
+        }
+    }
+    Some(pending)
+}
+
 /// Counts for all quotas anew, in a tree whose statistics are those of another server.
 pub(super) fn count_all(tree: &mut Tree) {
-    for subject in tree.quotas.paths.clone() {
-        let stats_path = [path::QUOTA, &subject, "/", STATS].concat();
-        if let Ok(stats) = tree.find(&stats_path) {
-            let (count, bytes) = measure(&tree.store, &subject);
-            rewrite(tree, stats, &stats_path, count, bytes);
-        }
+    for subject in tree.quotas.paths.clone().into_keys() {
+        set_stats(tree, &subject, measure(&tree.store, &subject));
+    }
+}
+
+fn stats_path(subject: &str) -> String {
+    [path::QUOTA, subject, "/", STATS].concat()
+}
+
+fn set_stats(tree: &mut Tree, subject: &str, (count, bytes): (i64, i64)) {
+    let path = stats_path(subject);
+    if let Ok(stats) = tree.find(&path) {
+        rewrite(tree, stats, &path, count, bytes);
     }
 }
 
 /// Adds to the statistics of the quotas that `path` falls under.
 pub(super) fn add(tree: &mut Tree, path: &str, count: i64, bytes: i64) {
     for subject in tree.quotas.around(path) {
-        let stats_path = [path::QUOTA, subject, "/", STATS].concat();
+        let stats_path = stats_path(subject);
         let Ok(stats) = tree.find(&stats_path) else { continue };
         let (old_count, old_bytes) = parse(tree.store.data(stats).unwrap_or_default());
         let (count, bytes) = (old_count.saturating_add(count), old_bytes.saturating_add(bytes));
@@ -183,6 +239,7 @@ pub(super) fn check(tree: &Tree, path: &str, count: i64, bytes: i64) -> Result<(
 /// better than a write that is refused for it.
 fn rewrite(tree: &mut Tree, stats: NodeId, path: &str, count: i64, bytes: i64) {
     let meta = tree.store.meta(stats);
+    tree.store.meter().charge(work::OPERATION);
     let text = format!("count={count},bytes={bytes}");
     let _ = tree.write(stats, path, Some(text.as_bytes()), &meta);
 }
@@ -215,14 +272,12 @@ fn parse_number(data: &[u8], wanted: &str) -> i64 {
 
 /// Znodes and bytes of a subtree, itself included.
 pub(super) fn measure(store: &Store, path: &str) -> (i64, i64) {
-    let (mut count, mut bytes) = (0, 0);
-    let mut open: Vec<NodeId> = store.lookup(path).into_iter().collect();
-    while let Some(id) = open.pop() {
-        count += 1;
-        bytes += store.data(id).map_or(0, <[u8]>::len) as i64;
-        open.extend(store.children(id));
+    let Some(top) = store.lookup(path) else { return (0, 0) };
+    let mut scan = Scan::new(store, top);
+    while !scan.is_finished() {
+        scan.step(store);
     }
-    (count, bytes)
+    (scan.size.znodes as i64, scan.size.data_bytes as i64)
 }
 
 #[cfg(test)]
@@ -246,14 +301,15 @@ mod tests {
 
     #[test]
     fn quotas_around_a_path_are_found() {
-        let mut quotas = Quotas { paths: ["/a".into(), "/a/b".into()].into(), ..Quotas::default() };
+        let mut quotas =
+            Quotas { paths: [("/a".into(), 1), ("/a/b".into(), 1)].into(), ..Quotas::default() };
         assert_eq!(quotas.around("/a/b/c"), ["/a/b"], "the nearest alone");
         quotas.begin_entry(true);
         assert_eq!(quotas.around("/a/b/c"), ["/a/b", "/a"]);
         assert_eq!(quotas.around("/a/bc"), ["/a"]);
         assert!(quotas.around("/b").is_empty() && quotas.around("/").is_empty());
         let deep = "/x".repeat(AROUND_MAX + 5);
-        quotas.paths = (1..=AROUND_MAX + 5).map(|depth| deep[..2 * depth].into()).collect();
+        quotas.paths = (1..=AROUND_MAX + 5).map(|depth| (deep[..2 * depth].into(), 1)).collect();
         assert_eq!(quotas.around(&deep).len(), AROUND_MAX);
     }
 }

@@ -1,22 +1,178 @@
-//! The reads. Each appends the body of its reply, or answers why not and appends nothing.
-
-use std::collections::BTreeSet;
+//! The reads. Each is a sequence of short steps, so that it can be suspended after any of them.
+//!
+//! `begin_read` finds the znode and checks the permission. `resume_read` is the only loop: it runs steps until the
+//! turn is over, and charges for their output. A step handles one znode, and sees the store through a `StoreView`.
 
 use crate::auth::AuthId;
 use crate::error::ErrorCode;
-use crate::jute::{Reader, Writer, patch_i32};
+use crate::jute::{Malformed, Reader, Writer};
 use crate::ops;
-use crate::store::{NodeId, ROOT, Store};
+use crate::store::{NodeId, ROOT, Step, StoreView, Version, Znode};
 
-use super::acl;
-use super::multi;
-use super::stat;
-use super::{Machine, path, work};
+use super::lists::{Children, Descendants, Ephemerals, Listing};
+use super::work::{self, Turn};
+use super::{Machine, acl, path, stat};
 
-/// Bytes of results after which a multiRead asks for no more: an answer is made at once and in one piece,
-/// and a request of 16 bytes may ask for a megabyte. Java's clients take 1 MiB of an answer unless they
-/// are told otherwise.
-pub const MULTI_READ_BYTES_MAX: usize = 16 << 20;
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Query {
+    Exists,
+    Data,
+    Acl,
+    Children(Listing),
+    DescendantCount,
+    Descendants {
+        paths_max: u32,
+    },
+    /// The path of the request is a prefix.
+    Ephemerals,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct ReadRequest<'a> {
+    pub query: Query,
+    pub path: &'a str,
+    pub watch: bool,
+}
+
+impl<'a> ReadRequest<'a> {
+    /// Decodes the body of a read. Fails if the body is malformed or `op` does not read the tree.
+    #[inline]
+    pub fn decode(op: i32, body: &mut Reader<'a>) -> Result<Self, Malformed> {
+        let path = if op == ops::GET_EPHEMERALS { body.string()? } else { body.path()? };
+        let (watch, query) = match op {
+            ops::EXISTS => (body.bool()?, Query::Exists),
+            ops::GET_DATA => (body.bool()?, Query::Data),
+            ops::GET_CHILDREN
+            | ops::GET_CHILDREN2
+            | ops::FILTERED_LIST
+            | ops::LIST_WITH_STATS_AND_DATA => {
+                (body.bool()?, Query::Children(Listing::read(op, body)?))
+            }
+            ops::GET_ACL => (false, Query::Acl),
+            ops::GET_ALL_CHILDREN_NUMBER => (false, Query::DescendantCount),
+            ops::LIST_RECURSIVE => (false, Query::Descendants { paths_max: body.u32()? }),
+            ops::GET_EPHEMERALS => (false, Query::Ephemerals),
+            _ => return Err(Malformed),
+        };
+        Ok(Self { query, path, watch })
+    }
+}
+
+/// The client that reads, and the version that it sees (`None` for the current state).
+#[derive(Clone, Copy, Debug)]
+pub struct Viewer<'a> {
+    pub auth: &'a [AuthId],
+    pub session: i64,
+    pub version: Option<Version>,
+}
+
+/// A read in progress.
+#[derive(Debug)]
+pub struct Read {
+    id: NodeId,
+    cursor: Cursor,
+    /// The id of /zookeeper/config, if the result may include its data or its Stat.
+    config: Option<NodeId>,
+    /// Bytes of the result so far.
+    written: usize,
+}
+
+#[derive(Debug)]
+enum Cursor {
+    Stat,
+    Data,
+    Acl,
+    Count { last: Step, count: u64 },
+    Children(Children),
+    Descendants(Box<Descendants>),
+    Ephemerals(Box<Ephemerals>),
+}
+
+impl Read {
+    /// Returns the heap memory held in addition to the result.
+    pub fn memory_bytes(&self) -> usize {
+        match &self.cursor {
+            Cursor::Descendants(descendants) => descendants.memory_bytes(),
+            Cursor::Ephemerals(ephemerals) => ephemerals.memory_bytes(),
+            _ => 0,
+        }
+    }
+}
+
+/// What a step of a read works with.
+pub(super) struct ReadContext<'a> {
+    pub machine: &'a Machine,
+    pub store: StoreView<'a>,
+    pub viewer: Viewer<'a>,
+    /// The znode that the request names.
+    pub id: NodeId,
+    /// Where the result starts in the output.
+    pub start: usize,
+    config: Option<NodeId>,
+    /// The last ACL that allowed reading. Siblings usually share one.
+    readable_acl: u32,
+}
+
+impl<'a> ReadContext<'a> {
+    #[inline]
+    pub fn znode(&self, id: NodeId) -> Result<Znode<'a>, ErrorCode> {
+        let mut znode = self.store.read(id).ok_or(ErrorCode::SYSTEM_ERROR)?;
+        if self.config == Some(id) {
+            znode.data = self.machine.own_config(path::CONFIG).or(znode.data);
+        }
+        Ok(znode)
+    }
+
+    pub fn may_read(&mut self, list: u32) -> bool {
+        let is_allowed =
+            list == self.readable_acl || self.machine.allows(self.viewer, list, acl::READ);
+        if is_allowed {
+            self.readable_acl = list;
+        }
+        is_allowed
+    }
+}
+
+pub(super) fn put_stat(znode: &Znode<'_>, out: &mut Vec<u8>) {
+    stat::put(&znode.meta, znode.data.map_or(0, <[u8]>::len), znode.num_children, out);
+}
+
+impl Cursor {
+    /// Takes one step. Returns whether the read is finished.
+    #[inline]
+    fn step(
+        &mut self,
+        context: &mut ReadContext<'_>,
+        out: &mut Vec<u8>,
+    ) -> Result<bool, ErrorCode> {
+        match self {
+            Self::Stat => put_stat(&context.znode(context.id)?, out),
+            Self::Data => {
+                let znode = context.znode(context.id)?;
+                out.put_buf(znode.data);
+                put_stat(&znode, out);
+            }
+            Self::Acl => {
+                let (znode, viewer) = (context.znode(context.id)?, context.viewer);
+                let is_admin = context.machine.allows(viewer, znode.meta.acl, acl::ADMIN);
+                context.machine.tree.acls.put(viewer.version, znode.meta.acl, is_admin, out);
+                put_stat(&znode, out);
+            }
+            Self::Count { last, count } => {
+                if let Some(step) = context.store.next_step(context.id, *last) {
+                    *count += u64::from(matches!(step, Step::Enter(_)));
+                    *last = step;
+                    return Ok(false);
+                }
+                out.put_i32(i32::try_from(*count).unwrap_or(i32::MAX));
+            }
+            Self::Children(children) => return children.step(context, out),
+            Self::Descendants(descendants) => return descendants.step(context, out),
+            Self::Ephemerals(ephemerals) => return Ok(ephemerals.step(context, out)),
+        }
+        Ok(true)
+    }
+}
 
 /// What setWatches compares with the zxid that a client saw last.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,155 +184,94 @@ pub struct Zxids {
 }
 
 impl Machine {
-    pub fn exists(&self, path: &str, auth: &[AuthId], out: &mut Vec<u8>) -> Result<(), ErrorCode> {
-        if path.as_bytes().contains(&0) {
-            return Err(ErrorCode::BAD_ARGUMENTS);
-        }
-        let id = self.readable(path, acl::READ, auth)?;
-        self.put_stat(id, path, out);
-        Ok(())
-    }
-
-    pub fn get_data(
+    /// Starts a read. Fails if the znode does not exist or the viewer may not read it.
+    #[inline]
+    pub fn begin_read(
         &self,
-        path: &str,
-        auth: &[AuthId],
-        out: &mut Vec<u8>,
-    ) -> Result<(), ErrorCode> {
-        let id = self.readable(path, acl::READ, auth)?;
-        if let Some(znode) = self.tree.store.read(id) {
-            let data = self.own_config(path).or(znode.data);
-            out.put_buf(data);
-            stat::put(&znode.meta, data.map_or(0, <[u8]>::len), znode.num_children, out);
-        }
-        Ok(())
-    }
-
-    pub fn get_acl(&self, path: &str, auth: &[AuthId], out: &mut Vec<u8>) -> Result<(), ErrorCode> {
-        let id = self.readable(path, acl::READ | acl::ADMIN, auth)?;
-        let list = self.tree.store.meta(id).acl;
-        let is_admin = self.tree.acls.allows(list, acl::ADMIN, auth);
-        self.tree.acls.put(list, is_admin, out);
-        self.put_stat(id, path, out);
-        Ok(())
-    }
-
-    pub fn get_children(
-        &mut self,
-        path: &str,
-        auth: &[AuthId],
-        out: &mut Vec<u8>,
-    ) -> Result<(), ErrorCode> {
-        let id = self.readable(path, acl::READ, auth)?;
-        if let Some(list) = self.tree.lists.get(id) {
-            out.extend_from_slice(list);
-            return Ok(());
-        }
-        let start = out.len();
-        put_children(&self.tree.store, id, out);
-        self.tree.lists.insert(id, out.get(start..).unwrap_or_default());
-        Ok(())
-    }
-
-    pub fn get_children2(
-        &mut self,
-        path: &str,
-        auth: &[AuthId],
-        out: &mut Vec<u8>,
-    ) -> Result<(), ErrorCode> {
-        self.get_children(path, auth, out)?;
-        let id = self.tree.find(path)?;
-        self.put_stat(id, path, out);
-        Ok(())
-    }
-
-    pub fn all_children_number(
-        &self,
-        path: &str,
-        auth: &[AuthId],
-        out: &mut Vec<u8>,
-    ) -> Result<(), ErrorCode> {
-        let id = self.readable(path, acl::READ, auth)?;
-        let store = &self.tree.store;
-        // Of the root the answer is known; any other subtree is walked.
-        let count = if id == ROOT {
-            store.node_count().saturating_sub(1)
-        } else {
-            let count = store.descendants_count(id);
-            self.add_steps(work::ZNODE.saturating_mul(count as usize));
-            count
+        request: ReadRequest<'_>,
+        viewer: Viewer<'_>,
+    ) -> Result<Read, ErrorCode> {
+        let ReadRequest { query, path, .. } = request;
+        self.meter().charge(work::PATH);
+        self.meter().charge_processing(path.len());
+        let id = match query {
+            Query::Exists if path.as_bytes().contains(&0) => return Err(ErrorCode::BAD_ARGUMENTS),
+            Query::Ephemerals => ROOT,
+            Query::Acl => self.readable(path, acl::READ | acl::ADMIN, viewer)?,
+            _ => self.readable(path, acl::READ, viewer)?,
         };
-        out.put_i32(i32::try_from(count).unwrap_or(i32::MAX));
-        Ok(())
-    }
-
-    /// The ephemeral znodes of a session whose path begins with `prefix`; a blank one, or "/", takes all.
-    pub fn get_ephemerals(&self, session: i64, prefix: &str, out: &mut Vec<u8>) {
-        let prefix = if matches!(prefix.trim(), "" | "/") { "" } else { prefix };
-        let owned = self.tree.ephemerals.get(&session);
-        let (start, mut count) = (out.len(), 0);
-        out.put_i32(count);
-        for &id in owned.into_iter().flatten() {
-            let at = out.len();
-            out.put_i32(0);
-            self.tree.store.push_path(id, out);
-            let path = out.get(at + 4..).unwrap_or_default();
-            if path.starts_with(prefix.as_bytes()) {
-                let length = path.len() as i32;
-                patch_i32(out, at, length);
-                count += 1;
-            } else {
-                out.truncate(at);
+        let cursor = match query {
+            Query::Exists => Cursor::Stat,
+            Query::Data => Cursor::Data,
+            Query::Acl => Cursor::Acl,
+            Query::DescendantCount if id == ROOT && viewer.version.is_none() => {
+                Cursor::Count { last: Step::Leave(id.0), count: self.node_count() - 1 }
             }
-        }
-        patch_i32(out, start, count);
-        self.add_steps(work::PATH * owned.map_or(0, BTreeSet::len));
+            Query::DescendantCount => Cursor::Count { last: Step::Enter(id.0), count: 0 },
+            Query::Children(listing) => Cursor::Children(Children::new(listing)),
+            Query::Descendants { paths_max } => {
+                Cursor::Descendants(Descendants::new(path, paths_max).into())
+            }
+            Query::Ephemerals => Cursor::Ephemerals(Ephemerals::new(path).into()),
+        };
+        let config = match path {
+            path::CONFIG | path::PROC => self.tree.find(path::CONFIG).ok(),
+            _ => None,
+        };
+        Ok(Read { id, cursor, config, written: 0 })
     }
 
-    /// multiRead: results and errors side by side. Only a request that is not one fails as a whole, or
-    /// one that asks for too much.
-    pub fn multi_read(
-        &mut self,
-        body: Reader<'_>,
-        auth: &[AuthId],
+    /// Appends to the result of a read until the turn is over. Returns whether the read is finished.
+    ///
+    /// `out` must end with the result so far. To continue after the state has changed, the viewer needs a version that
+    /// was pinned before the change. After an error, the caller must discard the partial result.
+    #[inline]
+    pub fn resume_read(
+        &self,
+        read: &mut Read,
+        viewer: Viewer<'_>,
+        turn: Turn,
         out: &mut Vec<u8>,
-    ) -> Result<(), ErrorCode> {
-        let start = out.len();
-        let result = self.multi_read_all(body, auth, out);
-        self.add_steps((out.len() - start) / work::BYTES);
-        if result.is_err() {
-            out.truncate(start);
+    ) -> Result<bool, ErrorCode> {
+        let mut context = ReadContext {
+            machine: self,
+            store: self.tree.store.at(viewer.version),
+            viewer,
+            id: read.id,
+            start: out.len() - read.written,
+            config: read.config,
+            readable_acl: acl::OPEN,
+        };
+        let mut is_finished = false;
+        while !is_finished && !self.is_over(turn) {
+            let before = out.len();
+            is_finished = read.cursor.step(&mut context, out)?;
+            self.meter().charge(1);
+            self.meter().charge_copy(2 * (out.len() - before));
         }
-        result
+        read.written = out.len() - context.start;
+        Ok(is_finished)
     }
 
-    fn multi_read_all(
-        &mut self,
-        mut body: Reader<'_>,
-        auth: &[AuthId],
-        out: &mut Vec<u8>,
-    ) -> Result<(), ErrorCode> {
-        let start = out.len();
-        while let Some(op) = multi::read_header(&mut body)? {
-            let (path, _watch) = (body.path()?, body.bool()?);
-            let mark = out.len();
-            if mark - start > MULTI_READ_BYTES_MAX {
-                return Err(ErrorCode::BAD_ARGUMENTS);
-            }
-            self.add_steps(work::PATH);
-            multi::put_header(op, false, 0, out);
-            let outcome = match op {
-                ops::GET_DATA => self.get_data(path, auth, out),
-                ops::GET_CHILDREN => self.get_children(path, auth, out),
-                _ => return Err(ErrorCode::MARSHALLING_ERROR),
-            };
-            if let Err(error) = outcome {
-                out.truncate(mark);
-                multi::put_error(error, out);
-            }
-        }
-        multi::put_end(out);
-        Ok(())
+    /// Keeps the current state readable until `unpin`. Must not be called while a request is unfinished.
+    pub fn pin(&mut self, owner: u64) -> Version {
+        self.tree.store.pin(owner)
+    }
+
+    pub fn unpin(&mut self, version: Version) {
+        self.tree.store.unpin(version);
+    }
+
+    /// Returns the memory of the old values that were saved for pinned versions.
+    pub const fn history_bytes(&self) -> usize {
+        self.tree.store.history_bytes() + self.tree.acls.history_bytes()
+    }
+
+    /// Frees a bounded number of old values that no pinned version needs. Returns whether it freed any.
+    pub fn prune_history(&mut self) -> bool {
+        let oldest = self.tree.store.oldest_pin().map(|(version, _)| version);
+        self.history_bytes() > 0
+            && (self.tree.store.prune_history() | self.tree.acls.prune_history(oldest))
     }
 
     /// Whether somebody with these ids may read a znode with this ACL.
@@ -186,7 +281,7 @@ impl Machine {
 
     /// The zxids of a znode, or why somebody with these ids may not read it.
     pub fn readable_zxids(&self, path: &str, auth: &[AuthId]) -> Result<Zxids, ErrorCode> {
-        self.readable(path, acl::READ, auth)?;
+        self.readable(path, acl::READ, Viewer { auth, session: 0, version: None })?;
         self.zxids(path).ok_or(ErrorCode::NO_NODE)
     }
 
@@ -202,41 +297,22 @@ impl Machine {
     /// Whether the membership may be changed by the request of these ids: as in ZooKeeper, who may
     /// write /zookeeper/config.
     pub fn may_reconfigure(&self, auth: &[AuthId]) -> bool {
-        self.readable(path::CONFIG, acl::WRITE, auth).is_ok()
+        self.readable(path::CONFIG, acl::WRITE, Viewer { auth, session: 0, version: None }).is_ok()
     }
 
-    pub(super) fn readable(
-        &self,
-        path: &str,
-        perms: i32,
-        auth: &[AuthId],
-    ) -> Result<NodeId, ErrorCode> {
-        let id = self.tree.find(path)?;
-        let acl = self.tree.store.meta(id).acl;
-        if acl != acl::OPEN {
-            self.add_steps(self.tree.acls.steps(acl, auth));
-        }
-        if self.tree.acls.allows(acl, perms, auth) { Ok(id) } else { Err(ErrorCode::NO_AUTH) }
+    fn readable(&self, path: &str, perms: i32, viewer: Viewer<'_>) -> Result<NodeId, ErrorCode> {
+        let id = self.tree.find_at(viewer.version, path)?;
+        let znode = self.tree.store.at(viewer.version).read(id).ok_or(ErrorCode::NO_NODE)?;
+        if self.allows(viewer, znode.meta.acl, perms) { Ok(id) } else { Err(ErrorCode::NO_AUTH) }
+    }
+
+    fn allows(&self, viewer: Viewer<'_>, list: u32, perms: i32) -> bool {
+        list == acl::OPEN
+            || self.tree.acls.granted_at(viewer.version, list, viewer.auth) & perms != 0
     }
 
     /// The configuration this node serves as the data of /zookeeper/config, if it was told one.
     pub(super) fn own_config(&self, path: &str) -> Option<&[u8]> {
         (path == path::CONFIG && !self.config.is_empty()).then_some(&*self.config)
-    }
-
-    pub(super) fn put_stat(&self, id: NodeId, path: &str, out: &mut Vec<u8>) {
-        match (self.own_config(path), self.tree.store.read(id)) {
-            (Some(data), Some(znode)) => {
-                stat::put(&znode.meta, data.len(), znode.num_children, out);
-            }
-            _ => stat::put_stat(&self.tree.store, id, out),
-        }
-    }
-}
-
-fn put_children(store: &Store, id: NodeId, out: &mut Vec<u8>) {
-    out.put_i32(store.num_children(id) as i32);
-    for child in store.children(id) {
-        out.put_buf(Some(store.name_bytes(child)));
     }
 }

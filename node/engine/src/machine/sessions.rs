@@ -10,11 +10,8 @@ use sha2::Sha256;
 use crate::error::ErrorCode;
 use crate::jute::{Malformed, Reader, Writer};
 
-use super::delete;
 use super::digest;
 use super::effects::{Attached, Effects, SessionOpened};
-use super::tree::Tree;
-use super::work;
 
 /// Bytes of the id of a cluster, and of the secret behind session passwords.
 pub const CLUSTER_ID_BYTES: usize = 16;
@@ -147,24 +144,18 @@ impl Sessions {
         Ok(())
     }
 
-    /// Ends a session and abandons its ephemeral znodes, to be deleted by `delete_abandoned`. One that is gone
+    /// Ends a session and leaves its ephemeral znodes to `Machine::next_event`. One that is gone
     /// already has ended as wished.
-    pub fn close(&mut self, session: i64, tree: &mut Tree, effects: &mut Effects) {
+    pub fn close(&mut self, session: i64, effects: &mut Effects) {
         if let Some(view) = self.live.remove(&session) {
             self.digest = self.digest.wrapping_sub(digest_of(session, view));
             effects.sessions_closed.push(session);
-            tree.abandoned.extend(tree.ephemerals.remove(&session));
         }
     }
 
     /// Ends every session that the body lists and that its connection still owns: one that was taken
     /// up elsewhere after its end was decided lives on.
-    pub fn expire(
-        &mut self,
-        body: &[u8],
-        tree: &mut Tree,
-        effects: &mut Effects,
-    ) -> Result<(), ErrorCode> {
+    pub fn expire(&mut self, body: &[u8], effects: &mut Effects) -> Result<(), ErrorCode> {
         let mut reader = Reader::new(body);
         let count = reader.vec_len()?.unwrap_or(0);
         // All or nothing: half a list ends nobody.
@@ -174,7 +165,7 @@ impl Sessions {
         while !reader.is_empty() {
             let (session, owner) = (reader.i64()?, (reader.u64()?, reader.u64()?));
             if self.check(session, owner).is_ok() {
-                self.close(session, tree, effects);
+                self.close(session, effects);
             }
         }
         Ok(())
@@ -256,29 +247,6 @@ const EXPIRY_BYTES: usize = 8 + 8 + 8;
 fn digest_of(session: i64, view: SessionView) -> u64 {
     let (origin, conn) = view.owner;
     digest::of_words(&[session as u64, u64::from(view.timeout_ms as u32), origin, conn])
-}
-
-/// Deletes the ephemeral znodes of sessions that ended, as many of them as are `left` for this turn. Returns whether
-/// all are deleted.
-pub fn delete_abandoned(
-    tree: &mut Tree,
-    zxid: i64,
-    effects: &mut Effects,
-    left: &mut usize,
-) -> Result<bool, ErrorCode> {
-    while let Some(owned) = tree.abandoned.last_mut() {
-        if *left == 0 {
-            return Ok(false);
-        }
-        if let Some(id) = owned.pop_first() {
-            *left = left.saturating_sub(work::OPERATION);
-            let path = tree.path_of(id);
-            delete::remove(tree, id, &path, zxid, effects)?;
-        } else {
-            tree.abandoned.pop();
-        }
-    }
-    Ok(true)
 }
 
 fn array<const N: usize>(bytes: Option<&[u8]>) -> Result<[u8; N], Malformed> {

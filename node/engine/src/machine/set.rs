@@ -78,7 +78,7 @@ impl<'a> SetAcl<'a> {
     ) -> Result<(), ErrorCode> {
         context.session?;
         path::validate(self.path)?;
-        let acl = tree.acls.fix_up(self.acl, context.auth)?;
+        let acl = tree.intern_acl(self.acl, context.auth)?;
         let id = tree.find(self.path)?;
         let meta = tree.store.meta(id);
         if !context.allows(&tree.acls, meta.acl, acl::ADMIN) {

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! snapshot = frame*          frame = tag u8, length u32, payload
-//! 1 header   version u16 (2), index u64, zxid i64, time i64, next session i64,
+//! 1 header   version u16 (3), index u64, zxid i64, time i64, next session i64,
 //!            bootstrapped bool, [cluster id 16 bytes, secret 32 bytes]
 //! 2 ACL      id u32, list as on the wire        (all but the open one; before any znode)
 //! 3 session  id i64, timeout i32, origin u64, connection u64
@@ -25,7 +25,7 @@ use super::sessions::{ClusterIdentity, Sessions};
 use super::tree::Tree;
 use super::{CLUSTER_ID_BYTES, Capacity, Machine, SECRET_BYTES};
 
-const VERSION: u16 = 2;
+const VERSION: u16 = 3;
 const HEADER: u8 = 1;
 const ACL: u8 = 2;
 const SESSION: u8 = 3;

@@ -17,7 +17,7 @@ use super::effects::Effects;
 use super::path::CONFIG;
 use super::sessions::{ClusterIdentity, FOREIGN, SessionView};
 use super::tree::Tree;
-use super::{CLUSTER_ID_BYTES, Machine, SECRET_BYTES, acl, multi, quota};
+use super::{CLUSTER_ID_BYTES, Machine, Published, SECRET_BYTES, Turn, acl, multi, quota};
 
 /// What a znode adds to the digest of the server that it comes from. Such a digest is the sum over all znodes.
 pub type ZnodeHash = fn(path: &[u8], data: Option<&[u8]>, meta: &Meta) -> u64;
@@ -229,8 +229,9 @@ impl StateImport {
         let machine = &mut self.machine;
         (machine.zxid, machine.time_ms) = (zxid.wrapping_sub(1), time_ms);
         machine.follow(Rules { enforces_quotas: false, level_3: true });
-        let (mut effects, mut left) = (Effects::default(), usize::MAX);
-        while !machine.apply(request, auth, &mut effects, &mut left) {}
+        let mut effects = Effects::default();
+        machine.apply(request, auth, &mut effects, Turn::UNLIMITED);
+        while machine.next_event(&mut effects, Turn::UNLIMITED) != Published::Finished {}
         (self.zxid, self.transactions) = (zxid, self.transactions + 1);
         match request.op {
             ops::MULTI => multi::failure_in(&effects.body).unwrap_or(effects.error),

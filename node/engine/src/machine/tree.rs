@@ -3,40 +3,34 @@
 //!
 //! The operations decide what is allowed. Here a change is refused only if there is no room for it.
 
+use core::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::auth::AuthId;
 use crate::error::ErrorCode;
-use crate::store::{Meta, NodeId, ROOT, Store};
+use crate::store::{Detached, Meta, NodeId, ROOT, Store, SubtreeSize, Version};
 
 use super::acl::{self, AclTable};
+use super::acl_list::RawAcl;
 use super::digest;
+use super::effects::reset;
 use super::list_cache::ListCache;
 use super::path;
 use super::quota::{self, Quotas};
 use super::stat::Kind;
-use super::work;
+use super::work::{Turn, WriteSize};
 
-/// How to take back one change. Ids are those at the time of the change.
+/// What an old value adds to the size of a write: a fixed part, and its length up to a cap. A longer value has an
+/// allocation of its own, which is released when it is overwritten, so its copy needs no additional memory.
+const UNDO_RECORD_BYTES: usize = 128;
+const UNDO_DATA_BYTES_MAX: usize = 4096;
+
+/// How to take back one change. Ids are stable, because a multi frees no znode before it commits.
 #[derive(Debug)]
 enum Undo {
-    Create {
-        id: NodeId,
-        parent: NodeId,
-        parent_meta: Meta,
-    },
-    Delete {
-        id: NodeId,
-        parent: NodeId,
-        parent_meta: Meta,
-        name: Box<str>,
-        data: Option<Box<[u8]>>,
-        meta: Meta,
-    },
-    Data {
-        id: NodeId,
-        data: Option<Box<[u8]>>,
-        meta: Meta,
-    },
+    Create { id: NodeId, parent: NodeId, parent_meta: Meta },
+    Detach { detached: Detached, parent_meta: Meta },
+    Data { id: NodeId, data: Option<Box<[u8]>>, meta: Meta },
 }
 
 /// A znode of a snapshot has an ACL that did not come with it.
@@ -46,13 +40,11 @@ pub struct UnknownAcl;
 pub struct Tree {
     pub store: Store,
     pub acls: AclTable,
-    pub lists: ListCache,
+    pub lists: RefCell<ListCache>,
     /// The ephemeral znodes of each session that has any.
     pub ephemerals: BTreeMap<i64, BTreeSet<NodeId>>,
     /// Ephemeral znodes of all sessions.
     pub ephemerals_count: usize,
-    /// Ephemeral znodes of sessions that have just ended, which the request under way deletes.
-    pub abandoned: Vec<BTreeSet<NodeId>>,
     pub containers: BTreeSet<NodeId>,
     pub ttls: BTreeSet<NodeId>,
     pub(super) quotas: Quotas,
@@ -62,9 +54,9 @@ pub struct Tree {
     pub(super) ceiling_bytes: u64,
     pub(super) memory_rejections: u64,
     undo: Vec<Undo>,
-    /// While changes are taken back: a znode that is linked anew may get another id, and older changes know the
-    /// former one.
-    moved: BTreeMap<NodeId, NodeId>,
+    /// The znodes whose old data are in `undo`.
+    overwritten: BTreeSet<NodeId>,
+    pub(super) write_size: WriteSize,
     /// The digest when recording began.
     digest_before: u64,
     recording: bool,
@@ -76,10 +68,9 @@ impl Tree {
         Self {
             store: Store::new(seed),
             acls: AclTable::new(),
-            lists: ListCache::default(),
+            lists: RefCell::default(),
             ephemerals: BTreeMap::new(),
             ephemerals_count: 0,
-            abandoned: Vec::new(),
             containers: BTreeSet::new(),
             ttls: BTreeSet::new(),
             quotas: Quotas::default(),
@@ -87,7 +78,8 @@ impl Tree {
             ceiling_bytes: u64::MAX,
             memory_rejections: 0,
             undo: Vec::new(),
-            moved: BTreeMap::new(),
+            overwritten: BTreeSet::new(),
+            write_size: WriteSize::default(),
             digest_before: 0,
             recording: false,
         }
@@ -120,13 +112,18 @@ impl Tree {
 
     /// The znode of a path as a client sent it: "" is the root too, as in ZooKeeper.
     pub fn find(&self, path: &str) -> Result<NodeId, ErrorCode> {
+        self.find_at(None, path)
+    }
+
+    /// Like `find`, in a pinned version.
+    pub fn find_at(&self, version: Option<Version>, path: &str) -> Result<NodeId, ErrorCode> {
         if path.is_empty() || path == "/" {
             return Ok(ROOT);
         }
         if !path::can_exist(path) {
             return Err(ErrorCode::NO_NODE);
         }
-        self.store.lookup(path).ok_or(ErrorCode::NO_NODE)
+        self.store.at(version).lookup(path).ok_or(ErrorCode::NO_NODE)
     }
 
     /// A child by the last part of a path, which may be empty: no znode but the root has such a name.
@@ -138,6 +135,16 @@ impl Tree {
         let mut path = Vec::new();
         self.store.push_path(id, &mut path);
         String::from_utf8(path).unwrap_or_default()
+    }
+
+    /// Validates and expands the ACL of a request, and returns its id. A new ACL adds to the size of the write.
+    pub fn intern_acl(&mut self, raw: RawAcl<'_>, auth: &[AuthId]) -> Result<u32, ErrorCode> {
+        let count = self.acls.count();
+        let id = self.acls.fix_up(raw, auth)?;
+        if self.acls.count() > count {
+            self.write_size.bytes += self.acls.encoded(id).len();
+        }
+        Ok(id)
     }
 
     /// Creates a znode. `meta.czxid` stamps the parent.
@@ -166,19 +173,22 @@ impl Tree {
         Ok(id)
     }
 
-    /// Deletes a leaf.
-    pub fn delete(&mut self, id: NodeId, path: &str, zxid: i64) -> Result<(), ErrorCode> {
-        let Some(parent) = self.store.parent(id) else { return Err(ErrorCode::BAD_ARGUMENTS) };
-        let (meta, parent_meta) = (self.store.meta(id), self.store.meta(parent));
-        let data = self.store.data(id);
-        let bytes = data.map_or(0, <[u8]>::len) as i64;
-        self.digest_loses(self.digest_of(digest::of_bytes(path.as_bytes()), data, &meta));
+    /// Removes a subtree of the given size from the tree. Unless the request is rolled back, each of its znodes must
+    /// then be passed to `free_detached`.
+    pub fn detach(
+        &mut self,
+        top: NodeId,
+        path: &str,
+        size: SubtreeSize,
+        zxid: i64,
+    ) -> Result<(), ErrorCode> {
+        let detached = self.store.detach(top, size).ok_or(ErrorCode::BAD_ARGUMENTS)?;
+        let (parent, parent_meta) = (detached.parent, self.store.meta(detached.parent));
         if self.recording {
-            let name = self.store.name(id).into();
-            let data = self.store.data(id).map(Into::into);
-            self.undo.push(Undo::Delete { id, parent, parent_meta, name, data, meta });
+            self.undo.push(Undo::Detach { detached, parent_meta });
         }
-        self.unlink(id, parent, &meta);
+        self.lists.get_mut().forget(parent);
+        self.forget(top, &self.store.meta(top));
         // One request may delete many of its children: the parent is stamped once.
         if parent_meta.pzxid != zxid {
             let after = Meta { pzxid: zxid, ..parent_meta };
@@ -186,9 +196,23 @@ impl Tree {
             self.digest_child_changes(path, &parent_meta, &after);
         }
         if !self.quotas.is_empty() {
-            quota::add(self, path, -1, -bytes);
+            quota::on_detach(self, path, size);
         }
         Ok(())
+    }
+
+    /// Frees a leaf of a detached subtree, and returns its metadata. `path` is the path that it had.
+    pub fn free_detached(&mut self, id: NodeId, path: &str) -> Meta {
+        let Some(znode) = self.store.read(id) else { return Meta::default() };
+        let meta = znode.meta;
+        self.digest_loses(self.digest_of(digest::of_bytes(path.as_bytes()), znode.data, &meta));
+        // `detach` has done this for the top.
+        if self.store.parent(id).is_some() {
+            self.quotas.remove(path);
+            self.forget(id, &meta);
+        }
+        self.store.free_detached(id);
+        meta
     }
 
     /// Replaces data and meta (the ACL in it stays).
@@ -220,7 +244,10 @@ impl Tree {
         let Some(before) = self.store.read(id) else { return Err(ErrorCode::SYSTEM_ERROR) };
         let hash = digest::of_bytes(path.as_bytes());
         let was = self.digest_of(hash, before.data, &before.meta);
-        if self.recording {
+        if self.recording && self.overwritten.insert(id) {
+            let bytes = before.data.map_or(0, <[u8]>::len);
+            self.store.meter().charge_processing(bytes);
+            self.write_size.bytes += UNDO_RECORD_BYTES + bytes.min(UNDO_DATA_BYTES_MAX);
             let (data, meta) = (before.data.map(Into::into), before.meta);
             self.undo.push(Undo::Data { id, data, meta });
         }
@@ -293,7 +320,7 @@ impl Tree {
     ) -> Result<NodeId, ErrorCode> {
         let id =
             self.store.insert(parent, name, data, meta).map_err(|_| ErrorCode::SYSTEM_ERROR)?;
-        self.lists.forget(parent);
+        self.lists.get_mut().forget(parent);
         self.know(id, meta, name);
         Ok(id)
     }
@@ -315,11 +342,21 @@ impl Tree {
             }
         }
         if name == quota::LIMITS {
-            self.quotas.add(&self.store, id);
+            self.quotas.add(&self.path_of(id));
         }
     }
 
     pub(super) fn unlink(&mut self, id: NodeId, parent: NodeId, meta: &Meta) {
+        if !self.quotas.is_empty() && self.store.name(id) == quota::LIMITS {
+            self.quotas.remove(&self.path_of(id));
+        }
+        self.lists.get_mut().forget(parent);
+        self.forget(id, meta);
+        self.store.remove(id);
+    }
+
+    /// Removes a znode from the tables that refer to it by id.
+    fn forget(&mut self, id: NodeId, meta: &Meta) {
         match Kind::of(meta.owner) {
             Kind::Persistent => {}
             Kind::Ephemeral(session) => {
@@ -338,12 +375,7 @@ impl Tree {
                 self.ttls.remove(&id);
             }
         }
-        if !self.quotas.is_empty() && self.store.name(id) == quota::LIMITS {
-            self.quotas.remove(&self.store, id);
-        }
-        self.lists.forget(parent);
-        self.lists.forget(id);
-        self.store.remove(id);
+        self.lists.get_mut().forget(id);
         self.acls.drop_use(meta.acl);
     }
 
@@ -370,49 +402,46 @@ impl Tree {
 
     /// From here on changes can be taken back, until `commit` or `roll_back`.
     pub fn begin(&mut self) {
-        self.undo.clear();
         self.digest_before = self.digest;
         self.recording = true;
     }
 
     pub fn commit(&mut self) {
         self.recording = false;
-        self.undo.clear();
+        self.overwritten.clear();
+        reset(&mut self.undo);
     }
 
-    /// Takes back every change since `begin`, the last one first, and as many of them as are `left` for this turn.
-    /// Returns whether all are taken back. If not, call it again.
-    pub fn roll_back(&mut self, left: &mut usize) -> Result<bool, ErrorCode> {
-        self.recording = false;
+    /// Undoes the changes since `begin`, newest first, until the turn is over. Returns whether all are undone.
+    pub fn roll_back(&mut self, turn: Turn) -> Result<bool, ErrorCode> {
         self.digest = self.digest_before;
-        while let Some(undo) = self.undo.pop_if(|_| *left > 0) {
-            *left = left.saturating_sub(work::OPERATION);
-            let moved = &self.moved;
-            let now = |id: NodeId| moved.get(&id).copied().unwrap_or(id);
+        while let Some(undo) = self.undo.pop() {
             match undo {
                 Undo::Create { id, parent, parent_meta } => {
-                    let (id, parent) = (now(id), now(parent));
                     let meta = self.store.meta(id);
                     self.unlink(id, parent, &meta);
                     self.store.set_meta(parent, &parent_meta);
                 }
-                Undo::Delete { id, parent, parent_meta, name, data, meta } => {
-                    let parent = now(parent);
-                    let again = self.link(parent, &name, data.as_deref(), &meta)?;
-                    self.store.set_meta(parent, &parent_meta);
-                    self.moved.insert(id, again);
+                Undo::Detach { detached, parent_meta } => {
+                    self.store.reattach(detached);
+                    self.store.set_meta(detached.parent, &parent_meta);
+                    self.lists.get_mut().forget(detached.parent);
+                    let top = detached.top;
+                    let name =
+                        if self.store.name(top) == quota::LIMITS { quota::LIMITS } else { "" };
+                    self.know(top, &self.store.meta(top), name);
                 }
                 Undo::Data { id, data, meta } => {
                     self.store
-                        .set_data(now(id), data.as_deref(), &meta)
+                        .set_data(id, data.as_deref(), &meta)
                         .map_err(|_| ErrorCode::SYSTEM_ERROR)?;
                 }
             }
+            if self.is_over(turn) {
+                return Ok(false);
+            }
         }
-        let is_finished = self.undo.is_empty();
-        if is_finished {
-            self.moved.clear();
-        }
-        Ok(is_finished)
+        self.commit();
+        Ok(true)
     }
 }

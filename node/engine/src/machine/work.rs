@@ -1,36 +1,88 @@
-//! Counts work that neither a request nor its answer shows.
+//! Bounds the work of a turn, and the size of an atomic write (ADR 16).
 //!
-//! A step is about ten nanoseconds. Only work that may be long is counted, so most requests count nothing. The count
-//! decides how much this node does in one turn, and never the outcome of a request.
-
-use core::cell::Cell;
+//! These are separate measures. Steps (`meter.rs`) are local to a member, and only decide when to yield. The size of a
+//! write decides its result, so it is computed from the replicated state alone.
 
 use super::Machine;
+use super::tree::Tree;
+use crate::error::ErrorCode;
+use crate::meter::Meter;
+use crate::store::SubtreeSize;
 
-/// Looking at a znode of a subtree, or of a session.
-pub(super) const ZNODE: usize = 1;
-/// Making, comparing and writing one more path, and setting a watch.
+/// Decoding one read or one path, and setting a watch.
 pub const PATH: usize = 20;
-/// Carrying out one operation of a write.
-pub(super) const OPERATION: usize = 100;
-/// Telling watches of one event, and sending it to one of them.
+/// Decoding and answering one operation of a write, apart from its accesses to the store.
+pub(super) const OPERATION: usize = 40;
+/// Finding the watches for one event, and sending it to one of them.
 pub const EVENT: usize = 10;
 pub const EVENT_SENT: usize = 20;
-/// Bytes that are copied in a step.
-pub const BYTES: usize = 64;
 
-/// Steps so far; wraps.
-#[derive(Debug, Default)]
-pub(super) struct Work(Cell<u64>);
+/// The most znodes in all subtrees that one write removes or counts. Removing this many takes about a second, during
+/// which reads wait. Changing any of these three constants changes the results of log entries.
+pub const WRITE_ZNODES_MAX: u64 = 2_000_000;
+/// Each full 4 KiB of paths and data in a removed subtree counts as one more znode: hashing them takes as long.
+const BYTES_PER_ZNODE: u64 = 4096;
+/// The most memory that one write may allocate for old values and new ACLs, which its own length does not bound.
+pub const WRITE_BYTES_MAX: usize = 32 << 20;
 
-impl Machine {
-    /// Steps so far, of reads and of what others have added; to be compared with earlier ones.
-    pub const fn steps(&self) -> u64 {
-        self.work.0.get()
+/// The size of the write in progress, summed over the operations of a multi.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct WriteSize {
+    pub znodes: u64,
+    pub bytes: usize,
+}
+
+impl WriteSize {
+    /// Returns the size after also removing a subtree.
+    pub const fn with_removal(self, subtree: SubtreeSize) -> Self {
+        let more = subtree.znodes + (subtree.path_bytes + subtree.data_bytes) / BYTES_PER_ZNODE;
+        Self { znodes: self.znodes + more, ..self }
     }
 
-    /// Counts work; also that of the front, so that there is one count.
-    pub fn add_steps(&self, steps: usize) {
-        self.work.0.set(self.work.0.get().wrapping_add(steps as u64));
+    /// Fails with `BAD_ARGUMENTS` if a limit is exceeded.
+    pub const fn check(self) -> Result<(), ErrorCode> {
+        if self.znodes > WRITE_ZNODES_MAX || self.bytes > WRITE_BYTES_MAX {
+            return Err(ErrorCode::BAD_ARGUMENTS);
+        }
+        Ok(())
+    }
+}
+
+/// The reading of the meter at which a turn ends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Turn(u64);
+
+impl Turn {
+    pub const UNLIMITED: Self = Self(u64::MAX);
+}
+
+impl Tree {
+    pub(super) const fn steps(&self) -> u64 {
+        self.store.meter().steps() + self.acls.meter.steps()
+    }
+
+    pub(super) const fn is_over(&self, turn: Turn) -> bool {
+        self.steps() >= turn.0
+    }
+}
+
+impl Machine {
+    /// Returns the steps counted so far. A restore resets the count.
+    pub const fn steps(&self) -> u64 {
+        self.tree.steps()
+    }
+
+    /// Returns the meter, so that the front can charge its own work to the same count.
+    pub const fn meter(&self) -> &Meter {
+        self.tree.store.meter()
+    }
+
+    /// Starts a turn that ends after `steps`.
+    pub const fn turn(&self, steps: u64) -> Turn {
+        Turn(self.steps().saturating_add(steps))
+    }
+
+    pub const fn is_over(&self, turn: Turn) -> bool {
+        self.tree.is_over(turn)
     }
 }

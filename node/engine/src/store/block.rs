@@ -2,7 +2,8 @@
 //!
 //! ```text
 //! block  = flags u8, [DIR: child_changes, first child u32, children u32], rest
-//! record = length u32 (bytes after it), slot u32, parent u32, flags u8, [DIR: child_changes], rest
+//! record = length u32 (bytes after it), slot u32, parent u32, sibling u32, flags u8, [DIR: child_changes], rest
+//! sibling = slot − slot of the previous sibling (wrapping), or 0 for a first child
 //! child_changes = pzxid i64, creates i32
 //! rest   = name length v, name, czxid v, ctime v,
 //!          [CHANGED: mzxid − czxid v, mtime − ctime v, version v], [OWNER: owner i64],
@@ -14,6 +15,7 @@
 //! from a longer slice: it knows its own end. The name comes early, for the index compares it.
 
 use super::Meta;
+use super::slots::NIL;
 use crate::jute::{Malformed, Reader, Writer};
 
 const DIR: u8 = 1;
@@ -57,6 +59,8 @@ pub(super) struct View<'a> {
 pub(super) struct Record<'a> {
     pub slot: u32,
     pub parent: u32,
+    /// The previous sibling, or NIL.
+    pub previous: u32,
     pub view: View<'a>,
 }
 
@@ -161,7 +165,7 @@ pub(super) fn set_child_changes(block: &mut [u8], pzxid: i64, creates: i32) {
 }
 
 /// Appends the record of a block.
-pub(super) fn put_record(out: &mut Vec<u8>, slot: u32, parent: u32, block: &[u8]) {
+pub(super) fn put_record(out: &mut Vec<u8>, slot: u32, parent: u32, previous: u32, block: &[u8]) {
     let length = parse(block).map_or(0, |view| view.length);
     let block = block.get(..length).unwrap_or_default();
     let is_dir = block.first().is_some_and(|flags| flags & DIR != 0);
@@ -170,9 +174,11 @@ pub(super) fn put_record(out: &mut Vec<u8>, slot: u32, parent: u32, block: &[u8]
     } else {
         block.split_at(block.len().min(1))
     };
-    out.put_u32((4 + 4 + head.len() + rest.len()) as u32);
+    out.put_u32((4 + 4 + 4 + head.len() + rest.len()) as u32);
     out.put_u32(slot);
     out.put_u32(parent);
+    // Differences repeat, so they compress well.
+    out.put_u32(if previous == NIL { 0 } else { slot.wrapping_sub(previous) });
     out.extend_from_slice(head);
     out.extend_from_slice(rest);
 }
@@ -181,13 +187,14 @@ pub(super) fn put_record(out: &mut Vec<u8>, slot: u32, parent: u32, block: &[u8]
 pub(super) fn parse_record<'a>(reader: &mut Reader<'a>) -> Result<Record<'a>, Malformed> {
     let length = reader.u32()? as usize;
     let mut body = Reader::new(reader.take(length)?);
-    let (slot, parent, flags) = (body.u32()?, body.u32()?, body.u8()?);
+    let (slot, parent, sibling, flags) = (body.u32()?, body.u32()?, body.u32()?, body.u8()?);
+    let previous = if sibling == 0 { NIL } else { slot.wrapping_sub(sibling) };
     let child_changes = read_child_changes(flags, &mut body)?;
     let view = parse_rest(flags, child_changes, &mut body)?;
     if flags & !KNOWN != 0 || !body.is_empty() {
         return Err(Malformed);
     }
-    Ok(Record { slot, parent, view })
+    Ok(Record { slot, parent, previous, view })
 }
 
 fn read_child_changes(flags: u8, reader: &mut Reader) -> Result<Option<(i64, i32)>, Malformed> {

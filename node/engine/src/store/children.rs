@@ -5,13 +5,13 @@
 //! linking and unlinking touch three slots at the most.
 
 use super::block::{self, Links};
-use super::slots::{AWAITED, NIL, Slots};
+use super::slots::{AWAITED, NIL};
 use super::{Change, NodeId, Store};
 
-/// The children of one znode, in no promised order.
+/// The children of one znode, in the order of their creation.
 #[derive(Clone)]
 pub struct Children<'a> {
-    slots: &'a Slots,
+    store: &'a Store,
     next: u32,
     left: u32,
 }
@@ -22,7 +22,8 @@ impl Iterator for Children<'_> {
     fn next(&mut self) -> Option<NodeId> {
         self.left = self.left.checked_sub(1)?;
         let id = self.next;
-        self.next = self.slots.get(id).next;
+        self.store.meter.charge(1);
+        self.next = self.store.slots.get(id).next;
         Some(NodeId(id))
     }
 
@@ -35,33 +36,9 @@ impl ExactSizeIterator for Children<'_> {}
 
 /// A step of the walk over everything below a znode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Step {
+pub enum Step {
     Enter(u32),
     Leave(u32),
-}
-
-/// Goes through everything below `top`, parents before children, with no memory but its place.
-pub(super) struct Below<'a> {
-    store: &'a Store,
-    top: u32,
-    last: Step,
-}
-
-impl Iterator for Below<'_> {
-    type Item = Step;
-
-    fn next(&mut self) -> Option<Step> {
-        let (child, at) = match self.last {
-            Step::Enter(at) => (self.store.links(at).first, at),
-            Step::Leave(at) if at == self.top => return None,
-            Step::Leave(at) => {
-                let slot = self.store.slots.get(at);
-                (slot.next, slot.parent)
-            }
-        };
-        self.last = if child == NIL { Step::Leave(at) } else { Step::Enter(child) };
-        Some(self.last)
-    }
 }
 
 impl Store {
@@ -71,35 +48,23 @@ impl Store {
 
     pub fn children(&self, id: NodeId) -> Children<'_> {
         let links = self.links(id.0);
-        Children { slots: &self.slots, next: links.first, left: links.count }
-    }
-
-    /// All znodes below this one: takes time for each of them.
-    pub fn descendants_count(&self, id: NodeId) -> u64 {
-        self.below(id.0).filter(|step| matches!(step, Step::Enter(_))).count() as u64
+        Children { store: self, next: links.first, left: links.count }
     }
 
     /// The znode behind this one in the subtree of `top`, if parents come before their children; `None` behind the
     /// last.
     pub fn next_below(&self, top: NodeId, id: NodeId) -> Option<NodeId> {
-        let steps = self.below_from(top.0, Step::Enter(id.0));
-        steps.into_iter().find_map(|step| match step {
-            Step::Enter(next) => Some(NodeId(next)),
-            Step::Leave(_) => None,
-        })
-    }
-
-    /// Every znode below `top` is entered and left, and `top` itself left at the end.
-    pub(super) const fn below(&self, top: u32) -> Below<'_> {
-        self.below_from(top, Step::Enter(top))
-    }
-
-    /// Goes on behind a step of `below`.
-    pub(super) const fn below_from(&self, top: u32, last: Step) -> Below<'_> {
-        Below { store: self, top, last }
+        let mut step = Step::Enter(id.0);
+        loop {
+            step = self.at(None).next_step(top, step)?;
+            if let Step::Enter(next) = step {
+                return Some(NodeId(next));
+            }
+        }
     }
 
     pub(super) fn links(&self, id: u32) -> Links {
+        self.meter.charge(1);
         let slot = self.slots.get(id);
         match slot.block {
             NIL => Links::NONE,
@@ -110,6 +75,7 @@ impl Store {
 
     /// Makes `id` the last child of `parent`.
     pub(super) fn link(&mut self, parent: u32, id: u32) {
+        self.save_for_readers(parent);
         let links = self.links(parent);
         if links.first == NIL {
             self.slots.edit(id, |slot| (slot.prev, slot.next) = (id, NIL));
@@ -117,18 +83,39 @@ impl Store {
             return;
         }
         let last = self.slots.get(links.first).prev;
+        self.save_for_readers(last);
         self.slots.edit(id, |slot| (slot.prev, slot.next) = (last, NIL));
         self.slots.edit(last, |slot| slot.next = id);
         self.slots.edit(links.first, |slot| slot.prev = id);
         self.set_links(parent, Links { count: links.count + 1, ..links });
     }
 
+    /// Reverses `unlink`, which has already saved every znode that changes here. `next` is NIL for the last child.
+    pub(super) fn link_before(&mut self, parent: u32, id: u32, next: u32) {
+        if next == NIL {
+            return self.link(parent, id);
+        }
+        let (mut links, prev) = (self.links(parent), self.slots.get(next).prev);
+        self.slots.edit(id, |slot| (slot.prev, slot.next) = (prev, next));
+        self.slots.edit(next, |slot| slot.prev = id);
+        if links.first == next {
+            links.first = id;
+        } else {
+            self.slots.edit(prev, |slot| slot.next = id);
+        }
+        self.set_links(parent, Links { count: links.count + 1, ..links });
+    }
+
     pub(super) fn unlink(&mut self, id: u32) {
         let slot = self.slots.get(id);
+        // The record of the next sibling refers to this znode.
+        self.save_for_walk(slot.next);
+        self.save_for_readers(slot.parent);
         let mut links = self.links(slot.parent);
         if links.first == id {
             links.first = slot.next;
         } else {
+            self.save_for_readers(slot.prev);
             self.slots.edit(slot.prev, |before| before.next = slot.next);
         }
         // The last one's `next` is NIL, and its `prev` is then kept by the first.
@@ -139,7 +126,7 @@ impl Store {
     }
 
     /// Rewrites the block of a znode that had no room for links yet.
-    fn set_links(&mut self, id: u32, links: Links) {
+    pub(super) fn set_links(&mut self, id: u32, links: Links) {
         let handle = self.slots.get(id).block;
         if handle == NIL {
             self.await_record(id, links);

@@ -8,30 +8,41 @@
 //! | `index`, `sip_hash` | finds a child by name |
 //! | `children` | lists of children, and the way through a subtree |
 //! | `compaction` | frees memory after deletes |
+//! | `subtree` | measures, detaches and frees a subtree |
+//! | `history`, `versions` | point-in-time views for long reads |
 //! | `walk`, `restore` | a snapshot out of a store that goes on changing, and back |
 //!
 //! The store keeps what it is told: it knows no ACLs, sessions, zxids or rules of ZooKeeper. No
-//! call touches memory in proportion to the number of znodes, `restore_end` and the count of
-//! descendants excepted. A `NodeId` that is not live reads as an empty znode and never panics.
+//! call touches memory in proportion to the number of znodes, `restore_end` excepted, and every access
+//! is metered. A `NodeId` that is not live reads as an empty znode and never panics.
 
 mod arena;
 mod block;
 mod children;
 mod chunked;
 mod compaction;
+mod history;
 mod index;
 mod restore;
 mod sip_hash;
 mod slots;
+mod subtree;
 #[cfg(test)]
 pub(crate) mod tests;
+mod versions;
 mod walk;
 
-pub use children::Children;
+pub use children::{Children, Step};
+pub use history::StoreView;
+pub use subtree::{Detached, Scan, SubtreeSize};
+pub use versions::{Version, Versions};
+
+use crate::meter::Meter;
 
 use arena::Arena;
 use block::{Links, View};
 use compaction::Compaction;
+use history::History;
 use index::Index;
 use restore::Restore;
 use slots::{NIL, Slot, Slots};
@@ -45,6 +56,10 @@ pub const ROOT: NodeId = NodeId(0);
 
 /// The scratch block above this is given back after use.
 const SCRATCH_BYTES_MAX: usize = 64 * 1024;
+
+/// Steps of work for reading one znode, and for adding, rewriting or removing one.
+const ACCESS_STEPS: usize = 2;
+const CHANGE_STEPS: usize = 16;
 
 /// Everything of a znode's Stat that is stored, and its ACL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
@@ -97,6 +112,10 @@ pub struct Store {
     data_bytes: u64,
     content_bytes: u64,
     compaction: Compaction,
+    /// Znodes in detached subtrees.
+    detached: u32,
+    meter: Meter,
+    history: History,
     walk: Option<Walk>,
     restoring: Option<Restore>,
     scratch: Vec<u8>,
@@ -113,6 +132,9 @@ impl Store {
             data_bytes: 1,
             content_bytes: 0,
             compaction: Compaction::default(),
+            detached: 0,
+            meter: Meter::default(),
+            history: History::default(),
             walk: None,
             restoring: None,
             scratch: Vec::new(),
@@ -144,8 +166,7 @@ impl Store {
 
     /// Everything of a znode in one read; `None` if it is not live.
     pub fn read(&self, id: NodeId) -> Option<Znode<'_>> {
-        let View { name, meta, data, .. } = self.view(id.0)?;
-        Some(Znode { name, meta, data, num_children: self.num_children(id) })
+        self.at(None).read(id)
     }
 
     pub fn meta(&self, id: NodeId) -> Meta {
@@ -167,26 +188,14 @@ impl Store {
     }
 
     pub fn parent(&self, id: NodeId) -> Option<NodeId> {
+        self.meter.charge(1);
         let slot = self.slots.get(id.0);
         (slot.is_live() && slot.parent != NIL).then_some(NodeId(slot.parent))
     }
 
     /// Appends the absolute path.
     pub fn push_path(&self, id: NodeId, out: &mut Vec<u8>) {
-        if id == ROOT {
-            out.push(b'/');
-            return;
-        }
-        let start = out.len();
-        out.resize(start + self.path_len(id.0) as usize, b'/');
-        let (mut end, mut at) = (out.len(), id);
-        while let Some(parent) = self.parent(at) {
-            let name = self.name_bytes(at);
-            end -= name.len();
-            out[end..end + name.len()].copy_from_slice(name);
-            end -= 1;
-            at = parent;
-        }
+        self.at(None).push_path(id, out);
     }
 
     /// Links a new znode under `parent`. The caller changes the parent's own `Meta`, and makes sure that no child of
@@ -204,6 +213,7 @@ impl Store {
         let tag = self.index.tag(parent.0, name.as_bytes());
         let slot = Slot { block: NIL, parent: parent.0, next: NIL, prev: NIL, chain: NIL, tag };
         let id = self.slots.add(slot).ok_or(Full)?;
+        self.hide_from_readers(id);
         if let Some(walk) = &mut self.walk {
             walk.set_done(id);
         }
@@ -220,19 +230,10 @@ impl Store {
 
     /// Removes a leaf. A znode with children, and the root, stay.
     pub fn remove(&mut self, id: NodeId) {
-        let block = self.slots.get(id.0).block;
-        if self.parent(id).is_none() || self.num_children(id) != 0 {
-            return;
+        let size = self.leaf_size(id, self.path_len(id.0));
+        if self.num_children(id) == 0 && self.detach(id, size).is_some() {
+            self.free_detached(id);
         }
-        self.save_for_walk(id.0);
-        let data_len = self.data_len(id.0);
-        let bytes = self.path_len(id.0) + data_len;
-        self.content_bytes -= self.name_len(id.0) + data_len;
-        self.data_bytes = self.data_bytes.saturating_sub(bytes);
-        self.unlink(id.0);
-        self.index.remove(&mut self.slots, id.0);
-        self.arena.free(block);
-        self.slots.release(id.0);
     }
 
     /// Replaces data and meta in one rewrite, in place when the size class stays.
@@ -240,6 +241,8 @@ impl Store {
         let Some(view) = self.view(id.0) else { return Err(Full) };
         let (old, new) = (view.data.map_or(0, <[u8]>::len), data.map_or(0, <[u8]>::len));
         self.save_for_walk(id.0);
+        self.save_for_readers(id.0);
+        self.meter.charge_copy(old);
         self.rewrite(id.0, &Change { meta: Some(meta), data: Some(data), ..Change::default() });
         self.data_bytes = self.data_bytes.saturating_sub(old as u64) + new as u64;
         self.content_bytes = self.content_bytes + new as u64 - old as u64;
@@ -250,6 +253,7 @@ impl Store {
         let Some(view) = self.view(id.0) else { return };
         let old = view.meta;
         self.save_for_walk(id.0);
+        self.save_for_readers(id.0);
         let (pzxid, creates) = (meta.pzxid, meta.creates);
         let handle = self.slots.get(id.0).block;
         // A parent gets new child_changes with every child: those are at a fixed place.
@@ -263,7 +267,11 @@ impl Store {
 
     /// Znodes, the root counted.
     pub const fn node_count(&self) -> u64 {
-        self.slots.live() as u64
+        (self.slots.live() - self.detached) as u64
+    }
+
+    pub const fn meter(&self) -> &Meter {
+        &self.meter
     }
 
     /// Bytes of all paths and data, as ZooKeeper's `approximate_data_size` counts them.
@@ -300,6 +308,7 @@ impl Store {
     }
 
     fn block(&self, id: u32) -> Option<&[u8]> {
+        self.meter.charge(ACCESS_STEPS);
         let slot = self.slots.get(id);
         slot.is_live().then(|| self.arena.get(slot.block))
     }
@@ -327,6 +336,8 @@ impl Store {
     }
 
     fn find(&self, parent: u32, name: &[u8], tag: u32) -> Option<u32> {
+        self.meter.charge(2 * ACCESS_STEPS);
+        self.meter.charge_processing(name.len());
         let mut at = self.index.first(tag);
         while at != NIL {
             let slot = self.slots.get(at);
@@ -357,6 +368,8 @@ impl Store {
 
     /// Stores the block that was written to `scratch`, in the place of `old` if it fits.
     fn store_scratch(&mut self, old: u32) -> u32 {
+        self.meter.charge(CHANGE_STEPS);
+        self.meter.charge_copy(2 * self.scratch.len());
         let room = block::room_to_change(&self.scratch);
         let handle = self.arena.store(old, &self.scratch, room);
         if self.scratch.capacity() > SCRATCH_BYTES_MAX {

@@ -23,10 +23,19 @@ pub(super) struct Restore {
 /// What is left to do once all records are there.
 #[derive(Clone, Copy)]
 enum Stage {
+    /// Restores the order of siblings, from this slot on. Until the index is built, `chain` holds the previous sibling.
+    Order(OrderPass, u32),
     /// Whether the root reaches all znodes. Those that it does not reach hang in a ring.
     Reach(Reach),
     /// The index, from this slot on.
     Index(u32),
+}
+
+#[derive(Clone, Copy)]
+enum OrderPass {
+    FindFirst,
+    LinkSiblings,
+    FindLast,
 }
 
 /// How far the way through the tree is.
@@ -40,7 +49,7 @@ struct Reach {
 
 impl Default for Stage {
     fn default() -> Self {
-        Self::Reach(Reach { last: Step::Enter(ROOT.0), znodes: 1, path_bytes: 0, bytes: 1 })
+        Self::Order(OrderPass::FindFirst, 1)
     }
 }
 
@@ -64,7 +73,9 @@ impl Store {
         if found.slot == ROOT.0 {
             return self.restore_root(found.parent, found.view.name);
         }
-        self.restore_znode(found.slot, found.parent, found.view.name)
+        self.restore_znode(found.slot, found.parent, found.view.name)?;
+        self.slots.edit(found.slot, |slot| slot.chain = found.previous);
+        Ok(())
     }
 
     /// Checks that the records made one whole tree of `count` znodes, the root counted. Looks at about `znodes` of
@@ -75,6 +86,7 @@ impl Store {
             return Err(Damaged);
         }
         let stage = match restore.stage {
+            Stage::Order(pass, from) => Some(self.order_some(pass, from, znodes)?),
             Stage::Reach(reach) => Some(self.reach_some(reach, count, znodes)?),
             Stage::Index(from) => self.index_some(from, znodes)?.map(Stage::Index),
         };
@@ -95,12 +107,58 @@ impl Store {
         Ok(())
     }
 
+    /// Relinks siblings in their original order. `reach_some` detects chains that are broken or form a ring.
+    fn order_some(
+        &mut self,
+        pass: OrderPass,
+        mut from: u32,
+        znodes: u32,
+    ) -> Result<Stage, Damaged> {
+        for _ in 0..znodes {
+            let Some(id) = self.slots.next_live(from) else {
+                return Ok(match pass {
+                    OrderPass::FindFirst => Stage::Order(OrderPass::LinkSiblings, 1),
+                    OrderPass::LinkSiblings => Stage::Order(OrderPass::FindLast, 1),
+                    OrderPass::FindLast => Stage::Reach(Reach {
+                        last: Step::Enter(ROOT.0),
+                        znodes: 1,
+                        path_bytes: 0,
+                        bytes: 1,
+                    }),
+                });
+            };
+            let Slot { parent, next, chain: previous, .. } = self.slots.get(id);
+            match pass {
+                OrderPass::FindFirst => {
+                    self.slots.edit(id, |slot| (slot.prev, slot.next) = (previous, NIL));
+                    if previous == NIL {
+                        self.set_links(parent, Links { first: id, ..self.links(parent) });
+                    }
+                }
+                OrderPass::LinkSiblings if previous != NIL => {
+                    let sibling = self.slots.get(previous);
+                    if sibling.parent != parent || sibling.next != NIL {
+                        return Err(Damaged);
+                    }
+                    self.slots.edit(previous, |slot| slot.next = id);
+                }
+                OrderPass::FindLast if next == NIL => {
+                    self.slots.edit(self.links(parent).first, |slot| slot.prev = id);
+                }
+                _ => {}
+            }
+            from = id + 1;
+        }
+        Ok(Stage::Order(pass, from))
+    }
+
     fn reach_some(&mut self, mut reach: Reach, count: u64, znodes: u32) -> Result<Stage, Damaged> {
         let until = reach.znodes + u64::from(znodes);
         let mut ended = true;
-        for step in self.below_from(ROOT.0, reach.last) {
+        while let Some(step) = self.at(None).next_step(ROOT, reach.last) {
             reach.last = step;
             match step {
+                Step::Enter(_) if reach.znodes == count => return Err(Damaged),
                 Step::Enter(id) => {
                     reach.znodes += 1;
                     reach.path_bytes += 1 + self.name_len(id);

@@ -66,6 +66,12 @@ impl Slots {
         }
     }
 
+    /// Returns the sibling before a live znode, or NIL for a first child.
+    pub(super) fn previous(&self, id: u32) -> u32 {
+        let prev = self.get(id).prev;
+        if self.get(prev).next == id { prev } else { NIL }
+    }
+
     pub(super) const fn live(&self) -> u32 {
         self.live
     }

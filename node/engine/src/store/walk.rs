@@ -23,7 +23,8 @@
 //! The walk skips slots that are done. Records that were put aside are handed out before others. So the memory needed
 //! is one bit for each slot, and what changes early.
 //!
-//! A record holds only a znode's own fields. `restore.rs` finds the links to children again. Source: ADR 6.
+//! A record holds a znode's fields, parent and previous sibling. `restore.rs` rebuilds the other links.
+//! Source: ADR 6.
 
 use std::collections::VecDeque;
 
@@ -101,7 +102,13 @@ impl Store {
             let id = walk.at;
             let slot = self.slots.get(id);
             if slot.is_live() && !walk.is_done(id) {
-                block::put_record(out, id, slot.parent, self.arena.get(slot.block));
+                block::put_record(
+                    out,
+                    id,
+                    slot.parent,
+                    self.slots.previous(id),
+                    self.arena.get(slot.block),
+                );
             }
             walk.at += 1;
         }
@@ -132,7 +139,13 @@ impl Store {
         let slot = self.slots.get(id);
         let piece = walk.aside();
         let before = piece.len();
-        block::put_record(piece, id, slot.parent, self.arena.get(slot.block));
+        block::put_record(
+            piece,
+            id,
+            slot.parent,
+            self.slots.previous(id),
+            self.arena.get(slot.block),
+        );
         let added = piece.len() - before;
         walk.aside_bytes += added;
     }

@@ -16,6 +16,7 @@ COUNTERS = node_metrics.COUNTERS | frozenset(
     (
         "session_leases_lapsed "
         "audit_lines_dropped batches_given_up batches_skipped clients_ahead_count connections_shed "
+        "reads_aborted reads_suspended writes_too_large "
         "log_lines_suppressed remote_work_seconds_total "
         "engine_lock_wait_seconds_total http_connections_evicted loop_stalls process_cpu_seconds_total "
         "quota_exceeded_count memory_rejected_writes_total client_memory_waits connection_slots_evicted "
@@ -151,6 +152,9 @@ OWN = {
     "read_only": "1 while this member has no lease and rejects new sessions",
     "session_leases_lapsed": "Client connections closed because their lease lapsed",
     "log_stalled": "1 while a log entry has stayed unapplied for five seconds",
+    "read_history_bytes": "Memory of old znode values that are kept for long reads",
+    "reads_aborted": "Long reads that exceeded the response limit or delayed writes for too long",
+    "reads_suspended": "Reads that took more than one turn",
     "request_read_latency_seconds": "Time from a read's frame to its answer",
     "request_write_latency_seconds": "Time from a write's frame to its answer",
     "resident_memory_bytes": "Memory of the process",
@@ -162,6 +166,7 @@ OWN = {
     "state_bytes": "Size of the replicated state, the same on all members",
     "state_capacity_bytes": "Largest state size that this member can hold",
     "state_limit_bytes": "State size that raises the memory alarm: the smallest capacity of any member",
+    "writes_too_large": "Writes that exceeded the size limit of an atomic write",
     "writes_refused": "1 while the log cannot grow and writes are answered with an error",
 }
 """Help texts of the metrics that ZooKeeper does not have."""

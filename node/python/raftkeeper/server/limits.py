@@ -85,8 +85,8 @@ HOUSEKEEPING_EVERY_S: Final = 1.0
 FSYNC_WARNING_MS: Final = 1000.0
 """An fsync slower than this is logged, as in ZooKeeper (fsync.warningthresholdms)."""
 
-REPLAY_SLICE_US: Final = 20_000
-"""Entries of the log are applied for so long at a stretch at start; then health may be asked."""
+REPLAY_SLICE_US: Final = 5_000
+"""No further entry is started after this much applying in one turn of the loop, so that heartbeats are not delayed."""
 
 READ_RETRY_S: Final = 0.5
 """Before the log is read again, when there was no descriptor left to open it."""

@@ -78,6 +78,22 @@ def test_entries_are_applied_in_slices() -> None:
     assert bench.applier.is_empty
 
 
+def test_entries_committed_together_are_applied_in_slices() -> None:
+    """Each entry fits into a turn, but together they would delay heartbeats."""
+    bench = Bench()
+    apply = bench.engine.apply
+
+    def apply_slowly(index: int, payload: bytes, now_us: int) -> bool:
+        bench.clock.us += limits.REPLAY_SLICE_US // 2
+        return apply(index, payload, now_us)
+
+    bench.engine.apply = apply_slowly  # type: ignore[method-assign]
+    bench.applier.apply(tuple(Entry(index, 1, EntryKind.BATCH, b"") for index in range(1, 7)))
+    assert len(bench.engine.applied) == 2
+    bench.loop.run()
+    assert [index for index, _ in bench.engine.applied] == [1, 2, 3, 4, 5, 6]
+
+
 def test_entry_that_takes_several_turns_is_finished_before_the_next() -> None:
     """Also when it comes from the log on disk."""
     bench = Bench()

@@ -253,10 +253,11 @@ fn much_work_is_done_in_turns() {
     let count = |xid| request(xid, ops::GET_ALL_CHILDREN_NUMBER, &text("/a"));
     let counts: Vec<u8> = (1..=10).flat_map(count).collect();
     let mut answers = node.feed(client.conn, &counts);
-    assert_eq!(xids(&answers), [1, 2, 3]);
+    assert_eq!(answers, [], "one count takes more than a turn");
     let (more, feeds) = resume(&mut node, client.conn);
     answers.extend(more);
-    assert_eq!((feeds, xids(&answers)), (3, (1..=10).collect::<Vec<_>>()));
+    assert_eq!(xids(&answers), (1..=10).collect::<Vec<_>>());
+    assert!((20..100).contains(&feeds), "{feeds}");
 
     // A write behind them waits, so they still come in turns.
     let frames = [set(1, "/a", b""), counts.repeat(10), set(2, "/a", b"")].concat();
@@ -280,9 +281,8 @@ fn watches_and_passwords_are_work() {
     body.extend([0; 8]);
     let watches = request(1, ops::SET_WATCHES, &body);
     let frames = [watches, ping()].concat();
-    assert_eq!(node.feed(client.conn, &frames).last().map(|reply| reply.xid), Some(1));
-    assert_eq!(node.actions(), [(client.conn, Action::StopReading)]);
-    assert_eq!(outline(&node.feed(client.conn, &[])), [(PING_XID, OK)]);
+    assert_eq!(node.feed(client.conn, &frames), []);
+    assert_eq!(xids(&resume(&mut node, client.conn).0)[5999..], [-1, 1, PING_XID]);
     node.actions();
     let passwords = auth("digest", format!("u:{}", "x".repeat(4000)).as_bytes());
     let answers = node.feed(client.conn, &passwords.repeat(1000)).len();
@@ -302,8 +302,8 @@ fn bytes_of_waiting_reads_are_bounded() {
     assert_eq!(node.actions(), [(client.conn, Action::StopReading)]);
     let queued = node.front.connections.get(client.conn).map_or(0, |c| c.queued_bytes);
     assert!((QUEUED_BYTES_MAX..QUEUED_BYTES_MAX + long.len()).contains(&queued));
-    assert_eq!(node.commit()[&client.conn].len(), 31);
-    assert_eq!(node.actions(), [(client.conn, Action::ReadAgain)]);
+    assert_eq!(drain(&mut node, client.conn).len(), 31);
+    assert_eq!(node.actions().last(), Some(&(client.conn, Action::ReadAgain)));
     assert_eq!(node.front.connections.get(client.conn).map(|c| c.queued_bytes), Some(0));
 }
 

@@ -192,9 +192,8 @@ fn list(
     path: &str,
     options: &[u8],
 ) -> Result<(Vec<String>, Vec<u8>), ErrorCode> {
-    let listing = Listing::read(op, &mut Reader::new(options))?;
     let mut out = Vec::new();
-    world.machine.list(path, listing, &world.auth, &mut out)?;
+    world.machine.query(op, path, &[&[0], options].concat(), world.viewer(), &mut out)?;
     let mut body = Reader::new(&out);
     let names = strings(&mut body);
     assert!(Stat::read(&mut body).is_some());
@@ -243,7 +242,13 @@ fn a_recursive_list_is_cut_at_its_limit() {
     tree(&mut world);
     let list = |path: &str, limit| {
         let mut out = Vec::new();
-        world.machine.list_recursive(path, limit, &world.auth, &mut out)?;
+        world.machine.query(
+            ops::LIST_RECURSIVE,
+            path,
+            &u32::to_be_bytes(limit),
+            world.viewer(),
+            &mut out,
+        )?;
         Ok(strings(&mut Reader::new(&out)))
     };
     let paths = |paths: &[&str]| Ok(paths.iter().map(|&path| path.into()).collect());

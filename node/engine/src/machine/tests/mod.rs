@@ -10,6 +10,7 @@ mod sessions;
 mod snapshots;
 mod successor;
 mod ttl;
+mod write_size;
 mod writes;
 
 use super::*;
@@ -18,6 +19,34 @@ use crate::jute::Writer;
 pub const ANYONE: &[(i32, &str, &str)] = &[(31, "world", "anyone")];
 
 impl Machine {
+    /// Runs a read one step at a time. `options` are the fields of the request after the path.
+    pub fn query(
+        &self,
+        op: i32,
+        path: &str,
+        options: &[u8],
+        viewer: Viewer<'_>,
+        out: &mut Vec<u8>,
+    ) -> Result<(), ErrorCode> {
+        let mut body = Vec::new();
+        body.put_string(path);
+        body.extend_from_slice(options);
+        let mut read =
+            self.begin_read(ReadRequest::decode(op, &mut Reader::new(&body))?, viewer)?;
+        while !self.resume_read(&mut read, viewer, self.turn(1), out)? {}
+        Ok(())
+    }
+
+    pub fn read(
+        &self,
+        op: i32,
+        path: &str,
+        auth: &[AuthId],
+        out: &mut Vec<u8>,
+    ) -> Result<(), ErrorCode> {
+        self.query(op, path, &[0], Viewer { auth, session: 0, version: None }, out)
+    }
+
     /// Of a session, sorted.
     pub fn ephemeral_paths(&self, session: i64) -> Vec<String> {
         let owned = self.tree.ephemerals.get(&session).into_iter().flatten();
@@ -31,6 +60,7 @@ impl Machine {
 pub struct World {
     pub machine: Machine,
     pub effects: Effects,
+    published: Vec<(EventKind, String)>,
     pub auth: Vec<AuthId>,
     pub conn: u64,
     pub session: i64,
@@ -54,6 +84,7 @@ impl World {
         let mut world = Self {
             machine: Machine::new(seed),
             effects: Effects::default(),
+            published: Vec::new(),
             auth: vec![id("ip", "127.0.0.1")],
             conn: 1,
             session: 0,
@@ -90,15 +121,34 @@ impl World {
         }
         let (conn, session) = (self.conn, self.session);
         let request = Request { origin: 1, conn, session, xid: 1, op, auth: 0, body };
+        self.published.clear();
+        let mut is_decided = false;
         loop {
-            let mut left = self.apply_steps_max;
-            if self.machine.apply(&request, &self.auth, &mut self.effects, &mut left) {
+            let turn = self.machine.turn(self.apply_steps_max as u64);
+            is_decided =
+                is_decided || self.machine.apply(&request, &self.auth, &mut self.effects, turn);
+            if is_decided && self.publish(turn) {
                 return self.effects.error;
             }
-            assert!(self.machine.is_unfinished() && left == 0);
+            assert!(self.machine.is_over(turn));
             self.turns += 1;
             self.machine.snapshot_next(100, &mut self.snapshot);
         }
+    }
+
+    fn publish(&mut self, turn: Turn) -> bool {
+        loop {
+            match self.machine.next_event(&mut self.effects, turn) {
+                Published::Event(event) => {
+                    self.published.push((event.kind, self.effects.path(&event).into()));
+                }
+                end => return end == Published::Finished,
+            }
+        }
+    }
+
+    pub fn viewer(&self) -> Viewer<'_> {
+        Viewer { auth: &self.auth, session: self.session, version: None }
     }
 
     pub fn create(&mut self, path: &str) -> ErrorCode {
@@ -121,26 +171,26 @@ impl World {
 
     pub fn stat(&self, path: &str) -> Option<Stat> {
         let mut out = Vec::new();
-        self.machine.exists(path, &[id("super", "")], &mut out).ok()?;
+        self.machine.read(ops::EXISTS, path, &[id("super", "")], &mut out).ok()?;
         assert_eq!(out.len(), 68);
         Stat::read(&mut Reader::new(&out))
     }
 
     pub fn data(&self, path: &str) -> Option<Vec<u8>> {
         let mut out = Vec::new();
-        self.machine.get_data(path, &[id("super", "")], &mut out).ok()?;
+        self.machine.read(ops::GET_DATA, path, &[id("super", "")], &mut out).ok()?;
         Reader::new(&out).buf().ok()?.map(<[u8]>::to_vec)
     }
 
     pub fn children(&mut self, path: &str) -> Result<Vec<String>, ErrorCode> {
         let mut out = Vec::new();
-        self.machine.get_children(path, &self.auth, &mut out)?;
+        self.machine.read(ops::GET_CHILDREN, path, &self.auth, &mut out)?;
         Ok(strings(&mut Reader::new(&out)))
     }
 
     /// The events of the last request.
     pub fn events(&self) -> Vec<(EventKind, &str)> {
-        self.effects.events.iter().map(|event| (event.kind, self.effects.path(event))).collect()
+        self.published.iter().map(|(kind, path)| (*kind, path.as_str())).collect()
     }
 }
 

@@ -89,9 +89,9 @@ fn entry_that_does_not_enforce_refuses_nothing() {
     assert_eq!(world.set("/a/b", b"12"), ErrorCode::QUOTA_EXCEEDED);
 }
 
-/// Whoever asks for the same count again and again in one entry is stopped; the next entry counts again.
+/// Repeated counts add up to the size limit of a write. The next write starts from zero.
 #[test]
-fn counts_of_one_entry_are_bounded() {
+fn counts_of_one_write_are_bounded() {
     let mut world = limited(b"count=1,bytes=1");
     world.rules.enforces_quotas = false;
     for number in 0..1_999 {
@@ -104,7 +104,7 @@ fn counts_of_one_entry_are_bounded() {
     };
     assert_eq!(world.send(ops::MULTI, &counts(50)), ErrorCode::OK);
     assert_eq!(world.data(STATS).as_deref(), Some(&b"count=2000,bytes=0"[..]));
-    assert_eq!(world.send(ops::MULTI, &counts(1_000)), ErrorCode::OK);
+    assert_eq!(world.send(ops::MULTI, &counts(1_100)), ErrorCode::OK);
     let mut answer = Reader::new(&world.effects.body);
     let mut errors = Vec::new();
     while let (Ok(_), Ok(false), Ok(error), Ok(_)) =
@@ -113,8 +113,8 @@ fn counts_of_one_entry_are_bounded() {
         errors.push(error);
     }
     let failed = errors.iter().position(|&error| error != ErrorCode::OK.0);
-    assert_eq!(failed, Some(2 * 50 + 1), "the 51st count");
-    assert_eq!(errors.get(101), Some(&ErrorCode::SYSTEM_ERROR.0));
+    assert_eq!(failed, Some(2 * 1_001), "the operation after the count that passed the limit");
+    assert_eq!(errors.get(2 * 1_001), Some(&ErrorCode::BAD_ARGUMENTS.0));
     assert_eq!(world.data(STATS).as_deref(), Some(&b"count=2000,bytes=0"[..]), "it was taken back");
     assert_eq!(world.send(ops::MULTI, &counts(1)), ErrorCode::OK);
     assert_eq!(world.create("/a/more"), ErrorCode::OK);

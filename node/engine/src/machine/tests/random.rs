@@ -79,7 +79,7 @@ fn shown(world: &mut World) -> String {
         let stat = world.stat(path);
         let children = world.children(path);
         let mut acl = Vec::new();
-        let result = world.machine.get_acl(path, &[id("super", "")], &mut acl);
+        let result = world.machine.read(ops::GET_ACL, path, &[id("super", "")], &mut acl);
         let data = world.data(path);
         let _ = writeln!(text, "{path} {stat:?} {data:?} {children:?} {result:?} {acl:?}");
     }
@@ -226,7 +226,13 @@ fn random_bytes_are_answered_and_harm_nothing() {
         }
         world.send(op, &body);
         let mut out = Vec::new();
-        let _ = world.machine.multi_read(Reader::new(&body), &[], &mut out);
+        let _ = world.machine.query(
+            ops::LIST_WITH_STATS_AND_DATA,
+            "/",
+            &body,
+            world.viewer(),
+            &mut out,
+        );
     }
     let pieces = snapshot(&mut world.machine, 1 << 16).concat();
     assert!(restore(&pieces, 1 << 16).is_ok());

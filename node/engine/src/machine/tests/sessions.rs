@@ -125,7 +125,7 @@ fn without_a_beginning_there_is_no_session() {
         auth: 0,
         body: &body,
     };
-    assert!(machine.apply(&request, &[], &mut effects, &mut 1));
+    assert!(machine.apply(&request, &[], &mut effects, Turn::UNLIMITED));
     assert_eq!((effects.error, effects.session_opened), (ErrorCode::SYSTEM_ERROR, None));
 }
 

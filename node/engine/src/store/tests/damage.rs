@@ -41,9 +41,14 @@ fn damaged_records_are_refused() {
 }
 
 fn record(slot: u32, parent: u32, name: &str) -> Vec<u8> {
+    record_after(slot, slot, parent, name)
+}
+
+fn record_after(previous: u32, slot: u32, parent: u32, name: &str) -> Vec<u8> {
     let mut body = Vec::new();
     body.put_u32(slot);
     body.put_u32(parent);
+    body.put_u32(slot.wrapping_sub(previous));
     body.put_u8(0);
     body.put_u8(name.len() as u8);
     body.extend_from_slice(name.as_bytes());
@@ -62,7 +67,13 @@ fn records_that_make_no_tree_are_refused() {
     assert!(restored(&ring).is_err());
     assert!(restored(&[root(), record(5, 5, "a")]).is_err());
     assert!(restored(&[root(), record(5, 4, "a")]).is_err());
-    assert!(restored(&[root(), record(5, 0, "a"), record(6, 0, "a")]).is_err());
+    assert!(restored(&[root(), record(5, 0, "a"), record_after(5, 6, 0, "a")]).is_err());
+    for (first, second, is_chain) in
+        [(5, 5, true), (6, 6, true), (5, 6, false), (6, 5, false), (5, 0, false)]
+    {
+        let siblings = [root(), record_after(first, 5, 0, "a"), record_after(second, 6, 0, "b")];
+        assert_eq!(restored(&siblings).is_ok(), is_chain);
+    }
     assert!(restored(&[root(), record(5, 0, "a"), record(5, 0, "b")]).is_err());
     assert!(restored(&[root(), record(5, 0, "a/b")]).is_err());
     assert!(restored(&[root(), record(5, 0, "")]).is_err());

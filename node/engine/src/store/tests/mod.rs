@@ -89,7 +89,7 @@ fn dump(store: &Store) -> Model {
     }
     assert_eq!(store.node_count(), model.len() as u64);
     assert_eq!(store.ids().count(), model.len());
-    assert_eq!(store.descendants_count(ROOT), model.len() as u64 - 1);
+    assert_eq!(descendants(store, ROOT), model.len() as u64 - 1);
     assert_eq!(store.data_bytes(), bytes as u64);
     let content = store.ids().map(|id| store.name_len(id.0) + store.data_len(id.0));
     assert_eq!(store.content_bytes(), content.sum::<u64>());
@@ -322,7 +322,7 @@ fn stale_ids_read_as_nothing() {
         assert_eq!(store.read(id), None);
         assert_eq!((store.meta(id), store.data(id), store.name(id)), Default::default());
         assert_eq!((store.parent(id), store.children(id).count()), (None, 0));
-        assert_eq!(store.descendants_count(id), 0);
+        assert_eq!(descendants(&store, id), 0);
         store.remove(id);
         store.set_meta(id, &Meta::default());
         assert!(store.set_data(id, None, &Meta::default()).is_err());
@@ -367,4 +367,12 @@ fn names_collide_under_one_seed_only() {
 pub fn names_of_one_chain(store: &Store, count: usize) -> Vec<String> {
     let names = (0..).map(|number| format!("{number:016x}"));
     names.filter(|name| store.index.chain_of(0, name.as_bytes()) == 0).take(count).collect()
+}
+
+fn descendants(store: &Store, top: NodeId) -> u64 {
+    let mut scan = super::Scan::new(store, top);
+    while !scan.is_finished() {
+        scan.step(store);
+    }
+    scan.size.znodes.saturating_sub(1)
 }

@@ -86,8 +86,9 @@ class Applier:
         engine, consistency, metrics = self._engine, self._consistency, self._metrics
         began_us = self._clock.now_us()
         for position, (index, _, kind, payload) in enumerate(entries):
-            if not engine.apply(index, payload if kind == BATCH else b"", began_us):
-                # This entry needs more turns. It waits, and so do those behind it.
+            is_late = position > 0 and self._clock.now_us() - began_us >= limits.REPLAY_SLICE_US
+            if is_late or not engine.apply(index, payload if kind == BATCH else b"", began_us):
+                # This entry needs another turn. It waits, and so do those behind it.
                 rest = entries[position:]
                 self._waiting.append(_Stretch(index, rest[-1].index, iter(rest)))
                 self._work_soon()

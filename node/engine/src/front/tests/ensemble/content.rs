@@ -28,6 +28,7 @@ pub fn records(node: &mut Node) -> (Vec<u8>, BTreeMap<Vec<u8>, Vec<u8>>) {
         while let Ok(length) = payload.u32() {
             let mut record = Reader::new(payload.take(length as usize).unwrap_or_default());
             let (slot, parent) = (record.u32().unwrap_or(0), record.u32().unwrap_or(0));
+            let _previous_sibling = record.u32();
             let mut rest = record;
             let child_changes = if record.u8().is_ok_and(|flags| flags & 1 != 0) { 12 } else { 0 };
             let _ = record.take(child_changes);

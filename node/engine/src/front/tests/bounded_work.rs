@@ -1,0 +1,171 @@
+//! Every opcode, alone and nested, stays within bounds on work per turn and on allocated memory.
+
+use super::super::limits::STEPS_MAX;
+use super::catalog::{Arguments, Bench, multi, opcodes};
+use super::*;
+
+/// Memory that any request may allocate: reusable buffers and a page of the store.
+const FIXED_BYTES: usize = 256 * 1024;
+const EPHEMERAL: Arguments<'_> = Arguments { flags: 1, ..Arguments::at("") };
+
+/// A tree below /t. Each is large enough that handling all of it in one turn, or copying it, exceeds a bound.
+struct Shape {
+    /// Builds the tree, and returns the path of a leaf.
+    build: fn(&mut Bench) -> String,
+    /// The longest path or value in it. A turn cannot end in the middle of one znode.
+    znode_bytes: usize,
+}
+
+impl Shape {
+    fn bench(&self) -> (Bench, String) {
+        let mut bench = Bench::new(Config { apply_steps_max: STEPS_MAX as usize, ..config() });
+        let leaf = (self.build)(&mut bench);
+        bench.fill(["/zookeeper/quota/t".into()], Arguments::at(""));
+        (bench, leaf)
+    }
+
+    fn check_every_opcode(&self) {
+        let (mut bench, leaf) = self.bench();
+        let (znodes, mut longest_turn) = (bench.node.front.machine.node_count(), 0);
+        let paths = ["/t", &leaf, &format!("{leaf}-new"), "/zookeeper/quota/t/zookeeper_stats"];
+        for op in opcodes() {
+            // Other opcodes ignore the path, or treat it in one way only.
+            let has_path = bench.part(op, "/a") != bench.part(op, "/b");
+            for (path, form) in paths
+                .iter()
+                .take(if has_path { 4 } else { 1 })
+                .flat_map(|path| (0..4).map(move |form| (path, form)))
+            {
+                let part = bench.part(op, path);
+                let (outer, body) = match form {
+                    0 => (ops::MULTI, multi([part, bench.part(ops::CHECK, "/missing")])),
+                    1 => (ops::MULTI_READ, multi([part])),
+                    2 => (ops::MULTI, multi([part])),
+                    _ => part,
+                };
+                self.check(
+                    &mut bench,
+                    outer,
+                    &body,
+                    &format!("opcode {op}, form {form}, {path:.40}"),
+                );
+                longest_turn = longest_turn.max(bench.longest_turn);
+                let machine = &bench.node.front.machine;
+                let has_new_session =
+                    machine.ephemerals_of(bench.client.session) < machine.ephemerals_count();
+                if machine.node_count() + 1 < znodes || has_new_session {
+                    bench = self.bench().0;
+                } else if machine.node_count() < znodes {
+                    bench.fill([leaf.clone()], EPHEMERAL);
+                } else if machine.node_count() > znodes {
+                    bench.run(ops::DELETE, &bench.part(ops::DELETE, path).1);
+                }
+            }
+        }
+        assert!(longest_turn >= STEPS_MAX, "the tree is too small to fill a turn");
+    }
+
+    fn check(&self, bench: &mut Bench, op: i32, body: &[u8], label: &str) {
+        let mut output_bytes = 0;
+        bench.longest_turn = 0;
+        let memory = allocation_counter::measure(|| output_bytes = bench.run(op, body).len());
+        // A turn may also finish one znode, and estimate the size of a suspended response from the request.
+        let extra = 2000 + 10 * self.znode_bytes.min(5000) + 2 * body.len().min(16_000);
+        let steps_max = STEPS_MAX + extra as u64;
+        assert!(bench.longest_turn <= steps_max, "{label}: a turn of {} steps", bench.longest_turn);
+        // A growing buffer is counted with its old and its new allocation.
+        let own = FIXED_BYTES + 8 * (body.len() + self.znode_bytes);
+        assert!(memory.bytes_max as usize <= own + 4 * output_bytes, "{label}: {memory:?}");
+        let cached = output_bytes.min(1 << 20);
+        assert!(memory.bytes_current <= (own + cached) as i64, "{label}: retained {memory:?}");
+        assert!(!bench.node.front.machine.store().is_pinned(), "{label}");
+    }
+}
+
+const WIDE: Shape = Shape {
+    build: |bench| {
+        bench.fill_children("/t", 36_000, EPHEMERAL);
+        "/t/0".into()
+    },
+    znode_bytes: 8,
+};
+
+#[test]
+fn every_opcode_is_bounded_on_a_wide_tree() {
+    WIDE.check_every_opcode();
+}
+
+#[test]
+fn every_opcode_is_bounded_on_a_deep_tree() {
+    let build = |bench: &mut Bench| {
+        bench.fill((1..400).map(|depth| "/t".repeat(depth)), Arguments::at(""));
+        bench.fill_children(&"/t".repeat(400), 400, EPHEMERAL);
+        "/t".repeat(400) + "/0"
+    };
+    Shape { build, znode_bytes: 804 }.check_every_opcode();
+}
+
+#[test]
+fn every_opcode_is_bounded_on_large_values() {
+    let build = |bench: &mut Bench| {
+        bench.fill_children("/t", 80, Arguments { data: &vec![7; 100_000], ..EPHEMERAL });
+        "/t/0".into()
+    };
+    Shape { build, znode_bytes: 100_000 }.check_every_opcode();
+}
+
+#[test]
+fn every_opcode_is_bounded_on_long_paths() {
+    let build = |bench: &mut Bench| {
+        let parent = format!("/t/{}", "n".repeat(10_000));
+        bench.fill(["/t".into()], Arguments::at(""));
+        bench.fill_children(&parent, 300, EPHEMERAL);
+        parent + "/0"
+    };
+    Shape { build, znode_bytes: 10_000 }.check_every_opcode();
+}
+
+#[test]
+fn requests_with_many_parts_are_bounded() {
+    let mut bench = Bench::new(Config { apply_steps_max: STEPS_MAX as usize, ..config() });
+    bench.fill_children("/t", 500, Arguments::at(""));
+    let empty_list = bench.body(ops::FILTERED_LIST, Arguments { flags: 2, ..Arguments::at("/t") });
+    let watches =
+        [vec![0; 8], 30_000_i32.to_be_bytes().into(), text("/t").repeat(30_000), vec![0; 8]];
+    for (op, body) in [
+        (ops::MULTI_READ, multi(vec![(ops::FILTERED_LIST, empty_list); 500])),
+        (ops::MULTI_READ, multi(vec![bench.part(ops::GET_DATA, "/t"); 30_000])),
+        (ops::MULTI, multi(vec![bench.part(ops::SET_DATA, "/t"); 10_000])),
+        (ops::SET_WATCHES, watches.concat()),
+    ] {
+        WIDE.check(&mut bench, op, &body, &format!("opcode {op}"));
+        assert!(bench.longest_turn >= STEPS_MAX);
+    }
+}
+
+/// A ping is answered during a long write, and a read waits for one write at most.
+#[test]
+fn other_clients_are_served_during_an_entry_of_failing_multis() {
+    let mut bench = Bench::new(Config { apply_steps_max: 1000, ..config() });
+    bench.fill_children("/t", 1000, Arguments::at(""));
+    let body = multi([bench.part(ops::REMOVE_RECURSIVE, "/t"), bench.part(ops::CHECK, "/missing")]);
+    let Bench { mut node, client, .. } = bench;
+    let (pinger, reader) = (node.client(), node.client());
+    let first = node.front.machine.last_zxid();
+    node.feed(client.conn, &request(1, ops::MULTI, &body).repeat(10));
+    let entry = node.front.take_entry(1).unwrap_or_default();
+    let (mut finished, mut seen, mut is_waiting) = (0, Vec::new(), false);
+    node.index += 1;
+    while !node.apply_some(&entry) {
+        finished += replies(&node.front.take_output(client.conn)).len() as i64;
+        assert_eq!(node.feed(pinger.conn, &ping())[0].zxid, first + finished);
+        for reply in replies(&node.front.take_output(reader.conn)) {
+            seen.push((reply.zxid - first, reply.error));
+            is_waiting = false;
+        }
+        if node.front.is_amid_request() && !core::mem::replace(&mut is_waiting, true) {
+            assert_eq!(node.feed(reader.conn, &get(1, "/t/7")), []);
+        }
+    }
+    assert_eq!(seen, (1..10).map(|count| (count, OK)).collect::<Vec<_>>());
+}

@@ -1,0 +1,199 @@
+//! A request for every opcode, and a driver that records the work of each turn. Shared by the generative tests.
+
+use super::super::connections::State;
+use super::*;
+use crate::machine::{put_end, put_header};
+
+/// Returns every opcode that `ops.rs` declares, so that a new one cannot be left out.
+pub fn opcodes() -> Vec<i32> {
+    let declarations = include_str!("../../ops.rs").lines().filter(|line| line.contains("const "));
+    let parse = |line: &str| line.split_once(": i32 = ")?.1.split_once(';')?.0.parse().ok();
+    declarations
+        .map(|line| parse(line).unwrap_or_else(|| unreachable!("not an opcode: {line}")))
+        .collect()
+}
+
+/// The variable parts of a request.
+#[derive(Clone, Copy, Debug)]
+pub struct Arguments<'a> {
+    pub path: &'a str,
+    pub data: &'a [u8],
+    pub flags: i32,
+    pub perms: i32,
+    pub limit: u32,
+}
+
+impl<'a> Arguments<'a> {
+    pub const fn at(path: &'a str) -> Self {
+        Self { path, data: b"", flags: 0, perms: 31, limit: u32::MAX }
+    }
+}
+
+pub fn multi(parts: impl IntoIterator<Item = (i32, Vec<u8>)>) -> Vec<u8> {
+    let mut out = Vec::new();
+    for (op, body) in parts {
+        put_header(op, false, -1, &mut out);
+        out.extend(body);
+    }
+    put_end(&mut out);
+    out
+}
+
+/// A node with one ClickHouse client.
+pub struct Bench {
+    pub node: Node,
+    pub client: Client,
+    /// The most steps that one call into the engine has taken.
+    pub longest_turn: u64,
+}
+
+impl Bench {
+    pub fn new(config: Config) -> Self {
+        let mut node = Node::with(config);
+        node.front.rules.level_3 = true;
+        let client = Self::connect(&mut node);
+        Self { node, client, longest_turn: 0 }
+    }
+
+    pub fn connect(node: &mut Node) -> Client {
+        let client = node.client();
+        node.ask(client, &get(0, "/keeper/feature_flags"));
+        client
+    }
+
+    /// Returns a well-formed body for `op`. Fails the test for an opcode that it does not know.
+    pub fn body(&self, op: i32, arguments: Arguments<'_>) -> Vec<u8> {
+        let Arguments { path, data, flags, perms, limit } = arguments;
+        let (int, long) = (|n: i32| n.to_be_bytes().to_vec(), |n: i64| n.to_be_bytes().to_vec());
+        let acl = [int(1), int(perms), text("world"), text("anyone")].concat();
+        let czxid = || self.node.front.machine.zxids(path).map_or(0, |zxids| zxids.czxid);
+        let (path, data, filter) = (text(path), framed(data), (flags % 3) as u8);
+        let nested = |op| vec![multi([(op, self.body(op, arguments))])];
+        let Client { conn, session, .. } = self.client;
+        let fields = match op {
+            ops::CREATE | ops::CREATE2 | ops::CREATE_IF_NOT_EXISTS => {
+                vec![path, data, acl, int(flags)]
+            }
+            ops::CREATE_CONTAINER => vec![path, data, acl, int(4)],
+            ops::CREATE_TTL => vec![path, data, acl, int(5), long(1)],
+            ops::DELETE | ops::TRY_REMOVE | ops::CHECK | ops::CHECK_NOT_EXISTS => {
+                vec![path, int(-1)]
+            }
+            ops::CHECK_STAT => vec![path, int(-1), vec![0xFF; 68]],
+            ops::SET_DATA => vec![path, data, int(-1)],
+            ops::SET_ACL => vec![path, acl, int(-1)],
+            ops::REMOVE_RECURSIVE | ops::LIST_RECURSIVE => vec![path, int(limit as i32)],
+            ops::EXISTS | ops::GET_DATA | ops::GET_CHILDREN | ops::GET_CHILDREN2 => {
+                vec![path, vec![1]]
+            }
+            ops::FILTERED_LIST => vec![path, vec![1, filter]],
+            ops::LIST_WITH_STATS_AND_DATA => vec![path, vec![1, filter, 1, 1]],
+            ops::GET_ACL
+            | ops::SYNC
+            | ops::GET_EPHEMERALS
+            | ops::GET_ALL_CHILDREN_NUMBER
+            | ops::DELETE_CONTAINER => vec![path],
+            ops::CHECK_WATCHES | ops::REMOVE_WATCHES => vec![path, int(3)],
+            ops::ADD_WATCH => vec![path, int(flags % 2)],
+            ops::SET_WATCHES => vec![long(0), [int(1), path].concat().repeat(3)],
+            ops::SET_WATCHES2 => vec![long(0), [int(1), path].concat().repeat(5)],
+            ops::MULTI => nested(ops::SET_DATA),
+            ops::MULTI_WITHOUT_TTL => nested(ops::CREATE_TTL),
+            ops::MULTI_READ => nested(ops::GET_DATA),
+            ops::AUTH => vec![int(0), text("digest"), text("user:password")],
+            ops::SASL => vec![data],
+            ops::RECONFIG => vec![int(-1), int(-1), int(-1), long(-1)],
+            ops::PING | ops::WHO_AM_I | ops::CLOSE_SESSION | ops::ATTACH_SESSION => vec![],
+            ops::CREATE_SESSION => vec![int(10_000)],
+            ops::ERROR => vec![int(ErrorCode::UNIMPLEMENTED.0)],
+            ops::EXPIRE_SESSIONS => {
+                vec![int(1), long(session), long(ORIGIN as i64), long(conn as i64)]
+            }
+            ops::BOOTSTRAP => vec![framed(&[1; 16]), framed(&[2; 32]), long(1)],
+            ops::SET_CAPACITIES => vec![int(1), long(i64::from(limit) * 2000), vec![0]],
+            ops::COLLECT => vec![path, long(czxid())],
+            _ => unreachable!("opcode {op} is not covered: add a request for it here"),
+        };
+        fields.concat()
+    }
+
+    /// Returns an operation on `path` with default arguments.
+    pub fn part(&self, op: i32, path: &str) -> (i32, Vec<u8>) {
+        (op, self.body(op, Arguments::at(path)))
+    }
+
+    /// Creates znodes, in multis of moderate size.
+    pub fn fill(&mut self, paths: impl IntoIterator<Item = String>, arguments: Arguments<'_>) {
+        let (mut paths, mut parts, mut bytes) = (paths.into_iter().peekable(), Vec::new(), 0);
+        while let Some(path) = paths.next() {
+            let body = self.body(ops::CREATE, Arguments { path: &path, ..arguments });
+            bytes += body.len();
+            parts.push((ops::CREATE, body));
+            if bytes > 200_000 || paths.peek().is_none() {
+                let output = replies(&self.run(ops::MULTI, &multi(parts.drain(..))));
+                assert!(
+                    output
+                        .last()
+                        .is_some_and(|reply| reply.body.starts_with(&ops::CREATE.to_be_bytes()))
+                );
+                bytes = 0;
+            }
+        }
+    }
+
+    /// Creates `parent` with `count` children.
+    pub fn fill_children(&mut self, parent: &str, count: usize, arguments: Arguments<'_>) {
+        self.fill([parent.into()], Arguments::at(""));
+        self.fill((0..count).map(|number| format!("{parent}/{number}")), arguments);
+    }
+
+    /// Runs a request to completion, and returns the client's output. Reconnects if it closed the connection.
+    pub fn run(&mut self, op: i32, body: &[u8]) -> Vec<u8> {
+        self.run_observed(op, body, |_| {})
+    }
+
+    /// Like `run`, and calls `between_turns` after each turn of applying.
+    pub fn run_observed(
+        &mut self,
+        op: i32,
+        body: &[u8],
+        mut between_turns: impl FnMut(&mut Node),
+    ) -> Vec<u8> {
+        let (conn, mut output) = (self.client.conn, Vec::new());
+        if op < 0 && op != ops::CLOSE_SESSION {
+            self.node.front.decide(op, body);
+        } else {
+            output = self.turn(|node| node.feed_raw(conn, &request(1, op, body)));
+        }
+        while let Some(entry) = self.node.front.take_entry(5000 + self.node.index as i64) {
+            self.node.index += 1;
+            while !self.turn(|node| node.apply_some(&entry)) {
+                between_turns(&mut self.node);
+            }
+        }
+        output.extend(self.node.front.take_output(conn));
+        output.extend(self.node.commit_raw().remove(&conn).unwrap_or_default());
+        let rest = self.finish();
+        if self.node.front.connections.get(conn).is_some_and(|c| c.state == State::Closed) {
+            self.node.front.disconnect(conn);
+            self.client = Self::connect(&mut self.node);
+        }
+        if output.is_empty() { rest } else { [output, rest].concat() }
+    }
+
+    /// Feeds the client's connection for as long as the engine asks for it, and returns the output.
+    pub fn finish(&mut self) -> Vec<u8> {
+        let (conn, mut output) = (self.client.conn, Vec::new());
+        while self.node.actions().contains(&(conn, Action::StopReading)) {
+            output.extend(self.turn(|node| node.feed_raw(conn, &[])));
+        }
+        output
+    }
+
+    fn turn<T>(&mut self, call: impl FnOnce(&mut Node) -> T) -> T {
+        let before = self.node.front.machine.steps();
+        let result = call(&mut self.node);
+        self.longest_turn = self.longest_turn.max(self.node.front.machine.steps() - before);
+        result
+    }
+}

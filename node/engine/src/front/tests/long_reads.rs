@@ -1,0 +1,161 @@
+//! Reads that take several turns: consistency, watches, ordering and limits.
+
+use super::catalog::{Arguments, Bench, multi};
+use super::*;
+use crate::machine::{EventKind, put_end, put_error, put_header};
+
+const VALUE_BYTES: usize = 100_000;
+
+/// Returns a node on which listing /t with its data takes several turns, and a second client.
+fn with_tree(config: Config) -> (Bench, Client) {
+    let mut bench = Bench::new(config);
+    bench.fill_children("/t", 40, Arguments { data: &vec![7; VALUE_BYTES], ..Arguments::at("") });
+    let other = Bench::connect(&mut bench.node);
+    (bench, other)
+}
+
+fn list(bench: &Bench) -> (i32, Vec<u8>) {
+    bench.part(ops::LIST_WITH_STATS_AND_DATA, "/t")
+}
+
+fn start(bench: &mut Bench, (op, body): &(i32, Vec<u8>)) {
+    assert_eq!(bench.node.feed(bench.client.conn, &request(1, *op, body)), []);
+    assert!(bench.node.front.machine.store().is_pinned());
+}
+
+fn events(replies: &[Reply]) -> Vec<(i32, &str)> {
+    replies
+        .iter()
+        .map(|reply| {
+            (reply.body[3].into(), Reader::new(&reply.body[8..]).string().unwrap_or_default())
+        })
+        .collect()
+}
+
+#[test]
+fn long_read_returns_the_state_at_its_start_and_then_its_event() {
+    let (mut bench, other) = with_tree(config());
+    let read = list(&bench);
+    let expected = replies(&bench.run(read.0, &read.1));
+    bench.run(ops::REMOVE_WATCHES, &bench.part(ops::REMOVE_WATCHES, "/t").1);
+    start(&mut bench, &read);
+    for write in [set(1, "/t/39", b""), delete(2, "/t/38"), create(3, "/t/new", b"")] {
+        assert_eq!(bench.node.ask(other, &write).error, OK);
+    }
+    let output = replies(&bench.finish());
+    assert!(output[..1] == expected);
+    assert_eq!(events(&output[1..]), [(EventKind::ChildrenChanged as i32, "/t")]);
+    bench.node.tick(1);
+    assert_eq!(bench.node.front.machine.history_bytes(), 0);
+}
+
+#[test]
+fn multi_read_watches_fire_for_changes_during_the_read() {
+    let (mut bench, other) = with_tree(config());
+    let watched = ["/t/1", "/t/2", "/new", "/t/3", "/keeper/api_version"]
+        .map(|path| bench.part(ops::EXISTS, path));
+    let body = multi([list(&bench)].into_iter().chain(watched));
+    start(&mut bench, &(ops::MULTI_READ, body));
+    for write in [set(1, "/t/1", b""), delete(2, "/t/2"), create(3, "/new", b"")] {
+        bench.node.ask(other, &write);
+    }
+    let output = replies(&bench.finish());
+    assert_eq!(outline(&output[..1]), [(1, OK)]);
+    assert_eq!(events(&output[1..]), [(4, "/t"), (3, "/t/1"), (2, "/t/2"), (1, "/new")]);
+    bench.node.feed(other.conn, &[set(4, "/t/1", b""), set(5, "/t/3", b"")].concat());
+    assert_eq!(events(&bench.node.commit()[&bench.client.conn]), [(3, "/t/3")]);
+}
+
+/// The value grows after the reads were queued, so nothing could know that they would be long.
+#[test]
+fn later_writes_of_the_connection_do_not_wait_for_its_reads() {
+    let mut bench = Bench::new(config());
+    let (conn, other) = (bench.client.conn, bench.node.client());
+    bench.node.feed(other.conn, &create(1, "/a", &vec![7; VALUE_BYTES]));
+    let frames = [
+        create(1, "/b", b""),
+        get(2, "/a").repeat(40),
+        delete(3, "/a"),
+        request(4, ops::CLOSE_SESSION, &[]),
+    ];
+    bench.node.feed(conn, &frames.concat());
+    let mut output = bench.node.commit().remove(&conn).unwrap_or_default();
+    assert!(output.len() < 15 && bench.node.front.machine.zxids("/a").is_none());
+    output.extend(replies(&bench.finish()));
+    assert_eq!(
+        outline(&output),
+        [vec![(1, OK)], vec![(2, OK); 40], vec![(3, OK), (4, OK)]].concat()
+    );
+    assert!(output[1..41].iter().all(|reply| data_of(reply).len() == VALUE_BYTES));
+    assert_eq!(bench.node.front.drain(0), 1, "only the other connection is still open");
+}
+
+#[test]
+fn full_history_finishes_the_read_before_more_is_deleted() {
+    let (mut bench, other) =
+        with_tree(Config { held_bytes_max: 12 << 20, apply_steps_max: 1000, ..config() });
+    let (read, reader) = (list(&bench), bench.client);
+    let expected = replies(&bench.run(read.0, &read.1));
+    start(&mut bench, &read);
+    bench.client = other;
+    let (op, body) = bench.part(ops::REMOVE_RECURSIVE, "/t");
+    bench.run_observed(op, &body, |node| assert!(node.front.machine.history_bytes() < 2 << 20));
+    assert!(bench.node.feed(reader.conn, &[])[..1] == expected);
+}
+
+#[test]
+fn read_that_delays_writes_for_too_long_is_aborted() {
+    let (mut bench, other) =
+        with_tree(Config { held_bytes_max: 12 << 20, apply_steps_max: 1000, ..config() });
+    bench.fill_children("/wide", 2000, Arguments::at(""));
+    let empty_list =
+        bench.body(ops::FILTERED_LIST, Arguments { flags: 2, ..Arguments::at("/wide") });
+    start(&mut bench, &(ops::MULTI_READ, multi(vec![(ops::FILTERED_LIST, empty_list); 5000])));
+    let (op, body) = bench.part(ops::REMOVE_RECURSIVE, "/t");
+    assert_eq!(bench.node.ask(other, &request(1, op, &body)).error, OK);
+    assert!(bench.node.actions().contains(&(bench.client.conn, Action::Abort)));
+    assert_eq!(bench.node.front.metrics.reads_aborted, 1);
+}
+
+#[test]
+fn disconnect_releases_the_version() {
+    let (mut bench, _) = with_tree(config());
+    let read = list(&bench);
+    start(&mut bench, &read);
+    bench.node.front.disconnect(bench.client.conn);
+    assert!(!bench.node.front.machine.store().is_pinned());
+}
+
+#[test]
+fn response_size_is_limited_by_the_configuration() {
+    let (mut bench, _) = with_tree(Config { unsent_bytes_max: 32 << 20, ..config() });
+    for (count, expected) in [(3000, (ErrorCode::BAD_ARGUMENTS.0, 0)), (300, (OK, 300))] {
+        let body = multi(vec![bench.part(ops::GET_DATA, "/t/0"); count]);
+        let reply = replies(&bench.run(ops::MULTI_READ, &body)).remove(0);
+        assert_eq!((reply.error, reply.body.len() / VALUE_BYTES), expected);
+    }
+}
+
+#[test]
+fn zookeeper_multi_read_returns_results_and_errors_side_by_side() {
+    let mut bench = Bench::new(config());
+    let client = bench.node.client();
+    bench.node.ask(client, &create(1, "/a", b"data"));
+    let mut expected = Vec::new();
+    put_header(ops::GET_DATA, false, 0, &mut expected);
+    expected.extend(bench.node.ask(client, &get(1, "/a")).body);
+    put_error(ErrorCode::NO_NODE, &mut expected);
+    put_header(ops::GET_CHILDREN, false, 0, &mut expected);
+    expected.put_i32(0);
+    put_end(&mut expected);
+    let mut ask = |last| {
+        let parts = [(ops::GET_DATA, "/a"), (ops::GET_DATA, "/x"), (last, "/a")]
+            .map(|(op, path)| bench.part(op, path));
+        let reply = bench.node.ask(client, &request(1, ops::MULTI_READ, &multi(parts)));
+        (reply.error, reply.body)
+    };
+    assert_eq!(ask(ops::GET_CHILDREN), (OK, expected));
+    for bad in [ops::EXISTS, ops::DELETE] {
+        assert_eq!(ask(bad), (ErrorCode::MARSHALLING_ERROR.0, vec![]));
+    }
+}

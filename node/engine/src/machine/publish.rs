@@ -1,0 +1,144 @@
+//! The second phase of a write: produces its events one at a time, and frees what it deleted.
+//!
+//! A request of a few bytes can delete millions of znodes, whose paths together may be far larger than the tree. So
+//! these events are never collected. Each is generated when its znode is freed, in one shared path buffer.
+
+use crate::store::NodeId;
+
+use super::effects::{Effects, Event, EventKind};
+use super::work::{self, Turn};
+use super::{Machine, Phase, delete, quota};
+
+/// The result of `Machine::next_event`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Published {
+    /// `Effects::path` returns the path of this event until the next call.
+    Event(Event),
+    /// The turn is over. Call again in the next one.
+    Yield,
+    /// The request is complete, and the state may be read again.
+    Finished,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Publisher {
+    /// How many of `Effects::events` and of `Effects::detached` are done.
+    events: usize,
+    detached: usize,
+    subtree: Option<Position>,
+    /// The event for the parent of the znode that was freed last.
+    parent_event: Option<Event>,
+    /// How many of `Effects::sessions_closed` are done, counting both passes, and the next znode of the next one.
+    sessions: usize,
+    next_ephemeral: u32,
+}
+
+/// A znode in a detached subtree, and the range of its path at the end of `Effects::paths`.
+#[derive(Clone, Copy, Debug)]
+struct Position {
+    id: NodeId,
+    start: usize,
+    end: usize,
+}
+
+impl Machine {
+    /// Returns the next event of the request that `apply` has just decided. Must be called until it returns
+    /// `Finished`, even if there are no watches.
+    pub fn next_event(&mut self, effects: &mut Effects, turn: Turn) -> Published {
+        loop {
+            let Publisher { events, sessions, .. } = self.publisher;
+            let has_events = events < effects.events.len();
+            let has_sessions = sessions < 2 * effects.sessions_closed.len();
+            if !has_events && !has_sessions {
+                self.publisher = Publisher::default();
+                self.phase = Phase::Idle;
+                return Published::Finished;
+            }
+            if self.is_over(turn) {
+                return Published::Yield;
+            }
+            self.meter().charge(work::EVENT);
+            if !has_events {
+                self.delete_next_ephemeral(effects);
+            } else if let Some(event) = self.publish_step(effects) {
+                self.meter().charge_processing((event.end - event.start) as usize);
+                return Published::Event(event);
+            }
+        }
+    }
+
+    fn publish_step(&mut self, effects: &mut Effects) -> Option<Event> {
+        let publisher = &mut self.publisher;
+        if let Some(event) = publisher.parent_event.take() {
+            return Some(event);
+        }
+        if let Some(position) = publisher.subtree.take() {
+            return self.free_step(position, effects);
+        }
+        let event = *effects.events.get(publisher.events)?;
+        if let Some(&(before, id)) = effects.detached.get(publisher.detached)
+            && before == publisher.events
+        {
+            let start = effects.paths.len();
+            effects.paths.extend_from_within(event.start as usize..event.end as usize);
+            publisher.subtree = Some(Position { id, start, end: effects.paths.len() });
+            publisher.detached += 1;
+            return None;
+        }
+        publisher.events += 1;
+        Some(event)
+    }
+
+    /// Descends one level in a detached subtree, or frees a leaf and returns its event.
+    fn free_step(&mut self, position: Position, effects: &mut Effects) -> Option<Event> {
+        let Position { id, start, end } = position;
+        let (store, paths) = (&self.tree.store, &mut effects.paths);
+        paths.truncate(end);
+        if let Some(child) = store.children(id).next() {
+            paths.push('/');
+            paths.push_str(store.name(child));
+            self.publisher.subtree = Some(Position { id: child, start, end: paths.len() });
+            return None;
+        }
+        let (parent, parent_end) = (store.parent(id), end - 1 - store.name_bytes(id).len());
+        let meta = self.tree.free_detached(id, paths.get(start..).unwrap_or_default());
+        let Some(parent) = parent else {
+            // The events of the top are next in `Effects::events`.
+            paths.truncate(start);
+            return None;
+        };
+        self.publisher.subtree = Some(Position { id: parent, start, end: parent_end });
+        let event = |kind, end: usize, acl, detail| {
+            Some(Event { kind, start: start as u32, end: end as u32, acl, detail })
+        };
+        let parent_acl = self.tree.store.meta(parent).acl;
+        self.publisher.parent_event = event(EventKind::ChildrenChanged, parent_end, parent_acl, 0);
+        event(EventKind::Deleted, end, meta.acl, meta.owner)
+    }
+
+    /// Deletes one ephemeral znode of a closed session. Its events replace those that were published.
+    ///
+    /// The order of deletion depends on memory layout, so the state must not depend on it. Only znodes that define a
+    /// quota affect other deletions. They are deleted in a second pass, which no quota counts.
+    fn delete_next_ephemeral(&mut self, effects: &mut Effects) {
+        let Self { tree, publisher, zxid, .. } = self;
+        let count = effects.sessions_closed.len();
+        let owned = tree.ephemerals.get(&effects.sessions_closed[publisher.sessions % count]);
+        let next = owned.and_then(|owned| owned.range(NodeId(publisher.next_ephemeral)..).next());
+        let Some(&id) = next else {
+            (publisher.sessions, publisher.next_ephemeral) = (publisher.sessions + 1, 0);
+            return;
+        };
+        publisher.next_ephemeral = id.0 + 1;
+        let (path, is_second_pass) = (tree.path_of(id), publisher.sessions >= count);
+        if is_second_pass || !quota::is_definition(&path) {
+            effects.forget_events();
+            (publisher.events, publisher.detached) = (0, 0);
+            tree.quotas.is_paused = is_second_pass;
+            if let Err(error) = delete::remove(tree, id, &path, *zxid, effects) {
+                effects.fail(error);
+            }
+            tree.quotas.is_paused = false;
+        }
+    }
+}

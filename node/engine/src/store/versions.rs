@@ -1,0 +1,75 @@
+//! Keeps overwritten values for readers of earlier versions.
+//!
+//! A value is saved under the newest pinned version, before its first change after that version. A reader of version
+//! `v` takes the first value saved under `v` or later. If there is none, the current value is still the right one. So
+//! a write saves at most one copy, however many readers there are.
+
+use std::collections::{BTreeMap, VecDeque};
+
+/// Identifies the state at the moment of a `Store::pin`. Local to this process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Version(pub(super) u64);
+
+/// Memory of one entry in both containers, apart from what its key and value own.
+const ENTRY_BYTES: usize = 160;
+/// Entries dropped by one call of `prune`: about half a millisecond.
+const PRUNED_MAX: usize = 4096;
+
+#[derive(Debug)]
+pub struct Versions<K, V> {
+    values: BTreeMap<(K, Version), V>,
+    /// Keys in the order of saving, with the memory of each entry.
+    order: VecDeque<((K, Version), usize)>,
+    bytes: usize,
+}
+
+impl<K, V> Default for Versions<K, V> {
+    fn default() -> Self {
+        Self { values: BTreeMap::new(), order: VecDeque::new(), bytes: 0 }
+    }
+}
+
+impl<K: Ord + Clone, V> Versions<K, V> {
+    /// Returns the value that `key` had at `version`, or `None` if it has not changed since.
+    pub fn get(&self, key: K, version: Version) -> Option<&V> {
+        let from = (key, version);
+        let ((found, _), value) = self.values.range(&from..).next()?;
+        (*found == from.0).then_some(value)
+    }
+
+    /// Returns the smallest key, from `from` on, that has a saved value of any version.
+    pub fn next_key(&self, from: K) -> Option<&K> {
+        self.values.range((from, Version(0))..).next().map(|((key, _), _)| key)
+    }
+
+    /// Saves a value that is about to change, unless it is saved already. `bytes` is the heap memory that it owns.
+    pub fn save(&mut self, key: K, newest: Version, bytes: usize, value: impl FnOnce() -> V) {
+        if self.get(key.clone(), newest).is_none() {
+            self.values.insert((key.clone(), newest), value());
+            self.order.push_back(((key, newest), ENTRY_BYTES + bytes));
+            self.bytes += ENTRY_BYTES + bytes;
+        }
+    }
+
+    /// Drops a bounded number of values that no reader needs. Returns whether it dropped any.
+    pub fn prune(&mut self, oldest: Option<Version>) -> bool {
+        let before = self.bytes;
+        for _ in 0..PRUNED_MAX {
+            let Some((key, bytes)) = self.order.front() else {
+                self.order = VecDeque::new();
+                break;
+            };
+            if oldest.is_some_and(|oldest| key.1 >= oldest) {
+                break;
+            }
+            self.values.remove(key);
+            self.bytes -= bytes;
+            self.order.pop_front();
+        }
+        self.bytes < before
+    }
+
+    pub const fn bytes(&self) -> usize {
+        self.bytes
+    }
+}
