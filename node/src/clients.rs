@@ -198,5 +198,5 @@ fn to_row(notice: Notice) -> NoticeRow {
 pub fn certificate_dates(certificate: &[u8]) -> PyResult<(i64, i64)> {
     let read = Certificate::parse(certificate);
     let read = read.map_err(|_| PyValueError::new_err("the certificate cannot be read"))?;
-    Ok(read.good)
+    Ok(read.validity)
 }

@@ -47,10 +47,12 @@ fn authority_in_the_file_speaks_for_those_it_has_signed() {
 fn chains_may_begin_in_the_middle() {
     let root = Made::root("/CN=root");
     let middle = root.sign("/CN=middle", Some(AUTHORITY));
-    let client = middle.sign("/CN=client", Some(CLIENT));
-    assert!(is_believed(&[&middle], &client, &[], Duration::ZERO));
-    assert!(is_believed(&[&root], &client, &[&middle], Duration::ZERO));
-    assert!(!is_believed(&[&root], &client, &[], Duration::ZERO));
+    for extensions in [Some(CLIENT), None] {
+        let client = middle.sign("/CN=client", extensions);
+        assert!(is_believed(&[&middle], &client, &[], Duration::ZERO));
+        assert!(is_believed(&[&root], &client, &[&middle], Duration::ZERO));
+        assert!(!is_believed(&[&root], &client, &[], Duration::ZERO));
+    }
 }
 
 /// The members' own certificates may be in the file. None of them can let others in.
@@ -75,4 +77,43 @@ fn certificate_without_a_subject_names_nobody() {
     assert_eq!(subject_of(&root.sign("/", Some(CLIENT)).read()), Ok(None));
     let named = subject_of(&root.sign("/CN=somebody", Some(CLIENT)).read());
     assert_eq!(named, Ok(Some("CN=somebody".into())));
+}
+
+/// A CA that is restricted to one organization must not be able to issue the superuser's certificate.
+#[test]
+fn constraints_apply_to_every_certificate_version() {
+    let root = Made::root("/CN=root");
+    let names = "nameConstraints=critical,permitted;dirName:only\n[only]\nO=Tenant\n";
+    let tenant = root.sign("/CN=tenant", Some(&format!("{AUTHORITY}{names}")));
+    let last = root.sign("/CN=last", Some("basicConstraints=critical,CA:TRUE,pathlen:0\n"));
+    let too_deep = last.sign("/CN=too deep", Some(AUTHORITY));
+    let not_a_ca = root.sign("/CN=client", None);
+    for extensions in [Some(CLIENT), None] {
+        let admin = tenant.sign("/CN=admin", extensions);
+        assert!(!is_believed(&[&tenant], &admin, &[], Duration::ZERO));
+        for issuer in [&tenant, &too_deep, &not_a_ca] {
+            let admin = issuer.sign("/CN=admin", extensions);
+            assert!(!is_believed(&[&root], &admin, &[issuer, &last], Duration::ZERO));
+        }
+    }
+}
+
+/// The signature must still cover every byte after the conversion to version 3.
+#[test]
+fn modified_version_1_certificate_is_rejected() {
+    let root = Made::root("/CN=root");
+    let client = root.sign("/CN=client", None).read().to_vec();
+    let algorithms = provider().signature_verification_algorithms;
+    let verifier = ClientVerifier::new(vec![root.read()], algorithms, true);
+    let accepts = |encoded: &[u8]| {
+        let verifier = verifier.as_ref();
+        verifier
+            .is_ok_and(|one| one.verify_client_cert(&encoded.into(), &[], UnixTime::now()).is_ok())
+    };
+    assert!(accepts(&client));
+    for at in 0..client.len() {
+        let mut modified = client.clone();
+        modified[at] ^= 1;
+        assert!(!accepts(&modified), "byte {at}");
+    }
 }

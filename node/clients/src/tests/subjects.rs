@@ -1,6 +1,6 @@
 //! Subjects as text: letter for letter what Java's `X500Principal` says.
 
-use super::super::certificate::Certificate;
+use super::super::subject_of;
 use super::describe;
 use crate::tests::openssl::Made;
 
@@ -25,8 +25,7 @@ const SUBJECTS: [(&str, &str); 9] = [
 fn subject_is_written_as_java_writes_it() {
     for (subject, expected) in SUBJECTS {
         let encoded = Made::root(subject).read();
-        let read = Certificate::parse(&encoded).and_then(|read| describe(read.subject));
-        assert_eq!(read.as_deref(), Ok(expected));
+        assert_eq!(subject_of(&encoded), Ok(Some(expected.into())));
     }
 }
 
@@ -35,6 +34,17 @@ fn subject_is_written_as_java_writes_it() {
 fn bytes_cut_short_are_refused() {
     let whole = Made::root("/CN=reader").read();
     for length in 0..whole.len() {
-        assert!(Certificate::parse(&whole[..length]).is_err(), "{length} bytes");
+        assert!(subject_of(&whole[..length]).is_err(), "{length} bytes");
+    }
+}
+
+/// Older CAs use these string types instead of UTF-8.
+#[test]
+fn legacy_string_types_are_decoded() {
+    for (value, expected) in
+        [(b"\x13\x02*_", "CN=*_"), (b"\x14\x02o\xeb", "CN=oë"), (b"\x1e\x02\x65\xe5", "CN=日")]
+    {
+        let common_name = [&b"\x31\x0b\x30\x09\x06\x03\x55\x04\x03"[..], value].concat();
+        assert_eq!(describe(&common_name).as_deref(), Ok(expected));
     }
 }

@@ -5,8 +5,8 @@
 //!
 //! - A certificate that is in the file itself is believed.
 //! - So is one that an authority in the file has signed, or an authority below that. The authority need not be a root.
-//! - Old certificates without extensions are believed as well. `openssl x509 -req` makes such ones. `webpki` refuses
-//!   them, so they are checked here: an authority in the file must have signed them itself.
+//!
+//! `webpki` builds and verifies every chain, including those of version 1 certificates (see `version_1.rs`).
 //!
 //! A certificate in the file that is no authority speaks for itself only, and cannot sign others.
 
@@ -14,23 +14,20 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 use rustls::client::danger::HandshakeSignatureValid;
-use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls13_signature_with_raw_key};
-use rustls::pki_types::{
-    CertificateDer, SignatureVerificationAlgorithm, SubjectPublicKeyInfoDer, TrustAnchor, UnixTime,
-};
+use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
+use rustls::pki_types::{CertificateDer, TrustAnchor, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
-use webpki::{EndEntityCert, KeyUsage, RawPublicKeyEntity, anchor_from_trusted_cert};
+use webpki::{EndEntityCert, KeyUsage, anchor_from_trusted_cert};
 
 use super::certificate::Certificate;
 use super::config::Unusable;
+use super::version_1::ClientCertificate;
 
 /// A certificate that may sign others.
 #[derive(Debug)]
 struct Authority {
-    subject: Vec<u8>,
-    public_key: SubjectPublicKeyInfoDer<'static>,
-    good: (i64, i64),
+    validity: (i64, i64),
     anchor: TrustAnchor<'static>,
 }
 
@@ -52,17 +49,12 @@ impl ClientVerifier {
         let unreadable = |why: &dyn Display| Unusable(format!("a CA cannot be read: {why}"));
         let mut authorities = Vec::new();
         for encoded in &trusted {
-            let read = Certificate::parse(encoded).map_err(|_| unreadable(&"it is cut off"))?;
+            let read = Certificate::parse(encoded).map_err(|why| unreadable(&why))?;
             if !read.is_authority {
                 continue;
             }
             let anchor = anchor_from_trusted_cert(encoded).map_err(|why| unreadable(&why))?;
-            authorities.push(Authority {
-                subject: read.subject.into(),
-                public_key: read.public_key.to_vec().into(),
-                good: read.good,
-                anchor: anchor.to_owned(),
-            });
+            authorities.push(Authority { validity: read.validity, anchor: anchor.to_owned() });
         }
         Ok(Self { trusted, authorities, algorithms, is_needed })
     }
@@ -74,12 +66,14 @@ impl ClientVerifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<(), Error> {
-        let good = self.authorities.iter().filter(|authority| is_good(authority.good, now));
+        let good = self.authorities.iter().filter(|authority| is_good(authority.validity, now));
         let anchors: Vec<TrustAnchor<'_>> = good.map(|one| one.anchor.clone()).collect();
-        let algorithms = self.algorithms.all;
-        let own = EndEntityCert::try_from(own).map_err(refuse)?;
+        let own = ClientCertificate::new(own);
+        let adapted: Vec<_> = self.algorithms.all.iter().map(|&one| own.adapt(one)).collect();
+        let algorithms: Vec<_> = adapted.iter().map(|one| one as _).collect();
+        let own = EndEntityCert::try_from(&own.encoded).map_err(refuse)?;
         own.verify_for_usage(
-            algorithms,
+            &algorithms,
             &anchors,
             intermediates,
             now,
@@ -89,22 +83,6 @@ impl ClientVerifier {
         )
         .map(|_| ())
         .map_err(refuse)
-    }
-
-    /// Whether an authority in the file has signed this certificate.
-    fn is_signed(&self, certificate: &Certificate<'_>, now: UnixTime) -> bool {
-        let issuers = self.authorities.iter().filter(|authority| {
-            authority.subject == certificate.issuer && is_good(authority.good, now)
-        });
-        let algorithms = self.algorithms.all.iter().copied();
-        let mut algorithms =
-            algorithms.filter(|one| *one.signature_alg_id() == *certificate.algorithm);
-        let keys: Vec<_> = issuers.map(|issuer| &issuer.public_key).collect();
-        algorithms.any(|algorithm| {
-            keys.iter().any(|key| {
-                verify(key, algorithm, certificate.signed, certificate.signature).is_ok()
-            })
-        })
     }
 }
 
@@ -124,14 +102,10 @@ impl ClientCertVerifier for ClientVerifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        let certificate = parse(own)?;
-        let is_in_file = self.trusted.contains(own);
-        if !is_in_file && certificate.has_version {
+        if !self.trusted.contains(own) {
             self.verify_chain(own, intermediates, now)?;
-        } else if !is_good(certificate.good, now) {
+        } else if !Certificate::parse(own).is_ok_and(|pinned| is_good(pinned.validity, now)) {
             return Err(CertificateError::Expired.into());
-        } else if !is_in_file && !self.is_signed(&certificate, now) {
-            return Err(CertificateError::UnknownIssuer.into());
         }
         Ok(ClientCertVerified::assertion())
     }
@@ -142,13 +116,8 @@ impl ClientCertVerifier for ClientVerifier {
         own: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        let key = public_key(own)?;
-        let schemes = self.algorithms.mapping.iter().filter(|(scheme, _)| *scheme == signed.scheme);
-        let mut algorithms = schemes.flat_map(|(_, algorithms)| algorithms.iter().copied());
-        if algorithms.any(|one| verify(&key, one, message, signed.signature()).is_ok()) {
-            return Ok(HandshakeSignatureValid::assertion());
-        }
-        Err(CertificateError::BadSignature.into())
+        let own = ClientCertificate::new(own);
+        verify_tls12_signature(message, &own.encoded, signed, &self.algorithms)
     }
 
     fn verify_tls13_signature(
@@ -157,7 +126,8 @@ impl ClientCertVerifier for ClientVerifier {
         own: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13_signature_with_raw_key(message, &public_key(own)?, signed, &self.algorithms)
+        let own = ClientCertificate::new(own);
+        verify_tls13_signature(message, &own.encoded, signed, &self.algorithms)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
@@ -168,23 +138,6 @@ impl ClientCertVerifier for ClientVerifier {
 const fn is_good((since, until): (i64, i64), now: UnixTime) -> bool {
     let now = now.as_secs().cast_signed();
     since <= now && now <= until
-}
-
-fn parse<'a>(encoded: &'a CertificateDer<'_>) -> Result<Certificate<'a>, Error> {
-    Certificate::parse(encoded).map_err(|_| CertificateError::BadEncoding.into())
-}
-
-fn public_key<'a>(own: &'a CertificateDer<'_>) -> Result<SubjectPublicKeyInfoDer<'a>, Error> {
-    Ok(parse(own)?.public_key.into())
-}
-
-fn verify(
-    key: &SubjectPublicKeyInfoDer<'_>,
-    algorithm: &dyn SignatureVerificationAlgorithm,
-    message: &[u8],
-    signature: &[u8],
-) -> Result<(), webpki::Error> {
-    RawPublicKeyEntity::try_from(key)?.verify_signature(algorithm, message, signature)
 }
 
 fn refuse(why: webpki::Error) -> Error {

@@ -5,14 +5,15 @@
 pub mod certificate;
 mod client_verifier;
 mod config;
-mod der;
 mod subject;
+mod version_1;
 
 #[cfg(test)]
 pub use client_verifier::ClientVerifier;
 pub use config::{ClientAuth, TlsConfig, Unusable};
 
 use rustls::ServerConnection;
+use webpki::EndEntityCert;
 
 use crate::limits::SUBJECT_BYTES_MAX;
 
@@ -26,9 +27,11 @@ pub fn subject_of_client(session: &ServerConnection) -> Result<Option<String>, &
 
 /// `None` if the certificate has no subject: then it says nothing of who the client is.
 pub fn subject_of(encoded: &[u8]) -> Result<Option<String>, &'static str> {
-    let subject = certificate::Certificate::parse(encoded)
-        .and_then(|certificate| subject::describe(certificate.subject))
-        .map_err(|_| "the subject of the certificate cannot be read")?;
+    let certificate = version_1::ClientCertificate::new(encoded);
+    let subject = EndEntityCert::try_from(&certificate.encoded)
+        .ok()
+        .and_then(|parsed| subject::describe(parsed.subject()).ok())
+        .ok_or("the subject of the certificate cannot be read")?;
     if subject.len() > SUBJECT_BYTES_MAX {
         return Err("the subject of the certificate is too long");
     }

@@ -5,7 +5,10 @@
 
 use std::fmt::Write as _;
 
-use super::der::{CutOff, Element, Elements, OBJECT_ID};
+use x509_cert::attr::AttributeTypeAndValue;
+use x509_cert::der::asn1::{BmpString, Ia5StringRef};
+use x509_cert::der::{Any, AnyRef, Encode, Error, Tag, Tagged};
+use x509_cert::name::Name;
 
 /// Attributes with a name in RFC 2253. All others are written as their number and their bytes.
 const KEYWORDS: [(&str, &str); 9] = [
@@ -20,33 +23,21 @@ const KEYWORDS: [(&str, &str); 9] = [
     ("0.9.2342.19200300.100.1.1", "UID"),
 ];
 
-const UTF8: u8 = 0x0C;
-const PRINTABLE: u8 = 0x13;
-const T61: u8 = 0x14;
-const IA5: u8 = 0x16;
-const BMP: u8 = 0x1E;
-
 /// The text of a subject: the content of its field in the certificate.
-pub fn describe(subject: &[u8]) -> Result<String, CutOff> {
+pub fn describe(subject: &[u8]) -> Result<String, Error> {
+    let subject: Name = AnyRef::new(Tag::Sequence, subject)?.decode_as()?;
     let mut names = Vec::new();
-    let mut relative_names = Elements::new(subject);
-    while !relative_names.is_empty() {
-        let mut attributes = Elements::new(relative_names.next()?.content);
-        let mut name = attribute(attributes.next()?.content)?;
-        while !attributes.is_empty() {
-            name.push('+');
-            name.push_str(&attribute(attributes.next()?.content)?);
-        }
-        names.push(name);
+    for name in subject.iter_rdn() {
+        names.push(name.iter().map(attribute).collect::<Result<Vec<_>, _>>()?.join("+"));
     }
     names.reverse();
     Ok(names.join(","))
 }
 
-fn attribute(encoded: &[u8]) -> Result<String, CutOff> {
-    let mut parts = Elements::new(encoded);
-    let name = object_id(parts.next_of(OBJECT_ID)?.content)?;
-    let value = parts.next()?;
+fn attribute(
+    AttributeTypeAndValue { oid, value }: &AttributeTypeAndValue,
+) -> Result<String, Error> {
+    let name = oid.to_string();
     let keyword = KEYWORDS.iter().find(|(number, _)| *number == name).map(|(_, keyword)| *keyword);
     if let Some(keyword) = keyword
         && let Some(text) = text(value)?
@@ -54,7 +45,7 @@ fn attribute(encoded: &[u8]) -> Result<String, CutOff> {
         return Ok(format!("{keyword}={}", escape(&text)));
     }
     let mut out = format!("{}=#", keyword.unwrap_or(&name));
-    for byte in value.whole {
+    for byte in value.to_der()? {
         // Writing to a string does not fail.
         let _ = write!(out, "{byte:02x}");
     }
@@ -62,23 +53,16 @@ fn attribute(encoded: &[u8]) -> Result<String, CutOff> {
 }
 
 /// The text of a string; `None` where it is of another type.
-fn text(value: Element<'_>) -> Result<Option<String>, CutOff> {
-    let bytes = value.content;
-    match value.kind {
-        UTF8 => String::from_utf8(bytes.into()).map(Some).map_err(|_| CutOff),
-        PRINTABLE | IA5 if bytes.is_ascii() => {
-            Ok(Some(bytes.iter().copied().map(char::from).collect()))
-        }
-        PRINTABLE | IA5 => Err(CutOff),
-        T61 => Ok(Some(bytes.iter().copied().map(char::from).collect())),
-        BMP => {
-            let (units, rest) = bytes.as_chunks();
-            let units: Vec<u16> = units.iter().copied().map(u16::from_be_bytes).collect();
-            let text = String::from_utf16(&units).ok().filter(|_| rest.is_empty());
-            text.map(Some).ok_or(CutOff)
-        }
-        _ => Ok(None),
-    }
+fn text(value: &Any) -> Result<Option<String>, Error> {
+    Ok(Some(match value.tag() {
+        Tag::Utf8String => value.decode_as()?,
+        // Java accepts any ASCII in a PrintableString, and some CAs put `*` or `_` there.
+        Tag::PrintableString | Tag::Ia5String => Ia5StringRef::new(value.value())?.to_string(),
+        // Java decodes these as ISO 8859-1.
+        Tag::TeletexString => value.value().iter().copied().map(char::from).collect(),
+        Tag::BmpString => value.decode_as::<BmpString>()?.to_string(),
+        _ => return Ok(None),
+    }))
 }
 
 fn escape(text: &str) -> String {
@@ -94,24 +78,6 @@ fn escape(text: &str) -> String {
     let before = escaped.len() - escaped.trim_start_matches(' ').len();
     let after = if kept.is_empty() { 0 } else { escaped.len() - before - kept.len() };
     format!("{}{kept}{}", "\\ ".repeat(before), "\\ ".repeat(after))
-}
-
-fn object_id(encoded: &[u8]) -> Result<String, CutOff> {
-    let mut numbers = Vec::new();
-    let mut value = 0_u64;
-    for byte in encoded {
-        value = value.checked_mul(128).ok_or(CutOff)? | u64::from(byte & 0x7F);
-        if byte & 0x80 == 0 {
-            numbers.push(core::mem::take(&mut value));
-        }
-    }
-    let first = numbers.first().ok_or(CutOff)?;
-    let head = (first / 40).min(2);
-    let mut out = format!("{head}.{}", first - 40 * head);
-    for number in &numbers[1..] {
-        let _ = write!(out, ".{number}");
-    }
-    Ok(out)
 }
 
 #[cfg(test)]

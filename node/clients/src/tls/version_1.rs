@@ -1,0 +1,97 @@
+//! Lets `webpki` verify X.509 version 1 client certificates, which `openssl x509 -req` issues before OpenSSL 3.2.
+//!
+//! `webpki` parses only version 3. A version 1 certificate is a version 3 certificate without extensions and without
+//! the version field, so `webpki` is given a copy with that field added. The issuer signed the original, so the
+//! signature algorithms are wrapped to check the original bytes in place of the copy's.
+//!
+//! This module makes no trust decision. Path building, validity and constraints are the same code for both versions.
+
+use rustls::pki_types::{
+    AlgorithmIdentifier, CertificateDer, InvalidSignature, SignatureVerificationAlgorithm,
+};
+use x509_cert::Version;
+use x509_cert::der::asn1::ContextSpecific;
+use x509_cert::der::{AnyRef, Decode, Encode, Error, Tag, TagMode, TagNumber, Tagged};
+
+/// Serial number, signature algorithm, issuer, validity, subject and public key (RFC 5280, section 4.1).
+type Version1Fields<'a> = [AnyRef<'a>; 6];
+
+/// A client's certificate in a form that `webpki` parses.
+#[derive(Debug)]
+pub struct ClientCertificate<'a> {
+    pub encoded: CertificateDer<'a>,
+    /// `None` if `encoded` is what the client sent.
+    conversion: Option<Conversion>,
+}
+
+/// The signed part of a certificate (`TBSCertificate`), before and after adding the version field.
+#[derive(Debug)]
+struct Conversion {
+    original: Vec<u8>,
+    converted: Vec<u8>,
+}
+
+impl<'a> ClientCertificate<'a> {
+    /// Converts a well-formed version 1 certificate. Anything else is left for `webpki` to accept or reject.
+    pub fn new(encoded: &'a [u8]) -> Self {
+        Self::convert(encoded)
+            .unwrap_or_else(|_| Self { encoded: encoded.into(), conversion: None })
+    }
+
+    /// Wraps a signature algorithm for verifying this certificate's chain.
+    pub fn adapt(&self, inner: &'static dyn SignatureVerificationAlgorithm) -> Algorithm<'_> {
+        Algorithm { inner, conversion: self.conversion.as_ref() }
+    }
+
+    fn convert(encoded: &[u8]) -> Result<Self, Error> {
+        let [signed, algorithm, signature] = elements(AnyRef::from_der(encoded)?)?;
+        let [serial_number, ..]: Version1Fields<'_> = elements(signed)?;
+        serial_number.tag().assert_eq(Tag::Integer)?;
+        let version = ContextSpecific {
+            tag_number: TagNumber(0),
+            tag_mode: TagMode::Explicit,
+            value: Version::V3,
+        };
+        let fields = [&version.to_der()?, signed.value()].concat();
+        let converted = AnyRef::new(Tag::Sequence, &fields)?;
+        let conversion = Conversion { original: signed.to_der()?, converted: converted.to_der()? };
+        let encoded = vec![converted, algorithm, signature].to_der()?.into();
+        Ok(Self { encoded, conversion: Some(conversion) })
+    }
+}
+
+/// Verifies the original bytes when asked to verify the converted ones.
+#[derive(Debug)]
+pub struct Algorithm<'a> {
+    inner: &'static dyn SignatureVerificationAlgorithm,
+    conversion: Option<&'a Conversion>,
+}
+
+impl SignatureVerificationAlgorithm for Algorithm<'_> {
+    fn verify_signature(
+        &self,
+        public_key: &[u8],
+        message: &[u8],
+        signature: &[u8],
+    ) -> Result<(), InvalidSignature> {
+        let signed = match self.conversion {
+            Some(Conversion { original, converted }) if message == converted => original,
+            _ => message,
+        };
+        self.inner.verify_signature(public_key, signed, signature)
+    }
+
+    fn public_key_alg_id(&self) -> AlgorithmIdentifier {
+        self.inner.public_key_alg_id()
+    }
+
+    fn signature_alg_id(&self) -> AlgorithmIdentifier {
+        self.inner.signature_alg_id()
+    }
+}
+
+/// Decodes a sequence of exactly `N` elements.
+fn elements<const N: usize>(sequence: AnyRef<'_>) -> Result<[AnyRef<'_>; N], Error> {
+    let elements: Vec<AnyRef<'_>> = sequence.decode_as()?;
+    elements.try_into().map_err(|_| Tag::Sequence.length_error().into())
+}
