@@ -391,9 +391,12 @@ impl Engine {
 
     // ---- logins by SASL
 
-    fn take_login_tokens<'py>(&mut self, py: Python<'py>) -> Vec<(u64, Bound<'py, PyBytes>)> {
-        let tokens = self.with(Front::take_login_tokens).into_iter();
-        tokens.map(|(conn, token)| (conn, PyBytes::new(py, &token))).collect()
+    fn take_login_events(&mut self) -> Vec<(u64, Option<String>)> {
+        self.with(Front::take_login_events)
+    }
+
+    fn take_login_token<'py>(&mut self, py: Python<'py>, conn: u64) -> Option<Bound<'py, PyBytes>> {
+        self.with(|front| front.take_login_token(conn)).map(|token| PyBytes::new(py, &token))
     }
 
     #[pyo3(signature = (conn, token, now_us, *, name = None, is_super = false))]

@@ -100,7 +100,7 @@ class Engine:
 
     1: there is something for the log; 2: there are actions, or replies to be written; 4: a barrier can be
     taken; 8: a client asks for a change of the membership (`take_reconfigs`); 16: a client sent a token of a
-    login (`take_login_tokens`); 32: there is something for the log, and no prompt client is missing in it;
+    login (`take_login_events`); 32: there is something for the log, and no prompt client is missing in it;
     64: there is something for the log, and its clients are prompt: they ask again at once when they are answered.
     On a leader the batches and clients of followers count too.
     """
@@ -401,8 +401,11 @@ class Engine:
         """The lines since the last call. Beyond 8 MiB they are dropped, and counted in `audit_lines_dropped`."""
 
     # -- logins of clients by SASL (with `sasl_enabled`)
-    def take_login_tokens(self) -> list[tuple[int, bytes]]:
-        """(conn, token) since the last call. The connection takes nothing more until its token is answered."""
+    def take_login_events(self) -> list[tuple[int, str | None]]:
+        """Return (conn, remote address) for each new token, and (conn, None) for each abandoned exchange."""
+
+    def take_login_token(self, conn: int) -> bytes | None:
+        """Take a waiting token; None if the connection has closed. Later requests wait until it is answered."""
 
     def answer_login(
         self,

@@ -183,6 +183,7 @@ impl Front {
         self.release(id);
         let Some(connection) = self.connections.remove(id) else { return };
         self.watches.disconnect(id);
+        self.logins.abandon(id);
         self.clock.disconnect(connection.session, id);
         self.lease.cancel_check(&connection);
         if connection.lease.unreported {

@@ -5,6 +5,8 @@
 pub const AUTH_IDS_MAX: usize = 64;
 /// Bytes of one auth packet's credentials: names and passwords, not documents.
 pub const AUTH_BYTES_MAX: usize = 4096;
+/// Bytes of one SASL token. Kerberos tickets from Active Directory can reach 65,535 bytes.
+pub const SASL_TOKEN_BYTES_MAX: usize = 64 * 1024;
 /// Bytes of all ids of one connection, the subject of a certificate among them: a hundred usual ones. They
 /// travel with its writes, and `auth` in an ACL stands for all of them, in znode after znode.
 pub const AUTH_IDS_BYTES_MAX: usize = 4096;

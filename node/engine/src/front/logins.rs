@@ -4,9 +4,11 @@
 //! answered. So whatever the client asks after its login is asked as the one who has logged in. From then on that id
 //! travels with its requests, as every other id does, and all members judge them alike.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use super::auth_sets::{fits, super_id};
 use super::connections::{PendingKind, PendingRequest, State, TokenAnswer};
-use super::limits::AUTH_IDS_MAX;
+use super::limits::{AUTH_IDS_MAX, SASL_TOKEN_BYTES_MAX};
 use super::replies::{ERROR_AT, begin_reply, end_reply};
 use super::requests::own_ids;
 use super::{Action, Front};
@@ -31,6 +33,25 @@ pub enum LoginStep {
     Failed,
 }
 
+/// SASL exchanges in progress. A token stays here until the driver is ready to verify it, so that closing its connection
+/// frees it.
+#[derive(Debug, Default)]
+pub struct Logins {
+    /// By connection, with the token that the driver has not taken yet.
+    open: BTreeMap<u64, Option<Box<[u8]>>>,
+    /// Connections that have sent a token or closed since the last `take_login_events`.
+    changed: BTreeSet<u64>,
+}
+
+impl Logins {
+    /// Ends the exchange of a connection that is closing, if it has one.
+    pub fn abandon(&mut self, id: u64) {
+        if self.open.remove(&id).is_some() {
+            self.changed.insert(id);
+        }
+    }
+}
+
 impl Front {
     /// Hands the token out. Where nobody can log in, the client gets a null token, as from ZooKeeper, and gives up or
     /// goes on as nobody. ZooKeeper hangs up on a client whose token cannot be read, too.
@@ -38,6 +59,13 @@ impl Front {
         let Ok(Some(token)) = Reader::new(body).buf() else {
             return self.end(id, Action::Close, "a request sasl without a token");
         };
+        if token.len() > SASL_TOKEN_BYTES_MAX {
+            self.metrics.auth_failed += 1;
+            let length = token.len();
+            let reason =
+                format!("SASL token of {length} bytes exceeds the limit of {SASL_TOKEN_BYTES_MAX}");
+            return self.end(id, Action::Close, reason);
+        }
         if !self.config.sasl_enabled {
             let kind = PendingKind::Token(TokenAnswer { token: None, error: ErrorCode::OK });
             let pending = PendingRequest { xid, op: ops::SASL, start_us: now_us, kind };
@@ -48,21 +76,36 @@ impl Front {
         let kind = PendingKind::Driver;
         connection.push(PendingRequest { xid, op: ops::SASL, start_us: now_us, kind });
         self.outstanding += 1;
-        self.login_tokens.push((id, token.into()));
+        self.logins.open.insert(id, Some(token.into()));
+        self.logins.changed.insert(id);
     }
 
-    /// `take_login_tokens` has something.
-    pub const fn wants_logins(&self) -> bool {
-        !self.login_tokens.is_empty()
+    /// Returns whether `take_login_events` has any events.
+    pub fn wants_logins(&self) -> bool {
+        !self.logins.changed.is_empty()
     }
 
-    /// (connection, token) of those that came since the last call.
-    pub fn take_login_tokens(&mut self) -> Vec<(u64, Box<[u8]>)> {
-        core::mem::take(&mut self.login_tokens)
+    /// Returns (connection, remote address) for each new token, and (connection, `None`) for each connection that
+    /// closed during its exchange.
+    pub fn take_login_events(&mut self) -> Vec<(u64, Option<String>)> {
+        let changed = core::mem::take(&mut self.logins.changed);
+        let address = |id| {
+            self.logins.open.get(&id)?;
+            Some(self.connections.get(id)?.address.to_string())
+        };
+        changed.into_iter().map(|id| (id, address(id))).collect()
+    }
+
+    /// Takes a connection's waiting token. Returns `None` if the connection has closed.
+    pub fn take_login_token(&mut self, id: u64) -> Option<Box<[u8]>> {
+        self.logins.open.get_mut(&id)?.take()
     }
 
     /// Answers the token that this connection sent last.
     pub fn answer_login(&mut self, id: u64, step: LoginStep, now_us: i64) {
+        if !matches!(step, LoginStep::GoesOn(_)) {
+            self.logins.open.remove(&id);
+        }
         let answer = match step {
             LoginStep::GoesOn(token) => TokenAnswer { token: Some(token), error: ErrorCode::OK },
             LoginStep::Done { name, is_super, token } if self.log_in(id, &name, is_super) => {

@@ -181,7 +181,7 @@ pub struct Front {
     /// Changes of the membership that clients ask for.
     reconfigs: Vec<(u64, Box<[u8]>)>,
     /// Tokens of SASL that clients have sent.
-    login_tokens: Vec<(u64, Box<[u8]>)>,
+    logins: logins::Logins,
     /// Connections that have something to be written, each once.
     dirty: Vec<u64>,
     /// Connections that are not read; looked at when something was answered.
@@ -243,7 +243,7 @@ impl Front {
             audit: None,
             actions: Vec::new(),
             reconfigs: Vec::new(),
-            login_tokens: Vec::new(),
+            logins: logins::Logins::default(),
             dirty: Vec::new(),
             stopped: Vec::new(),
             buffers: Vec::new(),

@@ -152,6 +152,7 @@ impl Front {
             connection.out = Vec::new();
             connection.charge.is_released = true;
         }
+        self.logins.abandon(id);
         self.metrics.connections_dropped += u64::from(action == Action::Abort);
         self.actions.push((id, action, reason.into()));
     }

@@ -212,10 +212,11 @@ class Node:
                 data.engine,
                 self._mechanisms,
                 self._clock,
+                scheduler=self._view.scheduler,
                 super_user=self._config.auth.super_user,
                 on_work=driver.schedule,
             )
-            driver.take_login_tokens = self._logins.take_tokens
+            driver.take_login_events = self._logins.take_events
         snapshotter = self._make_snapshotter(directory, data, writer, driver)
         if transport is not None:
             transport.serve(

@@ -266,13 +266,6 @@ and a night of waiting is a thousand lines."""
 DISCOVERY_EVERY_S: Final = 0.25
 """How often those that are missing are asked again; it is the first start of several processes."""
 
-LOGINS_OPEN_MAX: Final = 16_000
-"""Logins by SASL under way, as many as clients by default: all may come back at once. With more, the oldest is
-forgotten, and its client has to begin anew."""
-
-LOGIN_US_MAX: Final = 30_000_000
-"""How long a login may take before it is forgotten when others begin. Its client gives up earlier."""
-
 AUDIT_EVERY_S: Final = 0.1
 """How often lines of the audit log are written: what a crash may lose of them."""
 

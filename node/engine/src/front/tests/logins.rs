@@ -1,6 +1,7 @@
 //! Logins by SASL: tokens are handed out, and the id counts from the answer on.
 
 use super::super::LoginStep;
+use super::super::limits::SASL_TOKEN_BYTES_MAX;
 use super::*;
 
 fn open() -> Node {
@@ -29,7 +30,7 @@ fn requests_wait_for_the_login_before_them() {
     let mine = create_with(2, "/mine", b"x", 0, (31, "auth", ""));
     assert_eq!(node.feed(client.conn, &[sasl(1, b"hello"), mine, get(3, "/mine")].concat()), []);
     assert!(node.front.wants_logins() && !node.front.wants_batch());
-    assert_eq!(node.front.take_login_tokens(), [(client.conn, b"hello"[..].into())]);
+    assert_eq!(node.front.take_login_token(client.conn), Some(b"hello"[..].into()));
     node.front.answer_login(client.conn, done("bob", false), node.now_us);
     let answers = replies(&node.written()[&client.conn]);
     assert_eq!(outline(&answers), [(1, OK)]);
@@ -138,4 +139,30 @@ fn anybody_may_name_an_id_of_sasl_where_it_is_known() {
         let mine = create_with(2, "/mine", b"", 0, (31, "auth", ""));
         assert_eq!(node.ask(client, &mine).error, ErrorCode::INVALID_ACL.0);
     }
+}
+
+/// The largest Kerberos ticket is accepted; one more byte closes the connection.
+#[test]
+fn oversized_token_is_never_queued() {
+    let mut node = Node::with(Config { sasl_enabled: true, frame_bytes_max: 1 << 20, ..config() });
+    let (fits, oversized) = (node.client().conn, node.client().conn);
+    node.feed(fits, &sasl(1, &vec![1; SASL_TOKEN_BYTES_MAX]));
+    node.feed(oversized, &sasl(1, &vec![1; SASL_TOKEN_BYTES_MAX + 1]));
+    assert!(matches!(node.front.take_login_events()[..], [(id, Some(_))] if id == fits));
+    assert!(node.actions().contains(&(oversized, Action::Close)));
+}
+
+/// The driver is notified, whichever side closes the connection.
+#[test]
+fn closing_a_connection_frees_its_token() {
+    let mut node = open();
+    let (left, evicted) = (node.client().conn, node.client().conn);
+    for conn in [left, evicted] {
+        node.feed(conn, &sasl(1, &[1; 1000]));
+    }
+    node.front.take_login_events();
+    node.front.disconnect(left);
+    node.front.end(evicted, Action::Abort, "evicted");
+    assert_eq!(node.front.take_login_events(), [(left, None), (evicted, None)]);
+    assert_eq!([left, evicted].map(|conn| node.front.take_login_token(conn)), [None, None]);
 }

@@ -2,17 +2,20 @@
 
 The mechanisms run in a thread of their own, because Kerberos reads files. The loop, on which consensus runs, only
 moves tokens. A connection sends no second token before the first is answered, so nothing needs more order than that.
+
+The thread has one token at a time, chosen by the scheduler. The others stay in the engine, where they count against
+the client memory budget and are freed when their connection closes.
 """
 
 import asyncio
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
 from raftkeeper._engine import Engine
-from raftkeeper.server import limits
 from raftkeeper.server.clock import Clock
 from raftkeeper.server.followed_files import UNUSABLE
 from raftkeeper.server.logins.digest_md5 import PasswordMechanism
@@ -20,6 +23,7 @@ from raftkeeper.server.logins.mechanism import Answer, Exchange, LoginRefused, M
 from raftkeeper.server.logins.name_rules import NameRules, parse_rules
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.node_error import NodeError
+from raftkeeper.server.scheduler import Cancel, Lane, Scheduler
 
 if TYPE_CHECKING:
     from raftkeeper.server.settings.client_sections import Auth
@@ -59,9 +63,11 @@ def open_mechanisms(auth: "Auth") -> Mechanisms:
     return Mechanisms(password, kerberos)
 
 
-class _Login(NamedTuple):
-    exchange: Exchange
-    begun_us: int
+@dataclass(slots=True)
+class _Login:
+    exchange: Exchange | None = None
+    """Used only by the thread."""
+    cancel: Cancel | None = None
 
 
 class ClientLogins:
@@ -73,6 +79,7 @@ class ClientLogins:
         mechanisms: Mechanisms,
         clock: Clock,
         *,
+        scheduler: Scheduler,
         super_user: str,
         on_work: Callable[[], None],
     ) -> None:
@@ -80,35 +87,36 @@ class ClientLogins:
         self._engine = engine
         self._mechanisms = mechanisms
         self._clock = clock
+        self._scheduler = scheduler
         self._super_user = super_user
         self._on_work = on_work
         self._thread = ThreadPoolExecutor(1, "logins")
         self._open: dict[int, _Login] = {}
-        """By connection, the oldest first. Belongs to the thread."""
+        """Exchanges in progress, by connection."""
 
-    def take_tokens(self) -> None:
-        """Has the thread judge what clients have sent."""
-        loop = asyncio.get_running_loop()
-        for conn, token in self._engine.take_login_tokens():
-            judged = loop.run_in_executor(self._thread, self._judge, conn, token)
-            judged.add_done_callback(partial(self._answer, conn))
+    def take_events(self) -> None:
+        """Schedule new tokens for verification, and discard the exchanges of closed connections."""
+        for conn, address in self._engine.take_login_events():
+            if address is None:
+                self._discard(conn)
+            else:
+                login = self._open.setdefault(conn, _Login())
+                step = partial(self._start_step, conn, login)
+                login.cancel = self._scheduler.submit(Lane.SASL, address, step)
 
     def close(self) -> None:
         """Nobody logs in any more."""
+        for conn in tuple(self._open):
+            self._discard(conn)
         self._thread.shutdown(wait=True, cancel_futures=True)
 
     # ---- in the thread ---------------------------------------------------------------------------
 
-    def _judge(self, conn: int, token: bytes) -> Answer:
+    def _judge(self, login: _Login, token: bytes) -> Answer:
         """Raises LoginRefused."""
-        login = self._open.pop(conn, None)
-        if login is None:
-            self._forget_abandoned()
-            login = _Login(self._begin(token), self._clock.now_us())
-        answer = login.exchange.step(token)
-        if answer.name is None:
-            self._open[conn] = login
-        return answer
+        if login.exchange is None:
+            login.exchange = self._begin(token)
+        return login.exchange.step(token)
 
     def _begin(self, token: bytes) -> Exchange:
         """A client does not name its mechanism: with a password it sends an empty token first, otherwise a ticket."""
@@ -118,22 +126,29 @@ class ClientLogins:
             raise LoginRefused(f"{missing} is not set, and the client logs in by that")
         return mechanism.begin()
 
-    def _forget_abandoned(self) -> None:
-        """Clients that went away in the middle of their login."""
-        oldest_us = self._clock.now_us() - limits.LOGIN_US_MAX
-        while self._open:
-            conn, login = next(iter(self._open.items()))
-            if login.begun_us > oldest_us and len(self._open) < limits.LOGINS_OPEN_MAX:
-                return
-            del self._open[conn]
-
     # ---- on the loop -----------------------------------------------------------------------------
 
+    def _start_step(self, conn: int, login: _Login) -> None:
+        token = self._engine.take_login_token(conn)
+        if token is not None:
+            self._scheduler.pause(Lane.SASL)
+            loop = asyncio.get_running_loop()
+            judged = loop.run_in_executor(self._thread, self._judge, login, token)
+            judged.add_done_callback(partial(self._answer, conn))
+
+    def _discard(self, conn: int) -> None:
+        login = self._open.pop(conn, None)
+        if login is not None and login.cancel is not None:
+            login.cancel()
+
     def _answer(self, conn: int, judged: "asyncio.Future[Answer]") -> None:
+        self._scheduler.resume(Lane.SASL)
         if judged.cancelled():
             return
         now_us = self._clock.now_us()
         error = judged.exception()
+        if error is not None or judged.result().name is not None:
+            self._discard(conn)
         if error is None:
             token, name = judged.result()
             is_super = bool(name) and name == self._super_user

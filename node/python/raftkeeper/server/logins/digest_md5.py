@@ -22,6 +22,9 @@ SERVICE = "zookeeper/"
 
 NONCE_BYTES = 24
 
+RESPONSE_BYTES_MAX = 4096
+"""The limit in RFC 2831, section 2.1.2."""
+
 _FIELD = re.compile(r'\s*([\w-]+)=(?:"((?:[^"\\]|\\.)*)"|([^",\s]*))\s*(?:,|$)', re.DOTALL)
 _ESCAPED = re.compile(r"\\(.)", re.DOTALL)
 
@@ -90,6 +93,10 @@ def prove(user: str, password: str, fields: Mapping[str, str], request: str) -> 
 
 def parse_fields(token: bytes) -> dict[str, str]:
     """The fields of a client's answer. A character stands for a byte. Raises LoginRefused."""
+    if len(token) > RESPONSE_BYTES_MAX:
+        raise LoginRefused(
+            f"DIGEST-MD5 response of {len(token)} bytes exceeds the limit of {RESPONSE_BYTES_MAX}"
+        )
     text, at = token.decode("latin-1"), 0
     fields: dict[str, str] = {}
     while at < len(text):

@@ -86,7 +86,7 @@ class Driver:
         self.writer = writer
         self.metrics = DriverMetrics()
         self.clients = clients
-        self.take_login_tokens: Callable[[], None] | None = None
+        self.take_login_events: Callable[[], None] | None = None
         """Set where clients can log in by SASL."""
         self.stopped = False
         self.draining = False
@@ -321,8 +321,8 @@ class Driver:
             self.barriers.gather()
         if self.engine.wants & WANTS_RECONFIGS:
             self.reconfigs.take_requests()
-        if self.engine.wants & WANTS_LOGINS and self.take_login_tokens is not None:
-            self.take_login_tokens()
+        if self.engine.wants & WANTS_LOGINS and self.take_login_events is not None:
+            self.take_login_events()
         if self.engine.wants & WANTS_ACTIONS:
             self.clients.deliver()
         self.advance()

@@ -3,13 +3,11 @@
 import asyncio
 from typing import cast
 
-import pytest
-
 from raftkeeper._engine import Engine
-from raftkeeper.server import limits
 from raftkeeper.server.clock import SystemClock
 from raftkeeper.server.logins.client_logins import ClientLogins, Mechanisms
 from raftkeeper.server.logins.mechanism import Answer, LoginRefused
+from raftkeeper.server.scheduler import Scheduler
 
 
 class Echo:
@@ -34,12 +32,19 @@ class Tokens:
     """The engine, as far as logins need it."""
 
     def __init__(self) -> None:
-        self.sent: list[tuple[int, bytes]] = []
+        self.events: list[tuple[int, str | None]] = []
+        self.tokens: dict[int, bytes] = {}
+        self.taken_count = 0
         self.answers: list[tuple[object, ...]] = []
 
-    def take_login_tokens(self) -> list[tuple[int, bytes]]:
-        sent, self.sent = self.sent, []
-        return sent
+    def take_login_events(self) -> list[tuple[int, str | None]]:
+        events, self.events = self.events, []
+        return events
+
+    def take_login_token(self, conn: int) -> bytes | None:
+        assert self.taken_count == len(self.answers), "only one token may be outside the engine"
+        self.taken_count += 1
+        return self.tokens.pop(conn)
 
     def answer_login(
         self, conn: int, token: bytes | None, _now_us: int, *, name: str | None, is_super: bool
@@ -52,20 +57,32 @@ class Tokens:
 
 async def exchange(*tokens: tuple[int, bytes]) -> list[tuple[object, ...]]:
     """The answers to these, one after the other."""
+    return await run_bursts(*([(conn, "a", token)] for conn, token in tokens))
+
+
+async def run_bursts(*bursts: list[tuple[int, str | None, bytes]]) -> list[tuple[object, ...]]:
+    """Send bursts of (conn, address, token) and return the responses. Without an address, the connection closes."""
     engine, done = Tokens(), asyncio.Event()
     logins = ClientLogins(
         cast("Engine", engine),
         Mechanisms(password=Echo(), kerberos=None),
         SystemClock(),
+        scheduler=Scheduler(SystemClock()),
         super_user="root",
         on_work=done.set,
     )
     try:
-        for token in tokens:
-            engine.sent.append(token)
-            logins.take_tokens()
-            await asyncio.wait_for(done.wait(), 10)
-            done.clear()
+        for burst in bursts:
+            for conn, address, token in burst:
+                engine.events.append((conn, address))
+                engine.tokens[conn] = token
+                if address is None:
+                    del engine.tokens[conn]
+            expected = len(engine.answers) + len(engine.tokens)
+            logins.take_events()
+            while len(engine.answers) < expected:
+                await asyncio.wait_for(done.wait(), 10)
+                done.clear()
     finally:
         logins.close()
     return engine.answers
@@ -90,8 +107,13 @@ async def test_failures_refuse_one_client() -> None:
     ]
 
 
-async def test_abandoned_logins_are_forgotten(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The oldest first. Its client begins anew if it comes back."""
-    monkeypatch.setattr(limits, "LOGINS_OPEN_MAX", 2)
-    answers = await exchange((1, b""), (2, b""), (3, b""), (2, b"bob"), (1, b""))
-    assert answers[3:] == [(2, None, "bob", False), (1, b"more", None, False)]
+async def test_closed_connection_loses_its_exchange_and_its_queued_step() -> None:
+    """Reusing the connection ID shows that no state was kept."""
+    answers = await run_bursts([(1, "a", b"")], [(1, "a", b"bob"), (1, None, b"")], [(1, "a", b"")])
+    assert answers == [(1, b"more", None, False)] * 2
+
+
+async def test_addresses_share_the_thread() -> None:
+    """A client does not wait for another address's backlog of tokens."""
+    answers = await run_bursts([(conn, address, b"") for conn, address in enumerate("aaaab")])
+    assert [answer[0] for answer in answers] == [0, 4, 1, 2, 3]

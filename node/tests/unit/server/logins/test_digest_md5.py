@@ -98,3 +98,10 @@ def test_line_without_a_password_is_named(tmp_path: Path) -> None:
     file.write_text("a:b\nc\n")
     with pytest.raises(ValueError, match="line 2"):
         read_users(file)
+
+
+def test_oversized_response_is_rejected_before_parsing() -> None:
+    """The error reports the length, not the content."""
+    assert parse_fields(b"a=" + b"x" * 4094)
+    with pytest.raises(LoginRefused, match=r"^DIGEST-MD5 response of 4097 bytes .* 4096$"):
+        parse_fields(b"a=" + b"x" * 4095)
