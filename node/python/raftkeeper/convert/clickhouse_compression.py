@@ -21,6 +21,7 @@ from raftkeeper.convert.content import (
     ignore_progress,
     read_pieces,
 )
+from raftkeeper.storage.snapshot_file import decompress_frame
 
 ZSTD_MAGIC = b"\x28\xb5\x2f\xfd"
 
@@ -110,5 +111,5 @@ def _uncompress_block(method: int, packed: bytes, length: int) -> bytes:
     if method == LZ4:
         return bytes(lz4.block.decompress(packed, uncompressed_size=length))
     if method == ZSTD:
-        return zstandard.ZstdDecompressor().decompress(packed, max_output_size=length)
+        return decompress_frame(packed, length)
     return packed

@@ -34,6 +34,7 @@ from raftkeeper.convert.records import (
     SnapshotHeader,
     Znode,
 )
+from raftkeeper.storage.snapshot_file import decompress_frame
 
 HEAD, TAIL = b"SnapHead", b"SnapTail"
 VERSION_MAX = 3
@@ -80,10 +81,13 @@ def read_snapshot(
 
 def counts_its_objects(first: Path) -> bool:
     """Whether the snapshot that begins with this object would show that its last ones are missing."""
-    return any(
-        kind == NUMBERS and "OBJECTCOUNT" in dict(map(_parse_number, elements))
-        for kind, _, elements, _ in _read_batches(first, ignore_progress)
-    )
+    for kind, _, elements, offset in _read_batches(first, ignore_progress):
+        try:
+            if kind == NUMBERS and "OBJECTCOUNT" in dict(map(_parse_number, elements)):
+                return True
+        except (ValueError, struct.error) as error:
+            raise DamagedFile(first, offset, f"an element does not decode: {error}") from error
+    return False
 
 
 def compute_crc(data: bytes) -> int:
@@ -156,7 +160,7 @@ def _parse_body(body: bytes, version: int) -> tuple[int, list[bytes]]:
     if version < 2:
         return _parse_protobuf(body)
     if version == 3:
-        body = zstandard.ZstdDecompressor().decompress(body, max_output_size=BATCH_BYTES_MAX)
+        body = decompress_frame(body, BATCH_BYTES_MAX)
     kind, count = _BODY.unpack_from(body)
     at, elements = _BODY.size, []
     for _ in range(count):

@@ -15,6 +15,8 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
+import zstandard
+
 from raftkeeper._engine import crc32c
 from raftkeeper.storage.files import Files
 from raftkeeper.storage.layout import FORMAT_VERSION
@@ -120,6 +122,17 @@ def read_chunks(files: Files, fd: int, path: Path) -> Iterator[SnapshotMeta | tu
         raise _damage(path, summary.file_bytes, "the snapshot's tail does not agree with the rest")
 
 
+def decompress_frame(frame: bytes, bytes_max: int) -> bytes:
+    """Decompress one zstd frame. Raises ZstdError if it is corrupt or expands to more than `bytes_max`."""
+    # The library ignores max_output_size if the frame declares a size, and allocates that size instead.
+    declared = zstandard.frame_content_size(frame)
+    if declared > bytes_max:
+        raise zstandard.ZstdError(
+            f"the frame declares {declared} bytes, but the limit is {bytes_max}"
+        )
+    return zstandard.ZstdDecompressor().decompress(frame, max_output_size=bytes_max)
+
+
 def _read_head(path: Path, head: bytes, take: Callable[[int], bytes]) -> SnapshotMeta:
     magic, version, length, crc = _HEAD.unpack(head)
     if magic != _MAGIC:
@@ -135,8 +148,15 @@ def _read_head(path: Path, head: bytes, take: Callable[[int], bytes]) -> Snapsho
     body = take(length)
     if crc32c(body) != crc:
         raise _damage(path, 0, "the checksum of the snapshot's head does not agree")
+    try:
+        return _decode_meta(body)
+    except (ValueError, KeyError, TypeError, AttributeError, RecursionError) as error:
+        raise _damage(path, 0, f"the snapshot's metadata is invalid: {error!r}") from error
+
+
+def _decode_meta(body: bytes) -> SnapshotMeta:
     value = json.loads(body)
-    return SnapshotMeta(
+    meta = SnapshotMeta(
         index=value["index"],
         term=value["term"],
         zxid=value["zxid"],
@@ -145,6 +165,9 @@ def _read_head(path: Path, head: bytes, take: Callable[[int], bytes]) -> Snapsho
         installed=value["installed"],
         config_index=value.get("config_index", 0),
     )
+    if any(type(one) is not int for one in (meta.index, meta.term, meta.zxid, meta.config_index)):
+        raise TypeError("index, term, zxid and config_index must be integers")
+    return meta
 
 
 def _damage(path: Path, offset: int, what: str) -> StorageError:

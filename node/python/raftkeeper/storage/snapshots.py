@@ -28,6 +28,7 @@ from raftkeeper.storage.layout import (
 from raftkeeper.storage.snapshot_file import (
     SnapshotMeta,
     Summary,
+    decompress_frame,
     encode_chunk,
     encode_head,
     read_chunks,
@@ -94,14 +95,13 @@ class SnapshotStore:
     def read(self, meta: SnapshotMeta) -> Iterator[bytes]:
         """Reads the engine's pieces, in order."""
         path = self._directory / snapshot_name(meta.index, meta.term, installed=meta.installed)
-        decompressor = zstandard.ZstdDecompressor()
         with opened(self._files, self._files.open(path)) as fd:
             for part in read_chunks(self._files, fd, path):
                 if isinstance(part, SnapshotMeta):
                     continue
                 compressed, raw_length = part
                 try:
-                    piece = decompressor.decompress(compressed, max_output_size=raw_length)
+                    piece = decompress_frame(compressed, raw_length)
                 except zstandard.ZstdError as error:
                     raise StorageError(
                         path, f"a chunk does not decompress: {error}", DAMAGE_WAY_OUT
