@@ -28,6 +28,8 @@ SEEDS  ?= 10000
 STORY  ?=
 KEEP   ?=
 MINUTES ?= 20
+FUZZ   ?=
+FUZZ_SECONDS ?= 60
 
 SHELL       := bash
 .SHELLFLAGS := -euo pipefail -c
@@ -83,6 +85,8 @@ help: ## This list
 	  'ROUNDS=$(ROUNDS)' 'how often `make kill` kills' \
 	  'MINUTES=$(MINUTES)' 'how long `make faults` goes on' \
 	  'SEEDS=$(SEEDS)' 'how many ensembles `make sim` simulates (SEED= for one of them)' \
+	  'FUZZ=' 'targets of `make fuzz` (default: all)' \
+	  'FUZZ_SECONDS=$(FUZZ_SECONDS)' 'how long `make fuzz` runs each target' \
 	  'REGISTRY=$(REGISTRY)' 'first part of the names of `make images`, without the slash' \
 	  'BASE=' 'image that `make images` builds on: any Debian-like one with Python $(WHEELS_PYTHON)' \
 	  'WHEELS_PYTHON=$(WHEELS_PYTHON)' 'the Python that `make wheels` and `make images` make packages for' \
@@ -273,6 +277,18 @@ fix: need-rust-checks $(VENV_READY) ## Let the formatters and the safe lint fixe
 sim: $(NEEDS) $(ENGINE_READY) ## Simulate SEEDS ensembles with all their bad luck; exit 10 crash, 11 promise broken, 12 no progress
 	cd node && $(CURDIR)/$(BIN)/python -m raftkeeper.testing.sim --jobs 2 $(if $(SEED),--seed $(SEED),--seeds $(SEEDS)) $(ARGS)
 
+# An explicit --target keeps the instrumentation out of build scripts and macros.
+FUZZ_TRIPLE = $(shell uname -m)-unknown-linux-gnu
+FUZZ_RUSTFLAGS := -Cpasses=sancov-module \
+	$(addprefix -Cllvm-args=-sanitizer-coverage-,level=3 inline-8bit-counters pc-table trace-compares)
+.PHONY: fuzz
+fuzz: $(NEEDS) $(ENGINE_READY) ## Coverage-guided fuzzing of client frames, peer frames and snapshot readers
+	$(BIN)/python -m pip $(QUIETLY) install --require-hashes -r requirements/fuzz.txt
+	PYO3_BUILD_EXTENSION_MODULE=1 RUSTFLAGS='$(FUZZ_RUSTFLAGS)' \
+	  cargo build --quiet $(CARGO_IN_NODE) --profile fuzz --target $(FUZZ_TRIPLE) --target-dir node/target
+	cd node && $(CURDIR)/$(BIN)/python -m tests.fuzz --engine target/$(FUZZ_TRIPLE)/fuzz/lib_engine.so \
+	  --output '$(CURDIR)/build/fuzz' --seconds $(FUZZ_SECONDS) $(ARGS) $(FUZZ)
+
 .PHONY: kill
 kill: $(NEEDS) $(ENGINE_READY) ## SIGKILL a node ROUNDS times under load; no acknowledged write may be lost
 	cd node && $(CURDIR)/$(BIN)/python -m tests.faults.kill --rounds $(ROUNDS) $(if $(SEED),--seed $(SEED))
@@ -322,6 +338,7 @@ lock: $(VENV_READY) ## Pin requirements/*.in anew (UPGRADE=1 takes newer version
 	cd requirements && ../$(BIN)/uv pip $(LOCK) $(if $(UPGRADE),--upgrade) -c runtime.txt -c operator.txt -o dev.txt dev.in
 	cd requirements && ../$(BIN)/uv pip $(LOCK) $(if $(UPGRADE),--upgrade) -o rust.txt rust.in
 	cd requirements && ../$(BIN)/uv pip $(LOCK) $(if $(UPGRADE),--upgrade) -o linker.txt linker.in
+	cd requirements && ../$(BIN)/uv pip $(LOCK) $(if $(UPGRADE),--upgrade) -o fuzz.txt fuzz.in
 
 .PHONY: dashboard
 dashboard: need-python ## Write the Grafana dashboard anew from tools/make_dashboard.py

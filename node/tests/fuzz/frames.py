@@ -1,0 +1,151 @@
+"""Fuzz targets for input from clients and peers. Targets add the lengths and checksums that mutation would break."""
+
+import struct
+from collections.abc import Iterator
+from contextlib import suppress
+from itertools import product
+
+from tests.unit.server.logins.test_digest_md5 import USERS, answer
+from tests.unit.server.peers.test_codec import ON_THE_WIRE, read
+from tests.unit.server.peers.test_handshake import DISKS, hello, member
+from tests.unit.test_engine_bindings import Node
+
+from raftkeeper._engine import frame_body
+from raftkeeper.raft import Entry, EntryKind, Membership
+from raftkeeper.raft.messages import Append
+from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
+from raftkeeper.server.logins.digest_md5 import PasswordExchange
+from raftkeeper.server.peers import codec, handshake
+from raftkeeper.server.peers.authentication import Role, Transcript
+from raftkeeper.server.write_path.interfaces import ForwardedBatch
+from raftkeeper.testing import client_wire as wire
+
+SEPARATOR = b"\xfe|\xfe"
+"""Splits an input into frames or records."""
+
+NOW_US = 2000
+RAW, BEFORE_HANDSHAKE, CLICKHOUSE, PIPELINED = 1, 2, 4, 8
+"""Flags in the first byte of a client input."""
+
+OPCODES = (wire.CLOSE_SESSION, *range(1, 23), *range(100, 108), *range(500, 508))
+MULTI_READ = 22
+
+
+def populated_node() -> Node:
+    """Return an engine with a session, a recursive watch, an ACL and a few znodes."""
+    node = Node(sasl_enabled=True)
+    node.engine.follow_level(FEATURE_LEVEL, enforce_quotas=True)
+    conn, _, _ = node.client()
+    private = struct.pack(">ii", 1, 31) + wire.string("digest") + wire.string("a:b")
+    node.engine.feed(conn, wire.add_watch(1, "/"), NOW_US)
+    for body in (
+        wire.create_body("/a", b"data"),
+        wire.create_body("/a/b", b""),
+        wire.create_body("/a/e", b"", wire.EPHEMERAL),
+        wire.create_body("/p", b"").replace(wire.OPEN_ACL, private),
+    ):
+        node.engine.feed(conn, wire.request(2, wire.CREATE, body), NOW_US)
+    node.commit()
+    return node
+
+
+def run_client(data: bytes) -> None:
+    """Send the input as one client, then check that another client is still served."""
+    flags, node = int.from_bytes(data[:1]), populated_node()
+    engine = node.engine
+    conn = engine.connect("::1", NOW_US) if flags & BEFORE_HANDSHAKE else node.client()[0]
+    if flags & CLICKHOUSE:
+        engine.feed(conn, wire.read(1, wire.GET_DATA, "/keeper/feature_flags"), NOW_US)
+    for part in data[1:].split(SEPARATOR):
+        engine.feed(conn, part if flags & RAW else wire.frame(part), NOW_US)
+        if not flags & PIPELINED:
+            node.commit()
+    node.commit()
+    engine.disconnect(conn)
+    response = engine.feed(node.client()[0], wire.request(wire.XID_PING, wire.PING), NOW_US)
+    assert [reply.error for reply in wire.parse_replies(response)] == [wire.OK]
+
+
+def client_seeds() -> Iterator[bytes]:
+    """Yield every opcode with every common body layout, alone and in a multi and a multiRead."""
+    yield bytes([RAW | BEFORE_HANDSHAKE]) + wire.connect(10_000)
+    bodies = (
+        wire.create_body("/a/c", b"x"),
+        wire.set_body("/a", b"x"),
+        wire.delete_body("/a/b"),
+        wire.delete_body("/a", 100),
+        wire.read_body("/a", watch=True),
+        wire.string("/a") + wire.OPEN_ACL + bytes(4),
+        wire.set_watches_body(0, ["/a"]),
+        bytes(4) + wire.string("digest") + wire.string("a:b"),
+    )
+    for flags, op, body in product((PIPELINED, CLICKHOUSE), OPCODES, bodies):
+        multi = struct.pack(">i?i", op, 0, -1) + body + struct.pack(">i?i", -1, 1, -1)
+        requests = (op, body + bytes(8)), (wire.MULTI, multi), (MULTI_READ, multi)
+        yield bytes([flags]) + SEPARATOR.join(wire.request(1, *one)[4:] for one in requests)
+
+
+def run_sasl(data: bytes) -> None:
+    """Respond to a DIGEST-MD5 challenge with the input."""
+    exchange = PasswordExchange(USERS.get, "nonce")
+    exchange.step(b"")
+    exchange.step(data)
+
+
+def sasl_seeds() -> Iterator[bytes]:
+    for user, password in USERS.items():
+        yield answer(PasswordExchange(USERS.get, "nonce"), user, password)
+
+
+def run_handshake(data: bytes) -> None:
+    """Decode the input as each frame that an unauthenticated peer can send."""
+    with suppress(codec.CodecError):
+        Transcript((b"secret",)).is_proven(data, Role.DIALER)
+        return
+    decoded = handshake.decode_hello(data)
+    if isinstance(decoded, handshake.Hello):
+        handshake.judge_dialer(decoded, member(2), DISKS[1], FEATURE_LEVEL)
+        handshake.judge_acceptor(decoded, hello())
+
+
+def handshake_seeds() -> Iterator[bytes]:
+    yield handshake.encode_hello(hello(zone="a", client_address="host:2181"))
+    yield handshake.encode_refusal(handshake.Refusal(handshake.RefusalCause.BUSY, "busy"))
+    yield codec.pack({"nonce": bytes(16), "proofs": [bytes(32)]})
+
+
+def run_peer(data: bytes) -> None:
+    """Decode a message and check that it round-trips. A batch that the leader accepts must also apply."""
+    with suppress(ValueError):
+        read(data)
+    for message in read(frame_body(data)):
+        assert read(codec.MESSAGE_CODEC.frame(message)) == [message]
+        if isinstance(message, ForwardedBatch):
+            _, number, batch, is_prompt = message
+            node = populated_node()
+            # Peers are trusted not to forge writes of this node's own connections; that stops a node by design.
+            for row in list(node.engine.connections()):
+                node.engine.disconnect(row["conn"])
+            node.engine.queue_batch(2, number, batch, is_prompt)
+            node.commit()
+        elif isinstance(message, codec.Touches):
+            populated_node().engine.merge_touches(message.touches, NOW_US)
+
+
+def peer_seeds() -> Iterator[bytes]:
+    follower = Node(member=2)
+    conn = follower.engine.connect("::1", NOW_US)
+    follower.engine.feed(conn, wire.connect(10_000), NOW_US)
+    batch = follower.engine.next_batch(1 << 20)
+    assert batch is not None
+    config = Entry(1, 1, EntryKind.CONFIG, Membership.of(voters=[1, 2]).encode())
+    # The recorded payloads of these two are placeholders that the engine would reject.
+    messages = [
+        one for one, _ in ON_THE_WIRE if not isinstance(one, ForwardedBatch | codec.Touches)
+    ]
+    messages += (
+        ForwardedBatch(1, *batch),
+        codec.Touches(1, populated_node().engine.take_touches(NOW_US)),
+    )
+    for message in *messages, Append(1, 2, 1, 0, 0, (config,), 0, 0):
+        yield codec.MESSAGE_CODEC.frame(message)[codec.FRAME_HEAD_BYTES :]

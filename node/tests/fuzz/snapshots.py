@@ -1,0 +1,169 @@
+"""Fuzz targets for snapshot readers.
+
+Each target wraps its input in valid checksums, so that mutations reach the parser behind them. Targets for container
+formats also read the input unwrapped.
+"""
+
+import os
+import random
+import struct
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+
+from tests.fuzz.frames import SEPARATOR, populated_node
+from tests.unit.convert import clickhouse_writer, raftkeeper_cpp_writer, zookeeper_files
+from tests.unit.convert.test_raftkeeper_cpp import ACL, HEAD, SESSIONS, ZNODES
+from tests.unit.convert.test_zookeeper_source import write_some
+
+from raftkeeper._engine import (
+    EngineError,
+    StateImport,
+    ZookeeperSnapshot,
+    crc32c,
+    uncompress_snappy,
+)
+from raftkeeper.convert import clickhouse_snapshot, raftkeeper_cpp_snapshot
+from raftkeeper.convert.clickhouse_compression import PLAIN
+from raftkeeper.convert.content import ConversionError
+from raftkeeper.convert.keeper_replay import Replay
+from raftkeeper.convert.keeper_source import _translated
+from raftkeeper.convert.records import Record
+from raftkeeper.server.state.recovered_state import load_state
+from raftkeeper.storage import StorageError, snapshot_file
+from raftkeeper.storage.files import RealFiles
+from raftkeeper.tools.tree_walk import empty_engine
+
+FILE_HEAD = snapshot_file.encode_head(snapshot_file.SnapshotMeta(1, 1, 1, b"{}", bytes(16)))
+
+
+@contextmanager
+def memory_file(content: bytes) -> Iterator[Path]:
+    """Provide the content as a file without touching the disk."""
+    with os.fdopen(os.memfd_create("fuzz"), "wb", buffering=0) as file:
+        file.write(content)
+        yield Path(f"/proc/self/fd/{file.fileno()}")
+
+
+def run_file(data: bytes) -> None:
+    """Read our file format. The input is the metadata followed by chunks."""
+
+    def read(content: bytes) -> None:
+        with memory_file(content) as path, path.open("rb") as file:
+            list(snapshot_file.read_chunks(RealFiles(), file.fileno(), path))
+
+    for unwrapped in data, FILE_HEAD + data:
+        with suppress(StorageError):
+            read(unwrapped)
+    meta, *chunks = data.split(SEPARATOR)
+    content = FILE_HEAD[:8] + struct.pack("<II", len(meta), crc32c(meta)) + meta
+    content += b"".join(snapshot_file.encode_chunk(chunk, 1) for chunk in chunks)
+    summary = snapshot_file.Summary()
+    summary.add(content)
+    summary.chunks = summary.raw_bytes = len(chunks)
+    read(content + summary.tail())
+
+
+def file_seeds() -> Iterator[bytes]:
+    yield SEPARATOR.join([FILE_HEAD[16:], b"first", b"second"])
+
+
+def run_state(data: bytes) -> None:
+    """Restore the engine's state, then walk it. The digest is checked last, so it hides no parsing code."""
+    engine = empty_engine()
+    load_state(engine, iter([data[: len(data) // 2], data[len(data) // 2 :]]))
+    list(ZookeeperSnapshot(engine))
+
+
+def state_seeds() -> Iterator[bytes]:
+    engine = populated_node().engine
+    engine.snapshot_begin()
+    yield b"".join(iter(lambda: engine.snapshot_next(1000), b""))
+
+
+def run_zookeeper(data: bytes) -> None:
+    """Import a ZooKeeper snapshot followed by log transactions."""
+    with suppress(ValueError, EngineError):
+        uncompress_snappy(data)
+    snapshot, *transactions = data.split(SEPARATOR)
+    state = StateImport("zookeeper", seed=1, checks_digest=False)
+    for kind, content in (
+        ("zookeeper snapshot", zookeeper_files.with_checksum(snapshot)),
+        ("zookeeper log", zookeeper_files.log(transactions)),
+    ):
+        state.open(kind)
+        state.take(content)
+        state.end()
+    state.finish()
+
+
+def zookeeper_seeds() -> Iterator[bytes]:
+    def snapshot(server: zookeeper_files.Server) -> bytes:
+        whole = zookeeper_files.snapshot(server.tree.items(), server.sessions, server.acls)
+        return whole[: -len(zookeeper_files.with_checksum(b""))]
+
+    for seed in range(10):
+        server, randomness = zookeeper_files.Server(), random.Random(seed)
+        empty = snapshot(server)
+        for _ in range(12):
+            write_some(server, randomness)
+        yield SEPARATOR.join([empty, *server.transactions])
+        yield SEPARATOR.join([snapshot(server), *server.transactions])
+
+
+def import_records(records: Iterator[Record]) -> None:
+    """Build a state from the records, as `raftkeeper convert` does."""
+    state = StateImport("keeper", seed=1, checks_digest=False)
+    with _translated():
+        Replay(state).take_snapshot(records)
+        state.finish()
+
+
+def run_clickhouse(data: bytes) -> None:
+    """Import a ClickHouse Keeper snapshot."""
+    with suppress(ConversionError), memory_file(data) as path:
+        import_records(clickhouse_snapshot.read_snapshot(path))
+        return
+    with memory_file(clickhouse_writer.blocks(data, PLAIN)) as path:
+        import_records(clickhouse_snapshot.read_snapshot(path))
+
+
+def clickhouse_seeds() -> Iterator[bytes]:
+    for version in range(clickhouse_snapshot.VERSION_MAX + 1):
+        body = clickhouse_writer.snapshot(version, HEAD, [ACL], ZNODES, SESSIONS)
+        yield body
+        yield clickhouse_writer.zstd(body)
+
+
+def run_cpp(data: bytes) -> None:
+    """Import a RaftKeeper 2.x snapshot. The input is a version byte followed by batches."""
+    reader = raftkeeper_cpp_snapshot
+
+    def read(content: bytes) -> None:
+        with memory_file(content) as path:
+            reader.counts_its_objects(path)
+            import_records(reader.read_snapshot([path], 1, 1))
+
+    with suppress(ConversionError):
+        read(data)
+    version, content, checksum = data[:1], b"", 0
+    for batch in data[1:].split(SEPARATOR):
+        crc = reader.compute_crc(batch)
+        content += struct.pack("<II", len(batch), crc) + batch
+        checksum = reader.compute_crc(struct.pack("<II", checksum, crc))
+    if version != b"\0":
+        content = reader.HEAD + version + content + reader.TAIL + struct.pack("<I", checksum)
+    read(content)
+
+
+def cpp_seeds() -> Iterator[bytes]:
+    writer = raftkeeper_cpp_writer
+    for version in range(raftkeeper_cpp_snapshot.VERSION_MAX + 1):
+        tables = {
+            "numbers": [writer.number("ZXID", 1000), writer.number("SESSIONID", 8)],
+            "sessions": [writer.session(session, version) for session in SESSIONS],
+            "acls": [writer.acl(ACL)],
+            "znodes": [writer.znode(znode, version) for znode in ZNODES],
+        }
+        batches = (writer.body(version, writer.KINDS[kind], rows) for kind, rows in tables.items())
+        yield bytes([version]) + SEPARATOR.join(batches)

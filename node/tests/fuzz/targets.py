@@ -1,0 +1,35 @@
+"""The registry of fuzz targets."""
+
+from collections.abc import Callable, Iterator
+from typing import NamedTuple
+
+from tests.fuzz import frames, snapshots
+
+from raftkeeper._engine import EngineError
+from raftkeeper.convert.content import ConversionError
+from raftkeeper.server.logins.mechanism import LoginRefused
+from raftkeeper.server.peers.codec import CodecError
+from raftkeeper.storage import StorageError
+
+
+class Target(NamedTuple):
+    """A parser under test."""
+
+    run: Callable[[bytes], None]
+    seeds: Callable[[], Iterator[bytes]]
+    """Generates valid inputs."""
+    rejections: tuple[type[Exception], ...] = ()
+    """The errors that the parser's callers handle. Any other exception is a finding."""
+
+
+TARGETS = {
+    "client_frames": Target(frames.run_client, frames.client_seeds),
+    "sasl_tokens": Target(frames.run_sasl, frames.sasl_seeds, (LoginRefused,)),
+    "peer_handshake": Target(frames.run_handshake, frames.handshake_seeds, (CodecError,)),
+    "peer_frames": Target(frames.run_peer, frames.peer_seeds, (ValueError,)),
+    "snapshot_file": Target(snapshots.run_file, snapshots.file_seeds, (StorageError,)),
+    "snapshot_state": Target(snapshots.run_state, snapshots.state_seeds, (EngineError,)),
+    "zookeeper": Target(snapshots.run_zookeeper, snapshots.zookeeper_seeds, (EngineError,)),
+    "clickhouse": Target(snapshots.run_clickhouse, snapshots.clickhouse_seeds, (ConversionError,)),
+    "raftkeeper_cpp": Target(snapshots.run_cpp, snapshots.cpp_seeds, (ConversionError,)),
+}

@@ -1,0 +1,42 @@
+"""Runs the fuzz targets without a fuzzer, so that they keep up with the code."""
+
+from contextlib import suppress
+
+import pytest
+from tests.fuzz.targets import TARGETS
+
+
+@pytest.mark.parametrize("name", TARGETS)
+def test_seeds_are_accepted(name: str) -> None:
+    """A rejected seed means that the target no longer gets past a header or a checksum."""
+    seeds = list(TARGETS[name].seeds())
+    assert seeds
+    for seed in seeds:
+        TARGETS[name].run(seed)
+
+
+@pytest.mark.parametrize("name", TARGETS)
+def test_corrupt_seed_raises_only_expected_errors(name: str) -> None:
+    """Each of the first bytes is inverted in turn."""
+    target = TARGETS[name]
+    seed = next(target.seeds())
+    for at, byte in enumerate(seed[:200]):
+        with suppress(*target.rejections):
+            target.run(seed[:at] + bytes([byte ^ 0xFF]) + seed[at + 1 :])
+
+
+@pytest.mark.parametrize(
+    ("name", "data"),
+    [
+        pytest.param("snapshot_file", b"[]", id="metadata is not an object"),
+        pytest.param(
+            "raftkeeper_cpp",
+            b"\3\x28\xb5\x2f\xfd\xe0" + (1 << 60).to_bytes(8, "little"),
+            id="zstd frame declares an exabyte",
+        ),
+    ],
+)
+def test_past_findings_are_rejected_cleanly(name: str, data: bytes) -> None:
+    """Each of these once raised an exception that no caller handles."""
+    with pytest.raises(TARGETS[name].rejections):
+        TARGETS[name].run(data)
