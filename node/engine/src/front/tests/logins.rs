@@ -158,11 +158,14 @@ fn closing_a_connection_frees_its_token() {
     let mut node = open();
     let (left, evicted) = (node.client().conn, node.client().conn);
     for conn in [left, evicted] {
-        node.feed(conn, &sasl(1, &[1; 1000]));
+        node.feed(conn, &sasl(1, &vec![1; 50_000]));
     }
+    assert!(node.front.held_bytes() >= 2 * 50_000, "waiting tokens are charged");
     node.front.take_login_events();
     node.front.disconnect(left);
     node.front.end(evicted, Action::Abort, "evicted");
     assert_eq!(node.front.take_login_events(), [(left, None), (evicted, None)]);
     assert_eq!([left, evicted].map(|conn| node.front.take_login_token(conn)), [None, None]);
+    node.front.disconnect(evicted);
+    assert!(node.front.held_bytes() < 50_000);
 }
