@@ -168,6 +168,7 @@ class _Connection(web.RequestHandler):
         self._port = port
         self._scheduler = scheduler
         self._is_half_closed = False
+        self._input_lane = Lane.HTTP_INPUT
         self._input: ScheduledTransport | None = None
 
     async def open(self, accepted: socket.socket, tls: ssl.SSLContext | None) -> None:
@@ -182,7 +183,7 @@ class _Connection(web.RequestHandler):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._input = ScheduledTransport(
             cast("asyncio.Transport", transport),
-            partial(self._scheduler.submit, Lane.HTTP_INPUT, self.address),
+            lambda step: self._scheduler.submit(self._input_lane, self.address, step),
             super().data_received,
         )
         super().connection_made(cast("asyncio.Transport", self._input))
@@ -191,6 +192,9 @@ class _Connection(web.RequestHandler):
         if not data:  # aiohttp calls this itself to continue with input that it already has
             super().data_received(data)
         elif self._input is not None:
+            # A probe is recognized only after parsing, so short requests must not queue behind long input.
+            is_short = not self.owes_response and len(data) <= limits.HTTP_PARSE_BYTES
+            self._input_lane = Lane.HTTP_INPUT if is_short else Lane.HTTP_BULK_INPUT
             self.owes_response = True
             self._input.receive(data)
 

@@ -38,8 +38,8 @@ operator have one or two each."""
 HTTP_IDLE_TIMEOUT_S: Final = 75.0
 """How long a connection of these ports may be idle. Most monitoring systems scrape at least once a minute."""
 
-HTTP_PARSE_BYTES: Final = 2048
-"""HTTP input parsed in one step. A typical request fits, and the most expensive input takes about a millisecond."""
+HTTP_PARSE_BYTES: Final = 1024
+"""HTTP input parsed in one step. A typical request fits, but only a few dozen pipelined ones do."""
 
 REMOTE_SLICE_US: Final = 2_000
 """Time spent on remotely triggered steps before the scheduler pauses. A write needs several loop iterations; during the

@@ -39,6 +39,7 @@ class Lane(Enum):
     ADMIN = auto()
     SASL = auto()
     HTTP_INPUT = auto()
+    HTTP_BULK_INPUT = auto()
     HTTP = auto()
     FOUR_LETTER = auto()
 

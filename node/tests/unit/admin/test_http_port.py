@@ -219,3 +219,13 @@ async def test_wildcard_listener_accepts_any_host() -> None:
     await served.port.start(sock)
     assert await hear(await served.come(QUICK.replace(b"localhost", b"keeper.svc"))) == b"answer"
     await served.stop()
+
+
+async def test_short_request_overtakes_long_input(served: Served) -> None:
+    """This holds even if both come from the same address."""
+    served.view.scheduler.pause(Lane.HTTP_BULK_INPUT)
+    await served.come(SLOW * 100)
+    assert await hear(await served.come(QUICK)) == b"answer"
+    assert served.asked.empty()
+    served.view.scheduler.resume(Lane.HTTP_BULK_INPUT)
+    await served.asked.get()
