@@ -33,8 +33,8 @@ pub enum LoginStep {
     Failed,
 }
 
-/// SASL exchanges in progress. A token stays here until the driver is ready to verify it, so that closing its connection
-/// frees it.
+/// SASL exchanges in progress. A token stays here until the driver is ready to verify it, so that closing its
+/// connection frees it.
 #[derive(Debug, Default)]
 pub struct Logins {
     /// By connection, with the token that the driver has not taken yet.
