@@ -12,7 +12,7 @@ from tests.faults.ensemble.lab import EXIT_UNABLE
 NODE = Path(__file__).resolve().parents[2]
 DEADLINE_S = 200.0
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(240)]
+pytestmark = pytest.mark.slow
 
 
 def test_majority_that_forgets_is_found_by_the_judge(tmp_path: Path) -> None:

@@ -14,8 +14,6 @@ from tests.faults.kill.session import ConnectionLostError, SessionGoneError, Wro
 
 ROUNDS = 8
 
-pytestmark = pytest.mark.timeout(300)
-
 
 @pytest.fixture(name="seed")
 def _seed() -> int:

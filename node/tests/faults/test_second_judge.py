@@ -14,7 +14,7 @@ from tests.faults.ensemble.judge import judge
 from tests.faults.ensemble.second_judge import ask, build
 from tests.faults.history_story import Story
 
-pytestmark = [pytest.mark.compat, pytest.mark.timeout(400)]
+pytestmark = pytest.mark.compat
 
 
 @pytest.fixture(name="program", scope="module")

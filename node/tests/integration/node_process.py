@@ -14,7 +14,7 @@ from typing import Any, Self
 from tests.compat.peers.ports import free_port
 
 START_DEADLINE_S = 90.0
-STOP_DEADLINE_S = 20.0
+STOP_DEADLINE_S = 60.0
 
 
 class NodeProcess:
@@ -35,6 +35,8 @@ class NodeProcess:
         }
         self.environment: dict[str, str] = {}
         """Variables beside those of the tests."""
+        self.command_prefix: list[str] = []
+        """A command that executes the node in its place, for example in a namespace or a cgroup."""
         self.process: subprocess.Popen[bytes] | None = None
 
     def __enter__(self) -> Self:
@@ -45,7 +47,7 @@ class NodeProcess:
 
     def launch(self) -> Self:
         """Starts the process and waits for nothing."""
-        command = [sys.executable, "-m", "raftkeeper", "server"]
+        command = [*self.command_prefix, sys.executable, "-m", "raftkeeper", "server"]
         for name, value in self.settings.items():
             command += [f"--{name.replace('_', '-')}", str(value)]
         environment = {key: value for key, value in os.environ.items() if "RAFTKEEPER" not in key}
@@ -90,7 +92,7 @@ class NodeProcess:
     def page(self, path: str) -> str:
         """A page of the HTTP port."""
         url = f"http://127.0.0.1:{self.http_port}{path}"
-        with urllib.request.urlopen(url, timeout=5.0) as response:
+        with urllib.request.urlopen(url, timeout=60.0) as response:
             text: str = response.read().decode()
             return text
 
@@ -122,7 +124,7 @@ class NodeProcess:
         return [line for line in self.lines() if line["event"] == name]
 
 
-def wait_until(condition: Any, deadline_s: float = 10.0) -> None:
+def wait_until(condition: Any, deadline_s: float = 60.0) -> None:
     """Waits for a condition that another process makes true."""
     deadline = time.monotonic() + deadline_s
     while not condition():

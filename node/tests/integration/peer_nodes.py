@@ -19,7 +19,7 @@ from raftkeeper.server.tls import PeerTlsSettings
 from raftkeeper.storage import Identity
 
 CLUSTER = b"c" * 16
-DEADLINE_S = 15.0
+DEADLINE_S = 60.0
 
 
 def disk(member_id: int) -> bytes:

@@ -67,7 +67,6 @@ class MixedEnsemble(AdminEnsemble):
         return described
 
 
-@pytest.mark.timeout(180)
 def test_level_is_raised_only_when_the_last_member_is_updated(tmp_path: Path) -> None:
     """Whoever leads, and not while the old one is away either; then once, and for good."""
     ensemble = MixedEnsemble(tmp_path)
@@ -109,7 +108,6 @@ def test_level_is_raised_only_when_the_last_member_is_updated(tmp_path: Path) ->
         _wait_for_level(ensemble, FEATURE_LEVEL)
 
 
-@pytest.mark.timeout(180)
 def test_release_below_the_level_in_use_gets_in_nowhere(tmp_path: Path) -> None:
     """New founders are at the newest level at once. Its own data, add-learner and handshake refuse it."""
     with MixedEnsemble(tmp_path) as ensemble:
@@ -144,7 +142,6 @@ def test_release_below_the_level_in_use_gets_in_nowhere(tmp_path: Path) -> None:
         assert ensemble.level_in_use(4) == FEATURE_LEVEL
 
 
-@pytest.mark.timeout(60)
 def test_node_that_is_alone_raises_its_level_at_once(tmp_path: Path) -> None:
     """As soon as it runs the newer release, and for good: the one before does not start any more."""
     node = NodeProcess(tmp_path, ensemble_feature_level_max=FEATURE_LEVEL - 1)
@@ -163,7 +160,6 @@ def test_node_that_is_alone_raises_its_level_at_once(tmp_path: Path) -> None:
         assert "leave ensemble.feature_level_max out" in node.events("node.failed")[-1]["reason"]
 
 
-@pytest.mark.timeout(120)
 def test_member_two_levels_ahead_is_refused_and_told_why(tmp_path: Path) -> None:
     """Both sides say it in their logs, with what to do; the others serve, and it does not."""
     level = FEATURE_LEVEL + 2

@@ -18,25 +18,33 @@ MIB = 1024 * 1024
 
 
 @pytest.fixture
-def small_disk(tmp_path: Path) -> Iterator[Path]:
-    """A file system of 64 MiB."""
-    mount = tmp_path / "disk"
-    mount.mkdir()
-    subprocess.run(["mount", "-t", "tmpfs", "-o", "size=64m", "tmpfs", str(mount)], check=True)
-    yield mount
-    subprocess.run(["umount", "--lazy", str(mount)], check=True)
+def mount_namespace(tmp_path: Path) -> Iterator[int]:
+    """Yield the PID of a process that sees a 64 MiB file system at `tmp_path`/disk. Does not need root."""
+    (tmp_path / "disk").mkdir()
+    script = "unshare --map-root-user --mount sh -c 'mount -t tmpfs -o size=64m tmpfs disk && echo $$ && cat'"
+    with subprocess.Popen(
+        ["sh", "-c", script], cwd=tmp_path, stdin=subprocess.PIPE, stdout=subprocess.PIPE
+    ) as holder:
+        assert holder.stdout is not None
+        if not (pid := holder.stdout.readline()):
+            pytest.skip("user namespaces are disabled on this machine")
+        yield int(pid)
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="mounting a small tmpfs needs root")
-def test_full_disk_refuses_writes_and_heals(tmp_path: Path, small_disk: Path) -> None:
+def test_full_disk_refuses_writes_and_heals(tmp_path: Path, mount_namespace: int) -> None:
     """SYSTEMERROR for writes, reads as ever; after space returned, writes again, and no restart."""
+    small_disk = Path(f"/proc/{mount_namespace}/root{tmp_path}/disk")
     ballast = small_disk / "ballast"
-    with NodeProcess(
+    node = NodeProcess(
         tmp_path,
-        storage_data_dir=small_disk / "data",
+        storage_data_dir=tmp_path / "disk" / "data",
         storage_segment_bytes=9 * MIB,
         storage_batch_bytes_max=64 * 1024,
-    ) as node:
+    )
+    node.command_prefix = [
+        *("nsenter", f"--target={mount_namespace}", "--user", "--mount", "--preserve-credentials")
+    ]
+    with node:
         with Wire(node.port) as client:
             client.handshake(timeout_ms=30_000)
             client.create("/a", b"before")

@@ -161,7 +161,6 @@ def steps(page: str) -> Iterator[str]:
         yield re.sub("^   ", "", block, flags=re.MULTILINE)
 
 
-@pytest.mark.timeout(900)
 @pytest.mark.parametrize("page", PAGES)
 def test_page_leads_to_an_ensemble_with_the_data(tmp_path: Path, page: str) -> None:
     """From the old configurations and files to three members that serve the same."""

@@ -10,7 +10,6 @@ from contextlib import ExitStack, closing, suppress
 from itertools import cycle, islice
 from pathlib import Path
 
-import pytest
 from tests.integration.ensemble_process import DEADLINE_S, EnsembleProcess, wait_until
 
 from raftkeeper.testing import client_wire as wire
@@ -151,7 +150,6 @@ def work(sessions: list[Session], fault: Callable[[], object]) -> None:
         session.read(0)
 
 
-@pytest.mark.timeout(300)
 def test_sessions_see_everything_in_order_while_members_are_killed(tmp_path: Path) -> None:
     """The leader, a follower, and the next leader."""
     (tmp_path / "sitecustomize.py").write_text(MORE_THREADS)

@@ -96,7 +96,7 @@ class Wire:
 
 def four_letter(port: int, word: str) -> str:
     """The answer to a four-letter command."""
-    with socket.create_connection(("127.0.0.1", port), 5.0) as sock:
+    with socket.create_connection(("127.0.0.1", port), 60.0) as sock:
         sock.sendall(word.encode())
         answer = b""
         while piece := sock.recv(65536):

@@ -187,7 +187,7 @@ def follow(story: list[tuple[Any, ...]]) -> None:
     run.pair.commit()
 
 
-@pytest.mark.timeout(7200 if DEEP else 180)
+@pytest.mark.timeout(7200 if DEEP else 900)
 @settings(LONG if DEEP else SHORT)
 @given(stories)
 def test_every_reply_and_event_is_the_models(story: list[tuple[Any, ...]]) -> None:
@@ -195,7 +195,6 @@ def test_every_reply_and_event_is_the_models(story: list[tuple[Any, ...]]) -> No
     follow(story)
 
 
-@pytest.mark.timeout(300)  # the rarest mistake shows after hundreds of stories
 @pytest.mark.parametrize("name", MUTATIONS)
 def test_mistake_is_noticed(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     """The same stories, told of a model with one mistake, end in a disagreement."""

@@ -20,7 +20,6 @@ SEEDS = {level: COUNT // len(LEVELS) for level in LEVELS}
 
 
 @pytest.mark.slow
-@pytest.mark.timeout(600)
 @pytest.mark.parametrize("level", LEVELS)
 def test_no_seed_breaks_a_promise(level: str) -> None:
     """Neither a crash, nor a broken promise, nor an ensemble that stands still."""

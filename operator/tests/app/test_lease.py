@@ -15,17 +15,23 @@ from raftkeeper_operator.clients.kube_access import Call
 from raftkeeper_operator.clients.resources import LEASES
 
 KEY = ("leases", "ns", "operator")
+DEADLINE_S = 60.0
 
 
 @pytest.fixture(autouse=True)
 def quick(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The same relations between the times, but much shorter."""
+    """Shorten the interval between renewals."""
     monkeypatch.setattr(lease_module, "RETRY_S", 0.02)
-    monkeypatch.setattr(lease_module, "GIVE_UP_S", 0.3)
 
 
-def make(api: FakeApi, identity: str, lost: Callable[[], None] | None = None) -> Lease:
-    return Lease(api.access(), LeaseName("ns", "operator", identity), lost=lost or (lambda: None))
+def make(
+    api: FakeApi,
+    identity: str,
+    lost: Callable[[], None] = lambda: None,
+    clock: Callable[[], float] = lambda: 0.0,
+) -> Lease:
+    """Return a Lease whose clock is stopped by default, so that a slow machine cannot expire it."""
+    return Lease(api.access(), LeaseName("ns", "operator", identity), lost=lost, clock=clock)
 
 
 def holder(api: FakeApi) -> str:
@@ -43,7 +49,7 @@ def acquire_within(lease: Lease, seconds: float) -> bool:
 
 
 def wait_for(condition: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + 10
+    deadline = time.monotonic() + DEADLINE_S
     while not condition():
         assert time.monotonic() < deadline
         time.sleep(0.01)
@@ -52,7 +58,7 @@ def wait_for(condition: Callable[[], bool]) -> None:
 def test_the_first_gets_it_and_renews_it(api: FakeApi) -> None:
     """The Lease is created, and its renewal time changes."""
     lease = make(api, "one")
-    assert acquire_within(lease, 5)
+    assert acquire_within(lease, DEADLINE_S)
     assert holder(api) == "one"
     first = api.objects.get(KEY)["spec"]["renewTime"]
     wait_for(lambda: api.objects.get(KEY)["spec"]["renewTime"] != first)
@@ -63,10 +69,10 @@ def test_the_first_gets_it_and_renews_it(api: FakeApi) -> None:
 def test_a_second_waits_and_takes_over_at_once_after_a_release(api: FakeApi) -> None:
     """After a release the second replica does not wait until the Lease has expired."""
     one, two = make(api, "one"), make(api, "two")
-    assert acquire_within(one, 5)
+    assert acquire_within(one, DEADLINE_S)
     assert not acquire_within(two, 0.3)
     one.release()
-    assert acquire_within(two, 5)
+    assert acquire_within(two, DEADLINE_S)
     assert api.objects.get(KEY)["spec"]["leaseTransitions"] == 1
     two.release()
 
@@ -85,7 +91,7 @@ def test_one_that_is_not_renewed_runs_out(api: FakeApi, monkeypatch: pytest.Monk
     lease = Lease(api.access(), LeaseName("ns", "operator", "two"), clock=lambda: now[0])
     assert not acquire_within(lease, 0.2)
     now[0] += 1.1
-    assert acquire_within(lease, 5)
+    assert acquire_within(lease, DEADLINE_S)
     assert holder(api) == "two"
     lease.release()
 
@@ -96,26 +102,30 @@ def test_own_one_is_taken_again_at_once(api: FakeApi) -> None:
     meta = {"namespace": "ns", "name": "operator"}
     api.put({"apiVersion": LEASES.api_version, "kind": "Lease", "metadata": meta, "spec": spec})
     lease = make(api, "one")
-    assert acquire_within(lease, 2)
+    assert acquire_within(lease, DEADLINE_S)
     lease.release()
 
 
 def test_it_is_lost_when_nobody_answers_for_too_long(api: FakeApi) -> None:
     """A process that cannot renew the Lease gives up before another one may take over."""
     lost = threading.Event()
-    lease = make(api, "one", lost.set)
-    assert acquire_within(lease, 5)
+    now = [0.0]
+    lease = make(api, "one", lost.set, lambda: now[0])
+    assert acquire_within(lease, DEADLINE_S)
     api.faults.append(lambda _method, _path: Refusal(503, "ServiceUnavailable", "down"))
-    started = time.monotonic()
-    assert lost.wait(5)
-    assert time.monotonic() - started >= lease_module.GIVE_UP_S - 0.1
+    now[0] = lease_module.GIVE_UP_S - 0.1
+    asked = len(api.requests)
+    wait_for(lambda: len(api.requests) > asked + 2)
+    assert not lost.is_set()
+    now[0] = lease_module.GIVE_UP_S + 0.1
+    assert lost.wait(DEADLINE_S)
 
 
 def test_a_short_silence_is_survived(api: FakeApi) -> None:
     """The API server may be away for a moment."""
     lost = threading.Event()
     lease = make(api, "one", lost.set)
-    assert acquire_within(lease, 5)
+    assert acquire_within(lease, DEADLINE_S)
     api.faults.append(lambda _method, _path: Refusal(503, "ServiceUnavailable", "down"))
     asked = len(api.requests)
     wait_for(lambda: len(api.requests) > asked + 2)
@@ -130,11 +140,11 @@ def test_it_is_lost_at_once_when_another_has_it(api: FakeApi) -> None:
     """Two holders would both act, so the old one gives up at once."""
     lost = threading.Event()
     lease = make(api, "one", lost.set)
-    assert acquire_within(lease, 5)
+    assert acquire_within(lease, DEADLINE_S)
     stolen = api.objects.get(KEY)
     stolen["spec"] = {**stolen["spec"], "holderIdentity": "two"}
     api.objects.touch(KEY)
-    assert lost.wait(5)
+    assert lost.wait(DEADLINE_S)
 
 
 def test_of_two_that_see_it_run_out_one_gets_it(api: FakeApi) -> None:
@@ -154,7 +164,7 @@ def test_of_two_that_see_it_run_out_one_gets_it(api: FakeApi) -> None:
     assert not [thread for thread in threads if thread.join(0.1) or not thread.is_alive()][1:]
     given_up.set()
     for thread in threads:
-        thread.join(5)
+        thread.join(DEADLINE_S)
     assert len(got) == 1
     got[0].release()
 
@@ -177,8 +187,8 @@ def test_it_is_lost_when_its_thread_fails(api: FakeApi) -> None:
     lost = threading.Event()
     access: Any = BadCredentials(api)
     lease = Lease(access, LeaseName("ns", "operator", "one"), lost=lost.set)
-    assert acquire_within(lease, 5)
+    assert acquire_within(lease, DEADLINE_S)
     assert lease.held
     access.broken.set()
-    assert lost.wait(5)
+    assert lost.wait(DEADLINE_S)
     wait_for(lambda: not lease.held)

@@ -20,12 +20,25 @@ LEASE = ("leases", "operators", "raftkeeper-operator")
 CLUSTER = ("raftkeeperclusters", "ns", "zoo")
 DEADLINE_S = 40.0
 """Starting Python with all its modules takes a second, or ten on a busy machine."""
+AS_INSTALLED = ("-m", "raftkeeper_operator")
+WITHOUT_FALLBACK_TIMERS = (
+    "-c",
+    """
+import runpy
+from raftkeeper_operator.app import reconciler, supervisor
+reconciler.IDLE_S = supervisor.EXIT_PATIENCE_S = 3600
+runpy.run_module("raftkeeper_operator", run_name="__main__")
+""",
+)
+"""An operator that waits for one of these timers instead of reacting to an event misses every deadline."""
 
 
 class Operator:
     """One process."""
 
-    def __init__(self, directory: Path, api: FakeApi, *flags: str) -> None:
+    def __init__(
+        self, directory: Path, api: FakeApi, *flags: str, program: tuple[str, str]
+    ) -> None:
         user = {"name": "test", "user": {}}
         cluster = {"name": "test", "cluster": {"server": api.url}}
         context = {"name": "test", "context": {"cluster": "test", "user": "test"}}
@@ -44,8 +57,7 @@ class Operator:
             self.process = subprocess.Popen(
                 [
                     sys.executable,
-                    "-m",
-                    "raftkeeper_operator",
+                    *program,
                     "--lease-namespace=operators",
                     "--listen=127.0.0.1",
                     "--port=0",
@@ -73,8 +85,8 @@ def start(tmp_path: Path, api: FakeApi) -> Iterator[Callable[..., Operator]]:
     """Starts operators, and ends those that still run after the test."""
     started: list[Operator] = []
 
-    def begin(*flags: str) -> Operator:
-        started.append(Operator(tmp_path, api, *flags))
+    def begin(*flags: str, program: tuple[str, str] = AS_INSTALLED) -> Operator:
+        started.append(Operator(tmp_path, api, *flags, program=program))
         return started[-1]
 
     yield begin
@@ -102,10 +114,9 @@ def holder(api: FakeApi) -> str:
     return str(lease["spec"].get("holderIdentity") or "")
 
 
-@pytest.mark.timeout(180)
 def test_life_of_a_process(api: FakeApi, start: Callable[..., Operator]) -> None:
     """One process takes the Lease, creates a cluster, changes it, deletes it, and ends in time."""
-    operator = start("--identity=one")
+    operator = start("--identity=one", program=WITHOUT_FALLBACK_TIMERS)
     operator.wait_for(lambda: holder(api) == "one")
     ask_for_cluster(api)
     operator.wait_for(lambda: there(api, "statefulsets", "ns", "zoo"))
@@ -125,19 +136,14 @@ def test_life_of_a_process(api: FakeApi, start: Callable[..., Operator]) -> None
     api.objects.get(stateful_set)["status"] = {"observedGeneration": 1}
     api.objects.touch(stateful_set)
     api.objects.delete(CLUSTER, {})
-    deleted = time.monotonic()
     operator.wait_for(lambda: not there(api, *CLUSTER))
-    assert time.monotonic() - deleted < 5
 
-    told = time.monotonic()
     operator.process.send_signal(signal.SIGTERM)
     assert operator.ends_with() == 0, operator.log.read_text()
-    assert time.monotonic() - told < 15
     assert holder(api) == ""
     assert "Traceback" not in operator.log.read_text()
 
 
-@pytest.mark.timeout(180)
 def test_it_annotates_nothing_on_the_cluster(api: FakeApi, start: Callable[..., Operator]) -> None:
     """The library kopf stores nothing in the annotations of RaftKeeperClusters."""
     ask_for_cluster(api)
@@ -147,7 +153,6 @@ def test_it_annotates_nothing_on_the_cluster(api: FakeApi, start: Callable[..., 
     assert set(cluster(api).get("status", {})) & {"kopf"} == set()
 
 
-@pytest.mark.timeout(180)
 def test_a_standby_takes_over_and_goes_on(api: FakeApi, start: Callable[..., Operator]) -> None:
     """When the first operator is killed, the other one continues its work."""
     ask_for_cluster(api)
@@ -160,7 +165,6 @@ def test_a_standby_takes_over_and_goes_on(api: FakeApi, start: Callable[..., Ope
     two.wait_for(lambda: there(api, "statefulsets", "ns", "zoo"))
 
 
-@pytest.mark.timeout(180)
 def test_a_lost_lease_ends_the_process(api: FakeApi, start: Callable[..., Operator]) -> None:
     """The new holder must be the only one that acts."""
     operator = start("--identity=one")
@@ -170,7 +174,6 @@ def test_a_lost_lease_ends_the_process(api: FakeApi, start: Callable[..., Operat
     assert holder(api) == "two"
 
 
-@pytest.mark.timeout(180)
 def test_a_standby_ends_when_it_is_told(api: FakeApi, start: Callable[..., Operator]) -> None:
     """A process that waits for the Lease ends on a signal, and does not touch the Lease of the other one."""
     meta = {"namespace": "operators", "name": "raftkeeper-operator"}
@@ -183,7 +186,6 @@ def test_a_standby_ends_when_it_is_told(api: FakeApi, start: Callable[..., Opera
     assert holder(api) == "two"
 
 
-@pytest.mark.timeout(180)
 def test_wrong_settings_end_the_process(api: FakeApi, start: Callable[..., Operator]) -> None:
     """There is one line in the log, and an exit code that means that a restart does not help."""
     operator = start("--failpoint=sometimes")

@@ -43,7 +43,7 @@ async def test_it_ends_when_the_step_says_so() -> None:
         return ReconcileResult(0, finished=True)
 
     harness = Harness(reconcile)
-    await asyncio.wait_for(harness.start(), 5)
+    await asyncio.wait_for(harness.start(), 20)
     assert harness.loops.running == frozenset()
 
 
@@ -62,7 +62,7 @@ async def test_a_failing_step_is_repeated_for_ever() -> None:
 
     harness = Harness(reconcile)
     task = harness.start()
-    await asyncio.wait_for(done.wait(), 5)
+    await asyncio.wait_for(done.wait(), 20)
     assert not task.done()
     assert b'reconcile_total{result="failed"} 3.0' in harness.metrics.page()
     await harness.loops.leave(5)
@@ -103,7 +103,7 @@ async def test_event_ends_the_pause() -> None:
     harness = Harness(reconcile)
     task = harness.start()
     for _ in range(3):
-        await asyncio.wait_for(looked.get(), 5)
+        await asyncio.wait_for(looked.get(), 20)
         harness.wakeups.wake(KEY, "pods")
     await harness.loops.leave(5)
     await task
@@ -124,8 +124,8 @@ async def test_event_during_a_step_is_not_lost() -> None:
 
     harness = Harness(reconcile)
     task = harness.start()
-    await asyncio.wait_for(looked.get(), 5)
-    await asyncio.wait_for(looked.get(), 5)
+    await asyncio.wait_for(looked.get(), 20)
+    await asyncio.wait_for(looked.get(), 20)
     await harness.loops.leave(5)
     await task
 
@@ -143,9 +143,9 @@ async def test_stopped_task_does_one_more_step() -> None:
 
     harness = Harness(reconcile)
     task = harness.start()
-    await asyncio.wait_for(looked.wait(), 5)
+    await asyncio.wait_for(looked.wait(), 20)
     harness.stopped.set()
-    await asyncio.wait_for(task, 5)
+    await asyncio.wait_for(task, 20)
     assert looks == 2
 
 
@@ -189,7 +189,7 @@ async def test_a_step_has_a_deadline(monkeypatch: pytest.MonkeyPatch) -> None:
 
     harness = Harness(reconcile)
     task = harness.start()
-    await asyncio.wait_for(again.wait(), 5)
+    await asyncio.wait_for(again.wait(), 20)
     await harness.loops.leave(5)
     await task
 

@@ -32,7 +32,7 @@ async def test_a_change_of_an_owned_object_wakes_its_cluster(
     try:
         api.put(pod("foreign", None))
         api.put(pod("mine", "c"))
-        await asyncio.wait_for(event.wait(), 5)
+        await asyncio.wait_for(event.wait(), 20)
         event.clear()
         refusal = Refusal(410, "Expired", "too old")
         api.faults.append(lambda method, path: refusal)
@@ -43,7 +43,7 @@ async def test_a_change_of_an_owned_object_wakes_its_cluster(
             await asyncio.sleep(0.01)
         api.faults.clear()
         api.put(pod("late", "c"))
-        await asyncio.wait_for(event.wait(), 5)
+        await asyncio.wait_for(event.wait(), 20)
     finally:
         watches.stop()
 

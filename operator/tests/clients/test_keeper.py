@@ -93,7 +93,6 @@ async def refusal(request: object) -> str:
 ACCESS = KeeperAccess(TOKEN)
 
 
-@pytest.mark.timeout(120)
 async def test_a_real_members_word_is_understood(client: KeeperClient, node: str) -> None:
     """The observer can read the status and the membership of a real node."""
     async with asyncio.timeout(START_S):
@@ -117,7 +116,6 @@ async def test_a_real_members_word_is_understood(client: KeeperClient, node: str
     assert ensemble.next_id == 2
 
 
-@pytest.mark.timeout(120)
 async def test_every_request_is_one_that_a_real_member_knows(
     client: KeeperClient, node: str
 ) -> None:

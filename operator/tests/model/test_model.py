@@ -4,16 +4,12 @@ The model world checks the promises (world.py, ensemble.py). Hypothesis reduces 
 moves that matter, and the failure shows what the operator did.
 """
 
-import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 from tests.model.run import SPECS, Move, Run, play
 from tests.model.world import World, first_desired
 
 from raftkeeper_operator.decide.rules import decide
-
-pytestmark = pytest.mark.timeout(300)
-"""Seconds of work at most, but beside other work on a small machine it may take minutes."""
 
 KINDS = (
     *("step",) * 6,

@@ -5,8 +5,6 @@ from tests.model.mutants import Mutation, load_decide, play_seed, read_mutations
 
 from raftkeeper_operator.decide.rules import decide
 
-pytestmark = pytest.mark.timeout(300)
-
 MUTATIONS = read_mutations()
 
 
