@@ -1,0 +1,223 @@
+"""Soak test: check that memory and file descriptors stay flat under session churn, TLS and monitoring.
+
+Three members run with default settings and a memory limit. The workload keeps the amount of data constant, so any
+lasting growth after the warm-up is a leak. Run it with `make soak`.
+"""
+
+import argparse
+import contextlib
+import os
+import random
+import shutil
+import socket
+import statistics
+import sys
+import tempfile
+import threading
+import time
+from collections import Counter
+from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import NamedTuple
+
+from tests.integration.node_process import NodeProcess
+from tests.integration.tls_nodes import TlsEnsemble
+from tests.integration.wire import Wire, four_letter
+
+from raftkeeper.server.tls import build_client_context
+from raftkeeper.testing import client_wire
+
+MIB = 1024 * 1024
+LIMIT_MIB = 256
+SAMPLES = 360
+WINDOWS = 6
+WARM_UP_WINDOWS = 2
+"""Caches and the retained log reach their steady size during these."""
+GROWTH_MIB_MAX = 4
+GROWTH_DESCRIPTORS_MAX = 4
+FAILED_RATIO_MAX = 0.01
+"""An overloaded machine may cause an election, which interrupts a few operations."""
+
+
+class Sample(NamedTuple):
+    """Resource usage of one member."""
+
+    resident_mib: float
+    descriptors: float
+
+
+def window_medians(samples: Sequence[Sample]) -> list[Sample]:
+    """Split the samples into WINDOWS equal parts and return their medians, which ignore snapshot peaks."""
+    size = len(samples) // WINDOWS
+    windows = (samples[number * size :][:size] for number in range(WINDOWS))
+    return [Sample(*map(statistics.median, zip(*window, strict=True))) for window in windows]
+
+
+def find_leaks(samples: Sequence[Sample]) -> list[str]:
+    """Return a description of each resource that grew between the end of the warm-up and the end of the run."""
+    first, *_, last = window_medians(samples)[WARM_UP_WINDOWS:]
+    allowed = Sample(GROWTH_MIB_MAX, GROWTH_DESCRIPTORS_MAX)
+    return [
+        f"{name} grew from {before:.0f} to {after:.0f}, expected growth of at most {limit}"
+        for name, before, after, limit in zip(Sample._fields, first, last, allowed, strict=True)
+        if after - before > limit
+    ]
+
+
+class Workload:
+    """Client activities, each repeated by its own thread against randomly chosen members."""
+
+    def __init__(self, ensemble: TlsEnsemble) -> None:
+        self._ensemble = ensemble
+        self._tls = build_client_context(ensemble.authority.file)
+        self._stop = threading.Event()
+        self.completed: Counter[str] = Counter()
+        self.failed: Counter[str] = Counter()
+
+    @contextlib.contextmanager
+    def running(self) -> Iterator[None]:
+        """Run all activities for the duration of the block. Raises AssertionError after a wrong response."""
+        with self._connect() as client:
+            client.handshake()
+            for path in "/sessions", "/data":
+                assert client.create(path).error == 0
+        activities = self.sessions, self.writes, self.monitoring, self.bad_connections
+        with ThreadPoolExecutor(len(activities)) as pool:
+            threads = [pool.submit(self._repeat, activity) for activity in activities]
+            try:
+                yield
+            finally:
+                self._stop.set()
+        for thread in threads:
+            thread.result()
+
+    def sessions(self) -> None:
+        """Open a session with an ephemeral znode and watches, reconnect, then close it or let it expire."""
+        path = f"/sessions/{random.getrandbits(64)}"
+        with self._connect() as first:
+            first.handshake()
+            assert first.create(path, bytes(100), client_wire.EPHEMERAL).error == 0
+            for watched in "/data", f"{path}/never-created":
+                first.call(client_wire.EXISTS, client_wire.read_body(watched, watch=True))
+        with self._connect() as second:
+            second.handshake(session=first.session, password=first.password)
+            second.call(client_wire.GET_CHILDREN, client_wire.read_body("/sessions", watch=True))
+            if random.getrandbits(1):
+                second.call(client_wire.CLOSE_SESSION, b"")
+
+    def writes(self) -> None:
+        """Write and read enough data to cause a snapshot and a log compaction every few minutes."""
+        with self._connect() as client:
+            client.handshake()
+            for length_max in 100, 10_000, 900_000:
+                data = random.randbytes(random.randrange(length_max))
+                assert client.set("/data", data).error == 0
+                assert client.get("/data").error == 0
+
+    def monitoring(self) -> None:
+        """Send one of the requests that probes and monitoring agents send."""
+        node = random.choice(list(self._ensemble.nodes.values()))
+        assert four_letter(node.port, random.choice(["mntr", "srvr", "cons", "wchs", "ruok"]))
+        assert node.page(random.choice(["/metrics", "/health/live", "/commands/monitor"]))
+
+    def bad_connections(self) -> None:
+        """Connect to a port and disconnect without completing a handshake, like a port scanner."""
+        ensemble = self._ensemble
+        ports = [*ensemble.tls_ports, *ensemble.peer_ports.values()]
+        ports += [port for node in ensemble.nodes.values() for port in (node.port, node.http_port)]
+        with socket.create_connection(("127.0.0.1", random.choice(ports)), 30) as sock:
+            sock.sendall(random.randbytes(random.randrange(64)))
+
+    def _connect(self) -> Wire:
+        client = Wire(random.choice(self._ensemble.tls_ports), timeout_s=30)
+        client.sock = self._tls.wrap_socket(client.sock, server_hostname="localhost")
+        return client
+
+    def _repeat(self, activity: Callable[[], None]) -> None:
+        while not self._stop.wait(0.1):
+            try:
+                activity()
+            except (OSError, EOFError):
+                self.failed[activity.__name__] += 1
+            else:
+                self.completed[activity.__name__] += 1
+
+
+def limit_memory(node: NodeProcess, cleanup: contextlib.ExitStack) -> str:
+    """Limit the node to LIMIT_MIB with a cgroup or, if that is not permitted, a setting. Returns which."""
+    lines = Path("/proc/self/cgroup").read_text().splitlines()
+    own = {name: path for _, name, path in (line.split(":", 2) for line in lines)}
+    if "memory" in own:
+        parent, limit_file = f"/memory{own['memory']}", "memory.limit_in_bytes"
+    else:
+        parent, limit_file = own.get("", ""), "memory.max"
+    cgroup = Path(f"/sys/fs/cgroup{parent}/raftkeeper-soak-{node.port}")
+    try:
+        cgroup.mkdir()
+        cleanup.callback(cgroup.rmdir)
+        (cgroup / limit_file).write_text(str(LIMIT_MIB * MIB))
+    except OSError:
+        node.settings["memory_limit_bytes"] = LIMIT_MIB * MIB
+        return "memory.limit_bytes"
+    node.command_prefix = ["sh", "-c", 'echo $$ >"$0/cgroup.procs" && exec "$@"', str(cgroup)]
+    return "a cgroup"
+
+
+def measure(node: NodeProcess) -> Sample:
+    """Return the node's current usage. Raises AssertionError if it exited or exceeds the limit."""
+    assert node.running.poll() is None, f"a member exited, see {node.log_path}"
+    process = Path(f"/proc/{node.running.pid}")
+    mib = int((process / "statm").read_text().split()[1]) * os.sysconf("SC_PAGE_SIZE") / MIB
+    assert mib < LIMIT_MIB, f"a member uses {mib:.0f} MiB of {LIMIT_MIB}, see {node.log_path}"
+    return Sample(mib, len(list((process / "fd").iterdir())))
+
+
+def soak(directory: Path, minutes: float) -> list[str]:
+    """Run the ensemble in `directory`, print its usage, and return the problems found."""
+    ensemble = TlsEnsemble(directory)
+    workload = Workload(ensemble)
+    samples: dict[int, list[Sample]] = {number: [] for number in ensemble.nodes}
+    with contextlib.ExitStack() as stack:
+        for number, node in ensemble.nodes.items():
+            pem = node.settings["client_tls_certificate"]
+            node.settings.update(
+                peer_tls_certificate=pem, peer_tls_key=pem, peer_tls_ca=ensemble.authority.file
+            )
+            print(f"member {number}: limited to {LIMIT_MIB} MiB by {limit_memory(node, stack)}")
+        stack.enter_context(ensemble)
+        stack.enter_context(workload.running())
+        for window in range(1, WINDOWS + 1):
+            for _ in range(SAMPLES // WINDOWS):
+                time.sleep(minutes * 60 / SAMPLES)
+                for number, node in ensemble.nodes.items():
+                    samples[number].append(measure(node))
+            print(f"{minutes * window / WINDOWS:.1f} of {minutes:g} minutes", flush=True)
+    problems = []
+    for number, series in samples.items():
+        medians = "  ".join(f"{mib:.1f}/{files:.0f}" for mib, files in window_medians(series))
+        print(f"member {number} MiB/files: {medians}")
+        problems += [f"member {number}: {leak}" for leak in find_leaks(series)]
+    for name, total in sorted((workload.completed + workload.failed).items()):
+        print(f"{name}: {total:,} rounds, {workload.failed[name]} failed")
+        if workload.failed[name] > total * FAILED_RATIO_MAX:
+            problems.append(f"{name}: more than {FAILED_RATIO_MAX:.0%} of the rounds failed")
+    return problems
+
+
+def main() -> int:
+    """Return 0 if usage stayed flat. Otherwise keep the members' directories and return 1."""
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--minutes", type=float, default=30)
+    minutes = parser.parse_args().minutes
+    directory = Path(tempfile.mkdtemp(prefix="raftkeeper-soak-"))
+    if problems := soak(directory, minutes):
+        print(*problems, f"FAILED: logs are in {directory}", sep="\n")
+        return 1
+    shutil.rmtree(directory)
+    print("PASSED: memory and file descriptors stayed flat")
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
