@@ -27,7 +27,7 @@ WHEELS_PYTHON ?= 3.11
 SEEDS  ?= 10000
 STORY  ?=
 KEEP   ?=
-MINUTES ?= 20
+MINUTES ?=
 FUZZ   ?=
 FUZZ_SECONDS ?= 60
 
@@ -64,7 +64,12 @@ IN_VENV := PIP_QUIET=1 VIRTUAL_ENV='$(CURDIR)/$(VENV)' PATH='$(CURDIR)/$(BIN)':"
 export PYO3_PYTHON := $(CURDIR)/$(BIN)/python
 PYTEST  := $(CURDIR)/$(BIN)/python -P -m pytest $(if $(SEED),--hypothesis-seed=$(SEED))
 # One more than there are processors: tests of whole nodes wait for disks and clocks now and then.
-PARALLEL := -n $(shell expr 1 + $$(getconf _NPROCESSORS_ONLN))
+PARALLEL := -n $(shell expr 1 + $$(getconf _NPROCESSORS_ONLN)) --dist worksteal
+# Tests that are named with T run even if they are slow.
+MARK ?= $(if $(T),,not slow)
+SELECT := -m 'not compat and not perf$(if $(MARK), and ($(MARK)))'
+# Without cached bytecode, each of the hundreds of nodes that the tests start compiles the whole package.
+unexport PYTHONDONTWRITEBYTECODE
 
 ##@ Running
 
@@ -83,7 +88,7 @@ help: ## This list
 	  'BENCH=' 'arguments of `make bench` (BENCH=--quick)' \
 	  'SEED=' 'the seed that a failing property test, `make kill` or `make faults`, has printed' \
 	  'ROUNDS=$(ROUNDS)' 'how often `make kill` kills' \
-	  'MINUTES=$(MINUTES)' 'how long `make faults` goes on' \
+	  'MINUTES=' 'duration of `make faults` (20) and `make soak` (30)' \
 	  'SEEDS=$(SEEDS)' 'how many ensembles `make sim` simulates (SEED= for one of them)' \
 	  'FUZZ=' 'targets of `make fuzz` (default: all)' \
 	  'FUZZ_SECONDS=$(FUZZ_SECONDS)' 'how long `make fuzz` runs each target' \
@@ -202,12 +207,20 @@ need-java:
 
 ##@ Checking
 
-.PHONY: test
-test: how-long $(NEEDS) test-engine test-node test-operator test-harness contracts tidy ## All tests, import contracts and tidy: what CI runs
+.PHONY: test-unit
+test-unit: $(NEEDS) $(ENGINE_READY) $(OPERATOR_READY) ## Python unit tests, for the edit loop
+	cd node && $(PYTEST) --quiet -n auto --dist worksteal $(SELECT) tests/unit tests/raft
+	cd operator && $(PYTEST) --quiet $(SELECT) tests/{api,build,decide,observe,report}
 
-.PHONY: how-long
-how-long:
-	@echo 'make test: some 8 minutes on two processors; a first build takes 3 more'
+.PHONY: test
+test: $(NEEDS) test-engine test-node test-operator test-harness contracts tidy ## Test every component (a few minutes)
+
+.PHONY: test-slow
+test-slow: $(NEEDS) ## Only the tests that `make test` leaves out
+	$(MAKE) --no-print-directory test-node test-operator MARK=slow
+
+.PHONY: test-full
+test-full: test test-slow ## `make test`, then `make test-slow`
 
 .PHONY: test-engine
 test-engine: need-cargo need-cc ## Tests of the Rust engine, of the threads that serve clients, and of the load generator
@@ -225,11 +238,11 @@ sanitize: need-nightly need-cc ## Thread and address sanitizer over the threads 
 # Each member is its own root for pytest; see CONTRIBUTING, "The folder operator/".
 .PHONY: test-node
 test-node: $(ENGINE_READY) ## Tests of the node (T=… for some of them)
-	cd node && $(PYTEST) $(PARALLEL) -m 'not compat and not perf' $(T)
+	cd node && $(PYTEST) $(PARALLEL) $(SELECT) $(T)
 
 .PHONY: test-operator
 test-operator: $(ENGINE_READY) $(OPERATOR_READY) ## Tests of the operator
-	cd operator && $(PYTEST) $(PARALLEL)
+	cd operator && $(PYTEST) $(PARALLEL) $(SELECT)
 
 .PHONY: test-harness
 test-harness: $(VENV_READY) ## Tests of the end-to-end harness itself; no cluster
@@ -296,7 +309,11 @@ kill: $(NEEDS) $(ENGINE_READY) ## SIGKILL a node ROUNDS times under load; no ack
 # Exit 3: this machine cannot run it (no root, no namespaces); it says what is missing.
 .PHONY: faults
 faults: $(NEEDS) $(ENGINE_READY) ## Three to five real nodes in network namespaces, MINUTES of faults under load, a judged history (root)
-	cd node && $(CURDIR)/$(BIN)/python -m tests.faults.ensemble --minutes $(MINUTES) $(if $(SEED),--seed $(SEED)) $(ARGS)
+	cd node && $(CURDIR)/$(BIN)/python -m tests.faults.ensemble --minutes $(or $(MINUTES),20) $(if $(SEED),--seed $(SEED)) $(ARGS)
+
+.PHONY: soak
+soak: $(NEEDS) $(ENGINE_READY) ## Check three members limited to 256 MiB for leaks (30 minutes)
+	cd node && $(CURDIR)/$(BIN)/python -m tests.faults.soak $(if $(MINUTES),--minutes $(MINUTES))
 
 .PHONY: failover
 failover: $(NEEDS) need-java $(ENGINE_READY) ## How long writes stand still when the leader goes, beside ZooKeeper 3.9 (minutes; cut-off leaders as root)

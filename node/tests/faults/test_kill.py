@@ -12,6 +12,8 @@ from tests.compat.peers import RaftKeeper
 from tests.faults.kill import checker
 from tests.faults.kill.session import ConnectionLostError, SessionGoneError, WrongReplyError
 
+pytestmark = pytest.mark.slow
+
 ROUNDS = 8
 
 

@@ -18,6 +18,8 @@ from tests.integration.inspecting import inspect_folder
 from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
 from raftkeeper.tools.admin_client import AdminError
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def ensemble(tmp_path: Path) -> Iterator[AdminEnsemble]:
@@ -201,7 +203,13 @@ def test_leadership_goes_where_it_is_sent(ensemble: AdminEnsemble, client: Kazoo
 
     wait_until(asked, "who asks for leadership gets it")
     assert four_letter(ensemble.nodes[asker].port, b"ydld") == "Sent yield leadership request.\n"
-    wait_until(lambda: ensemble.leader() != asker, "who gives it away loses it")
+
+    def yielded() -> bool:
+        # A transfer is aborted after an election timeout, which a busy machine can exceed.
+        four_letter(ensemble.nodes[asker].port, b"ydld")
+        return ensemble.leader() != asker
+
+    wait_until(yielded, "who gives it away loses it")
 
 
 def test_drained_member_has_no_clients_and_no_leadership(

@@ -166,6 +166,7 @@ def single(tmp_path: Path) -> Iterator[tuple[NodeProcess, str]]:
         yield node, f"127.0.0.1:{port}"
 
 
+@pytest.mark.slow
 def test_clients_of_before_a_restore_are_told_that_they_expired(
     single: tuple[NodeProcess, str], tmp_path: Path
 ) -> None:
@@ -191,6 +192,7 @@ def test_clients_of_before_a_restore_are_told_that_they_expired(
             before.append(now)
 
 
+@pytest.mark.slow
 def test_a_part_is_kept_and_comes_back_into_the_running_ensemble(
     single: tuple[NodeProcess, str], tmp_path: Path, client_of: Any
 ) -> None:
@@ -239,6 +241,7 @@ def _hold_a_lock(node: NodeProcess) -> tuple[int, bytes, int]:
         return client.session, client.password, created.zxid
 
 
+@pytest.mark.slow
 def test_backups_in_a_bucket_are_taken_listed_restored_and_pruned(
     single: tuple[NodeProcess, str], tmp_path: Path
 ) -> None:
@@ -271,6 +274,7 @@ def test_backups_in_a_bucket_are_taken_listed_restored_and_pruned(
         store.close()
 
 
+@pytest.mark.slow
 def test_init_container_restores_once_and_on_the_founder_only(
     single: tuple[NodeProcess, str], tmp_path: Path
 ) -> None:
@@ -301,6 +305,7 @@ def test_init_container_restores_once_and_on_the_founder_only(
     assert list(data.iterdir()) == []
 
 
+@pytest.mark.slow
 def test_altered_backup_is_not_restored(single: tuple[NodeProcess, str], tmp_path: Path) -> None:
     """Its digest is in the record; without a record its own checksums tell."""
     _, endpoint = single
@@ -319,6 +324,7 @@ def test_altered_backup_is_not_restored(single: tuple[NodeProcess, str], tmp_pat
     assert list(target.iterdir()) == []
 
 
+@pytest.mark.slow
 def test_backup_of_nobody_says_why(tmp_path: Path) -> None:
     """And leaves nothing."""
     backups, result = tmp_path / "backups", tmp_path / "result"

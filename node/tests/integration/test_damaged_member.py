@@ -19,6 +19,8 @@ from raftkeeper.storage.identity import read_identity
 from raftkeeper.storage.layout import DAMAGED_MARK, IDENTITY
 from raftkeeper.storage.segments import HEADER_BYTES
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def ensemble(tmp_path: Path) -> Iterator[AdminEnsemble]:

@@ -12,6 +12,8 @@ from raftkeeper._engine import Engine
 from raftkeeper.raft import EntryKind, Membership
 from raftkeeper.storage import DataDirectory, DataFault, SnapshotMeta, StorageOptions
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def ensemble(tmp_path: Path) -> Iterator[EnsembleProcess]:

@@ -21,6 +21,8 @@ from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
 from raftkeeper.tools.admin_client import AdminError
 from raftkeeper.tools.inspection import Inspector
 
+pytestmark = pytest.mark.slow
+
 BUILD = """\
 from raftkeeper.server.ensemble import feature_level
 feature_level.FEATURE_LEVEL = {level}

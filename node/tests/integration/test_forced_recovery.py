@@ -18,6 +18,8 @@ from tests.integration.admin_ensemble import AdminEnsemble
 from tests.integration.ensemble_process import wait_until
 from tests.integration.test_backup import run
 
+pytestmark = pytest.mark.slow
+
 WRITES = 300
 """Acknowledged before the loss; enough for a log that is no single block."""
 

@@ -22,6 +22,8 @@ from raftkeeper.storage.layout import SECTOR_BYTES
 from raftkeeper.storage.snapshot_file import read_chunks
 from raftkeeper.testing.client_wire import EPHEMERAL
 
+pytestmark = pytest.mark.slow
+
 TOKEN = "a token for tests only"
 
 

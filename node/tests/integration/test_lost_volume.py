@@ -14,6 +14,8 @@ from kazoo.retry import KazooRetry
 from tests.integration.admin_ensemble import AdminEnsemble
 from tests.integration.ensemble_process import wait_until
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def ensemble(tmp_path: Path) -> Iterator[AdminEnsemble]:

@@ -88,6 +88,7 @@ def address(node: NodeProcess) -> str:
     return f"127.0.0.1:{node.port}"
 
 
+@pytest.mark.slow
 def test_it_goes_on_when_either_side_restarts_or_it_is_interrupted(
     lone: tuple[NodeProcess, NodeProcess],
 ) -> None:
@@ -117,6 +118,7 @@ def test_it_goes_on_when_either_side_restarts_or_it_is_interrupted(
             assert "/app/between" in read_tree(new)
 
 
+@pytest.mark.slow
 def test_a_source_that_gives_few_connections_is_copied_too(tmp_path: Path) -> None:
     """ZooKeeper has a limit for each address, and some have set it low."""
     (tmp_path / "a").mkdir()
@@ -132,6 +134,7 @@ def test_a_source_that_gives_few_connections_is_copied_too(tmp_path: Path) -> No
             assert read_tree(new) == expected
 
 
+@pytest.mark.slow
 def test_what_cannot_be_read_is_named(lone: tuple[NodeProcess, NodeProcess]) -> None:
     """It makes the end no success, and a dry run says it before."""
     source, target = lone
@@ -146,6 +149,7 @@ def test_what_cannot_be_read_is_named(lone: tuple[NodeProcess, NodeProcess]) -> 
             assert sorted(read_tree(new)) == ["/", "/open"]
 
 
+@pytest.mark.slow
 async def test_a_source_that_stays_away_ends_it_with_the_way_on(
     lone: tuple[NodeProcess, NodeProcess], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -159,6 +163,7 @@ async def test_a_source_that_stays_away_ends_it_with_the_way_on(
         await Migration(plan, lambda _: source.kill()).run()
 
 
+@pytest.mark.slow
 def test_a_dry_run_looks_at_both_sides(lone: tuple[NodeProcess, NodeProcess]) -> None:
     """A target that is away, or that has znodes, is named before the day of the move. Nothing is written."""
     source, target = lone
@@ -177,6 +182,7 @@ def test_a_dry_run_looks_at_both_sides(lone: tuple[NodeProcess, NodeProcess]) ->
         assert f"cannot reach {address(target)}" in refused.said()
 
 
+@pytest.mark.slow
 def test_a_subtree_comes_with_the_parents_that_are_missing(
     lone: tuple[NodeProcess, NodeProcess],
 ) -> None:
@@ -193,6 +199,7 @@ def test_a_subtree_comes_with_the_parents_that_are_missing(
         assert sorted(read_tree(new)) == ["/", "/own", "/shop", "/shop/one", "/shop/one/a"]
 
 
+@pytest.mark.slow
 def test_a_writer_that_goes_on_is_noticed(lone: tuple[NodeProcess, NodeProcess]) -> None:
     """At the cut-over, or when the source is read again: either way the end is no success."""
     source, target = lone
@@ -218,6 +225,7 @@ def test_a_writer_that_goes_on_is_noticed(lone: tuple[NodeProcess, NodeProcess])
         assert at_once or '"/app/config": "written in the source"' in told
 
 
+@pytest.mark.slow
 def test_either_side_may_want_tls(tmp_path: Path) -> None:
     """Each with a CA of its own. A server that another CA has signed gets nothing."""
     (tmp_path / "a").mkdir()

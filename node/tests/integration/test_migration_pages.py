@@ -24,6 +24,8 @@ from tests.unit.convert.zookeeper_files import Server, log
 
 from raftkeeper.tools.cli import main
 
+pytestmark = pytest.mark.slow
+
 DOCUMENTS = Path(__file__).parents[3] / "docs"
 DEADLINE_S = 200.0
 MACHINES = (1, 2, 3)

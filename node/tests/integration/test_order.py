@@ -10,9 +10,12 @@ from contextlib import ExitStack, closing, suppress
 from itertools import cycle, islice
 from pathlib import Path
 
+import pytest
 from tests.integration.ensemble_process import DEADLINE_S, EnsembleProcess, wait_until
 
 from raftkeeper.testing import client_wire as wire
+
+pytestmark = pytest.mark.slow
 
 SESSIONS = 40
 ROUNDS = 25

@@ -17,6 +17,8 @@ from tests.integration.ensemble_process import wait_until
 
 from raftkeeper.server.ensemble.zookeeper_config import ELECTION_PORT_STEP
 
+pytestmark = pytest.mark.slow
+
 ADMIN = "super:test"
 DIGEST = "super:D/InIHSb7yEEbrWz8b9l71RjZJU="
 CONFIG = "/zookeeper/config"

@@ -23,6 +23,8 @@ from raftkeeper.testing.client_wire import (
     set_body,
 )
 
+pytestmark = pytest.mark.slow
+
 MIB = 1024 * 1024
 PING_EVERY_S = 0.5
 

@@ -20,6 +20,8 @@ from .clients import Request, digest_id
 from .mutations import MUTATIONS
 from .pair import Pair
 
+pytestmark = pytest.mark.slow
+
 CLIENTS = 3
 STEPS_MIN = 15
 """Shorter stories seldom get to where something interesting is there to be told of."""

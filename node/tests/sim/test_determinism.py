@@ -9,6 +9,8 @@ import pytest
 from raftkeeper.testing.sim_options import draw_options
 from raftkeeper.testing.sim_run import LEVELS, run_seed
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.parametrize("level", LEVELS)
 @pytest.mark.parametrize("seed", [3, 17])

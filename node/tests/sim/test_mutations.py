@@ -25,6 +25,7 @@ def test_every_checker_catches_a_deliberate_bug() -> None:
 
 
 @pytest.mark.parametrize("name", sorted(CAUGHT))
+@pytest.mark.slow
 def test_a_deliberate_bug_is_caught(name: str) -> None:
     """By the checker that it is for; without the bug the same seed passes."""
     caught = CAUGHT[name]

@@ -15,25 +15,26 @@ from raftkeeper.testing.sim_run import LEVELS, run_seed
 HERE = Path(__file__).parent
 REGRESSIONS = tomllib.loads((HERE / "regressions.toml").read_text(encoding="utf-8"))["seed"]
 COUNT = int(os.environ.get("SIM_SEEDS", "300"))
-SEEDS = {level: COUNT // len(LEVELS) for level in LEVELS}
-"""From seed 1 on, as many at each level; `make sim` runs ten thousand."""
+QUICK_SEEDS = 5
+"""Seeds per level that `make test` runs."""
+SEEDS = [
+    pytest.param(seed, marks=[pytest.mark.slow] if seed > QUICK_SEEDS else [])
+    for seed in range(1, COUNT // len(LEVELS) + 1)
+]
 
 
-@pytest.mark.slow
+@pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.parametrize("level", LEVELS)
-def test_no_seed_breaks_a_promise(level: str) -> None:
-    """Neither a crash, nor a broken promise, nor an ensemble that stands still."""
-    failures = []
-    for seed in range(1, SEEDS[level] + 1):
-        outcome = run_seed(seed, level=level)
-        if outcome.failure is not None:
-            failures.append(outcome.summary)
-    assert failures == []
+def test_seed_violates_no_invariant(level: str, seed: int) -> None:
+    """The simulation neither crashes, nor violates an invariant, nor stops making progress."""
+    outcome = run_seed(seed, level=level)
+    assert outcome.failure is None, outcome.summary
 
 
 @pytest.mark.parametrize(
     "regression", REGRESSIONS, ids=lambda one: f"{one['level']}-{one['number']}"
 )
+@pytest.mark.slow
 def test_a_seed_that_failed_once_never_does_again(regression: dict[str, object]) -> None:
     """Each has its story in regressions.toml."""
     outcome = run_seed(int(str(regression["number"])), level=str(regression["level"]))

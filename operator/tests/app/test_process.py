@@ -144,6 +144,7 @@ def test_life_of_a_process(api: FakeApi, start: Callable[..., Operator]) -> None
     assert "Traceback" not in operator.log.read_text()
 
 
+@pytest.mark.slow
 def test_it_annotates_nothing_on_the_cluster(api: FakeApi, start: Callable[..., Operator]) -> None:
     """The library kopf stores nothing in the annotations of RaftKeeperClusters."""
     ask_for_cluster(api)
@@ -153,6 +154,7 @@ def test_it_annotates_nothing_on_the_cluster(api: FakeApi, start: Callable[..., 
     assert set(cluster(api).get("status", {})) & {"kopf"} == set()
 
 
+@pytest.mark.slow
 def test_a_standby_takes_over_and_goes_on(api: FakeApi, start: Callable[..., Operator]) -> None:
     """When the first operator is killed, the other one continues its work."""
     ask_for_cluster(api)
@@ -165,6 +167,7 @@ def test_a_standby_takes_over_and_goes_on(api: FakeApi, start: Callable[..., Ope
     two.wait_for(lambda: there(api, "statefulsets", "ns", "zoo"))
 
 
+@pytest.mark.slow
 def test_a_lost_lease_ends_the_process(api: FakeApi, start: Callable[..., Operator]) -> None:
     """The new holder must be the only one that acts."""
     operator = start("--identity=one")
@@ -174,6 +177,7 @@ def test_a_lost_lease_ends_the_process(api: FakeApi, start: Callable[..., Operat
     assert holder(api) == "two"
 
 
+@pytest.mark.slow
 def test_a_standby_ends_when_it_is_told(api: FakeApi, start: Callable[..., Operator]) -> None:
     """A process that waits for the Lease ends on a signal, and does not touch the Lease of the other one."""
     meta = {"namespace": "operators", "name": "raftkeeper-operator"}
@@ -186,6 +190,7 @@ def test_a_standby_ends_when_it_is_told(api: FakeApi, start: Callable[..., Opera
     assert holder(api) == "two"
 
 
+@pytest.mark.slow
 def test_wrong_settings_end_the_process(api: FakeApi, start: Callable[..., Operator]) -> None:
     """There is one line in the log, and an exit code that means that a restart does not help."""
     operator = start("--failpoint=sometimes")

@@ -203,6 +203,7 @@ def classes_of(world: World) -> list[str]:
     return [claim["spec"]["storageClassName"] for claim in claims]
 
 
+@pytest.mark.slow
 async def test_a_mistyped_storage_class_is_put_right_whenever_it_dies(world: World) -> None:
     """Applying the right class is enough, because nothing is stored yet."""
     await hang_on_a_class(world)
@@ -212,6 +213,7 @@ async def test_a_mistyped_storage_class_is_put_right_whenever_it_dies(world: Wor
     assert len(world.keepers.voters()) == 3
 
 
+@pytest.mark.slow
 async def test_a_cluster_that_is_applied_again_does_not_hang_on_the_old_class(world: World) -> None:
     """The claims of the first cluster are empty, so they are deleted."""
     await hang_on_a_class(world)
@@ -228,6 +230,7 @@ async def test_a_cluster_that_is_applied_again_does_not_hang_on_the_old_class(wo
     assert len(world.keepers.voters()) == 3
 
 
+@pytest.mark.slow
 async def test_grows_and_shrinks_whenever_it_dies(world: World) -> None:
     """The cluster has 3, 5, 3 and 1 members. Members are removed before their pods."""
     await world.settle("")
@@ -247,6 +250,7 @@ async def test_grows_and_shrinks_whenever_it_dies(world: World) -> None:
     assert max(row.id for row in world.keepers.rows) == 7
 
 
+@pytest.mark.slow
 async def test_rolls_out_whenever_it_dies(world: World) -> None:
     """All pods get the new version within the disruption budget, the leader last."""
     await world.settle("")
@@ -259,6 +263,7 @@ async def test_rolls_out_whenever_it_dies(world: World) -> None:
     assert [row.id for row in world.keepers.rows] == [1, 2, 3], "same disks, same members"
 
 
+@pytest.mark.slow
 async def test_a_rollout_restart_is_answered_with_what_to_do_instead(world: World) -> None:
     """The event belongs to the StatefulSet, where people look for it. The next request gets an answer too."""
     await world.settle("")
@@ -275,6 +280,7 @@ async def test_a_rollout_restart_is_answered_with_what_to_do_instead(world: Worl
     assert "kubectl.kubernetes.io/restartedAt" not in left
 
 
+@pytest.mark.slow
 async def test_rolls_back_whenever_it_dies(world: World) -> None:
     """An image that does not exist stops the rollout at the first pod, and the good image is used again."""
     await world.settle("")
@@ -289,6 +295,7 @@ async def test_rolls_back_whenever_it_dies(world: World) -> None:
     assert len([row for row in world.keepers.rows if row.role == "voter"]) == 3
 
 
+@pytest.mark.slow
 async def test_a_label_of_zones_that_no_node_bears_is_told(world: World) -> None:
     """The members run, but are not spread over zones, and the status reports that the field has no effect."""
     world.want(placement={"topologyKey": "example.test/rack"})
@@ -298,6 +305,7 @@ async def test_a_label_of_zones_that_no_node_bears_is_told(world: World) -> None
     assert "example.test/rack" in conditions["SpecAccepted"]["message"]
 
 
+@pytest.mark.slow
 async def test_clients_ports_follow_what_pods_run(world: World) -> None:
     """The plain port stays open as long as a pod serves it (`check` tests this)."""
     await world.settle("")
@@ -310,6 +318,7 @@ async def test_clients_ports_follow_what_pods_run(world: World) -> None:
     assert (2181 in ports, 2281 in ports) == (False, True)
 
 
+@pytest.mark.slow
 async def test_clients_ports_go_back_with_a_rollback(world: World) -> None:
     """Pods that serve plain connections again need a Service with the plain port."""
     await world.settle("")
@@ -324,6 +333,7 @@ async def test_clients_ports_go_back_with_a_rollback(world: World) -> None:
     assert "clientTls" not in endpoints
 
 
+@pytest.mark.slow
 async def test_replaces_a_lost_volume_whenever_it_dies(world: World) -> None:
     """The new disk joins as a learner, which then replaces the old member. The old id is never used again."""
     await world.settle("")
@@ -336,6 +346,7 @@ async def test_replaces_a_lost_volume_whenever_it_dies(world: World) -> None:
     assert {row.role for row in world.keepers.rows} == {"voter"}
 
 
+@pytest.mark.slow
 async def test_names_that_are_taken_keep_no_lost_volume_from_being_replaced(world: World) -> None:
     """Both refused objects are reported, and the repair goes on."""
     await world.settle("")
@@ -371,6 +382,7 @@ async def test_names_that_are_taken_keep_no_lost_volume_from_being_replaced(worl
     assert budget["metadata"]["labels"] == theirs
 
 
+@pytest.mark.slow
 async def test_sleeps_and_wakes_whenever_it_dies(world: World) -> None:
     """Hibernation leaves no pods and all volumes. Afterwards there are the same members."""
     await world.settle("")
@@ -391,6 +403,7 @@ async def test_sleeps_and_wakes_whenever_it_dies(world: World) -> None:
     assert all(is_ready(pod) for pod in world.controllers.of("pods").values())
 
 
+@pytest.mark.slow
 async def test_volumes_that_are_retained_after_all_outlive_the_cluster(world: World) -> None:
     """The spec changes from Delete to Retain while the cluster is hibernated."""
     await world.settle("")
@@ -422,6 +435,7 @@ async def test_volumes_that_are_retained_after_all_outlive_the_cluster(world: Wo
     assert sorted(world.controllers.of("persistentvolumeclaims")) == sorted(claims)
 
 
+@pytest.mark.slow
 async def test_recovers_a_survivor_whenever_it_dies(world: World) -> None:
     """Two of three volumes are lost. The recovery is refused until the loss is acknowledged."""
     await world.settle("")
@@ -454,6 +468,7 @@ async def test_recovers_a_survivor_whenever_it_dies(world: World) -> None:
     assert (bootstrap["cluster-id"], bootstrap["join"]) == (f"{1:032x}", "true")
 
 
+@pytest.mark.slow
 async def test_two_operators_do_it_once(world: World) -> None:
     """Both observe, decide and act at the same time. Preconditions let only one of them succeed."""
     await world.settle("")
@@ -467,6 +482,7 @@ async def test_two_operators_do_it_once(world: World) -> None:
     assert world.plan()["reason"] == "Reconciled"
 
 
+@pytest.mark.slow
 async def test_an_annotation_ends_the_operator_for_its_cluster(world: World) -> None:
     """The end-to-end stories use this annotation on a running operator."""
     world.cluster()["metadata"]["annotations"][ANNOTATION] = "after:CreateBootstrapConfig"

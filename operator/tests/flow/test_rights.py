@@ -4,10 +4,13 @@ The other tests of this folder run with the same permissions, so they fail if on
 there is one too many.
 """
 
+import pytest
 from tests.fake_api.objects import Object
 from tests.fake_api.rights import Right, all_granted
 from tests.flow.controllers import SPACE
 from tests.flow.test_flow import World, world
+
+pytestmark = pytest.mark.slow
 
 __all__ = ["world"]
 

@@ -4,12 +4,15 @@ The model world checks the promises (world.py, ensemble.py). Hypothesis reduces 
 moves that matter, and the failure shows what the operator did.
 """
 
+import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 from tests.model.run import SPECS, Move, Run, play
 from tests.model.world import World, first_desired
 
 from raftkeeper_operator.decide.rules import decide
+
+pytestmark = pytest.mark.slow
 
 KINDS = (
     *("step",) * 6,

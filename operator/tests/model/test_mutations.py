@@ -5,6 +5,8 @@ from tests.model.mutants import Mutation, load_decide, play_seed, read_mutations
 
 from raftkeeper_operator.decide.rules import decide
 
+pytestmark = pytest.mark.slow
+
 MUTATIONS = read_mutations()
 
 

@@ -5,12 +5,15 @@ for a survivor that does not have the newest log. An ensemble that was replaced 
 the cluster is as the spec has it.
 """
 
+import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 from tests.model.run import RECOVERY_KINDS, Move, Run, play
 from tests.model.world import World, first_desired
 
 from raftkeeper_operator.decide.rules import decide
+
+pytestmark = pytest.mark.slow
 
 MOVES = st.lists(st.tuples(st.sampled_from(RECOVERY_KINDS), st.integers(0, 59)), max_size=120)
 SIZES = st.sampled_from([3, 5])

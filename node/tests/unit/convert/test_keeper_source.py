@@ -195,6 +195,7 @@ def test_entries_behind_the_note_of_the_last_commit_are_named(tmp_path: Path) ->
 
 
 @pytest.mark.parametrize("write", [write_clickhouse, write_raftkeeper])
+@pytest.mark.slow
 def test_damaged_folder_is_refused_or_right_or_says_what_is_missing(
     tmp_path: Path, write: Callable[[Path], None]
 ) -> None:

@@ -9,11 +9,13 @@ SEEDS = range(1, 41)
 
 
 @pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.slow
 def test_a_cluster_keeps_its_promises_whatever_happens(seed: int) -> None:
     """One leader a term, log matching, leader completeness, nothing committed lost, progress."""
     run_seed(seed)
 
 
+@pytest.mark.slow
 def test_the_stories_are_worth_telling() -> None:
     """Together the seeds elect, commit, change, install snapshots and repair: else they say little."""
     stories = [RandomCluster(seed) for seed in SEEDS]

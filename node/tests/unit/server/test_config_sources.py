@@ -133,6 +133,7 @@ def test_wrong_value_is_told_in_plain_words(
     ]
 
 
+@pytest.mark.slow
 def test_no_wrong_value_of_any_key_is_told_in_words_of_a_library(tmp_path: Path) -> None:
     """Also of keys to come."""
     words = re.compile(r"Input|valid |<class|type=|datetime")

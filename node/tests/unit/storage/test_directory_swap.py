@@ -166,6 +166,7 @@ def test_crash_at_any_step_leaves_the_old_data_or_the_new_and_a_second_try_succe
     assert states == {"old", "new"}
 
 
+@pytest.mark.slow
 def test_stage_that_a_killed_process_has_left_is_durable_before_it_is_followed() -> None:
     """Otherwise a power cut after the next start brings the stage before it back, and the new log is
     moved over the old one, which is to be kept.

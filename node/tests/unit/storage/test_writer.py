@@ -101,6 +101,7 @@ def test_records_that_replace_others_get_a_block_of_their_own() -> None:
     assert list(bench.writer.read(1, 2)) == [(1, 1, 2, b"a"), (2, 2, 2, b"B")]
 
 
+@pytest.mark.slow
 def test_a_long_row_of_records_is_cut_into_blocks() -> None:
     """And its number is durable with the last of them."""
     bench = Bench(StorageOptions())

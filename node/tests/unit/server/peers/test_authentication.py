@@ -58,6 +58,7 @@ def test_each_proof_is_another() -> None:
 
 
 @given(st.binary(max_size=60) | st.builds(pack, st.dictionaries(st.text(), st.binary())))
+@pytest.mark.slow
 def test_garbage_proves_nothing(body: bytes) -> None:
     """It is refused, or false."""
     try:

@@ -155,6 +155,7 @@ JSON = st.recursive(
 
 
 @given(st.integers(0, 70), st.lists(JSON, max_size=9))
+@pytest.mark.slow
 def test_rows_with_other_fields_are_refused(number: int, values: list[Any]) -> None:
     """A row that decodes has exactly the fields of its kind, with sane numbers."""
     try:
