@@ -118,7 +118,7 @@ def test_checker_catches_a_member_that_renews_its_own_lease() -> None:
     with switched_on(MUTATIONS["lease_renewed_without_a_grant"]):
         contest = Contest("follower", 400)
         contest.faults.restrict(contest.sick, 0, 3 * SECOND_US, outbound=True)
-        with pytest.raises(SimFailure, match="after another client acquired its lock"):
+        with pytest.raises(SimFailure, match="got a response to a request sent"):
             contest.run(3)
 
 
@@ -146,6 +146,15 @@ def test_member_with_a_hung_disk_drops_its_clients_and_fails_its_probes(role: st
     assert all((health.stalled, health.why_restart, contest.rival.acquired_zxid))
     contest.run(4)
     assert (health.stalled, health.why_restart, bool(contest.holder.session)) == ("", "", True)
+
+
+def test_hung_leader_gives_way_to_slow_followers() -> None:
+    """Their fsyncs take longer than the configured election timeout."""
+    contest = Contest("leader")
+    contest.world.disk_options = DiskOptions(sync_min_us=SECOND_US // 2)
+    contest.faults.hang_disk(contest.sick, 30 * SECOND_US)
+    contest.run(10)
+    assert contest.world.leader() not in (None, contest.sick)
 
 
 def test_shared_storage_stall_restarts_no_member_and_expires_no_session() -> None:

@@ -52,11 +52,14 @@ class GrayFaults:
             machine.loop.disk_hung_until_us = self._world.loop.now_us + duration_us
 
     def _restrict_any(self, limit: int) -> None:
-        machine, duration_us = self.rng.pick(self._world.machines), self.rng.below(DURATION_MAX_US)
+        machine = self.rng.pick(self._world.machines)
+        duration_us = self.rng.between(DURATION_MAX_US // 2, DURATION_MAX_US)
         clients = self._world.clients
         if isinstance(clients, SessionClients):
-            # Leases matter most at the member of the lock's holder.
-            machine = next((c.machine for c in clients.lock_clients if c.acquired_zxid), machine)
+            # Leases matter only at a member that has sessions.
+            machine = self.rng.pick(
+                [c.machine for c in clients.lock_clients if c.session] or [machine]
+            )
         self.restrict(machine, limit, duration_us, outbound=self.rng.happens(600))
 
     def _hang_any(self) -> None:

@@ -21,7 +21,9 @@ LOCK = "/lock"
 class LockClient:
     """Tries to create the lock, and then keeps it. After a disconnect it starts over with a new session."""
 
-    def __init__(self, world: "World", name: str) -> None:
+    def __init__(self, world: "World", name: str, *, competes: bool = True) -> None:
+        """A client that does not compete only pings."""
+        self._competes = competes
         self._world = world
         self._name = name
         self._rng = world.rng.stream(f"lock client {name}")
@@ -29,7 +31,7 @@ class LockClient:
         """Where it may connect."""
         self.machine = world.machines[0]
         """Where it connected last."""
-        self.timeout_ms = self._rng.pick([SESSION_MIN_MS, 2 * SESSION_MIN_MS])
+        self.timeout_ms = SESSION_MIN_MS * (self._rng.between(1, 2) if competes else 1)
         self.session = 0
         self.acquired_zxid = 0
         """0 while it does not hold the lock."""
@@ -50,7 +52,7 @@ class LockClient:
                 self._connection = node.sockets.accept(self)
                 self._connection.send(wire.connect(self.timeout_ms))
         elif self.session:
-            if self.acquired_zxid or self._sent_us:
+            if self.acquired_zxid or self._sent_us or not self._competes:
                 request = wire.request(wire.XID_PING, wire.PING)
             else:
                 request = wire.request(1, wire.CREATE2, wire.create_body(LOCK, b"", wire.EPHEMERAL))
@@ -76,5 +78,4 @@ class LockClient:
         if reply.xid != wire.XID_PING and not reply.error:
             self.acquired_zxid = reply.zxid
             self._world.say(f"{self._name} locks", f"session {self.session:x} zxid {reply.zxid}")
-        if self.acquired_zxid:
-            self._world.watch.lock_held(self.session, self.acquired_zxid, sent_us)
+        self._world.watch.responded(self.session, self.acquired_zxid, sent_us)

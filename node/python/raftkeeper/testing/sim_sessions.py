@@ -212,7 +212,7 @@ class SessionClients:
     def __init__(self, world: "World") -> None:
         self.world = world
         self.sessions = [Session(self, number) for number in range(1, world.options.clients + 1)]
-        self.lock_clients = [LockClient(world, name) for name in ("l1", "l2")]
+        self.lock_clients = [LockClient(world, f"l{n}", competes=n <= 2) for n in range(1, 5)]
         self.quiet = False
         """Nobody asks for anything any more."""
         self._told = 0

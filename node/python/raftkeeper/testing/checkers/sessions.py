@@ -1,10 +1,14 @@
 """What each session may rely on: order, freshness, watches before what they announce."""
 
 from dataclasses import dataclass
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
+from raftkeeper.raft import Entry
 from raftkeeper.testing.checkers.watch import Checker
 from raftkeeper.testing.sim_history import TIMEOUT_MS, Fact, Operation, What
+
+if TYPE_CHECKING:
+    from raftkeeper.testing.sim_machine import Machine
 
 
 class SessionOrder(Checker):
@@ -79,13 +83,30 @@ class SessionLife(Checker):
 
 
 class SessionLease(Checker):
-    """Once a client has acquired the lock, no request that an earlier holder sends gets a response."""
+    """A request gets no response if it was sent after its session's expiry became visible at any member, or after
+    another client acquired its session's lock.
+    """
 
     def __init__(self) -> None:
         self._acquired_us: dict[int, int] = {}
         """When each holder learned that it has the lock, by the zxid of the acquisition."""
+        self._index = 0
+        self._live: set[int] = set()
+        self._expired_us: dict[int, int] = {}
 
-    def lock_held(self, session: int, zxid: int, sent_us: int) -> None:
+    def applied(self, machine: "Machine", entry: Entry, digest: int) -> None:
+        if entry.index > self._index and (engine := getattr(machine.node, "engine", None)):
+            live = {session for session, _, _ in engine.sessions()}
+            self._expired_us |= dict.fromkeys(self._live - live, self.world.loop.now_us)
+            self._index, self._live = entry.index, live
+
+    def responded(self, session: int, zxid: int, sent_us: int) -> None:
+        if (late_us := sent_us - self._expired_us.get(session, sent_us)) > 0:
+            self.broken(
+                f"session {session:x} got a response to a request sent {late_us // 1000} ms after it expired"
+            )
+        if not zxid:
+            return
         self._acquired_us.setdefault(zxid, self.world.loop.now_us)
         for rival_zxid, acquired_us in self._acquired_us.items():
             if rival_zxid > zxid and acquired_us <= sent_us:

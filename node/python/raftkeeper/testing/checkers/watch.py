@@ -75,8 +75,8 @@ class Checker:
     def client(self, what: Any) -> None:
         """Something that a client sent or got, where there are clients with sessions."""
 
-    def lock_held(self, session: int, zxid: int, sent_us: int) -> None:
-        """A session that acquired the lock at `zxid` received the response to a request sent at `sent_us`."""
+    def responded(self, session: int, zxid: int, sent_us: int) -> None:
+        """A lock client got the response to a request sent at `sent_us`. It acquired the lock at `zxid`, if not 0."""
 
     def at_end(self) -> None:
         """All faults are over, and everybody has caught up."""
