@@ -85,6 +85,7 @@ class Cluster(World):
 @pytest.mark.parametrize("fsync_ms", [500, 3_000])
 @pytest.mark.parametrize("slow", [slice(None), slice(1), slice(1, None)], ids=str)
 def test_slow_disks_elect_a_leader_in_one_term(fsync_ms: int, slow: slice) -> None:
+    """This holds whether the candidate, the voter or both have a slow disk."""
     cluster = Cluster()
     cluster.slow.slow_disks(cluster.followers()[slow], fsync_ms * 1000)
     term = cluster.term
@@ -100,6 +101,7 @@ def test_slow_disks_elect_a_leader_in_one_term(fsync_ms: int, slow: slice) -> No
 def test_distant_members_elect_a_lasting_leader(
     voters: int, round_trip_ms: int, fsync_ms: int
 ) -> None:
+    """The round trip is several times the election timeout."""
     cluster = Cluster(voters=voters)
     cluster.slow.slow_disks(cluster.machines, fsync_ms * 1000)
     cluster.set_round_trip(round_trip_ms)
@@ -121,6 +123,7 @@ def test_distant_follower_serves_after_a_restart() -> None:
 
 
 def test_repeated_failovers_stay_fast_on_healthy_machines() -> None:
+    """A failover that succeeds on the first attempt causes no backoff."""
     cluster = Cluster()
     for _ in range(6):
         cluster.head.stall(1_000_000)
@@ -130,6 +133,7 @@ def test_repeated_failovers_stay_fast_on_healthy_machines() -> None:
 
 @pytest.mark.parametrize("everyone", [False, True])
 def test_cpu_quota_of_a_quarter_causes_no_election(everyone: bool) -> None:
+    """Writes keep committing through pauses of 75 ms."""
     cluster = Cluster()
     term = cluster.term
     cluster.slow.throttle(cluster.machines if everyone else [cluster.head], 100_000)
@@ -139,6 +143,7 @@ def test_cpu_quota_of_a_quarter_causes_no_election(everyone: bool) -> None:
 
 
 def test_timeout_backs_off_while_leaders_keep_pausing_and_decays_afterwards() -> None:
+    """Without backoff, each of the 20 pauses would cause an election."""
     cluster = Cluster()
     term = cluster.term
     for _ in range(20):
@@ -153,6 +158,7 @@ def test_timeout_backs_off_while_leaders_keep_pausing_and_decays_afterwards() ->
 
 @pytest.mark.slow
 def test_preferred_leader_with_a_slow_disk_hands_over_until_it_has_recovered() -> None:
+    """Its priority does not move leadership back early."""
     cluster = Cluster()
     preferred, term = cluster.head, cluster.term
     core = core_of(preferred)
@@ -170,6 +176,7 @@ def test_preferred_leader_with_a_slow_disk_hands_over_until_it_has_recovered() -
     ("slow_followers", "fsync_ms"), [(1, 100), (2, 100), (2, 1_500), (2, 3_000)]
 )
 def test_leader_stays_if_no_faster_quorum_exists(slow_followers: int, fsync_ms: int) -> None:
+    """A transfer would not make commits faster."""
     cluster = Cluster()
     term = cluster.term
     cluster.slow.slow_disks([cluster.head, *cluster.followers()[:slow_followers]], fsync_ms * 1000)
@@ -178,6 +185,7 @@ def test_leader_stays_if_no_faster_quorum_exists(slow_followers: int, fsync_ms: 
 
 
 def test_leader_stays_through_short_periods_of_slowness() -> None:
+    """Slow intervals count only if they are consecutive."""
     cluster = Cluster()
     term = cluster.term
     for _ in range(3):
@@ -189,6 +197,7 @@ def test_leader_stays_through_short_periods_of_slowness() -> None:
 
 
 def test_transfer_waits_for_slow_disks() -> None:
+    """The transferee needs longer than an election timeout to persist the last entry."""
     cluster = Cluster()
     cluster.slow.slow_disks(cluster.machines, 500_000)
     cluster.wait(4)

@@ -115,6 +115,7 @@ def test_garbage_ends_the_link_and_nothing_else(wired: Wired, data: bytes) -> No
     ],
 )
 def test_invalid_fragments_end_the_link(wired: Wired, message: Any) -> None:
+    """Covers an unsolicited acknowledgement, garbage, nesting and a forged sender."""
     wired.link.data_received(frame(message))
     assert wired.transport.aborted
     assert {call[0] for call in wired.handler.calls} <= {"on_contact"}

@@ -95,6 +95,7 @@ def batch(number: int, data: bytes) -> ForwardedBatch:
 @pytest.mark.parametrize("make", [append, batch])
 @pytest.mark.parametrize("mbit", [1, 5, 20, 1_000])
 def test_large_messages_fill_the_link_without_delaying_heartbeats(make: Any, mbit: int) -> None:
+    """Bulk messages arrive in order, at about 90% of the bandwidth or more."""
     path = Bottleneck(mbit)
     sender, receiver = path.connect()
     messages = [make(number, data) for number, data in enumerate([MEGABYTE, b"small"] * 3)]
@@ -109,6 +110,7 @@ def test_large_messages_fill_the_link_without_delaying_heartbeats(make: Any, mbi
 
 
 def test_many_small_messages_do_not_delay_heartbeats() -> None:
+    """Bytes sent on credit count against the window too."""
     path = Bottleneck(2)
     sender, receiver = path.connect()
     messages = [append(number, bytes(700)) for number in range(1_000)]
@@ -134,6 +136,7 @@ def test_two_transfers_share_a_bottleneck_without_building_a_queue() -> None:
 
 
 def test_throughput_recovers_when_the_route_gets_longer() -> None:
+    """A longer round trip is not permanently mistaken for a queue."""
     path = Bottleneck(20, round_trip_ms=1)
     sender, receiver = path.connect()
     for number in range(15):
@@ -145,6 +148,7 @@ def test_throughput_recovers_when_the_route_gets_longer() -> None:
 
 
 def test_both_ends_keep_contact_when_the_bandwidth_collapses() -> None:
+    """Heartbeats are stuck behind a full window, but fragments and acknowledgements keep arriving."""
     path = Bottleneck(1_000)
     sender, receiver = path.connect()
     for number in range(12):
@@ -159,6 +163,7 @@ def test_both_ends_keep_contact_when_the_bandwidth_collapses() -> None:
 
 @pytest.mark.parametrize("stalled", [0, 1])
 def test_one_way_stall_ends_contact_on_both_ends(stalled: int) -> None:
+    """An unfinished message does not hide a broken link."""
     path = Bottleneck(5)
     ends = path.connect()
     ends[0].link.send(append(1, MEGABYTE))
@@ -169,6 +174,7 @@ def test_one_way_stall_ends_contact_on_both_ends(stalled: int) -> None:
 
 
 def test_full_queue_drops_appends_but_not_heartbeats() -> None:
+    """The queue is bounded, and heartbeats bypass it."""
     path = Bottleneck(5)
     sender, receiver = path.connect()
     for number in range(20):
