@@ -16,7 +16,8 @@ use crate::notices::Notice;
 use crate::served::{ForAll, Reason, Request};
 use crate::stream::Stream;
 
-pub const LOST_CONNECTION_SLOT: &str = "its slot was given to another client: client.connections_max or client.connections_per_address_max";
+pub const LOST_CONNECTION_SLOT: &str =
+    "its slot was given to another client: a connection limit was reached";
 const LOST_HANDSHAKE_SLOT: &str = "TLS: the handshake stalled while other clients were waiting";
 
 impl IoThread {

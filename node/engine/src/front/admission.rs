@@ -4,7 +4,7 @@
 //! with little outstanding do not wait for other clients.
 //!
 //! Waiting for memory helps only while the clients that hold it make progress. So the memory of stalled clients
-//! counts as free, and all waiters are accepted if no large transfer completes for `MEMORY_PROGRESS_US_MAX`. In both
+//! counts as free, and all waiters are accepted if no large transfer advances for `MEMORY_PROGRESS_US_MAX`. In both
 //! cases `budget.rs` then closes the largest consumers.
 
 use std::collections::VecDeque;
@@ -33,7 +33,7 @@ pub enum Obstacle {
 /// The state behind admission decisions.
 #[derive(Debug, Default)]
 pub struct Admission {
-    /// When a large transfer last freed memory, or the first of the current waiters arrived.
+    /// When a large transfer last advanced, or the first of the current waiters arrived.
     pub progress_us: i64,
     /// (connection, deadline) of those that wait for memory, oldest first, each once.
     waiters: VecDeque<(u64, i64)>,

@@ -24,9 +24,9 @@ use super::limits::{SMALL_BYTES, STALL_PERIOD_US, STALLED_PERIODS_MAX, STALLED_P
 use super::{Action, Front};
 
 const EVICTED: &str =
-    "client memory is exhausted and this connection is the largest consumer: client.held_bytes_max";
+    "client memory is exhausted and this is the largest consumer: client.held_bytes_max";
 const EVICTED_FOR_WATCHES: &str =
-    "watch memory is exhausted and this connection is the largest consumer: client.held_bytes_max";
+    "watch memory is exhausted and this is the largest consumer: client.held_bytes_max";
 
 /// Bytes held for one connection, or for all.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -83,6 +83,11 @@ pub struct SocketReport {
 pub struct Charge {
     usage: Usage,
     pub stalled_periods: usize,
+    /// Periods since the transfer began or last freed memory.
+    transfer_periods: usize,
+    /// The length of the partial frame when its growth last counted as progress.
+    received_bytes: usize,
+    has_progressed: bool,
     /// Bytes of an event that is about to be written.
     reserved_bytes: usize,
     in_transit_bytes: usize,
@@ -146,9 +151,7 @@ impl Front {
         let Some(Connection { charge, .. }) = self.connections.get_mut(id) else { return };
         charge.in_transit_bytes = charge.in_transit_bytes.saturating_sub(report.arrived_bytes);
         (charge.unsent_bytes, charge.tls_bytes) = (report.unsent_bytes, report.tls_bytes);
-        if report.has_progressed {
-            charge.stalled_periods = 0;
-        }
+        charge.has_progressed |= report.has_progressed;
         self.settle();
     }
 
@@ -205,10 +208,20 @@ impl Front {
             let mut usage = connection.usage(&self.auth_sets);
             let charge = &mut connection.charge;
             let freed = charge.usage.in_transfer().saturating_sub(usage.in_transfer());
+            let received = connection.held.len().min(usage.partial);
+            if received.abs_diff(charge.received_bytes) >= SMALL_BYTES {
+                (charge.received_bytes, charge.has_progressed) = (received, true);
+            }
+            let has_progressed = core::mem::take(&mut charge.has_progressed);
             if freed > 0 {
+                charge.transfer_periods = 0;
+            }
+            if freed > 0 || has_progressed {
                 charge.stalled_periods = 0;
             }
-            if freed > SMALL_BYTES && !charge.is_released {
+            // Every transfer moves at first, until the kernel's buffers are full. Later progress is real.
+            let is_moving = has_progressed && charge.transfer_periods >= STALLED_PERIODS_MIN;
+            if (freed > SMALL_BYTES || is_moving) && !charge.is_released {
                 self.admission.progress_us = self.seen_us;
             }
             if charge.stalled_periods >= STALLED_PERIODS_MIN {
@@ -253,6 +266,7 @@ impl Front {
                 if let Some(Connection { charge, .. }) = self.connections.get_mut(id) {
                     charge.stalled_periods =
                         (charge.stalled_periods + elapsed).min(STALLED_PERIODS_MAX);
+                    charge.transfer_periods += elapsed;
                 }
             }
         }

@@ -100,8 +100,8 @@ pub const WATCH_RESERVE_PARTS: usize = 8;
 pub const HELD_FRAMES_MIN: usize = 4;
 /// Requests and responses up to this size never wait for memory. Most are far smaller.
 pub const SMALL_BYTES: usize = 4096;
-/// How long no large transfer may complete before backpressure gives way to eviction. Clients that do read
-/// finish some response sooner, even after a TCP retransmission.
+/// How long no large transfer may advance before backpressure gives way to eviction. Clients that do read
+/// make progress sooner, even after a TCP retransmission.
 pub const MEMORY_PROGRESS_US_MAX: i64 = 1_000_000;
 /// A request waits for memory for at most a quarter of the session timeout. Clients may time out after a third.
 pub const MEMORY_WAIT_PARTS: i64 = 4;
@@ -109,7 +109,7 @@ pub const MEMORY_WAIT_PARTS: i64 = 4;
 pub const STALL_PERIOD_US: i64 = 100_000;
 /// Periods without progress after which a transfer counts as stalled: half a second, more than a TCP retransmission.
 pub const STALLED_PERIODS_MIN: usize = 5;
-/// Periods without progress that count against a connection. The cap keeps a few stalled bytes from outranking megabytes.
+/// Periods without progress that count against a connection. Capped so that a few bytes never outrank megabytes.
 pub const STALLED_PERIODS_MAX: usize = 64;
 /// How long the log counts as contended after writes of two sessions: covers clients that write every few seconds.
 pub const CONTENTION_US: i64 = 10_000_000;

@@ -24,6 +24,7 @@ struct World {
     node: Node,
     sockets: BTreeMap<u64, Socket>,
     rounds_per_commit: usize,
+    rounds_per_tick: usize,
 }
 
 impl World {
@@ -32,7 +33,7 @@ impl World {
             Node::with(Config { frame_bytes_max: 2 * BIG, held_bytes_max: BUDGET, ..config() });
         let client = node.client();
         node.ask(client, &create(0, "/big", &vec![7; BIG]));
-        Self { node, sockets: BTreeMap::new(), rounds_per_commit: 1 }
+        Self { node, sockets: BTreeMap::new(), rounds_per_commit: 1, rounds_per_tick: 10 }
     }
 
     fn add(&mut self, count: usize, speed: usize, input: &[u8]) -> Vec<u64> {
@@ -44,9 +45,8 @@ impl World {
         conns
     }
 
-    /// Runs ten rounds for each tick.
     fn run(&mut self, ticks: usize) {
-        for round in 1..=10 * ticks {
+        for round in 1..=self.rounds_per_tick * ticks {
             for conn in self.sockets.keys().copied().collect::<Vec<_>>() {
                 self.serve(conn);
                 self.deliver(None);
@@ -57,7 +57,7 @@ impl World {
                 self.node.index += 1;
                 while !self.node.apply_some(&payload) {}
             }
-            self.node.tick(usize::from(round % 10 == 0));
+            self.node.tick(usize::from(round % self.rounds_per_tick == 0));
             self.deliver(None);
         }
     }
@@ -134,6 +134,14 @@ fn clients_that_read_get_backpressure_and_stay_connected() {
 fn large_writes_wait_in_their_sockets_while_the_log_is_slow() {
     let mut world = World { rounds_per_commit: 20, ..World::new() };
     let conns = world.add(60, BIG, &set(1, "/big", &vec![8; BIG]));
+    world.run(60);
+    world.assert_served(&conns, 1);
+}
+
+#[test]
+fn slow_uploads_do_not_count_as_stalled() {
+    let mut world = World { rounds_per_tick: 1, ..World::new() };
+    let conns = world.add(22, BIG, &set(1, "/big", &vec![8; BIG]));
     world.run(60);
     world.assert_served(&conns, 1);
 }
