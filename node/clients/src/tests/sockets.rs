@@ -125,6 +125,8 @@ fn unread_responses_are_charged_until_they_are_read() {
     let node = Node::start(2, None, Settings { unsent_bytes_max: 64 << 20, ..settings() });
     let mut client = client(&node);
     let charged = || {
+        // The gauge is brought up to date by the next request or tick.
+        node.with(|served| served.front.tick(1))?;
         let metrics = node.with(|served| served.front.metrics())?;
         metrics.into_iter().find_map(|metric| match metric {
             ("held_answers_bytes", Value::Count(bytes)) => Some(bytes),

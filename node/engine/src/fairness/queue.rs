@@ -14,12 +14,12 @@ pub struct FairQueue<F, T> {
     /// The tag of the newest item of each flow that has items.
     last_tags: BTreeMap<F, u64>,
     served_tag: u64,
-    arrivals: u64,
+    pushed: u64,
 }
 
 impl<F, T> Default for FairQueue<F, T> {
     fn default() -> Self {
-        Self { items: BTreeMap::new(), last_tags: BTreeMap::new(), served_tag: 0, arrivals: 0 }
+        Self { items: BTreeMap::new(), last_tags: BTreeMap::new(), served_tag: 0, pushed: 0 }
     }
 }
 
@@ -28,8 +28,8 @@ impl<F: Ord + Copy, T> FairQueue<F, T> {
     pub fn push(&mut self, flow: F, cost: usize, item: T) {
         let tag = self.last_tags.entry(flow).or_insert(self.served_tag);
         *tag += cost.max(1) as u64;
-        self.arrivals += 1;
-        self.items.insert((*tag, self.arrivals), (flow, item));
+        self.pushed += 1;
+        self.items.insert((*tag, self.pushed), (flow, item));
     }
 
     /// Returns the item that `pop` would remove.

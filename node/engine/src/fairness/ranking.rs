@@ -6,7 +6,7 @@ use core::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Default)]
-struct Group {
+struct Host {
     total: usize,
     /// (amount, connection). Of equal amounts, the lowest connection number ranks highest.
     members: BTreeSet<(usize, Reverse<u64>)>,
@@ -15,13 +15,13 @@ struct Group {
 /// Amounts by address `A` and connection number. Every operation takes logarithmic time.
 #[derive(Debug)]
 pub struct Ranking<A> {
-    groups: BTreeMap<A, Group>,
+    hosts: BTreeMap<A, Host>,
     by_total: BTreeSet<(usize, A)>,
 }
 
 impl<A> Default for Ranking<A> {
     fn default() -> Self {
-        Self { groups: BTreeMap::new(), by_total: BTreeSet::new() }
+        Self { hosts: BTreeMap::new(), by_total: BTreeSet::new() }
     }
 }
 
@@ -31,24 +31,24 @@ impl<A: Ord + Copy> Ranking<A> {
         if before == after {
             return;
         }
-        let group = self.groups.entry(address).or_default();
-        self.by_total.remove(&(group.total, address));
-        if group.members.remove(&(before, Reverse(conn))) {
-            group.total -= before;
+        let host = self.hosts.entry(address).or_default();
+        self.by_total.remove(&(host.total, address));
+        if host.members.remove(&(before, Reverse(conn))) {
+            host.total -= before;
         }
-        if after > 0 && group.members.insert((after, Reverse(conn))) {
-            group.total += after;
+        if after > 0 && host.members.insert((after, Reverse(conn))) {
+            host.total += after;
         }
-        if group.total == 0 {
-            self.groups.remove(&address);
+        if host.total == 0 {
+            self.hosts.remove(&address);
         } else {
-            self.by_total.insert((group.total, address));
+            self.by_total.insert((host.total, address));
         }
     }
 
     /// Returns the sum over the connections of an address.
     pub fn total_of(&self, address: A) -> usize {
-        self.groups.get(&address).map_or(0, |group| group.total)
+        self.hosts.get(&address).map_or(0, |host| host.total)
     }
 
     /// Returns the address that uses most, and its total.
@@ -58,7 +58,7 @@ impl<A: Ord + Copy> Ranking<A> {
 
     /// Returns the largest connection of an address, and its amount.
     pub fn largest_of(&self, address: A) -> Option<(u64, usize)> {
-        let &(amount, Reverse(conn)) = self.groups.get(&address)?.members.last()?;
+        let &(amount, Reverse(conn)) = self.hosts.get(&address)?.members.last()?;
         Some((conn, amount))
     }
 

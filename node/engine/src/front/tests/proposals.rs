@@ -12,6 +12,7 @@ struct Three {
 }
 
 impl Three {
+    #[allow(clippy::large_stack_arrays, reason = "three engines take some 20 KiB")]
     fn new(batch_bytes_max: usize) -> Self {
         let mut nodes =
             [Node::with(Config { batch_bytes_max, ..config() }), Node::member(2), Node::member(3)];
