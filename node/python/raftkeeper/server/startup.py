@@ -61,6 +61,8 @@ class OpenData:
 def build_engine(config: "Config") -> Engine:
     """An empty engine with this configuration's bounds."""
     budget = read_budget(config)
+    # The largest znode that a client may write must stay readable under any budget.
+    response_bytes_max = max(budget.clients_bytes, 2 * config.client.frame_bytes_max)
     engine = Engine(
         origin=secrets.randbits(64),
         min_session_timeout_ms=config.session.min_timeout_ms,
@@ -69,7 +71,7 @@ def build_engine(config: "Config") -> Engine:
         batch_bytes_max=config.storage.batch_bytes_max,
         connection_outstanding_max=config.client.connection_outstanding_max,
         outstanding_max=config.client.outstanding_max,
-        unsent_bytes_max=min(config.client.unsent_bytes_max, budget.clients_bytes),
+        unsent_bytes_max=min(config.client.unsent_bytes_max, response_bytes_max),
         held_bytes_max=budget.clients_bytes,
         digest_algorithm=config.auth.digest_algorithm,
         super_digest=config.auth.super_digest,
