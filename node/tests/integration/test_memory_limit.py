@@ -19,10 +19,14 @@ def metric(node: NodeProcess, name: str) -> int:
 
 
 def fill(client: KazooClient) -> None:
-    data = os.urandom(3_000)
-    for _ in range(LIMIT_BYTES // (100 * len(data))):
-        for reply in [client.create_async("/fill/n", data, sequence=True) for _ in range(100)]:
-            reply.get()
+    """Create znodes that share arena pages, until a multi is rejected."""
+    data = os.urandom(3_900)
+    for _ in range(LIMIT_BYTES // (200 * len(data))):
+        multi = client.transaction()
+        for _ in range(200):
+            multi.create("/fill/n", data, sequence=True)
+        if isinstance(result := multi.commit()[0], Exception):
+            raise result
 
 
 @pytest.mark.slow
@@ -51,11 +55,11 @@ def test_full_ensemble_rejects_growth_and_recovers_after_deletes(tmp_path: Path)
             )
 
             client.restart()
-            names = sorted(client.get_children("/fill"))
-            for reply in [
-                client.delete_async(f"/fill/{name}") for name in names if name[-1] != "0"
-            ]:
-                reply.get()
+            multi = client.transaction()
+            for name in client.get_children("/fill"):
+                if not name.endswith("0"):
+                    multi.delete(f"/fill/{name}")
+            assert set(multi.commit()) == {True}
             client.create("/again")
             target = full_bytes - metric(leader, "state_limit_bytes") // 2
             wait_until(
