@@ -18,7 +18,7 @@ def describe(data_directory: Path) -> dict[str, str]:
         "disk": _disk(data_directory),
         "other load": f"load average {os.getloadavg()[0]:.1f} when it began",
         "Java": _first_line(["java", "-version"]),
-        "ZooKeeper": "3.9.4, -Xmx2g each (4g with one server and many znodes), fsync on",
+        "ZooKeeper": "3.9.7, -Xmx2g each (4g with one server and many znodes), fsync on",
         "node": f"commit {_first_line(['git', '-C', str(REPOSITORY), 'describe', '--always', '--dirty'])}",
     }
 

@@ -27,7 +27,7 @@ def served(peer: Peer) -> dict[str, Any]:
     return tree
 
 
-@pytest.mark.parametrize("release", ["3.9.4", "3.5.10", "3.4.14"])
+@pytest.mark.parametrize("release", ["3.9.7", "3.5.10", "3.4.14"])
 def test_a_zookeeper_moves_while_clients_write(release: str) -> None:
     """Before 3.6 there are no recursive watches, so all znodes are looked at again and again."""
     with OldZooKeeper(release, SETTINGS) as old, RaftKeeper(SETTINGS) as new:

@@ -1,4 +1,4 @@
-"""The node answers as ZooKeeper 3.9.4 did when the golden transcripts were recorded."""
+"""The node answers as ZooKeeper 3.9.7 did when the golden transcripts were recorded."""
 
 from __future__ import annotations
 

@@ -9,7 +9,7 @@ from tests.compat.peers import PeerSettings, ZooKeeper
 from tests.compat.peers.process import Membership, cache_directory
 from tests.compat.peers.zookeeper import fetch_jars
 
-RELEASES = ("3.4.14", "3.5.10", "3.6.4", "3.7.2", "3.8.4", "3.9.4")
+RELEASES = ("3.4.14", "3.5.10", "3.6.4", "3.7.2", "3.8.4", "3.9.7")
 
 TRANSACTIONS_PER_SNAPSHOT = 200
 """Few, so that there are always some snapshots that were written under load."""

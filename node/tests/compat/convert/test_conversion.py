@@ -35,7 +35,7 @@ ROUNDS = int(os.environ.get("CONVERSION_ROUNDS", "1"))
 
 OWN = ("/zookeeper", "/zookeeper/config")
 
-CASES = [*((release, "") for release in RELEASES), ("3.9.4", "gz"), ("3.9.4", "snappy")]
+CASES = [*((release, "") for release in RELEASES), ("3.9.7", "gz"), ("3.9.7", "snappy")]
 
 
 def run(*arguments: object) -> dict[str, object]:
@@ -89,7 +89,7 @@ def test_clients_go_on_with_their_sessions(tmp_path: Path) -> None:
     lost: list[str] = []
     client = KazooClient(timeout=40)
     client.add_listener(lambda state: lost.append(state) if state == KazooState.LOST else None)
-    with OldZooKeeper("3.9.4", SETTINGS) as old, closing(client):
+    with OldZooKeeper("3.9.7", SETTINGS) as old, closing(client):
         client.set_hosts(old.address)
         client.start()
         session = client.client_id[0]
@@ -110,7 +110,7 @@ class Member(OldZooKeeper):
     """One of an ensemble."""
 
     def __init__(self, settings: PeerSettings, **more: Any) -> None:
-        super().__init__("3.9.4", settings, **more)
+        super().__init__("3.9.7", settings, **more)
 
 
 def test_all_members_of_an_ensemble_have_the_same(tmp_path: Path) -> None:

@@ -114,7 +114,7 @@ def _variables(kind: str, outcomes: Path, nodes: int, only: Sequence[str]) -> di
         OUTCOMES_VARIABLE: str(outcomes),
         ONLY_VARIABLE: "\n".join(only),
         "RAFTKEEPER_PYTHON": os.environ.get("RAFTKEEPER_PYTHON", sys.executable),
-        "ZOOKEEPER_VERSION": "3.9.4",
+        "ZOOKEEPER_VERSION": "3.9.7",
         "ZOOKEEPER_CLUSTER_SIZE": str(nodes),
         # Of its own accord kazoo skips a test of the server's version outside of CI.
         "CI": "true",

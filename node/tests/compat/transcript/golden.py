@@ -1,4 +1,4 @@
-"""The transcripts recorded from ZooKeeper 3.9.4, committed, so that no JVM is needed to compare.
+"""The transcripts recorded from ZooKeeper 3.9.7, committed, so that no JVM is needed to compare.
 
 Beside each story's text stands what it covered: `coverage.json` is written with the transcripts and
 lists the requests, opcodes and errors of each story as they were counted on ZooKeeper.

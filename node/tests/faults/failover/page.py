@@ -27,7 +27,7 @@ def render(
         "",
         (
             f"Measured on {date} by `{command}` on {platform.system()}, Python"
-            f" {platform.python_version()}: three nodes of RaftKeeper, then three of ZooKeeper 3.9.4, in"
+            f" {platform.python_version()}: three nodes of RaftKeeper, then three of ZooKeeper 3.9.7, in"
             " turns, each with its defaults, all on one machine of two processors, with fsync on."
         ),
         "",

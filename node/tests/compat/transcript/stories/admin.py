@@ -14,7 +14,7 @@ def story(run: Run) -> None:
     a.sync("/")
     a.who_am_i()
     a.ping()
-    a.delete_container("/admin")
+    a.delete("/admin")
     a.exists("/admin")
     a.check_watches("/admin", CHILDREN)
     alone = run.client("check alone")

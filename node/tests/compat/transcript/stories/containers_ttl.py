@@ -47,9 +47,11 @@ def story(run: Run) -> None:
     a.delete("/kinds/c")
     a.delete("/kinds/t")
     # A client may not do the collector's work.
-    a.delete_container("/kinds/mt")
-    a.delete_container("/kinds/none")
-    a.delete_container("/kinds")
+    intruder = run.client("intruder")
+    intruder.delete_container("/kinds/mt")
+    # ZooKeeper disconnects it. Its session must not expire, and consume a zxid, during a later test.
+    intruder.drop()
+    run.reconnect("intruder again", intruder).close_session()
     a.exists("/kinds/mt")
     _collected(run)
 
