@@ -28,6 +28,7 @@ class Run:
 
     def __init__(self, peer: Peer | Ensemble, recording: Recording) -> None:
         self.recording = recording
+        self.is_ensemble = isinstance(peer, Ensemble)
         self._peer = peer
         self._clients: list[Verbs] = []
         self._opened_zxid = 0
@@ -69,3 +70,10 @@ class Run:
     def finish(self) -> None:
         for client in self._clients:
             client.discard()
+
+    def close_abandoned_sessions(self) -> None:
+        """Close the sessions of disconnected clients. Their expiry would consume a zxid during a later test."""
+        cleanup = Run(self._peer, Recording("cleanup", ""))
+        for client in self._clients:
+            if client.session:
+                cleanup.reconnect("cleanup", client).discard()

@@ -31,6 +31,7 @@ def run_story(story: ModuleType, peer: Peer | Ensemble) -> Recording:
         story.story(run)
     finally:
         run.finish()
+    run.close_abandoned_sessions()
     return recording
 
 

@@ -49,7 +49,7 @@ def story(run: Run) -> None:
     # A client may not do the collector's work.
     intruder = run.client("intruder")
     intruder.delete_container("/kinds/mt")
-    # ZooKeeper disconnects it. Its session must not expire, and consume a zxid, during a later test.
+    # ZooKeeper disconnects it. The session survives on both servers.
     intruder.drop()
     run.reconnect("intruder again", intruder).close_session()
     a.exists("/kinds/mt")

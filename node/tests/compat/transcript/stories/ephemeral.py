@@ -52,12 +52,13 @@ def _expiry(run: Run) -> None:
     late = run.reconnect("late", silent)
     late.await_hang_up()
     # The timeout of the last connect holds, not that of the first.
-    patient = run.client("patient")
+    patient = run.client("patient", timeout_ms=20_000)
     patient.create("/ephemeral/z", b"", flags=EPHEMERAL)
     patient.drop()
     run.reconnect("patient no more", patient, timeout_ms=SHORT_TIMEOUT_MS)
     b.exists("/ephemeral/z", watch=True)
-    b.await_event(EXPIRY_DEADLINE_S)
+    # An ensemble first waits for the former connection's lease to end (docs/divergence.md).
+    b.await_event(EXPIRY_DEADLINE_S * (2 if run.is_ensemble else 1))
     dropped = run.client("dropped", timeout_ms=SHORT_TIMEOUT_MS)
     dropped.create("/ephemeral/y", b"", flags=EPHEMERAL)
     b.get_children("/ephemeral", watch=True)
