@@ -25,10 +25,19 @@ SUPER = f"DigestAuthenticationProvider.superDigest={SUPER_DIGEST}"
 CASES = {
     "defaults": "",
     "ineffective values": "skipACL=true extendedTypesEnabled=yes enforce.auth.enabled=1 enforce.auth.schemes=digest",
-    "misplaced keys": f"zookeeper.skipACL=yes zookeeper.{SUPER} jute.maxbuffer=5000 readonlymode.enabled=true -DskipACL=yes",
+    "misplaced keys": (
+        f"zookeeper.skipACL=yes zookeeper.{SUPER} jute.maxbuffer=5000 "
+        "readonlymode.enabled=true -DskipACL=yes"
+    ),
     "ACLs off": "skipACL=yes extendedTypesEnabled=TRUE 4lw.commands.whitelist=*",
-    "properties": f"-Dzookeeper.{SUPER} -Djute.maxbuffer=5000 -Dreadonlymode.enabled=true -Dzookeeper.skipACL=yes skipACL=no",
-    "digest required": f"{SUPER} enforce.auth.enabled=true enforce.auth.schemes=digest 4lw.commands.whitelist=ruok,ydld",
+    "properties": (
+        f"-Dzookeeper.{SUPER} -Djute.maxbuffer=5000 -Dreadonlymode.enabled=true "
+        "-Dzookeeper.skipACL=yes skipACL=no"
+    ),
+    "digest required": (
+        f"{SUPER} enforce.auth.enabled=true enforce.auth.schemes=digest "
+        "4lw.commands.whitelist=ruok,ydld"
+    ),
     "ip is enough": "enforce.auth.enabled=true enforce.auth.schemes=digest,ip requireClientAuthScheme=sasl",
     "digest off": f"DigestAuthenticationProvider.enabled=yes {SUPER}",
 }

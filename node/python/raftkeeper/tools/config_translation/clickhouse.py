@@ -19,7 +19,7 @@ FRAME_BYTES_MAX = 16 * MIB
 """ClickHouse Keeper has no bound unless told one, and ClickHouse writes thousands of parts in one multi. Four of the
 longest requests must fit into a segment of the log, so more would cost disk space."""
 
-FRAME_LIMIT = f"requests are now limited to {FRAME_BYTES_MAX // MIB} MiB: raise client.frame_bytes_max if clients send larger ones"
+FRAME_LIMIT = f"requests are now limited to {FRAME_BYTES_MAX // MIB} MiB: raise client.frame_bytes_max if needed"
 
 LEVELS = {
     "fatal": "error",

@@ -22,7 +22,10 @@ FILE_ONLY = (
 )
 """Read from zoo.cfg, never from a Java property."""
 
-PROPERTY_ONLY = "jute.maxbuffer readonlymode.enabled znode.container.* java.* javax.* jdk.* sun.* com.sun.* log4j* logback*"
+PROPERTY_ONLY = (
+    "jute.maxbuffer readonlymode.enabled znode.container.* "
+    "java.* javax.* jdk.* sun.* com.sun.* log4j* logback*"
+)
 """Java properties without the prefix, which zoo.cfg therefore cannot set."""
 
 BOOLEANS = {
