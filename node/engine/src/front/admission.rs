@@ -13,8 +13,8 @@ use super::Front;
 use super::connections::{Connection, Pause, State};
 use super::flow::{has_enough, is_busy};
 use super::limits::{
-    CONTENTION_US, MEMORY_PROGRESS_US_MAX, MEMORY_WAIT_PARTS, OUTPUT_BYTES_MAX, SHARE_OF_REQUESTS,
-    SMALL_BYTES,
+    CONTENTION_US, MEMORY_PROGRESS_US_MAX, MEMORY_WAIT_PARTS, OUTPUT_BYTES_MAX, SCANNED_ZNODES_MAX,
+    SHARE_OF_REQUESTS, SMALL_BYTES,
 };
 use super::requests::is_write;
 use super::splitter::Frame;
@@ -91,7 +91,9 @@ impl Front {
         let has_large_reads = reads > SMALL_BYTES && reads > self.fair_share_bytes();
         // The log is first in, first out: whatever is in flight is ahead of every other client's next write.
         let is_contended = self.seen_us < self.admission.contended_until_us;
-        has_large_reads || (is_contended && connection.write_bytes >= self.config.batch_bytes_max)
+        has_large_reads
+            || connection.scanned_znodes >= SCANNED_ZNODES_MAX
+            || (is_contended && connection.write_bytes >= self.config.batch_bytes_max)
     }
 
     /// Returns how many bytes a connection may buffer in one step, such that all can do so at the same time.

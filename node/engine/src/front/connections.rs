@@ -167,6 +167,8 @@ pub struct Connection {
     /// Bytes of the writes in flight, and of the largest write since the queue was last empty.
     pub write_bytes: usize,
     pub largest_write_bytes: usize,
+    /// The estimated number of znodes that its writes scan, since the queue was last empty.
+    pub scanned_znodes: u64,
     /// The size of the last request. In state `Asking` the driver holds a copy of it.
     pub asked_bytes: usize,
     pub charge: Charge,
@@ -193,7 +195,7 @@ impl Connection {
             self.queued_response_bytes.saturating_sub(pending.response_bytes());
         self.queued_bytes = self.queued_bytes.saturating_sub(pending.bytes());
         if self.queue.is_empty() {
-            (self.write_bytes, self.largest_write_bytes) = (0, 0);
+            (self.write_bytes, self.largest_write_bytes, self.scanned_znodes) = (0, 0, 0);
             if self.queue.capacity() > QUEUE_SLOTS_KEPT_MAX {
                 self.queue = VecDeque::new();
             }
@@ -282,6 +284,7 @@ impl Connections {
             queued_bytes: 0,
             write_bytes: 0,
             largest_write_bytes: 0,
+            scanned_znodes: 0,
             asked_bytes: 0,
             charge: Charge::default(),
             is_changed: true,

@@ -54,7 +54,7 @@ pub const STEPS_MIN: u64 = 500;
 pub const SUSPENDED_STEPS_MAX: u64 = STEPS_MAX / 4;
 /// Old values that are saved for suspended reads may use an eighth of `held_bytes_max`.
 pub const HISTORY_SHARE: usize = 8;
-/// Steps for which writes wait for one connection's reads when that share is used up: about 0.2 s, which is enough to
+/// Steps for which writes wait for suspended reads when that share is used up: about 0.2 s, which is enough to
 /// list a million znodes.
 pub const OVERDUE_STEPS_MAX: u64 = 20_000_000;
 /// Steps of one turn of applying writes: about four milliseconds. A batch of usual size is applied in one turn.
@@ -113,6 +113,8 @@ pub const STALLED_PERIODS_MIN: usize = 5;
 pub const STALLED_PERIODS_MAX: usize = 64;
 /// How long the log counts as contended after writes of two sessions: covers clients that write every few seconds.
 pub const CONTENTION_US: i64 = 10_000_000;
+/// Znodes that the writes of one connection may scan before its next write waits for them: a few milliseconds.
+pub const SCANNED_ZNODES_MAX: u64 = 100_000;
 /// The last eighth of a batch is always filled by fair queuing, so that a late small write still joins it.
 pub const BATCH_RESERVE_PARTS: usize = 8;
 /// Memory of a watched path beside its text: its entry in the list, its key in the index, the counts of its `Rc`.

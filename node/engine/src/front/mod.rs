@@ -207,6 +207,8 @@ pub struct Front {
     digest_before: Option<(u64, i64, u64)>,
     /// Connections that have something to do once a request is finished that takes more than one turn.
     postponed: BTreeSet<u64>,
+    /// Steps of suspended reads for which writes have waited since they last proceeded.
+    overdue_steps: u64,
 }
 
 impl Front {
@@ -258,6 +260,7 @@ impl Front {
             progress: None,
             digest_before: None,
             postponed: BTreeSet::new(),
+            overdue_steps: 0,
             config,
         }
     }

@@ -304,6 +304,7 @@ impl Front {
         connection.push(PendingRequest { xid, op, start_us: now_us, kind: PendingKind::Write });
         self.outstanding += 1;
         connection.write_bytes += body.len();
+        connection.scanned_znodes += self.machine.estimate_scan(op, body);
         connection.largest_write_bytes = connection.largest_write_bytes.max(body.len());
         let (session, auth) = (connection.session, connection.auth);
         let header = WriteHeader { conn: id, session, xid, op, auth };

@@ -13,9 +13,12 @@
 use std::collections::VecDeque;
 
 use super::connections::Pause;
-use super::limits::{HISTORY_SHARE, OUTPUT_BYTES_MAX, OVERDUE_STEPS_MAX, SUSPENDED_STEPS_MAX};
+use super::limits::{
+    HISTORY_SHARE, OUTPUT_BYTES_MAX, OVERDUE_STEPS_MAX, STEPS_MAX, SUSPENDED_STEPS_MAX,
+};
 use super::local::Header;
 use super::read_task::Task;
+use super::replies::REPLY_HEADER_BYTES;
 use super::{Action, Front};
 use crate::error::ErrorCode;
 use crate::machine::Turn;
@@ -150,6 +153,7 @@ impl Front {
     pub(super) fn limit_history(&mut self) -> bool {
         let has_pruned = self.machine.prune_history();
         if self.machine.history_bytes() <= self.config.held_bytes_max / HISTORY_SHARE {
+            self.overdue_steps = 0;
             return true;
         }
         let oldest = self.machine.store().oldest_pin().filter(|_| !has_pruned);
@@ -157,11 +161,14 @@ impl Front {
         let Some(connection) = self.connections.get(id) else { return false };
         let index =
             connection.suspended.reads.iter().position(|read| read.version == Some(version));
-        if let Some(index) =
-            index.filter(|_| connection.suspended.overdue_steps < OVERDUE_STEPS_MAX)
-        {
+        // The allowance is shared, or the wait would grow with the number of connections. Once it is used up, each
+        // connection still gets one turn, so that short reads survive.
+        let steps_max =
+            if self.overdue_steps < OVERDUE_STEPS_MAX { OVERDUE_STEPS_MAX } else { STEPS_MAX };
+        if let Some(index) = index.filter(|_| connection.suspended.overdue_steps < steps_max) {
             let before = self.machine.steps();
             self.advance(id, index, self.read_turn());
+            self.overdue_steps += self.machine.steps() - before;
             if let Some(connection) = self.connections.get_mut(id) {
                 connection.suspended.overdue_steps += self.machine.steps() - before;
             }
@@ -190,6 +197,9 @@ impl Front {
         }
         if let Err(error) = outcome {
             (read.error, read.task) = (error, Task::default());
+            // The partial result must not be charged: it could get this or another connection evicted.
+            read.response.truncate(REPLY_HEADER_BYTES);
+            read.response.shrink_to_fit();
         }
         if let Some(version) = read.version.take_if(|_| !read.task.is_reading()) {
             self.machine.unpin(version);

@@ -19,7 +19,7 @@ use super::work::Turn;
 pub struct DeleteSubtree<'a> {
     path: &'a str,
     /// With more znodes, the one at the top counted, nothing is deleted.
-    znodes_max: u32,
+    pub znodes_max: u32,
 }
 
 /// How far one is that takes more than a turn.

@@ -1,9 +1,10 @@
-//! Estimates the size of a response before it is produced, in bounded time.
+//! Estimates the size of a response and the work of a write in advance, in bounded time.
 //!
 //! The estimate only decides whether a request waits. It can be wrong, because the tree may change: memory is always
 //! charged at its real size. An operation that is not listed here is assumed to return the whole tree.
 
-use super::{Listing, Machine, read_header};
+use super::multi::{Operation, next_operation};
+use super::{Listing, Machine, path, quota, read_header};
 use crate::jute::{Malformed, Reader};
 use crate::ops;
 
@@ -36,6 +37,27 @@ impl Machine {
             _ => self.estimate_read(op, &mut reader).map(|bytes| bytes.max(written_bytes)),
         };
         FIXED_BYTES + bytes.unwrap_or_else(|Malformed| self.estimate_tree()).min(LARGE_BYTES)
+    }
+
+    /// Estimates how many znodes a write scans at most, to remove a subtree or to count it for a new quota. The length
+    /// of the write does not bound this work, and a write that fails can repeat it any number of times.
+    pub fn estimate_scan(&self, op: i32, body: &[u8]) -> u64 {
+        let znodes = |operation: Operation<'_>| match operation {
+            Operation::DeleteSubtree(delete) => self.node_count().min(delete.znodes_max.into()),
+            Operation::Create(create) if create.path.is_some_and(quota::is_definition) => {
+                self.node_count()
+            }
+            _ => 0,
+        };
+        let mut reader = Reader::new(body);
+        let path = body.get(size_of::<i32>()..).unwrap_or_default();
+        if op == ops::MULTI {
+            core::iter::from_fn(|| next_operation(&mut reader, true).ok()?).map(znodes).sum()
+        } else if op == ops::REMOVE_RECURSIVE || path.starts_with(path::QUOTA.as_bytes()) {
+            Operation::read(op, &mut reader, true).map_or(0, znodes)
+        } else {
+            0
+        }
     }
 
     fn estimate_multi_read(

@@ -246,7 +246,7 @@ fn count_operations(body: &[u8], speaks_clickhouse: bool) -> Result<usize, Malfo
     Ok(count)
 }
 
-fn next_operation<'a>(
+pub(super) fn next_operation<'a>(
     reader: &mut Reader<'a>,
     speaks_clickhouse: bool,
 ) -> Result<Option<Operation<'a>>, Malformed> {

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use super::super::SocketReport;
+use super::catalog::{Arguments, Bench, multi};
 use super::*;
 
 const BIG: usize = 100_000;
@@ -241,5 +242,32 @@ fn writes_in_flight_are_limited_only_under_contention() {
         node.feed(hog.conn, &set(2, "/", &[0; 1000]).repeat(30));
         assert_eq!(node.front.outstanding, expected);
         assert_eq!(node.commit()[&hog.conn].len(), 30);
+    }
+}
+
+#[test]
+fn pipelined_scans_do_not_all_precede_another_write() {
+    let mut bench = Bench::new(config());
+    bench.fill_children("/t", 5000, Arguments::at(""));
+    bench.fill(["/zookeeper/quota/t".into()], Arguments::at(""));
+    let (conn, other) = (bench.client.conn, bench.node.client());
+    let failing = |op, path| {
+        request(1, ops::MULTI, &multi([bench.part(op, path), bench.part(ops::CHECK, "/none")]))
+    };
+    let over_limit =
+        bench.body(ops::REMOVE_RECURSIVE, Arguments { limit: 5000, ..Arguments::at("/t") });
+    let stats = "/zookeeper/quota/t/zookeeper_stats";
+    for frames in [
+        request(1, ops::REMOVE_RECURSIVE, &over_limit).repeat(100),
+        failing(ops::REMOVE_RECURSIVE, "/t").repeat(100),
+        failing(ops::CREATE, stats).repeat(100),
+        [create(1, stats, b""), delete(1, stats)].concat().repeat(50),
+    ] {
+        bench.node.feed(conn, &frames);
+        bench.node.feed(other.conn, &set(1, "/t", b""));
+        let output = bench.node.commit();
+        let zxid = output[&other.conn][0].zxid;
+        assert!(output[&conn].iter().filter(|reply| reply.zxid < zxid).count() <= 40);
+        assert_eq!(output[&conn].len(), 100);
     }
 }

@@ -1,5 +1,6 @@
 //! Reads that take several turns: consistency, watches, ordering and limits.
 
+use super::super::limits::OVERDUE_STEPS_MAX;
 use super::catalog::{Arguments, Bench, multi};
 use super::*;
 use crate::machine::{EventKind, put_end, put_error, put_header};
@@ -115,6 +116,37 @@ fn read_that_delays_writes_for_too_long_is_aborted() {
     assert_eq!(bench.node.ask(other, &request(1, op, &body)).error, OK);
     assert!(bench.node.actions().contains(&(bench.client.conn, Action::Abort)));
     assert_eq!(bench.node.front.metrics.reads_aborted, 1);
+}
+
+#[test]
+fn readers_share_the_time_for_which_writes_wait() {
+    let (mut bench, other) =
+        with_tree(Config { held_bytes_max: 12 << 20, apply_steps_max: 1000, ..config() });
+    bench.fill_children("/wide", 2000, Arguments::at(""));
+    let empty_list =
+        bench.body(ops::FILTERED_LIST, Arguments { flags: 2, ..Arguments::at("/wide") });
+    for count in [5000, 5000, 5000, 11] {
+        bench.client = Bench::connect(&mut bench.node);
+        let body = multi(vec![(ops::FILTERED_LIST, empty_list.clone()); count]);
+        start(&mut bench, &(ops::MULTI_READ, body));
+    }
+    let (op, body) = bench.part(ops::REMOVE_RECURSIVE, "/t");
+    let before = bench.node.front.machine.steps();
+    assert_eq!(bench.node.ask(other, &request(1, op, &body)).error, OK);
+    assert!(bench.node.front.machine.steps() - before < 2 * OVERDUE_STEPS_MAX);
+    assert_eq!(bench.node.front.metrics.reads_aborted, 3);
+    assert_eq!(outline(&replies(&bench.finish())), [(1, OK)], "the short read survives");
+}
+
+/// The two limits are equal by default in a small container.
+#[test]
+fn response_larger_than_the_budget_fails_without_an_eviction() {
+    let (mut bench, _) =
+        with_tree(Config { unsent_bytes_max: 16 << 20, held_bytes_max: 16 << 20, ..config() });
+    let body = multi(vec![bench.part(ops::GET_DATA, "/t/0"); 300]);
+    let output = replies(&bench.run(ops::MULTI_READ, &body));
+    assert_eq!(outline(&output), [(1, ErrorCode::BAD_ARGUMENTS.0)]);
+    assert_eq!(bench.node.front.metrics.connections_shed, 0);
 }
 
 #[test]
