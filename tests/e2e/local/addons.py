@@ -5,11 +5,11 @@ from pathlib import Path
 from e2e import archive
 from e2e.api import Object
 from e2e.home import built_once
-from e2e.local.binaries import COREDNS, COREDNS_VERSION, PAUSE, binary
+from e2e.local.binaries import COREDNS, PAUSE, binary
 from e2e.local.layout import DNS_SERVICE_ADDRESS, PROVISIONER, STORAGE_CLASS
 from e2e.local.node import PAUSE_IMAGE
 
-COREDNS_IMAGE = f"localhost/coredns:{COREDNS_VERSION}"
+COREDNS_IMAGE = "localhost/coredns:e2e"
 
 # Only names in the cluster are resolved, because images contain everything else that a test needs. There is
 # no cache, so that a pod with a new address is found at once.
@@ -42,7 +42,7 @@ def images() -> list[Path]:
 
     return [
         built_once("images", "pause.tar", pause.name.encode(), write_pause),
-        built_once("images", "coredns.tar", coredns.name.encode(), write_coredns),
+        built_once("images", "coredns.tar", bytes(coredns), write_coredns),
     ]
 
 

@@ -2,10 +2,13 @@
 
 Each folder here is a Go module with one pinned program. Only modules are downloaded, through Go's own proxy
 settings. The programs stay in the cache folder (`home.py`).
+
+If micromamba is installed, prebuilt programs from conda-forge are used instead, which saves ten minutes or more.
 """
 
 import os
 import re
+import shutil
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -15,7 +18,14 @@ from e2e.shell import MissingTool, run
 
 HERE = Path(__file__).resolve().parent
 KUBERNETES_VERSION = "v1.34.4"
-COREDNS_VERSION = "v1.12.4"
+CONDA_PACKAGES = (
+    "kubernetes-server=1.34.3",
+    "kubernetes-node=1.34.3",
+    "kubernetes-client=1.34.3",
+    "kubernetes-helm=3.19.0",
+    "etcd=3.4.16",
+    "coredns=1.8.4",
+)
 GO_MINOR_MIN = 24
 # Without Go's cache Kubernetes takes 5 to 7 minutes on two cores. This is four times as long.
 BUILD_TIMEOUT_S = 1800
@@ -36,18 +46,22 @@ class Program:
     link_flags: Sequence[str] = ()
     root: Path = HERE
     """Where the folder is."""
+    prebuilt: str = ""
+    """The name of the executable in CONDA_PACKAGES, if they contain it."""
 
 
-KUBERNETES = Program("kubernetes", ".", _KUBERNETES_FLAGS)
-ETCD = Program("etcd", "go.etcd.io/etcd/server/v3")
-COREDNS = Program("coredns", "github.com/coredns/coredns")
-HELM = Program("helm", "helm.sh/helm/v3/cmd/helm")
+KUBERNETES = Program("kubernetes", ".", _KUBERNETES_FLAGS, prebuilt="kubectl")
+ETCD = Program("etcd", "go.etcd.io/etcd/server/v3", prebuilt="etcd")
+COREDNS = Program("coredns", "github.com/coredns/coredns", prebuilt="coredns")
+HELM = Program("helm", "helm.sh/helm/v3/cmd/helm", prebuilt="helm")
 PAUSE = Program("pause", ".")
 ALL = (KUBERNETES, ETCD, COREDNS, HELM, PAUSE)
 
 
 def binary(program: Program) -> Path:
     """The file of the program."""
+    if program.prebuilt and (directory := _install_prebuilt()):
+        return directory / program.prebuilt
     folder = program.root / program.folder
     sources = [path for path in sorted(folder.iterdir()) if path.suffix in {".go", ".mod", ".sum"}]
     inputs = b"".join(path.read_bytes() for path in sources)
@@ -83,4 +97,22 @@ def check_go() -> None:
 
 def kubernetes(part: str) -> list[str]:
     """The command that runs a part of Kubernetes, such as `kubelet` or `kubectl`."""
+    if directory := _install_prebuilt():
+        return [str(directory / part)]
     return [str(binary(KUBERNETES)), part]
+
+
+def _install_prebuilt() -> Path | None:
+    """Install CONDA_PACKAGES once and return the directory of their executables, or None without micromamba."""
+    if shutil.which("micromamba") is None:
+        return None
+
+    def install(target: Path) -> None:
+        say("installing Kubernetes, etcd, CoreDNS and Helm from conda-forge")
+        run(
+            *["micromamba", "create", "--yes", "--quiet", "--prefix", target],
+            *["--override-channels", "--channel", "conda-forge", *CONDA_PACKAGES],
+            timeout_s=BUILD_TIMEOUT_S,
+        )
+
+    return built_once("binaries", "conda", " ".join(CONDA_PACKAGES).encode(), install) / "bin"
