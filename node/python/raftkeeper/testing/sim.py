@@ -10,6 +10,7 @@ several kinds the gravest counts: 11 before 10 before 12.
 """
 
 import argparse
+import gc
 import sys
 import time
 from collections import Counter
@@ -115,7 +116,12 @@ def _outcomes(jobs: Iterable[Job], processes: int) -> Generator[Outcome, None, N
 
 def _run_one(job: Job) -> Outcome:
     seed, level, mutation = job
-    return run_seed(seed, level=level, mutation=mutation, keep="none")
+    # The trace keeps most objects alive until the end, so collecting garbage earlier is wasted work.
+    gc.disable()
+    try:
+        return run_seed(seed, level=level, mutation=mutation, keep="none")
+    finally:
+        gc.enable()
 
 
 def _tell(outcome: Outcome) -> None:

@@ -17,21 +17,14 @@ WALL_START_MS = 1_700_000_000_000
 class Planned:
     """Something to come."""
 
-    __slots__ = ("arguments", "order", "step", "when_us")
+    __slots__ = ("arguments", "step")
 
-    def __init__(self, when_us: int, order: int, step: Step | None, arguments: Any) -> None:
-        self.when_us = when_us
-        self.order = order
+    def __init__(self, step: Step | None, arguments: Any) -> None:
         self.step = step
         self.arguments = arguments
 
     def cancel(self) -> None:
         self.step = None
-
-    def __lt__(self, other: "Planned") -> bool:
-        if self.when_us != other.when_us:
-            return self.when_us < other.when_us
-        return self.order < other.order
 
 
 class SimLoop:
@@ -43,25 +36,27 @@ class SimLoop:
         self.now_us = 0
         self.steps = 0
         self._order = 0
-        self._heap: list[Planned] = []
+        self._heap: list[tuple[int, int, Planned]] = []
+        """Ordered by due time, then by the order of scheduling."""
 
     def at(self, when_us: int, step: Step, *arguments: Any) -> Planned:
-        self._order += 1
-        planned = Planned(max(when_us, self.now_us), self._order, step, arguments)
-        heappush(self._heap, planned)
-        return planned
+        return self.after(when_us - self.now_us, step, *arguments)
 
     def after(self, delay_us: int, step: Step, *arguments: Any) -> Planned:
-        return self.at(self.now_us + delay_us, step, *arguments)
+        self._order += 1
+        planned = Planned(step, arguments)
+        when_us = self.now_us + delay_us if delay_us > 0 else self.now_us
+        heappush(self._heap, (when_us, self._order, planned))
+        return planned
 
     def run_until(self, until_us: int) -> None:
         """Everything that is due up to then; the clock stands there afterwards."""
         heap = self._heap
-        while heap and heap[0].when_us <= until_us:
-            planned = heappop(heap)
+        while heap and heap[0][0] <= until_us:
+            when_us, _, planned = heappop(heap)
             if planned.step is None:
                 continue
-            self.now_us = planned.when_us
+            self.now_us = when_us
             self.steps += 1
             planned.step(*planned.arguments)
         self.now_us = until_us

@@ -41,7 +41,10 @@ class WatchedEngine:
         self._apply = engine.apply
 
     def __getattr__(self, name: str) -> Any:
-        return getattr(self._engine, name)
+        value = getattr(self._engine, name)
+        if callable(value):
+            setattr(self, name, value)  # later lookups of a method skip this slow path
+        return value
 
     def apply(self, index: int, payload: bytes, now_us: int) -> bool:
         finished = self._apply(index, payload, now_us)
