@@ -174,7 +174,7 @@ class RaftCore(Elections):
                     self.leader.on_heartbeat_reply(message)
             case ReadRequest():
                 if self.leader is not None:
-                    self.leader.reads.waiting.append(message)
+                    self.leader.reads.on_request(message)
             case ReadReply():
                 self.follower.reads.on_reply(message)
             case SnapshotOffer():

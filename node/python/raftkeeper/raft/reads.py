@@ -28,6 +28,10 @@ from raftkeeper.raft.state import RaftState
 Read: TypeAlias = int | ReadRequest
 """A read of this member, by its token, or the question of a follower."""
 
+WAITING_READS_MAX = 4096
+"""Waiting reads at which a leader drops followers' requests. Followers repeat them with every heartbeat, so they would
+accumulate for as long as hung disks keep a new leader from committing its first entry."""
+
 
 class ReadRound(NamedTuple):
     """Reads that are granted when a quorum has answered `sequence` or a later one."""
@@ -40,7 +44,7 @@ class ReadRound(NamedTuple):
 class LeaderReads:
     """Reads of this member and of its followers, while it leads.
 
-    Not bounded here: each token belongs to a request that the engine has admitted within its own limits.
+    Tokens are not bounded here: each belongs to a request that the engine has admitted within its own limits.
     """
 
     __slots__ = ("_confirmed", "_state", "rounds", "waiting")
@@ -52,6 +56,11 @@ class LeaderReads:
         self.rounds: deque[ReadRound] = deque()
         """Not granted yet; the oldest first."""
         self._confirmed: dict[MemberId, int] = {}
+
+    def on_request(self, request: ReadRequest) -> None:
+        """Queue a follower's request for the next round, unless the queue is full."""
+        if len(self.waiting) < WAITING_READS_MAX:
+            self.waiting.append(request)
 
     def begin_round(self, sequence: int) -> None:
         """Begins a round for all reads that wait."""

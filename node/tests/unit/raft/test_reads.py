@@ -8,6 +8,20 @@ from raftkeeper.raft import (
     ReadReply,
     ReadRequest,
 )
+from raftkeeper.raft.reads import WAITING_READS_MAX
+
+
+def test_leader_bounds_the_requests_that_wait_for_a_round() -> None:
+    """A dropped request is accepted when the follower repeats it later."""
+    core = core_of(ensemble(), 1)
+    assert core.leader is not None
+    for context in range(WAITING_READS_MAX + 1):
+        core.step(ReadRequest(3, 1, 2, context))
+    assert len(core.leader.reads.waiting) == WAITING_READS_MAX
+    core.ready()
+    repeated = ReadRequest(3, 1, 2, WAITING_READS_MAX)
+    core.step(repeated)
+    assert core.leader.reads.waiting == [repeated]
 
 
 def test_a_read_is_asked_for_again_with_each_heartbeat() -> None:
