@@ -224,7 +224,7 @@ impl Front {
     pub fn restore_end(&mut self) -> Result<(), Refusal> {
         self.machine.restore_end()?;
         for (session, view) in self.machine.sessions() {
-            self.clock.open(session, view.timeout_ms);
+            self.clock.restore(session, view.timeout_ms, view.former_timeout_ms);
         }
         Ok(())
     }

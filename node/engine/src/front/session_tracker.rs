@@ -90,6 +90,14 @@ impl SessionTracker {
         self.wheel.entry(bucket).or_default().push(session);
     }
 
+    /// Starts the time of a session from a snapshot. A former connection may hold a lease for `former_timeout_ms`.
+    pub fn restore(&mut self, session: i64, timeout_ms: i32, former_timeout_ms: i32) {
+        self.open(session, timeout_ms);
+        if let Some(entry) = self.sessions.get_mut(&session) {
+            entry.former_lifetime_us = i64::from(former_timeout_ms) * 1000;
+        }
+    }
+
     pub fn close(&mut self, session: i64) {
         // Its place in the wheel is skipped when it is due: looking for it now would cost a scan.
         self.sessions.remove(&session);

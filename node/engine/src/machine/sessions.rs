@@ -21,6 +21,8 @@ pub const SECRET_BYTES: usize = 32;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SessionView {
     pub timeout_ms: i32,
+    /// The longest timeout that a reconnect has shortened, or 0. A former connection may still hold a lease that long.
+    pub former_timeout_ms: i32,
     /// (origin, connection).
     pub owner: (u64, u64),
 }
@@ -113,7 +115,7 @@ impl Sessions {
         }
         let session = self.next_id;
         self.next_id = session.wrapping_add(1);
-        let view = SessionView { timeout_ms, owner };
+        let view = SessionView { timeout_ms, former_timeout_ms: 0, owner };
         self.live.insert(session, view);
         self.digest = self.digest.wrapping_add(digest_of(session, view));
         effects.session_opened =
@@ -134,6 +136,9 @@ impl Sessions {
         let before = *view;
         if !body.is_empty() {
             view.timeout_ms = Reader::new(body).i32()?;
+        }
+        if view.timeout_ms < before.timeout_ms {
+            view.former_timeout_ms = view.former_timeout_ms.max(before.timeout_ms);
         }
         view.owner = owner;
         let timeout_ms = view.timeout_ms;
@@ -196,6 +201,7 @@ impl Sessions {
         for (session, view) in &self.live {
             out.put_i64(*session);
             out.put_i32(view.timeout_ms);
+            out.put_i32(view.former_timeout_ms);
             out.put_u64(view.owner.0);
             out.put_u64(view.owner.1);
         }
@@ -203,8 +209,9 @@ impl Sessions {
 
     pub(super) fn restore(&mut self, record: &mut Reader<'_>) -> Result<(), Malformed> {
         let session = record.i64()?;
-        let timeout_ms = record.i32()?;
-        let view = SessionView { timeout_ms, owner: (record.u64()?, record.u64()?) };
+        let (timeout_ms, former_timeout_ms) = (record.i32()?, record.i32()?);
+        let view =
+            SessionView { timeout_ms, former_timeout_ms, owner: (record.u64()?, record.u64()?) };
         self.digest = self.digest.wrapping_add(digest_of(session, view));
         match self.live.insert(session, view) {
             None => Ok(()),
@@ -246,7 +253,9 @@ const EXPIRY_BYTES: usize = 8 + 8 + 8;
 
 fn digest_of(session: i64, view: SessionView) -> u64 {
     let (origin, conn) = view.owner;
-    digest::of_words(&[session as u64, u64::from(view.timeout_ms as u32), origin, conn])
+    let timeouts =
+        (u64::from(view.former_timeout_ms as u32) << 32) | u64::from(view.timeout_ms as u32);
+    digest::of_words(&[session as u64, timeouts, origin, conn])
 }
 
 fn array<const N: usize>(bytes: Option<&[u8]>) -> Result<[u8; N], Malformed> {

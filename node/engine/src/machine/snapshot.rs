@@ -5,7 +5,7 @@
 //! 1 header   version u16 (3), index u64, zxid i64, time i64, next session i64,
 //!            bootstrapped bool, [cluster id 16 bytes, secret 32 bytes]
 //! 2 ACL      id u32, list as on the wire        (all but the open one; before any znode)
-//! 3 session  id i64, timeout i32, origin u64, connection u64
+//! 3 session  id i64, timeout i32, former timeout i32, origin u64, connection u64
 //! 4 znodes   records of the store, whole ones
 //! 5 trailer  counts: ACLs u32, sessions u32, znodes u64, members u32; digest u64
 //! 6 member   id u32, run u32, origin u64, last batch u64
@@ -358,7 +358,7 @@ impl Machine {
 }
 
 /// Bytes of one session as `Sessions::put` writes it.
-const SESSION_BYTES: usize = 8 + 4 + 8 + 8;
+const SESSION_BYTES: usize = 8 + 4 + 4 + 8 + 8;
 
 fn read_trailer(record: &mut Reader<'_>) -> Result<(Counts, u64), Malformed> {
     let (acls, sessions, znodes) = (record.u32()?, record.u32()?, record.u64()?);

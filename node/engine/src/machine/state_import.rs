@@ -128,7 +128,7 @@ impl StateImport {
     }
 
     pub fn put_session(&mut self, session: i64, timeout_ms: i32) {
-        let view = SessionView { timeout_ms, owner: (FOREIGN, 0) };
+        let view = SessionView { timeout_ms, former_timeout_ms: 0, owner: (FOREIGN, 0) };
         self.machine.sessions.put_in(session, view);
     }
 

@@ -169,7 +169,7 @@ fn later_process_of_a_member_supersedes_the_former() {
     assert_eq!(new.front.batches_settled(), 1);
 }
 
-fn copy_state(from: &mut Node, to: &mut Node) {
+pub fn copy_state(from: &mut Node, to: &mut Node) {
     from.front.snapshot_begin().unwrap_or_default();
     to.front.restore_begin();
     loop {

@@ -1,5 +1,6 @@
 //! A member stops responding to a session before the leader can expire it.
 
+use super::forwarding::copy_state;
 use super::touches::Pair;
 use super::*;
 
@@ -154,6 +155,27 @@ fn shorter_timeout_does_not_cut_the_former_connections_lease_short() {
     let client = pair.client(1, 0, [0; 16]);
     pair.client_with(0, client.session, client.password, 2000);
     assert_eq!(pair.0[0].front.sessions()[0].2, 10_000);
+}
+
+#[test]
+fn leader_restored_from_a_snapshot_honors_the_former_connections_lease() {
+    let (mut leader, mut follower, client) = leased(10_000);
+    for timeout_ms in [5000, 2000] {
+        let conn = leader.front.connect("::1", 1);
+        leader.feed_raw(conn, &connect_request(client.session, client.password, timeout_ms));
+        leader.commit_raw();
+    }
+    let mut successor = Node::member(3);
+    successor.tick(1);
+    copy_state(&mut leader, &mut successor);
+    let restored_us = successor.now_us;
+    while !successor.front.wants_batch() {
+        successor.tick(1);
+        assert!(successor.now_us - restored_us < 11_000_000, "the session does not expire");
+    }
+    assert!(responds(&mut follower, client));
+    follower.now_us += successor.now_us - restored_us;
+    assert!(!responds(&mut follower, client));
 }
 
 #[test]

@@ -96,7 +96,7 @@ fn restored_member_has_the_same_state_size_and_alarm() {
 #[test]
 fn sessions_are_bounded_separately() {
     let mut world = full();
-    let view = SessionView { timeout_ms: 5000, owner: (1, 1) };
+    let view = SessionView { timeout_ms: 5000, former_timeout_ms: 0, owner: (1, 1) };
     for session in 1..SESSIONS_MIN {
         world.machine.sessions.put_in(session as i64, view);
     }

@@ -25,7 +25,7 @@ fn ids_count_up_from_the_first_and_passwords_are_of_the_secret() {
     assert_ne!(password, world.machine.password(FIRST_SESSION));
     assert_eq!(
         world.machine.session(second),
-        Some(SessionView { timeout_ms: 5_000, owner: (1, 2) })
+        Some(SessionView { timeout_ms: 5_000, former_timeout_ms: 0, owner: (1, 2) })
     );
     let mut body = Vec::new();
     body.put_buf(Some(&[0; 16]));
