@@ -175,6 +175,20 @@ def test_shared_storage_stall_restarts_no_member_and_expires_no_session() -> Non
         ) is is_alive
 
 
+def test_slow_log_still_expires_a_dead_session(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Every commit takes longer than the stall threshold, but the log advances."""
+    monkeypatch.setattr(sim_full_node, "LOG_STALL_S", limits.LOG_STALL_S)
+    contest = Contest("follower")
+    leader, session = driver_of(contest.leader), contest.holder.session
+    for machine in contest.world.machines:
+        machine.sync_delay_us = 3 * SECOND_US
+    contest.run(8)
+    driver_of(contest.sick).clients.cut_off()
+    contest.run(20)
+    assert leader.storage_health.stalled
+    assert session not in {row[0] for row in leader.engine.sessions()}
+
+
 @pytest.mark.parametrize("fault", ["crash", "freeze", "slow disks", "long distance"])
 def test_working_quorum_keeps_its_clients(fault: str, monkeypatch: pytest.MonkeyPatch) -> None:
     """With the default minimum session timeout."""

@@ -71,7 +71,7 @@ class Leases:
     def follow_storage_health(self, now_us: int) -> None:
         """Act on the latest sample of `StorageHealth`. Called on every slow tick, before sessions expire."""
         self._engine.suspend_leases(bool(self._health.behind))
-        if self._health.stalled:
+        if self._health.halted:
             # Reconnecting needs the log, so clients cannot keep their sessions alive now.
             self._engine.extend_sessions(now_us)
         lapsed = self._peering.may_serve and self._engine.read_only

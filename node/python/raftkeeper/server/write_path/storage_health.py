@@ -1,7 +1,8 @@
 """Detects a log that makes no progress, and whether the fault is this member's or shared (ADR 13).
 
     why_not_lead   a write hangs while the others commit     leadership moves
-    stalled        an entry stays unapplied                  readiness fails; a leader expires no session
+    stalled        an entry stays unapplied                  readiness fails
+    halted         stalled, and nothing at all is applied    a leader expires no session
     behind         a committed entry stays unapplied         clients are disconnected too
     why_restart    behind, one write hangs, the others work  liveness fails
 
@@ -46,11 +47,18 @@ class StorageHealth:
         """(last index, commit index) of recent samples, oldest first."""
         self._leader_commit: Index = 0
         self._samples_since_healthy_leader = self._stall_samples
+        self._applied: Index = 0
+        self._samples_since_apply = 0
         self._write: int | None = None
         self._write_samples = 0
         self._previous_write_samples = 0
         self._outrun_samples = 0
         """Samples of the current write at which the others had committed entries that are not durable here."""
+
+    @property
+    def halted(self) -> str:
+        """Why no session should expire. A log that lags but advances must still free the locks of dead clients."""
+        return self.stalled if self._samples_since_apply >= self._stall_samples else ""
 
     @property
     def why_not_lead(self) -> str:
@@ -93,6 +101,8 @@ class StorageHealth:
 
     def _check_progress(self, core: LogPositions) -> None:
         applied, was_stalled = core.applied_index, self.stalled
+        self._samples_since_apply = self._samples_since_apply + 1 if applied == self._applied else 0
+        self._applied = applied
         # Recovering takes half the lag, so that a member near the limit does not flap.
         _, committed = self._history[self._stall_samples // 2 if self.behind else 0]
         appended = min(self._history[0][0], core.last_index)  # the log may have been truncated
