@@ -3,10 +3,10 @@
 use std::os::fd::RawFd;
 
 use pyo3::exceptions::PyValueError;
-use pyo3::intern;
 use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedBytes;
 use pyo3::types::PyBytes;
+use pyo3::{PyTraverseError, PyVisit, intern};
 use raftkeeper_engine::log_writer::{self, Entry, Job, Limits, Place, RESTART, Segment, Write};
 
 use crate::disk::DiskThread;
@@ -133,6 +133,14 @@ impl LogWriter {
     fn add_segment(&mut self, py: Python<'_>, segment: SegmentFields) -> PyResult<()> {
         self.log.add_segment(segment.into());
         self.write_waiting(py)
+    }
+
+    /// Lets Python collect cycles through the writer. A simulated disk refers to the whole simulation.
+    #[allow(clippy::needless_pass_by_value)] // the signature is that of pyo3
+    fn __traverse__(&self, visit: PyVisit<'_>) -> Result<(), PyTraverseError> {
+        visit.call(&self.disk)?;
+        visit.call(&self.wakeup)?;
+        visit.call(&self.hard_state)
     }
 
     fn take_places(&mut self) -> Vec<Place> {

@@ -4,6 +4,7 @@ SIM_SEEDS is how many in all. They are the same for every commit; `make sim` goe
 `make sim ARGS='--first N'` elsewhere.
 """
 
+import gc
 import os
 import tomllib
 from pathlib import Path
@@ -11,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from raftkeeper.testing.sim_run import LEVELS, run_seed
+from raftkeeper.testing.sim_world import World
 
 HERE = Path(__file__).parent
 REGRESSIONS = tomllib.loads((HERE / "regressions.toml").read_text(encoding="utf-8"))["seed"]
@@ -39,6 +41,19 @@ def test_a_seed_that_failed_once_never_does_again(regression: dict[str, object])
     """Each has its story in regressions.toml."""
     outcome = run_seed(int(str(regression["number"])), level=str(regression["level"]))
     assert outcome.failure is None, outcome.summary + "\n" + "\n".join(outcome.lines)
+
+
+@pytest.mark.parametrize("level", LEVELS)
+def test_finished_simulation_is_freed(level: str) -> None:
+    """Each one holds megabytes, and `make sim` runs thousands in one process."""
+
+    def count_worlds() -> int:
+        gc.collect()
+        return sum(type(tracked) is World for tracked in gc.get_objects())
+
+    before = count_worlds()
+    run_seed(3, level=level)
+    assert count_worlds() <= before
 
 
 def test_every_regression_has_its_story() -> None:
