@@ -120,4 +120,4 @@ class StorageHealth:
         if self.stalled and not was_stalled:
             log.warning("storage.stalled", reason=self.stalled, effect="this member is not ready")
         elif was_stalled and not self.stalled:
-            log.info("storage.recovered", applied_index=applied)
+            log.info("storage.resumed", applied_index=applied)
