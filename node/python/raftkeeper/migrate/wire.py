@@ -15,7 +15,7 @@ PERSISTENT_RECURSIVE = 1
 OK, NO_NODE, NO_AUTH, BAD_VERSION, NODE_EXISTS, NOT_EMPTY = 0, -101, -102, -103, -110, -111
 SYSTEM_ERROR, CONNECTION_LOSS, TIMED_OUT = -1, -4, -7
 ERRORS: Final = {
-    SYSTEM_ERROR: "the server refuses to write, as with a full disk: its log says why",
+    SYSTEM_ERROR: "the server rejected the write: check its log for a memory alarm or a full disk",
     CONNECTION_LOSS: "the connection was lost",
     -5: "the server could not read the request",
     -6: "the server does not know this operation",

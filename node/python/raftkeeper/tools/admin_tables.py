@@ -57,6 +57,9 @@ def print_statuses(statuses: dict[str, dict[str, Any] | AdminError]) -> None:
         )
         if note := _note(status):
             notes.append(f"{endpoint}: {note}")
+        memory = status.get("memory", {})
+        if memory.get("level") in {"warning", "alarm"}:
+            notes.append(f"{endpoint}: memory {memory['level']}: {memory['reason']}")
     console = _console()
     console.print(table)
     for note in notes:

@@ -216,7 +216,7 @@ def watch(path: PathArgument) -> None:
 def _session() -> Iterator["KazooClient"]:
     """A session for one verb; what the server says no to is one line, and exit code 1."""
     from kazoo.client import KazooClient
-    from kazoo.exceptions import KazooException
+    from kazoo.exceptions import KazooException, SystemZookeeperError
     from kazoo.handlers.threading import KazooTimeoutError
 
     logging.getLogger("kazoo").setLevel(logging.CRITICAL)  # it tells what we tell
@@ -235,6 +235,11 @@ def _session() -> Iterator["KazooClient"]:
         yield client
     except KazooTimeoutError:
         _fail(f"cannot reach {reach.servers} within {reach.timeout_s:g} s")
+    except SystemZookeeperError:
+        _fail(
+            "the server rejected the request (SYSTEMERROR): its memory or disk may be full. "
+            "Check memory_alarm and writes_refused in `raftkeeper status`"
+        )
     except KazooException as error:
         _fail(_said(error))
     except ValueError as error:  # kazoo checks paths before it sends them
