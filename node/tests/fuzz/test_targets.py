@@ -20,7 +20,7 @@ def test_corrupt_seed_raises_only_expected_errors(name: str) -> None:
     """Each of the first bytes is inverted in turn."""
     target = TARGETS[name]
     seed = next(target.seeds())
-    for at, byte in enumerate(seed[:64]):
+    for at, byte in enumerate(seed[:200]):
         with suppress(*target.rejections):
             target.run(seed[:at] + bytes([byte ^ 0xFF]) + seed[at + 1 :])
 

@@ -4,7 +4,8 @@
 //! one is a copy. A list nobody uses any more is forgotten one request later (`sweep`), so that
 //! the events of a deletion can still be checked against it.
 
-use std::collections::BTreeMap;
+use std::collections::btree_map::{BTreeMap, Entry};
+use std::ops::Range;
 use std::sync::Arc;
 
 use crate::auth::AuthId;
@@ -33,9 +34,9 @@ pub const READ_ONLY_BYTES: &[u8] = b"\0\0\0\x01\0\0\0\x01\0\0\0\x05world\0\0\0\x
 
 /// The most lists that there may be. Ids are below it too, so a higher id in a snapshot is damage.
 const LISTS_MAX: usize = 1 << 24;
-/// Memory of a list beside its own bytes and its place in `lists`: the counts of its `Arc`, and a place in
-/// `ids`, whose blocks are two thirds full.
-const LIST_OVERHEAD_BYTES: usize = 16 + 36;
+/// Memory of a list beside its own bytes: the counts of its `Arc`, and its entries in `ids` and `lists`, whose
+/// blocks are partly empty.
+const LIST_OVERHEAD_BYTES: usize = 16 + 36 + 84;
 /// A list longer than this has an index: reading a few entries takes no longer.
 const INDEXED_BYTES_MIN: usize = 256;
 /// Steps of work for removing a list from the table.
@@ -64,9 +65,11 @@ impl List {
 /// Every list that some znode has.
 #[derive(Debug)]
 pub struct AclTable {
-    lists: Vec<Option<List>>,
+    /// A map, because the IDs in a snapshot can be arbitrarily sparse and must not decide how much is allocated.
+    lists: BTreeMap<u32, List>,
     ids: BTreeMap<Arc<[u8]>, u32>,
-    free: Vec<u32>,
+    /// The gaps in `lists`. No range is empty.
+    free: Vec<Range<u32>>,
     /// Lists that had no use at some moment; looked at again by `sweep`.
     unused: Vec<u32>,
     /// Memory of all lists, and of their indexes.
@@ -88,7 +91,7 @@ pub struct AclTable {
 impl AclTable {
     pub fn new() -> Self {
         let mut table = Self {
-            lists: Vec::new(),
+            lists: BTreeMap::new(),
             ids: BTreeMap::new(),
             free: Vec::new(),
             unused: Vec::new(),
@@ -112,26 +115,21 @@ impl AclTable {
 
     /// Bytes of memory held.
     pub fn memory_bytes(&self) -> usize {
-        self.lists.capacity() * size_of::<Option<List>>()
-            + self.ids.len() * LIST_OVERHEAD_BYTES
-            + self.lists_bytes
+        self.ids.len() * LIST_OVERHEAD_BYTES + self.lists_bytes
     }
 
     /// The list as a vector on the wire.
     pub fn encoded(&self, id: u32) -> &[u8] {
-        self.lists
-            .get(id as usize)
-            .and_then(Option::as_ref)
-            .map_or(OPEN_BYTES, |list| &list.encoded)
+        self.lists.get(&id).map_or(OPEN_BYTES, |list| &list.encoded)
     }
 
     /// The hash of what the list says, for the digest of the tree.
     pub fn digest(&self, id: u32) -> u64 {
-        self.lists.get(id as usize).and_then(Option::as_ref).map_or(0, |list| list.digest)
+        self.lists.get(&id).map_or(0, |list| list.digest)
     }
 
     pub fn contains(&self, id: u32) -> bool {
-        self.lists.get(id as usize).is_some_and(Option::is_some)
+        self.lists.contains_key(&id)
     }
 
     /// Judges a list that a request brought, expands `auth`, and returns its id.
@@ -155,7 +153,8 @@ impl AclTable {
         if self.ids.len() >= self.lists_max {
             return Err(ErrorCode::SYSTEM_ERROR);
         }
-        let id = self.free.pop().unwrap_or(self.lists.len() as u32);
+        let id = self.free.last_mut().and_then(Range::next_back).unwrap_or(self.lists.len() as u32);
+        self.free.pop_if(|gap| gap.start == gap.end);
         self.put_in(id, encoded, 0);
         self.unused.push(id);
         Ok(id)
@@ -171,11 +170,7 @@ impl AclTable {
         };
         self.lists_bytes += list.bytes();
         self.ids.insert(Arc::clone(&list.encoded), id);
-        let index = id as usize;
-        if self.lists.len() <= index {
-            self.lists.resize_with(index + 1, || None);
-        }
-        self.lists[index] = Some(list);
+        self.lists.insert(id, list);
     }
 
     /// Puts a list of a snapshot under the id that its znodes know it by.
@@ -190,25 +185,28 @@ impl AclTable {
 
     /// After a restore: finds the free ids, and forgets what no znode turned out to use.
     pub fn restore_end(&mut self) {
-        for (id, list) in self.lists.iter().enumerate() {
-            match list {
-                None => self.free.push(id as u32),
-                Some(list) if list.uses == 0 => self.unused.push(id as u32),
-                Some(_) => {}
+        let mut next = 0;
+        for (&id, list) in &self.lists {
+            if next < id {
+                self.free.push(next..id);
             }
+            if list.uses == 0 {
+                self.unused.push(id);
+            }
+            next = id + 1;
         }
         self.sweep();
     }
 
     /// Returns the state size of a list if exactly `uses` znodes use it, and 0 otherwise.
     pub fn bytes_if_uses(&self, id: u32, uses: u64) -> u64 {
-        let list = self.lists.get(id as usize).and_then(Option::as_ref);
+        let list = self.lists.get(&id);
         list.filter(|list| id != OPEN && list.uses == uses).map_or(0, List::state_bytes)
     }
 
     pub fn add_use(&mut self, id: u32) {
         if id != OPEN
-            && let Some(Some(list)) = self.lists.get_mut(id as usize)
+            && let Some(list) = self.lists.get_mut(&id)
         {
             if list.uses == 0 {
                 self.used_bytes += list.state_bytes();
@@ -219,7 +217,7 @@ impl AclTable {
 
     pub fn drop_use(&mut self, id: u32) {
         if id != OPEN
-            && let Some(Some(list)) = self.lists.get_mut(id as usize)
+            && let Some(list) = self.lists.get_mut(&id)
         {
             if list.uses == 1 {
                 self.used_bytes -= list.state_bytes();
@@ -241,12 +239,14 @@ impl AclTable {
     pub fn sweep_one(&mut self, newest_pin: Option<Version>) -> bool {
         let Some(id) = self.unused.pop() else { return false };
         self.meter.charge(SWEEP_STEPS);
-        let slot = self.lists.get_mut(id as usize);
-        if let Some(list) = slot.and_then(|slot| slot.take_if(|list| list.uses == 0)) {
+        if let Entry::Occupied(entry) = self.lists.entry(id)
+            && entry.get().uses == 0
+        {
+            let list = entry.remove();
             self.meter.charge_processing(list.encoded.len());
             self.ids.remove(&list.encoded);
             self.lists_bytes -= list.bytes();
-            self.free.push(id);
+            self.free.push(id..id + 1);
             if let Some(newest) = newest_pin {
                 self.retired.save(id, newest, list.bytes(), || list);
             }
@@ -265,9 +265,8 @@ impl AclTable {
 
     /// Every list but the open one that some znode uses, for a snapshot.
     pub fn used(&self) -> impl Iterator<Item = (u32, &[u8])> {
-        self.lists.iter().enumerate().skip(1).filter_map(|(id, list)| {
-            list.as_ref().filter(|list| list.uses > 0).map(|list| (id as u32, &*list.encoded))
-        })
+        let used = self.lists.iter().skip(1).filter(|(_, list)| list.uses > 0);
+        used.map(|(&id, list)| (id, &*list.encoded))
     }
 
     /// Whether any of the ids has one of the permissions in `perms`.
@@ -301,7 +300,7 @@ impl AclTable {
 
     fn list_at(&self, version: Option<Version>, id: u32) -> Option<&List> {
         let retired = version.and_then(|version| self.retired.get(id, version));
-        retired.or_else(|| self.lists.get(id as usize)?.as_ref())
+        retired.or_else(|| self.lists.get(&id))
     }
 
     /// Appends the list for somebody who may see it; without `admin`, digests are blotted out.
@@ -465,6 +464,21 @@ mod tests {
         table.drop_use(3);
         table.sweep();
         assert_eq!(table.intern(&list(4)), Ok(3), "there is room again");
+    }
+
+    #[test]
+    fn sparse_ids_are_restored_in_little_memory_and_gaps_are_reused() {
+        let list = |perms| encode(&[(perms, "world", "anyone")]);
+        let last = LISTS_MAX as u32 - 1;
+        let mut table = AclTable::new();
+        for (id, perms) in [(last, 1), (last - 3, 2)] {
+            assert!(table.restore(id, &list(perms)));
+            table.add_use(id);
+        }
+        table.restore_end();
+        assert!(table.memory_bytes() + table.free.capacity() < 1_000);
+        let ids = [1, 3, 4, 5].map(|perms| table.intern(&list(perms)));
+        assert_eq!(ids, [last, last - 1, last - 2, last - 4].map(Ok));
     }
 
     #[test]
