@@ -106,7 +106,8 @@ impl Front {
         match frame.request() {
             _ if !frame.is_complete() => frame.length,
             Some((op, body)) if connection.queue.is_empty() && !is_write(op) => {
-                connection.unsent_bytes() + self.machine.estimate_response(op, body, 0)
+                connection.unsent_bytes()
+                    + self.machine.estimate_response(connection.session, op, body, 0)
             }
             _ => 0,
         }

@@ -116,8 +116,12 @@ impl Front {
         now_us: i64,
     ) {
         let Some(connection) = self.connections.get_mut(id) else { return };
-        let response_bytes =
-            self.machine.estimate_response(op, body, connection.largest_write_bytes);
+        let response_bytes = self.machine.estimate_response(
+            connection.session,
+            op,
+            body,
+            connection.largest_write_bytes,
+        );
         let local = LocalRequest { body: body.into(), response_bytes };
         let kind = PendingKind::Barrier(self.barriers.join(id), local);
         connection.push(PendingRequest { xid, op, start_us: now_us, kind });

@@ -254,8 +254,12 @@ impl Front {
         if connection.queue.is_empty() {
             self.run_local(id, Header { xid, op, start_us: now_us }, body, now_us);
         } else {
-            let response_bytes =
-                self.machine.estimate_response(op, body, connection.largest_write_bytes);
+            let response_bytes = self.machine.estimate_response(
+                connection.session,
+                op,
+                body,
+                connection.largest_write_bytes,
+            );
             let kind = PendingKind::Local(LocalRequest { body: body.into(), response_bytes });
             connection.push(PendingRequest { xid, op, start_us: now_us, kind });
             self.outstanding += 1;

@@ -92,7 +92,7 @@ impl Front {
         let free_bytes = self.free_bytes();
         let Some(connection) = self.connections.get_mut(id) else { return };
         if connection.suspended.is_empty() {
-            let expected = self.machine.estimate_response(header.op, body, 0);
+            let expected = self.machine.estimate_response(connection.session, header.op, body, 0);
             connection.suspended.reserved_bytes = expected.min(free_bytes / 4);
         }
         let response = connection.out.split_off(at);

@@ -7,11 +7,14 @@ use super::multi::{Operation, next_operation};
 use super::{Listing, Machine, path, quota, read_header};
 use crate::jute::{Malformed, Reader};
 use crate::ops;
+use crate::store::ROOT;
 
 /// A response header and a Stat, rounded up.
 const FIXED_BYTES: usize = 100;
-/// Children from which the size of a list is extrapolated.
-const SAMPLED_CHILDREN: usize = 8;
+/// Znodes from which the size of a list is extrapolated.
+const SAMPLED_ZNODES: usize = 8;
+/// The assumed length of a parent's path. Measuring it takes time proportional to its depth.
+const PARENT_PATH_BYTES: usize = 100;
 /// The longest multiRead that is inspected: some hundred operations.
 const INSPECTED_BYTES_MAX: usize = 16 * 1024;
 /// Larger than any threshold that an estimate is compared with, and safe to add up.
@@ -20,7 +23,13 @@ const LARGE_BYTES: usize = 16 << 20;
 impl Machine {
     /// Estimates the bytes of the response to a read. `written_bytes` is the size of the largest write that the same
     /// client has in flight, since the read may return what that writes.
-    pub fn estimate_response(&self, op: i32, body: &[u8], written_bytes: usize) -> usize {
+    pub fn estimate_response(
+        &self,
+        session: i64,
+        op: i32,
+        body: &[u8],
+        written_bytes: usize,
+    ) -> usize {
         let mut reader = Reader::new(body);
         let bytes = match op {
             ops::PING
@@ -32,6 +41,7 @@ impl Machine {
             | ops::CHECK_WATCHES
             | ops::REMOVE_WATCHES => Ok(0),
             ops::SYNC | ops::SET_WATCHES | ops::SET_WATCHES2 => Ok(body.len()),
+            ops::GET_EPHEMERALS => Ok(self.estimate_ephemerals(session).max(written_bytes)),
             ops::MULTI_READ if body.len() > INSPECTED_BYTES_MAX => Ok(LARGE_BYTES),
             ops::MULTI_READ => self.estimate_multi_read(&mut reader, written_bytes),
             _ => self.estimate_read(op, &mut reader).map(|bytes| bytes.max(written_bytes)),
@@ -74,7 +84,19 @@ impl Machine {
 
     fn estimate_read(&self, op: i32, body: &mut Reader<'_>) -> Result<usize, Malformed> {
         let store = &self.tree.store;
-        let (path, _watch) = (body.string()?, body.bool()?);
+        let path = body.string()?;
+        if op == ops::GET_ACL {
+            let acl_bytes = |id| self.tree.acls.encoded(store.meta(id).acl).len();
+            return Ok(self.tree.find(path).map_or(0, acl_bytes));
+        }
+        if op == ops::GET_ALL_CHILDREN_NUMBER {
+            // The response is tiny, but a later write should wait for long scans instead of making each pin a version.
+            // So every znode that may be scanned counts as a byte. The root's count needs no scan.
+            let scans =
+                self.tree.find(path).is_ok_and(|id| id != ROOT && store.num_children(id) > 0);
+            return Ok(if scans { store.node_count() as usize } else { 0 });
+        }
+        let _watch = body.bool()?;
         let data_bytes = |id| store.data(id).map_or(0, <[u8]>::len);
         let has_details = match op {
             ops::EXISTS => return Ok(0),
@@ -86,11 +108,18 @@ impl Machine {
             _ => return Ok(self.estimate_tree()),
         };
         let Ok(parent) = self.tree.find(path) else { return Ok(0) };
-        let sizes = store.children(parent).take(SAMPLED_CHILDREN).map(|id| {
+        let sizes = store.children(parent).take(SAMPLED_ZNODES).map(|id| {
             let details = if has_details { FIXED_BYTES + data_bytes(id) } else { 0 };
             size_of::<i32>() + store.name_bytes(id).len() + details
         });
         Ok((sizes.max().unwrap_or(0) * store.num_children(parent) as usize).min(LARGE_BYTES))
+    }
+
+    fn estimate_ephemerals(&self, session: i64) -> usize {
+        let Some(owned) = self.tree.ephemerals.get(&session) else { return 0 };
+        let names =
+            owned.iter().take(SAMPLED_ZNODES).map(|&id| self.tree.store.name_bytes(id).len());
+        (PARENT_PATH_BYTES + names.max().unwrap_or(0)) * owned.len()
     }
 
     const fn estimate_tree(&self) -> usize {

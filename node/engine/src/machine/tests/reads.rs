@@ -213,3 +213,26 @@ fn work_is_counted_where_it_does_not_show() {
     };
     assert!(list(session) >= list(0) + 3 * 20);
 }
+
+#[test]
+fn estimates_follow_the_response_and_not_the_tree() {
+    let mut world = World::new();
+    let user = format!("{}:hash", "u".repeat(5_000));
+    let request = create("/large", &vec![0; 500_000], &[(31, "digest", &user)], 0);
+    assert_eq!(world.send(ops::CREATE, &request), ErrorCode::OK);
+    for _ in 0..20 {
+        world.create_as(&format!("/{}", "e".repeat(1_000)), 3);
+    }
+    for (session, op, path, expected) in [
+        (world.session, ops::GET_ALL_CHILDREN_NUMBER, "/", 20..200),
+        (world.session, ops::GET_ACL, "/", 100..200),
+        (world.session, ops::GET_ACL, "/large", 5_000..6_000),
+        (world.session, ops::GET_EPHEMERALS, "/", 20_000..25_000),
+        (world.session + 1, ops::GET_EPHEMERALS, "/", 20..200),
+    ] {
+        let mut body = Vec::new();
+        body.put_string(path);
+        let bytes = world.machine.estimate_response(session, op, &body, 0);
+        assert!(expected.contains(&bytes), "op {op} on {path}: {bytes} bytes");
+    }
+}
