@@ -4,7 +4,7 @@
 //! tag order. A flow that was idle starts at the tag of the last item that left, so it passes the backlog of the
 //! others but cannot save up credit. Source: Golestani, self-clocked fair queueing (1994).
 
-use std::collections::BTreeMap;
+use std::collections::btree_map::{BTreeMap, Entry};
 
 /// Items of type `T` in flows named by `F`. The caller bounds its length.
 #[derive(Debug)]
@@ -41,8 +41,10 @@ impl<F: Ord + Copy, T> FairQueue<F, T> {
     pub fn pop(&mut self) -> Option<T> {
         let ((tag, _), (flow, item)) = self.items.pop_first()?;
         self.served_tag = tag;
-        if self.last_tags.get(&flow) == Some(&tag) {
-            self.last_tags.remove(&flow);
+        if let Entry::Occupied(last) = self.last_tags.entry(flow)
+            && *last.get() == tag
+        {
+            last.remove();
         }
         Some(item)
     }

@@ -304,6 +304,14 @@ impl Connections {
         (connection.id == id).then(|| connection.mark_changed(&mut self.changed))
     }
 
+    /// Sets `dirty` and returns the connection. The flag holds no memory, so the budget need not measure again.
+    pub fn set_dirty(&mut self, id: u64, dirty: bool) -> Option<&Connection> {
+        let slot = self.slots.get_mut(id as u32 as usize)?;
+        let connection = slot.connection.as_deref_mut().filter(|c| c.id == id)?;
+        connection.dirty = dirty;
+        Some(connection)
+    }
+
     /// Returns a connection that may have changed since this function last returned it.
     pub fn next_changed(&mut self) -> Option<&mut Connection> {
         let mut slots = core::iter::from_fn(|| self.changed.pop());

@@ -71,8 +71,7 @@ impl Front {
             connection.hold(data);
             self.consume_held(id, now_us);
         }
-        let Some(connection) = self.connections.get_mut(id) else { return };
-        connection.dirty = was_dirty;
+        let Some(connection) = self.connections.set_dirty(id, was_dirty) else { return };
         if connection.stopped {
             self.read_again(id);
         } else {
@@ -152,12 +151,22 @@ impl Front {
             self.on_frame(id, frame.payload, now_us);
             self.settle();
         };
-        let Some(connection) = self.connections.get_mut(id) else { return };
-        connection.held =
-            if rest.len() == input.len() { input.into_owned() } else { rest.to_vec() };
-        (connection.is_blocked, connection.receiving_bytes) = (obstacle.is_some(), receiving_bytes);
+        let Some(connection) = self.connections.get(id) else { return };
+        let is_paused = connection.pause != Pause::Not;
+        let was_waiting = connection.held.capacity() > 0
+            || connection.is_blocked
+            || connection.receiving_bytes > 0;
+        // Usually there is nothing to record, and `get_mut` would cost another measurement.
+        if (was_waiting || !rest.is_empty())
+            && let Some(connection) = self.connections.get_mut(id)
+        {
+            connection.held =
+                if rest.len() == input.len() { input.into_owned() } else { rest.to_vec() };
+            (connection.is_blocked, connection.receiving_bytes) =
+                (obstacle.is_some(), receiving_bytes);
+        }
         match obstacle {
-            Some(Obstacle::Feed) if connection.pause == Pause::Not => self.pause(id, Pause::Input),
+            Some(Obstacle::Feed) if !is_paused => self.pause(id, Pause::Input),
             Some(Obstacle::Memory) => self.wait_for_memory(id),
             _ => {}
         }

@@ -134,7 +134,7 @@ impl Front {
         loop {
             let worked = self.has_worked_enough();
             let lacks_memory = self.next_response_lacks_memory(id);
-            let Some(connection) = self.connections.get_mut(id) else { return };
+            let Some(connection) = self.connections.get(id) else { return };
             if connection.pause == Pause::Answers {
                 return;
             }
@@ -158,7 +158,7 @@ impl Front {
             if lacks_memory && *may_pause.get_or_insert_with(|| !has_writes(connection)) {
                 return self.wait_for_memory(id);
             }
-            if let Some(pending) = connection.pop() {
+            if let Some(pending) = self.connections.get_mut(id).and_then(Connection::pop) {
                 self.outstanding -= 1;
                 self.run(id, &pending, now_us);
             }

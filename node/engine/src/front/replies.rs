@@ -83,8 +83,7 @@ impl Front {
     /// The next connection that has something to be written, and what.
     pub fn take_reply(&mut self) -> Option<(u64, Vec<u8>)> {
         while let Some(id) = self.dirty.pop() {
-            if let Some(connection) = self.connections.get_mut(id) {
-                connection.dirty = false;
+            if self.connections.set_dirty(id, false).is_some() {
                 // What was dirty may have been fetched by a `feed` in between.
                 let out = self.take_output(id);
                 if !out.is_empty() {

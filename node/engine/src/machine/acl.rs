@@ -469,16 +469,16 @@ mod tests {
     #[test]
     fn sparse_ids_are_restored_in_little_memory_and_gaps_are_reused() {
         let list = |perms| encode(&[(perms, "world", "anyone")]);
-        let last = LISTS_MAX as u32 - 1;
+        let top = LISTS_MAX as u32 - 1;
         let mut table = AclTable::new();
-        for (id, perms) in [(last, 1), (last - 3, 2)] {
+        for (id, perms) in [(top, 1), (top - 3, 2)] {
             assert!(table.restore(id, &list(perms)));
             table.add_use(id);
         }
         table.restore_end();
         assert!(table.memory_bytes() + table.free.capacity() < 1_000);
         let ids = [1, 3, 4, 5].map(|perms| table.intern(&list(perms)));
-        assert_eq!(ids, [last, last - 1, last - 2, last - 4].map(Ok));
+        assert_eq!(ids, [top, top - 1, top - 2, top - 4].map(Ok));
     }
 
     #[test]
