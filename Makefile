@@ -68,6 +68,8 @@ PARALLEL := -n $(shell expr 1 + $$(getconf _NPROCESSORS_ONLN)) --dist worksteal
 # Tests that are named with T run even if they are slow.
 MARK ?= $(if $(T),,not slow)
 SELECT := -m 'not compat and not perf$(if $(MARK), and ($(MARK)))'
+# The operator has neither of the other two markers, and pytest rejects an unknown one.
+SELECT_OPERATOR := -m '$(MARK)'
 # Without cached bytecode, each of the hundreds of nodes that the tests start compiles the whole package.
 unexport PYTHONDONTWRITEBYTECODE
 
@@ -210,7 +212,7 @@ need-java:
 .PHONY: test-unit
 test-unit: $(NEEDS) $(ENGINE_READY) $(OPERATOR_READY) ## Python unit tests, for the edit loop
 	cd node && $(PYTEST) --quiet -n auto --dist worksteal $(SELECT) tests/unit tests/raft
-	cd operator && $(PYTEST) --quiet $(SELECT) tests/{api,build,decide,observe,report}
+	cd operator && $(PYTEST) --quiet $(SELECT_OPERATOR) tests/{api,build,decide,observe,report}
 
 .PHONY: test
 test: $(NEEDS) test-engine test-node test-operator test-harness contracts tidy ## Test every component (a few minutes)
@@ -242,7 +244,7 @@ test-node: $(ENGINE_READY) ## Tests of the node (T=… for some of them)
 
 .PHONY: test-operator
 test-operator: $(ENGINE_READY) $(OPERATOR_READY) ## Tests of the operator
-	cd operator && $(PYTEST) $(PARALLEL) $(SELECT)
+	cd operator && $(PYTEST) $(PARALLEL) $(SELECT_OPERATOR)
 
 .PHONY: test-harness
 test-harness: $(VENV_READY) ## Tests of the end-to-end harness itself; no cluster
