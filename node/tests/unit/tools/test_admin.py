@@ -79,8 +79,17 @@ async def test_status_says_why_quotas_do_not_hold_yet(node: AdminNode) -> None:
         said = (await run(endpoint(client), node, "status")).output
         assert "quotas: not yet: hard limits of quotas hold once all members run" in said
         node.ensemble.membership = replace(node.ensemble.membership, level=FEATURE_LEVEL)
-        line = (await run(endpoint(client), node, "status")).output.splitlines()[-1]
+        said = (await run(endpoint(client), node, "status")).output
+        line = next(line for line in said.splitlines() if endpoint(client) in line)
     assert line.split()[-2:] == ["3", f"{FEATURE_LEVEL}"]
+    assert "quotas" not in said
+
+
+async def test_status_shows_the_memory_warning(node: AdminNode) -> None:
+    """The fake engine holds 90 of 100 bytes."""
+    async with serving(node) as client:
+        output = (await run(endpoint(client), node, "status")).output
+        assert f"{endpoint(client)}: memory warning: the state exceeds" in output
 
 
 async def test_endpoint_may_have_its_scheme(node: AdminNode) -> None:
