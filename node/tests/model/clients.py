@@ -65,6 +65,10 @@ class Client:
     session: int = 0
     password: bytes = bytes(16)
     ids: list[Id] = field(default_factory=lambda: [IP])
+    unread: deque[Request] = field(default_factory=deque)
+    """Requests that were sent, but that the server has not accepted yet because of backpressure."""
+    accepted_count: int = 1
+    """Frames that the server has accepted, including the handshake."""
     waiting: deque[Request] = field(default_factory=deque)
     out: list[Frame] = field(default_factory=list)
     draining: bool = False
@@ -72,7 +76,7 @@ class Client:
     """Xids of the syncs whose barrier has passed."""
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, eq=False)
 class Gathered:
     """A write on its way to the log, with the identity it was asked under."""
 
@@ -116,9 +120,10 @@ class Clients:
             client.synced |= {one.xid for one in client.waiting if one.name == "sync"}
             self._answer_waiting(client)
 
-    def commit_one(self) -> None:
-        """The oldest gathered write takes effect."""
-        one = self.gathered.popleft()
+    def commit_one(self, conn: int) -> None:
+        """Apply the oldest pending write of a connection."""
+        one = next(one for one in self.gathered if one.client.conn == conn)
+        self.gathered.remove(one)
         client, request = one.client, one.request
         outcome = self._take_effect(one)
         self._tell(outcome.events)

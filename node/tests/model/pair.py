@@ -2,12 +2,15 @@
 
 The engine is driven as a node drives it: bytes of a socket in, batches out, entries back in. The log
 is a list. Nothing here knows what an answer should be.
+
+Fair queuing leaves two choices to the engine, and the model follows both: when a pipelined request is accepted, and how
+the writes of different connections are interleaved in the log. Each connection's own order is checked.
 """
 
 from __future__ import annotations
 
 import struct
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 from tests.compat.transcript.jute import Reader
@@ -33,7 +36,8 @@ EXPIRY_TICKS_MAX = 3 * TIMEOUT_MS * 1000 // TICK_US
 PIECE_BYTES = 700
 """Small, so that pieces of a snapshot end anywhere."""
 WANTS_BATCH, WANTS_REPLIES, WANTS_BARRIER = 1, 2, 4
-CLOSE, ABORT = 1, 2
+CLOSE, ABORT, STOP_READING, READ_AGAIN = 1, 2, 3, 4
+ENTRY_HEADER_BYTES, BATCH_HEADER_BYTES = 9, 30
 NO_CONNECTION = -1
 UNKNOWN_OP = 99
 
@@ -63,6 +67,21 @@ def encode(request: Request) -> bytes:
     else:
         body = encode_request(request.name, request.values)
     return framed(struct.pack(">ii", request.xid, code) + body)
+
+
+def writers(payload: bytes) -> Iterator[int]:
+    """Yield the connection of each write in an entry with one batch. See `engine/src/entry.rs`."""
+    at = ENTRY_HEADER_BYTES + BATCH_HEADER_BYTES
+    reader = Reader(payload[at:])
+    for _ in range(int.from_bytes(payload[at - 2 : at])):
+        count, reader = int.from_bytes(reader.rest[:2]), Reader(reader.rest[2:])
+        for _ in range(count):
+            reader.str(), reader.str()
+    rest = reader.rest
+    while rest:
+        length, conn = struct.unpack_from(">IQ", rest)
+        yield conn
+        rest = rest[4 + length :]
 
 
 def shown(name: str, value: Any) -> Any:
@@ -118,8 +137,9 @@ class Pair:
             return
         for request in requests:
             self._asked.setdefault((client.conn, request.xid), []).append(request.name)
-            self.model.ask(client, request)
+        client.unread.extend(requests)
         self._receive(client.conn, b"".join(encode(request) for request in requests))
+        self._accept()
         self.compare()
 
     def commit(self) -> None:
@@ -127,12 +147,16 @@ class Pair:
         self.now_ms += 7
         self.model.keeper.begin(self.now_ms)
         self._pass_barrier()
-        while self.engine.wants & WANTS_BATCH:
+        while self.engine.wants & (WANTS_BATCH | WANTS_BARRIER):
             payload = self.engine.take_entry(self.now_ms)
             if payload is not None:
                 self._apply(payload)
-        while self.model.gathered:
-            self.model.commit_one()
+                for conn in writers(payload):
+                    self.model.commit_one(conn)
+                self._accept()
+            self._pass_barrier()
+        assert not self.model.gathered
+        assert not any(c.unread for c in self.model.open.values())
         self._obey()
         self.compare()
 
@@ -220,6 +244,14 @@ class Pair:
     def _receive(self, conn: int, data: bytes) -> None:
         self._took(conn, self.engine.feed(conn, data, self.now_us))
 
+    def _accept(self) -> None:
+        """Pass the model those requests that the engine has accepted by now."""
+        for connection in self.engine.connections():
+            client = self.model.open.get(connection["conn"])
+            while client and client.accepted_count < connection["received"]:
+                client.accepted_count += 1
+                self.model.ask(client, client.unread.popleft())
+
     def _apply(self, payload: bytes) -> None:
         self.entries.append(payload)
         self.engine.apply(len(self.entries), payload, self.now_us)
@@ -238,13 +270,16 @@ class Pair:
             self.engine.pass_barrier(token, len(self.entries))
             for conn, data in self.engine.take_replies():
                 self._took(conn, data)
+            self._accept()
 
     def _obey(self) -> list[tuple[int, int]]:
         """Connections that the engine wants closed are."""
         actions = [(conn, action) for conn, action, _ in self.engine.take_actions()]
         for conn, action in actions:
-            assert action in (CLOSE, ABORT)
-            self.engine.disconnect(conn)
+            if action in (CLOSE, ABORT):
+                self.engine.disconnect(conn)
+            else:
+                assert action in (STOP_READING, READ_AGAIN)
         return actions
 
     def _decode(self, conn: int) -> list[Frame]:
