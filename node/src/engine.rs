@@ -10,7 +10,9 @@ use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyDict};
 use raftkeeper_clients::{LoopKey, Served, SharedEngine};
 use raftkeeper_engine::front::limits::APPLY_STEPS_MAX;
-use raftkeeper_engine::front::{BatchRefused, Config, DigestAlgorithm, Front, LoginStep};
+use raftkeeper_engine::front::{
+    BatchRefused, Config, DigestAlgorithm, Front, LoginStep, SuperuserToken,
+};
 use raftkeeper_engine::machine::Capacity;
 
 use crate::errors::to_py;
@@ -85,6 +87,7 @@ impl Engine {
             held_bytes_max,
             digest_algorithm,
             super_digest: super_digest.to_owned(),
+            superuser_token: None,
             required_schemes,
             ensemble_names,
             skip_acl,
@@ -99,6 +102,10 @@ impl Engine {
         });
         let (shared, key) = SharedEngine::new(Served::new(front));
         Ok(Self { shared: Arc::new(shared), key })
+    }
+
+    fn set_superuser_token(&mut self, secret: [u8; 16], file: String) {
+        self.with(|front| front.set_superuser_token(SuperuserToken { secret, file }));
     }
 
     // ---- connections

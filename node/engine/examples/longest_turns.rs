@@ -139,6 +139,7 @@ impl Node {
             held_bytes_max: 512 << 20,
             digest_algorithm: Some(DigestAlgorithm::Sha1),
             super_digest: String::new(),
+            superuser_token: None,
             ensemble_names: Vec::new(),
             required_schemes: Vec::new(),
             skip_acl: false,

@@ -32,6 +32,7 @@ fn config() -> Config {
         held_bytes_max: 512 << 20,
         digest_algorithm: None,
         super_digest: String::new(),
+        superuser_token: None,
         ensemble_names: Vec::new(),
         required_schemes: Vec::new(),
         skip_acl: false,

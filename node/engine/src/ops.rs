@@ -39,6 +39,14 @@ pub const CHECK_STAT: i32 = 504;
 pub const TRY_REMOVE: i32 = 505;
 pub const LIST_WITH_STATS_AND_DATA: i32 = 506;
 pub const LIST_RECURSIVE: i32 = 507;
+/// Writes znodes with their metadata; for superusers only. Body: see `machine/import.rs`. This and the next two
+/// operations are RaftKeeper's own.
+pub const IMPORT: i32 = 7000;
+/// No body. Response: whether the client is a superuser bool, whether all members support `IMPORT` bool, the longest
+/// request i32, the file of the node's superuser token str.
+pub const IMPORT_STATUS: i32 = 7001;
+/// Like `GET_ACL`, but the owner in the Stat also identifies containers and TTL znodes.
+pub const GET_ACL_AND_TYPE: i32 = 7002;
 pub const CREATE_SESSION: i32 = -10;
 pub const CLOSE_SESSION: i32 = -11;
 pub const ERROR: i32 = -1;

@@ -63,6 +63,12 @@ class Engine:
         `apply_steps_max`: the work of one call of `apply`, in steps of some ten nanoseconds.
         """
 
+    def set_superuser_token(self, secret: bytes, file: str) -> None:
+        """Makes a client a superuser if it authenticates by scheme `token` with these 16 bytes.
+
+        `file` is where the caller has stored them. Any client may ask for its name.
+        """
+
     # -- connections, where there is no `ClientServer`: for the simulator, tests and tools
     def connect(self, address: str, now_us: int) -> int:
         """A client connected from `address`; returns the connection's id, never reused within a run.

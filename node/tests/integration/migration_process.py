@@ -91,14 +91,18 @@ def furnish(client: KazooClient) -> None:
 
 
 def read_tree(client: KazooClient) -> dict[str, Any]:
-    """Data and ACL of all that a migration takes along."""
-    tree, waiting = {}, ["/"]
+    """Return data, ACL and Stat of all znodes that a migration copies, as if the ephemeral ones had been deleted."""
+    tree: dict[str, Any] = {}
+    waiting = ["/"]
     while waiting:
         path = waiting.pop()
         data, stat = client.get(path)
         if stat.ephemeralOwner:
+            parent = tree[path.rpartition("/")[0] or "/"][2]
+            parent["numChildren"] -= 1
+            parent["cversion"] += 1
             continue
-        tree[path] = (data, client.get_acls(path)[0])
+        tree[path] = (data, client.get_acls(path)[0], stat._asdict())
         below = [f"{path.rstrip('/')}/{name}" for name in client.get_children(path)]
         waiting += [child for child in below if child not in ("/zookeeper", "/keeper")]
     return tree

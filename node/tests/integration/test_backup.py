@@ -216,20 +216,20 @@ def test_a_part_is_kept_and_comes_back_into_the_running_ensemble(
     client.delete("/app", recursive=True)
     restored, _ = run(*into, RAFTKEEPER_AUTH=":".join(AUTH))
     assert (restored["created"], restored["ephemerals_left_out"]) == (6, 1)
-    assert read_tree(client) == before
+    assert below_app(read_tree(client)) == below_app(before)
     assert client.create("/app/queue/item-", sequence=True) == "/app/queue/item-0000001203"
     client.create("/app/new")
     restored, _ = run(*into, "--replace", RAFTKEEPER_AUTH=":".join(AUTH))
-    assert read_tree(client) == before
+    assert without_stats(read_tree(client)) == without_stats(before)
+    assert client.create("/app/queue/item-", sequence=True) == "/app/queue/item-0000001204"
     _, refused = run("restore", tmp_path / "parts", "--data-dir", tmp_path / "whole", code=1)
     assert "there is no backup" in refused, "a part is not taken for the newest whole one"
     run("restore", made["location"], "--data-dir", tmp_path / "alone" / "data")
     with NodeProcess(tmp_path / "alone") as alone:
         reader = client_of(f"127.0.0.1:{alone.port}")
         reader.add_auth(*AUTH)
-        assert read_tree(reader) == {
-            path: znode for path, znode in before.items() if path.split("/")[1] in ("", "app")
-        }
+        assert below_app(read_tree(reader)) == below_app(before)
+        assert sorted(reader.get_children("/")) == ["app", "zookeeper"]
 
 
 def _hold_a_lock(node: NodeProcess) -> tuple[int, bytes, int]:
@@ -336,3 +336,11 @@ def test_backup_of_nobody_says_why(tmp_path: Path) -> None:
     assert "Connection refused" in said
     assert "Connection refused" in json.loads(result.read_text())["error"]
     assert not backups.exists()
+
+
+def below_app(tree: dict[str, Any]) -> dict[str, Any]:
+    return {path: znode for path, znode in tree.items() if path.split("/")[1] == "app"}
+
+
+def without_stats(tree: dict[str, Any]) -> dict[str, Any]:
+    return {path: znode[:2] for path, znode in tree.items()}

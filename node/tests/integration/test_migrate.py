@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 from kazoo.client import KazooClient
-from kazoo.security import make_digest_acl
+from kazoo.security import OPEN_ACL_UNSAFE, make_digest_acl, make_digest_acl_credential
 from tests.integration.ensemble_process import EnsembleProcess
 from tests.integration.migration_process import (
     MigrationProcess,
@@ -16,11 +16,12 @@ from tests.integration.migration_process import (
     furnish,
     read_tree,
 )
-from tests.integration.node_process import NodeProcess
+from tests.integration.node_process import NodeProcess, wait_until
 from tests.integration.tls_nodes import TlsNode
 
 from raftkeeper.migrate.migration import Migration, Plan
 from raftkeeper.migrate.session import MigrationError, Server
+from raftkeeper.server.superuser_token import read_token
 
 
 @contextmanager
@@ -59,6 +60,8 @@ def test_changes_are_followed_until_the_cut_over(both: tuple[str, str]) -> None:
     source, target = both
     with client_of(source) as old, client_of(target) as new:
         furnish(old)
+        old.create("/app/null", None)
+        old.set_acls("/app/queue", [*OPEN_ACL_UNSAFE, make_digest_acl("a", "b", read=True)])
         with MigrationProcess(source, target) as migration:
             migration.follow()
             old.set("/app/config", b"other")
@@ -68,11 +71,12 @@ def test_changes_are_followed_until_the_cut_over(both: tuple[str, str]) -> None:
             report = migration.cut_over()
         assert read_tree(new) == read_tree(old)
         assert new.create("/app/queue/item-", sequence=True) == "/app/queue/item-0000001204"
+        assert new.last_zxid > old.last_zxid
     assert report["done"]
     assert report["ephemerals"] == {"count": 1, "first": {"/app/member": ""}}
     cut_over = report["cut_over"]
     assert cut_over["source_digest"] == cut_over["target_digest"]
-    assert cut_over["znodes"] == 9, "including /zookeeper"
+    assert cut_over["znodes"] == 10, "including /zookeeper"
 
 
 @pytest.fixture
@@ -116,6 +120,59 @@ def test_it_goes_on_when_either_side_restarts_or_it_is_interrupted(
         with client_of(address(target)) as new:
             assert read_tree(new) == read_tree(old)
             assert "/app/between" in read_tree(new)
+
+
+def test_import_needs_a_superuser_or_the_token_file(tmp_path: Path) -> None:
+    """A dry run reports it too. The file is private to the node's user, and removed at shutdown."""
+    (tmp_path / "a").mkdir()
+    (tmp_path / "b").mkdir()
+    digest = make_digest_acl_credential("super", "secret")
+    token = tmp_path / "b" / "data" / "superuser-token"
+    with (
+        NodeProcess(tmp_path / "a") as source,
+        NodeProcess(tmp_path / "b", auth_super_digest=digest) as target,
+    ):
+        ends = address(source), address(target)
+        assert token.stat().st_mode & 0o777 == 0o600
+        assert read_token(token, target.port) is not None
+        assert read_token(token, source.port) is None
+        assert read_token(token.rename(token.with_name("other")), target.port) is None
+        with MigrationProcess(*ends, "--dry-run") as refused:
+            assert refused.process.wait(60) == 1
+            assert "requires a superuser" in refused.said()
+        with MigrationProcess(*ends, "--cut-over", "--target-auth", "digest:super:secret") as done:
+            assert done.report(0)["done"]
+        assert source.terminate() == 0
+        assert not (tmp_path / "a" / "data" / "superuser-token").exists()
+
+
+@pytest.mark.slow
+def test_migration_resumes_after_the_tool_and_the_leader_are_killed(tmp_path: Path) -> None:
+    """Both are killed once the copy has started. The leader is killed again while changes are followed."""
+    (tmp_path / "target").mkdir()
+    with (
+        running(tmp_path / "source", 1) as source,
+        EnsembleProcess(tmp_path / "target") as ensemble,
+        client_of(source) as old,
+    ):
+        furnish(old)
+        for depth in range(1, 200):  # one import for each level
+            old.create("/deep" * depth, b"x")
+        with MigrationProcess(source, ensemble.hosts()) as migration:
+            with client_of(ensemble.hosts()) as new:
+                wait_until(lambda: new.exists("/deep") or migration.ended())
+            leader = ensemble.nodes[ensemble.leader()]
+            leader.kill()
+            migration.process.kill()
+        leader.start()
+        old.delete("/app/secret", recursive=True)
+        with MigrationProcess(source, ensemble.hosts(), "--resume") as migration:
+            migration.follow()
+            ensemble.nodes[ensemble.leader()].kill()
+            old.set("/deep", b"y")
+            assert migration.cut_over()["done"]
+        with client_of(ensemble.hosts()) as new:
+            assert read_tree(new) == read_tree(old)
 
 
 @pytest.mark.slow

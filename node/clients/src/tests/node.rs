@@ -55,6 +55,7 @@ fn config() -> Config {
         held_bytes_max: 512 << 20,
         digest_algorithm: Some(DigestAlgorithm::Sha1),
         super_digest: String::new(),
+        superuser_token: None,
         required_schemes: Vec::new(),
         skip_acl: false,
         sasl_enabled: false,

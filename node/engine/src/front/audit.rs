@@ -93,10 +93,10 @@ impl Audit {
         self.put(request.session, auth, &fields, true);
     }
 
-    /// What is no change of a znode that watches hear of: a request that failed, or an ACL that was set.
+    /// What is no change of a znode that watches hear of: a request that failed, an ACL that was set, or an import.
     pub fn add_outcome(&mut self, request: &Request<'_>, auth: &[AuthId], effects: &Effects) {
         let is_done = effects.error == ErrorCode::OK && !is_failed_multi(request.op, effects);
-        if is_done && request.op != ops::SET_ACL {
+        if is_done && !matches!(request.op, ops::SET_ACL | ops::IMPORT) {
             return;
         }
         let body = &mut Reader::new(request.body);
@@ -119,6 +119,7 @@ impl Audit {
                 ("setAcl", set.map(|set| set.path))
             }
             ops::MULTI | ops::MULTI_WITHOUT_TTL => ("multiOperation", None),
+            ops::IMPORT => ("import", None),
             _ => return,
         };
         let znode = znode.unwrap_or_default();

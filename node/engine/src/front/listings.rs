@@ -144,7 +144,7 @@ fn short_name(own: &ConnectionMetrics) -> &'static str {
         ops::EXISTS => "EXIS",
         ops::GET_DATA => "GETD",
         ops::SET_DATA => "SETD",
-        ops::GET_ACL => "GETA",
+        ops::GET_ACL | ops::GET_ACL_AND_TYPE => "GETA",
         ops::SET_ACL => "SETA",
         ops::GET_CHILDREN
         | ops::GET_CHILDREN2
@@ -155,6 +155,7 @@ fn short_name(own: &ConnectionMetrics) -> &'static str {
         ops::PING => "PING",
         ops::MULTI => "MULT",
         ops::MULTI_READ => "MLTR",
+        ops::IMPORT | ops::IMPORT_STATUS => "IMPO",
         ops::RECONFIG => "RECO",
         ops::CHECK_WATCHES => "CHKW",
         ops::REMOVE_WATCHES => "REMW",

@@ -150,6 +150,10 @@ impl Scene<'_> {
                 self.out.put_buf(body.buf()?);
                 Ok(())
             }
+            ops::IMPORT_STATUS => {
+                self.put_import_status();
+                Ok(())
+            }
             ops::WHO_AM_I => {
                 put_who_am_i(own_ids(self.viewer.auth, self.config.skip_acl), self.out);
                 Ok(())

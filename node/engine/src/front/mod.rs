@@ -30,6 +30,7 @@ mod flow;
 mod forwarding;
 mod handshake;
 mod housekeeping;
+mod import;
 mod keyed_hash;
 mod lease;
 mod ledger;
@@ -82,6 +83,7 @@ use crate::entry::{BatchBuilder, Rules};
 use crate::machine::{Effects, Machine};
 
 pub use digest_scheme::DigestAlgorithm;
+pub use import::SuperuserToken;
 pub use listings::{ConnectionView, Cursor};
 pub use logins::LoginStep;
 pub use metrics::LATENCY_BOUNDS_US;
@@ -111,6 +113,7 @@ pub struct Config {
     /// The hash of scheme `digest`; `None` switches the scheme off.
     pub digest_algorithm: Option<DigestAlgorithm>,
     pub super_digest: String,
+    pub superuser_token: Option<SuperuserToken>,
     /// Schemes of which a client must have an id before it is answered anything; empty for none.
     pub required_schemes: Vec<String>,
     /// What clients may call this ensemble by scheme `ensemble`; empty where there is no such scheme.

@@ -5,6 +5,7 @@ use super::auth_sets::{authenticate, decode_auth};
 use super::batch::WriteHeader;
 use super::connections::{Answer, LocalRequest, PendingKind, PendingRequest, State};
 use super::handshake::{ConnectRequest, ConnectResponse, is_foreign, passwords_agree};
+use super::import::{TOKEN_SCHEME, with_token};
 use super::local::Header;
 use super::read_only::is_local;
 use super::{Action, Config, Front};
@@ -39,11 +40,14 @@ const fn class_of(op: i32) -> Class {
         | ops::RECONFIG
         | ops::CREATE_CONTAINER
         | ops::CREATE_TTL
+        | ops::IMPORT
         | ops::CHECK_NOT_EXISTS..=ops::TRY_REMOVE
         | ops::CLOSE_SESSION => Class::Write,
         ops::EXISTS
         | ops::GET_DATA
         | ops::GET_ACL
+        | ops::GET_ACL_AND_TYPE
+        | ops::IMPORT_STATUS
         | ops::GET_CHILDREN
         | ops::GET_CHILDREN2
         | ops::PING
@@ -73,6 +77,7 @@ const fn shows_state(op: i32) -> bool {
         ops::EXISTS
             | ops::GET_DATA
             | ops::GET_ACL
+            | ops::GET_ACL_AND_TYPE
             | ops::GET_CHILDREN
             | ops::GET_CHILDREN2
             | ops::MULTI_READ
@@ -295,6 +300,11 @@ impl Front {
             let answer = Answer::error(ErrorCode::SYSTEM_ERROR);
             return self.answer_later(id, xid, op, answer, now_us);
         }
+        if op == ops::IMPORT
+            && let Some(error) = self.check_import(id)
+        {
+            return self.answer_later(id, xid, op, Answer::error(error), now_us);
+        }
         if op == ops::RECONFIG && self.config.reconfig_enabled {
             return self.on_reconfig(id, xid, body, now_us);
         }
@@ -340,7 +350,11 @@ impl Front {
         let mut answer = Answer::error(ErrorCode::OK);
         answer.without_zxid = true;
         let Config { digest_algorithm, super_digest, .. } = &self.config;
-        if let Some(mut ids) = authenticate(own, body, *digest_algorithm, super_digest) {
+        let ids = match decode_auth(body) {
+            Ok((TOKEN_SCHEME, token)) => with_token(&self.config, own, token.unwrap_or_default()),
+            _ => authenticate(own, body, *digest_algorithm, super_digest),
+        };
+        if let Some(mut ids) = ids {
             if self.config.skip_acl {
                 ids.push(super::auth_sets::super_id());
             }

@@ -8,7 +8,7 @@
 
 use crate::error::ErrorCode;
 use crate::jute::{Malformed, Reader, Writer};
-use crate::store::Meta;
+use crate::store::{Meta, NodeId};
 
 use super::tree::Tree;
 use super::{Machine, digest, quota};
@@ -134,6 +134,25 @@ impl Tree {
         let listed = if meta.owner == 0 { 0 } else { LISTED_BYTES };
         let quota = if name == quota::LIMITS { quota::state_bytes(path) } else { 0 };
         self.admit(ZNODE_BYTES + content + listed + quota + self.acls.bytes_if_uses(meta.acl, 0))
+    }
+
+    /// Fails if the current request may not replace the data, type and ACL of a znode.
+    pub(super) fn admit_replacement(
+        &mut self,
+        id: NodeId,
+        data: Option<&[u8]>,
+        meta: &Meta,
+    ) -> Result<(), ErrorCode> {
+        let size = |data: Option<&[u8]>, meta: &Meta| {
+            data.map_or(0, <[u8]>::len) as u64 + if meta.owner == 0 { 0 } else { LISTED_BYTES }
+        };
+        let before = self.store.meta(id);
+        let mut added = size(data, meta).saturating_sub(size(self.store.data(id), &before));
+        if meta.acl != before.acl {
+            let acl_bytes = self.acls.bytes_if_uses(meta.acl, 0);
+            added += acl_bytes.saturating_sub(self.acls.bytes_if_uses(before.acl, 1));
+        }
+        self.admit(added)
     }
 
     /// Fails if the current request may not grow the state by `bytes`.

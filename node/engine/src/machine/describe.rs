@@ -54,6 +54,15 @@ fn put(op: i32, body: &[u8]) -> Result<String, Malformed> {
             }
             line
         }
+        ops::IMPORT => {
+            let (epoch, mut count, mut first) = (reader.u32()?, 0, "");
+            while !reader.is_empty() {
+                let record = super::import::Record::read(&mut reader)?;
+                first = if count == 0 { record.path } else { first };
+                count += 1;
+            }
+            format!("import in epoch {epoch:#x}, {count} records {first}").trim_end().into()
+        }
         ops::COLLECT => format!("collect {}", reader.string()?),
         ops::ERROR => format!("refused with {}", ErrorCode(reader.i32()?).0),
         ops::BOOTSTRAP => {

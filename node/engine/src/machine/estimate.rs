@@ -36,6 +36,7 @@ impl Machine {
             | ops::AUTH
             | ops::SASL
             | ops::WHO_AM_I
+            | ops::IMPORT_STATUS
             | ops::EXISTS
             | ops::ADD_WATCH
             | ops::CHECK_WATCHES
@@ -85,7 +86,7 @@ impl Machine {
     fn estimate_read(&self, op: i32, body: &mut Reader<'_>) -> Result<usize, Malformed> {
         let store = &self.tree.store;
         let path = body.string()?;
-        if op == ops::GET_ACL {
+        if matches!(op, ops::GET_ACL | ops::GET_ACL_AND_TYPE) {
             let acl_bytes = |id| self.tree.acls.encoded(store.meta(id).acl).len();
             return Ok(self.tree.find(path).map_or(0, acl_bytes));
         }

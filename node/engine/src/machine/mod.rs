@@ -10,6 +10,7 @@
 //! | `tree` | the store and all that must change with it; undo |
 //! | `create` `delete` `set` `multi` | the writes, each with its order of checks |
 //! | `conditions` `delete_subtree` `lists` | what ClickHouse asks for beyond ZooKeeper's operations |
+//! | `import` | znodes of another ensemble, with their metadata |
 //! | `sessions` `ttl` | what ends by itself |
 //! | `applied_batches` | the last batch of each member that was applied |
 //! | `capacity` | the limit on the size of the state |
@@ -36,6 +37,7 @@ mod describe;
 mod digest;
 mod effects;
 mod estimate;
+mod import;
 mod ip;
 mod list_cache;
 mod lists;
@@ -87,6 +89,8 @@ pub use snapshot::Damaged;
 pub use stat::{Kind, put as put_stat};
 pub use state_import::{StateImport, ZnodeHash, no_hash};
 pub use successor::NoSuccessor;
+#[cfg(test)]
+pub use tests::import::record as import_record;
 pub use ttl::asks_for_ttl;
 pub use work::{
     EVENT_SENT as STEPS_PER_EVENT_SENT, PATH as STEPS_PER_PATH, Turn, WRITE_BYTES_MAX,
@@ -150,6 +154,10 @@ pub struct Machine {
     multi: multi::Multi,
     /// The same of a subtree that is being deleted.
     subtree: Option<delete_subtree::Progress>,
+    /// The same of an import.
+    import: Option<import::Import>,
+    /// Sessions that have imported. Not replicated: it only decides whether a leader proposes to collect znodes.
+    importers: BTreeSet<i64>,
     /// The data that this node serves for /zookeeper/config. If they are empty, it serves those in the tree.
     config: Vec<u8>,
     round: ttl::Round,
@@ -176,6 +184,8 @@ impl Machine {
             zxid_before: 0,
             multi: multi::Multi::default(),
             subtree: None,
+            import: None,
+            importers: BTreeSet::new(),
             config: Vec::new(),
             round: ttl::Round::default(),
             publisher: publish::Publisher::default(),
@@ -303,7 +313,7 @@ impl Machine {
         turn: Turn,
     ) -> Result<bool, ErrorCode> {
         let owner = (request.origin, request.conn);
-        let context = Context {
+        let mut context = Context {
             zxid: self.zxid,
             time_ms: self.time_ms,
             session: self.sessions.check(request.session, owner),
@@ -336,6 +346,24 @@ impl Machine {
                     }
                 };
             }
+            ops::IMPORT if self.rules.level_3 => {
+                let mut import = match self.import.take() {
+                    Some(import) => import,
+                    None => import::Import::begin(request.body, &context, self.zxid_before)?,
+                };
+                if !import.decode(tree, request.body, turn)? {
+                    self.import = Some(import);
+                    return Ok(false);
+                }
+                self.zxid = self.zxid.max(import.zxid_floor);
+                (context.zxid, effects.zxid) = (self.zxid, self.zxid);
+                let is_finished = import.resume(tree, request.body, &context, effects, turn);
+                self.import = Some(import).filter(|_| !is_finished);
+                if self.importers.insert(request.session) {
+                    self.forget_ended_importers();
+                }
+                return Ok(is_finished);
+            }
             // The front puts this in the place of a request that its configuration refuses.
             ops::ERROR => return Err(ErrorCode(body.i32()?)),
             ops::CREATE_SESSION => {
@@ -353,6 +381,10 @@ impl Machine {
             _ => return Err(ErrorCode::UNIMPLEMENTED),
         }
         Ok(true)
+    }
+
+    fn forget_ended_importers(&mut self) {
+        self.importers.retain(|session| self.sessions.live.contains_key(session));
     }
 
     pub const fn last_zxid(&self) -> i64 {
@@ -407,12 +439,18 @@ impl Machine {
     /// (path, czxid) of a container or TTL znode that may be deleted at `now_ms`, one after the other, in
     /// rounds through all of them. A container that never had a child may be after `unused_ms`; 0 is never.
     /// `looks` bounds how many it looks at; with some left, `None` is the end of the round.
+    ///
+    /// Nothing is collected while an importing session lives, because a container arrives before its children.
     pub fn next_collectable(
         &mut self,
         now_ms: i64,
         unused_ms: i64,
         looks: &mut usize,
     ) -> Option<(String, i64)> {
+        self.forget_ended_importers();
+        if !self.importers.is_empty() {
+            return None;
+        }
         ttl::search(&self.tree, &mut self.round, now_ms, unused_ms, looks)
     }
 

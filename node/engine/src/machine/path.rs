@@ -50,6 +50,14 @@ pub fn is_special(path: &str) -> bool {
     matches!(path, "/" | PROC | QUOTA | CONFIG)
 }
 
+/// Returns whether the path is in a subtree whose content the server maintains.
+pub fn is_managed(path: &str) -> bool {
+    let is_within = |top| {
+        path.strip_prefix(top).is_some_and(|rest: &str| rest.is_empty() || rest.starts_with('/'))
+    };
+    is_within(QUOTA) || is_within(CONFIG)
+}
+
 /// Whether the tree may be asked for this path at all; any other path names no znode.
 pub fn can_exist(path: &str) -> bool {
     path.starts_with('/') && !path.ends_with('/') && !path.contains("//")

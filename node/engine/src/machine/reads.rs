@@ -17,7 +17,9 @@ use super::{Machine, acl, path, stat};
 pub enum Query {
     Exists,
     Data,
-    Acl,
+    Acl {
+        with_type: bool,
+    },
     Children(Listing),
     DescendantCount,
     Descendants {
@@ -48,7 +50,8 @@ impl<'a> ReadRequest<'a> {
             | ops::LIST_WITH_STATS_AND_DATA => {
                 (body.bool()?, Query::Children(Listing::read(op, body)?))
             }
-            ops::GET_ACL => (false, Query::Acl),
+            ops::GET_ACL => (false, Query::Acl { with_type: false }),
+            ops::GET_ACL_AND_TYPE => (false, Query::Acl { with_type: true }),
             ops::GET_ALL_CHILDREN_NUMBER => (false, Query::DescendantCount),
             ops::LIST_RECURSIVE => (false, Query::Descendants { paths_max: body.u32()? }),
             ops::GET_EPHEMERALS => (false, Query::Ephemerals),
@@ -81,7 +84,7 @@ pub struct Read {
 enum Cursor {
     Stat,
     Data,
-    Acl,
+    Acl { with_type: bool },
     Count { last: Step, count: u64 },
     Children(Children),
     Descendants(Box<Descendants>),
@@ -152,11 +155,17 @@ impl Cursor {
                 out.put_buf(znode.data);
                 put_stat(&znode, out);
             }
-            Self::Acl => {
+            Self::Acl { with_type } => {
                 let (znode, viewer) = (context.znode(context.id)?, context.viewer);
                 let is_admin = context.machine.allows(viewer, znode.meta.acl, acl::ADMIN);
                 context.machine.tree.acls.put(viewer.version, znode.meta.acl, is_admin, out);
-                put_stat(&znode, out);
+                if *with_type {
+                    let Znode { meta, data, num_children, .. } = znode;
+                    let data_bytes = data.map_or(0, <[u8]>::len);
+                    stat::put_with_owner(&meta, meta.owner, data_bytes, num_children, out);
+                } else {
+                    put_stat(&znode, out);
+                }
             }
             Self::Count { last, count } => {
                 if let Some(step) = context.store.next_step(context.id, *last) {
@@ -197,13 +206,13 @@ impl Machine {
         let id = match query {
             Query::Exists if path.as_bytes().contains(&0) => return Err(ErrorCode::BAD_ARGUMENTS),
             Query::Ephemerals => ROOT,
-            Query::Acl => self.readable(path, acl::READ | acl::ADMIN, viewer)?,
+            Query::Acl { .. } => self.readable(path, acl::READ | acl::ADMIN, viewer)?,
             _ => self.readable(path, acl::READ, viewer)?,
         };
         let cursor = match query {
             Query::Exists => Cursor::Stat,
             Query::Data => Cursor::Data,
-            Query::Acl => Cursor::Acl,
+            Query::Acl { with_type } => Cursor::Acl { with_type },
             Query::DescendantCount if id == ROOT && viewer.version.is_none() => {
                 Cursor::Count { last: Step::Leave(id.0), count: self.node_count() - 1 }
             }

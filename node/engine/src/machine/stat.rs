@@ -38,6 +38,16 @@ impl Kind {
         }
     }
 
+    /// Returns the flags of a create request that makes such a znode.
+    pub const fn create_mode(self) -> i64 {
+        match self {
+            Self::Persistent => 0,
+            Self::Ephemeral(_) => 1,
+            Self::Container => 4,
+            Self::Ttl(_) => 5,
+        }
+    }
+
     /// The owner as it is stored.
     pub const fn owner(self) -> i64 {
         match self {
@@ -59,12 +69,23 @@ pub fn put_stat(store: &Store, id: NodeId, out: &mut Vec<u8>) {
 /// Appends the `Stat` of a znode with this meta, data length and number of children. The cversion
 /// shown counts creates and deletes: every child created and gone again was one of each.
 pub fn put(meta: &Meta, data_bytes: usize, num_children: u32, out: &mut Vec<u8>) {
-    let children = num_children as i32;
-    let cversion = meta.creates.wrapping_mul(2).wrapping_sub(children);
     let owner = match Kind::of(meta.owner) {
         Kind::Ephemeral(session) => session,
         _ => 0,
     };
+    put_with_owner(meta, owner, data_bytes, num_children, out);
+}
+
+/// Like `put`, with the given value as the owner.
+pub fn put_with_owner(
+    meta: &Meta,
+    owner: i64,
+    data_bytes: usize,
+    num_children: u32,
+    out: &mut Vec<u8>,
+) {
+    let children = num_children as i32;
+    let cversion = meta.creates.wrapping_mul(2).wrapping_sub(children);
     out.put_i64(meta.czxid);
     out.put_i64(meta.mzxid);
     out.put_i64(meta.ctime);

@@ -233,6 +233,37 @@ impl Tree {
         Ok(())
     }
 
+    /// Replaces the data and all metadata, including the type and the ACL. It cannot be rolled back.
+    pub fn replace(
+        &mut self,
+        id: NodeId,
+        path: &str,
+        data: Option<&[u8]>,
+        meta: &Meta,
+    ) -> Result<(), ErrorCode> {
+        self.admit_replacement(id, data, meta)?;
+        let bytes = |data: Option<&[u8]>| data.map_or(0, <[u8]>::len) as i64;
+        let (before, added) = (self.store.meta(id), bytes(data) - bytes(self.store.data(id)));
+        self.write(id, path, data, meta)?;
+        // The extra use keeps an unchanged ACL from counting as released.
+        self.acls.add_use(meta.acl);
+        self.forget(id, &before);
+        self.know(id, meta, "");
+        self.acls.drop_use(meta.acl);
+        if !self.quotas.is_empty() {
+            quota::add(self, path, 0, added);
+        }
+        Ok(())
+    }
+
+    /// Sets the sequence counter and the pzxid of the parent of `child_path` to those in `meta`.
+    pub fn set_child_changes(&mut self, parent: NodeId, child_path: &str, meta: &Meta) {
+        let before = self.store.meta(parent);
+        let after = Meta { creates: meta.creates, pzxid: meta.pzxid, ..before };
+        self.store.set_meta(parent, &after);
+        self.digest_child_changes(child_path, &before, &after);
+    }
+
     /// Like `set_data`, but no quota counts it. For the statistics of quotas themselves.
     pub(super) fn write(
         &mut self,

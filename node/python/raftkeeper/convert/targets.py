@@ -20,6 +20,7 @@ from raftkeeper.storage.layout import (
     LOG,
     SNAPSHOTS,
     SUCCESSOR,
+    SUPERUSER_TOKEN,
     SWAP,
     UNFINISHED,
     is_unfinished,
@@ -33,7 +34,7 @@ JUTE_MAXBUFFER_DEFAULT = 0xFFFFF
 JUTE_HEADROOM_BYTES = 1024
 """For the headers of a request or response that carries the znode."""
 
-REMAINS = (LOCK, LOG, SNAPSHOTS, SUCCESSOR, SWAP, SWAP + UNFINISHED)
+REMAINS = (LOCK, SUPERUSER_TOKEN, LOG, SNAPSHOTS, SUCCESSOR, SWAP, SWAP + UNFINISHED)
 """What a conversion or a restore leaves that was cut short. The next one begins anew."""
 
 LOST_FOUND = "lost+found"

@@ -51,12 +51,9 @@ class Findings:
     deleted: int = 0
     data_bytes: int = 0
     """Of all that was written."""
-    numbers_skipped: int = 0
-    """By how much counters of sequential names were moved."""
     ephemerals: Named = field(default_factory=Named)
     unreadable: Named = field(default_factory=Named)
     unwritten: Named = field(default_factory=Named)
-    uncounted: Named = field(default_factory=Named)
     reserved: Named = field(default_factory=Named)
     reconciliation: Reconciliation | None = None
     """From the last complete read-only pass over the source; None before that."""
@@ -95,7 +92,7 @@ class Outcome:
     def is_done(self) -> bool:
         """Whether everything is there that can be, and nothing is in the way."""
         verdict, findings = self.verdict, self.findings
-        hindered = findings.unreadable, findings.unwritten, findings.uncounted, findings.reserved
+        hindered = findings.unreadable, findings.unwritten, findings.reserved
         return (
             verdict is not None
             and verdict.source_digest == verdict.target_digest
@@ -177,7 +174,6 @@ COUNTED: Final = {
     "changed": "changed afterwards",
     "deleted": "deleted",
     "data_bytes": "bytes written",
-    "numbers_skipped": "numbers passed over, so that sequential names do not come again",
 }
 COUNTED_DRY: Final = {"created": "znodes to copy", "data_bytes": "bytes of data in them"}
 NAMED: Final = {
@@ -185,7 +181,6 @@ NAMED: Final = {
     "unreadable": "could not be read, so these and what is below them are missing",
     "unwritten": "could not be written",
     "reserved": "hold user data at paths that RaftKeeper reserves: move them in the source",
-    "uncounted": "have a counter that could not be moved: sequential names may come again",
 }
 
 

@@ -5,21 +5,19 @@ So the digests of both trees are known at any moment, and a cut-over need not re
 
 from array import array
 from collections.abc import Iterator, Sequence
-from hashlib import blake2b
+from itertools import compress
+from operator import not_
 from typing import Final
+
+from raftkeeper.migrate.records import STAMP_SHIFT
 
 CHANGED_MAX: Final = 200_000
 """Changes are kept apart, at some hundred bytes each, until there are so many that looking at all znodes pays."""
 BUCKETS: Final = 1 << 16
 """Sums by which two trees are compared when only one of them fits into memory."""
+SMALL_BYTES: Final = 2048
+"""Znodes up to this size can be read in bulk without asking for their lengths first."""
 _MODULUS: Final = 1 << 64
-
-
-def digest_of(path: str, data: bytes, acl: bytes) -> int:
-    """Of one znode. That of a tree is the sum, so the order does not matter."""
-    name = path.encode()
-    head = len(name).to_bytes(4, "big") + name + len(acl).to_bytes(4, "big") + acl
-    return int.from_bytes(blake2b(head + data, digest_size=8).digest(), "big")
 
 
 class Ledger:
@@ -29,11 +27,18 @@ class Ledger:
         self._places = array("q")
         self._digests = array("Q")
         self._changed: dict[int, int] = {}
+        self._large: set[int] = set()
         self.differing: dict[str, tuple[int, int]] = {}
         """Those that were not the same when they were read back: (source, target), 0 for none."""
 
-    def note(self, path: str, source: int, target: int, *, is_first: bool = False) -> None:
+    def note(
+        self, path: str, source: int, target: int, *, size: int = 0, is_first: bool = False
+    ) -> None:
         """What both sides have now; 0 for none. `is_first`: this path was not noted before."""
+        if size > SMALL_BYTES:
+            self._large.add(hash(path))
+        elif self._large:
+            self._large.discard(hash(path))
         if self.differing:
             self.differing.pop(path, None)
         if source != target:
@@ -47,6 +52,10 @@ class Ledger:
         self._changed[hash(path)] = source
         if len(self._changed) > CHANGED_MAX:
             self._fold()
+
+    def is_large(self, path: str) -> bool:
+        """Return whether the znode exceeded SMALL_BYTES when it was last copied."""
+        return hash(path) in self._large
 
     def digests(self) -> tuple[int, int]:
         """Of the source's tree and the target's."""
@@ -63,11 +72,11 @@ class Ledger:
         return len(self._places)
 
     def buckets(self) -> "array[int]":
-        """The sums of groups of znodes: see `add_to_bucket`."""
+        """The sums of the stamps of groups of znodes: see `add_to_bucket`."""
         self._fold()
         sums = array("Q", bytes(8 * BUCKETS))
         for place, digest in zip(self._places, self._digests, strict=True):
-            sums[place % BUCKETS] = (sums[place % BUCKETS] + digest) % _MODULUS
+            sums[place % BUCKETS] += digest >> STAMP_SHIFT
         return sums
 
     def find(self, paths: Sequence[str]) -> dict[str, int]:
@@ -76,9 +85,13 @@ class Ledger:
         found = {wanted[place]: digest for place, digest in self._entries() if place in wanted}
         return {path: found.get(path, 0) for path in paths}
 
-    def entries_in(self, buckets: set[int]) -> dict[int, int]:
-        """Digests by the hash of the path."""
-        return {place: digest for place, digest in self._entries() if place % BUCKETS in buckets}
+    def stamps_in(self, buckets: set[int]) -> dict[int, int]:
+        """Return the stamps in these buckets, by the hash of the path."""
+        return {
+            place: digest >> STAMP_SHIFT
+            for place, digest in self._entries()
+            if place % BUCKETS in buckets
+        }
 
     def _entries(self) -> Iterator[tuple[int, int]]:
         self._fold()
@@ -88,9 +101,10 @@ class Ledger:
         changed = self._changed
         if not changed:
             return
-        kept = [place not in changed for place in self._places]
-        self._digests = array("Q", (d for d, keep in zip(self._digests, kept, strict=True) if keep))
-        self._places = array("q", (p for p, keep in zip(self._places, kept, strict=True) if keep))
+        # Writers wait for this at the cut-over, so no Python code runs for each znode.
+        kept = bytes(map(not_, map(changed.__contains__, self._places)))
+        self._digests = array("Q", compress(self._digests, kept))
+        self._places = array("q", compress(self._places, kept))
         for place, digest in changed.items():
             if digest:
                 self._places.append(place)
@@ -98,7 +112,6 @@ class Ledger:
         changed.clear()
 
 
-def add_to_bucket(sums: "array[int]", path: str, digest: int) -> None:
-    """Into the sum of its group."""
-    bucket = hash(path) % BUCKETS
-    sums[bucket] = (sums[bucket] + digest) % _MODULUS
+def add_to_bucket(sums: "array[int]", path: str, stamp: int) -> None:
+    """Add a stamp to the sum of its group."""
+    sums[hash(path) % BUCKETS] += stamp

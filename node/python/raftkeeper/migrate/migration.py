@@ -9,20 +9,20 @@ import asyncio
 import os
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final
 
 from raftkeeper.migrate import wire
 from raftkeeper.migrate.findings import Findings, Outcome, Verdict
+from raftkeeper.migrate.importer import Importer, connected_as_superuser
 from raftkeeper.migrate.ledger import Ledger
-from raftkeeper.migrate.preparation import check_free, check_path, prepare
-from raftkeeper.migrate.reading import Head, read_heads
+from raftkeeper.migrate.preparation import check_path, check_sides, copy_ancestors
+from raftkeeper.migrate.reading import Dialect, TreeReader, detect_dialect
 from raftkeeper.migrate.session import (
     CannotReach,
     CannotWrite,
     ConnectionLost,
     MigrationError,
-    Readers,
     Server,
     Session,
     connected,
@@ -32,6 +32,7 @@ from raftkeeper.migrate.source_check import check_source
 from raftkeeper.migrate.tree_copy import TreeCopy
 from raftkeeper.migrate.walk import CHUNK_ZNODES
 from raftkeeper.migrate.whole_source import count_all, find_late, reconcile
+from raftkeeper.migrate.wire import Head
 from raftkeeper.server.system_paths import is_reserved
 
 REACH_S: Final = 60.0
@@ -42,8 +43,6 @@ LOSSES_MAX: Final = 20
 """Connections lost without anything copied in between."""
 WRITERS_END_S: Final = 30.0
 """Changes that come later than this after the word that the writers had stopped are no rest."""
-SETTLE_S: Final = 1.0
-"""Between two looks at the counters of sequential names while changes go on."""
 PATHS_MAX: Final = 1_000_000
 """Changes that wait, at some hundred bytes each. Where there are more, all znodes are looked at again."""
 LOOK_S: Final = 5.0
@@ -125,6 +124,7 @@ class Migration:
         self._since = 0
         """Everything up to this zxid of the source is copied."""
         self._can_watch = True
+        self._dialect: Dialect | None = None
         self._watches_lost = 0
         """Connections that ended when a watch was asked for, one after the other."""
         self._phase = "copying"
@@ -182,17 +182,23 @@ class Migration:
             try:
                 if self._must_check_source:
                     await self._check_source()
+                self._dialect = self._dialect or await detect_dialect(self._plan.source, reach_s)
+                if not self._can_watch:
+                    self._dialect = replace(self._dialect, has_multi_read=False)
                 async with (
                     connected(self._plan.source, reach_s, self.changes.hear) as source,
-                    read_by_many(source, self._plan.source) as readers,
-                    connected(self._plan.target, reach_s) as target,
+                    read_by_many(source, self._plan.source) as sessions,
+                    connected_as_superuser(self._plan.target, reach_s) as target,
                 ):
+                    readers = TreeReader(sessions, self._dialect)
                     if self._plan.is_dry:
                         await self._try(readers, target)
                         return
                     if self.outcome.verdict is None:
-                        await self._copy(source, readers, target)
-                    await self._confirm(readers, target)
+                        importer = await self._copy(source, readers, target)
+                    else:
+                        importer = await Importer.begin(target, self._since)
+                    await self._confirm(readers, importer)
                 return
             except ConnectionLost:
                 losses = losses + 1 if self.outcome.findings.seen == seen else 0
@@ -205,9 +211,11 @@ class Migration:
                 self._tell(notice)
         self._must_check_source = False
 
-    async def _try(self, readers: Readers, target: Session) -> None:
+    async def _try(self, readers: TreeReader, target: Session) -> None:
         """Ends as the migration would, if it would end before anything is copied."""
-        await check_free(readers, target, self._plan.top, self._option)
+        await check_sides(readers, target, self._plan.top, self._option)
+        # Only the watch of a real run shows whether the source is recent enough for multiRead.
+        readers = TreeReader(readers.session, replace(readers.dialect, has_multi_read=False))
         self.outcome.findings = Findings()
         await count_all(readers, self._plan.top, self.outcome.findings)
 
@@ -217,17 +225,20 @@ class Migration:
         may_replace = self._plan.is_resumed or self.outcome.findings.seen > 0
         return "" if may_replace else "--resume"
 
-    async def _copy(self, source: Session, readers: Readers, target: Session) -> None:
+    async def _copy(self, source: Session, readers: TreeReader, target: Session) -> Importer:
+        top = self._plan.top
         if self._can_watch:
             await self._watch(source)
         if not self._since:  # the first time, or again after a connection was lost too early
-            await prepare(source, target, self._plan.top, self._option)
+            await check_sides(readers, target, top, self._option)
             self._ledger = Ledger()
         elif not self._can_watch:
             # RaftKeeper 2.x (C++) counts our reads as transactions, on that member alone and until it restarts. So
             # new writes may have lower zxids than we have seen, and everything is compared again.
             self._since = 1
-        copy = TreeCopy(readers, target, self._ledger, self.outcome.findings)
+        importer = await Importer.begin(target, source.zxid)
+        await copy_ancestors(readers, importer, top)
+        copy = TreeCopy(readers, importer, top, ledger=self._ledger, findings=self.outcome.findings)
         await self._look_through(copy, source)
         self._phase = "following"
         if self._can_watch:  # what has come meanwhile, or the writers would have to wait for it
@@ -241,16 +252,24 @@ class Migration:
                 "everything is copied, and changes are followed; when the writers have stopped, press Enter, or:"
                 f" kill -USR1 {os.getpid()}"
             )
+        now = asyncio.get_running_loop().time
+        advanced = now()
         while not self.changes.writers_stopped:
             self.changes.woken.clear()
             if source.is_lost or target.is_lost:
                 raise ConnectionLost
             await self._catch_up(copy, source)
+            if (
+                now() > advanced + LOOK_S
+            ):  # a leader that was restored from a snapshot learns of this import
+                await importer.advance(source.zxid)
+                advanced = now()
             with suppress(TimeoutError):
                 await asyncio.wait_for(self.changes.woken.wait(), LOOK_S)
             if not self._can_watch:
                 await self._rescan(copy, source)
-        self.outcome.verdict = await self._cut_over(copy, source)
+        self.outcome.verdict = await self._cut_over(copy, source, importer)
+        return importer
 
     async def _watch(self, source: Session) -> None:
         """ZooKeeper before 3.6 refuses, and ends the connection. One that is lost only once had another reason.
@@ -287,30 +306,24 @@ class Migration:
         now = asyncio.get_running_loop().time
         began, is_final = now(), self.changes.writers_stopped
         await source.ask([wire.path_request(wire.SYNC, self._plan.top)])
-        await read_heads(source, [self._plan.top])
+        await TreeReader(source).heads([self._plan.top])
         reached = source.zxid
-        await copy.copy_below(self._plan.top, self._since, is_abandoned)
+        await copy.copy_all(self._since, is_abandoned)
         if not is_abandoned():
             self._since = max(reached, 1)
             self._scan_s, self._is_scan_final = now() - began, is_final
 
     async def _catch_up(self, copy: TreeCopy, source: Session, enough: int = 0) -> None:
         """Copies what the watch has told of, until so little is left."""
-        now = asyncio.get_running_loop().time
-        settled = now()
         if self.changes.is_overfull:
             self.changes.is_overfull = False
             await self._look_through(copy, source)
         while len(self.changes.paths) > enough:
             await copy.follow(self.changes.take())
-            if now() - settled > SETTLE_S:
-                await copy.settle_counters()
-                settled = now()
-        await copy.settle_counters()
         if self._can_watch and not self.changes.paths:
             self._since = max(self._since, source.zxid)
 
-    async def _cut_over(self, copy: TreeCopy, source: Session) -> Verdict:
+    async def _cut_over(self, copy: TreeCopy, source: Session, importer: Importer) -> Verdict:
         """The rest, until nothing more comes."""
         now = asyncio.get_running_loop().time
         began = self.changes.stopped_at_s
@@ -329,6 +342,7 @@ class Migration:
             await self._catch_up(copy, source)
             await source.ask([wire.path_request(wire.SYNC, self._plan.top)])
         await copy.try_again()
+        await importer.advance(source.zxid)
         self._since = source.zxid
         ours, theirs = self._ledger.digests()
         verdict = Verdict(len(self._ledger), ours, theirs, round((now() - began) * 1000))
@@ -338,7 +352,7 @@ class Migration:
             )
         return verdict
 
-    async def _confirm(self, readers: Readers, target: Session) -> None:
+    async def _confirm(self, readers: TreeReader, importer: Importer) -> None:
         """Looks for what no watch tells, a change of an ACL alone, and for writers that had not stopped."""
         verdict, findings = self.outcome.verdict, self.outcome.findings
         assert verdict is not None
@@ -351,13 +365,17 @@ class Migration:
         self._phase = "reading the source again"
         found, verdict.gone = await find_late(readers, self._plan.top, self._ledger, findings)
         late = sorted({*found, *self.changes.paths})
-        copy = TreeCopy(readers, target, self._ledger, findings, deletes=False)
+        copy = TreeCopy(readers, importer, self._plan.top, ledger=self._ledger, findings=findings)
         for path in await copy.follow_late(late):
             verdict.late.add(path, "its new clients had changed it too, so it was left alone")
         for start in range(0, len(late), CHUNK_ZNODES):
             chunk = late[start : start + CHUNK_ZNODES]
-            for path, head in zip(chunk, await read_heads(readers, chunk), strict=True):
-                if isinstance(head, Head) and not head.stat.owner and head.stat.mzxid > self._since:
+            for path, head in zip(chunk, await readers.heads(chunk), strict=True):
+                if (
+                    isinstance(head, Head)
+                    and not head.stat.is_ephemeral
+                    and head.stat.mzxid > self._since
+                ):
                     verdict.late.add(path, "written in the source")
         verdict.amended = sum(
             path not in verdict.late and path not in findings.unwritten for path in found

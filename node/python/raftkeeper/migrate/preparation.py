@@ -2,11 +2,13 @@
 
 from raftkeeper.migrate import wire
 from raftkeeper.migrate.findings import Findings, Named
+from raftkeeper.migrate.importer import Importer
 from raftkeeper.migrate.ledger import Ledger
-from raftkeeper.migrate.reading import Head, read_heads, read_names
-from raftkeeper.migrate.session import AnswerSource, MigrationError
+from raftkeeper.migrate.reading import Dialect, TreeReader
+from raftkeeper.migrate.session import AnswerSource, MigrationError, SingleSession
 from raftkeeper.migrate.tree_copy import TreeCopy
 from raftkeeper.migrate.walk import parent_of
+from raftkeeper.migrate.wire import Head
 from raftkeeper.server.system_paths import RESERVED, ZOOKEEPER, is_reserved
 
 
@@ -28,7 +30,7 @@ async def check_free(source: AnswerSource, target: AnswerSource, top: str, optio
     request = wire.read_request(wire.GET_DATA, top)
     (wanted,), (held,) = await source.ask([request]), await target.ask([request])
     differs = wire.parse_data(held.body) not in (b"", wire.parse_data(wanted.body))
-    listed = await read_names(target, [top, ZOOKEEPER] if top == "/" else [top], Named())
+    listed = await TreeReader(target).names([top, ZOOKEEPER] if top == "/" else [top], Named())
     children = (
         f"{parent.rstrip('/')}/{name}" for parent, names in listed.items() for name in names
     )
@@ -48,26 +50,35 @@ async def check_free(source: AnswerSource, target: AnswerSource, top: str, optio
         )
 
 
-async def prepare(source: AnswerSource, target: AnswerSource, top: str, option: str) -> None:
-    """Looks at both sides of `top`, and gives the target the parents that are missing. `option` as for `check_free`."""
-    (head,) = await read_heads(source, [top])
+async def check_sides(source: TreeReader, target: AnswerSource, top: str, option: str) -> None:
+    """Raise MigrationError unless `top` is readable in the source and passes `check_free`."""
+    (head,) = await source.heads([top])
     if not isinstance(head, Head):
         raise MigrationError(f"{top} cannot be read in the source: {wire.explain(head)}")
-    await check_free(source, target, top, option)
-    parents = [top]
-    while parents[0] != "/":
-        parents.insert(0, parent_of(parents[0]))
-    heads = zip(parents[:-1], await read_heads(target, parents[:-1]), strict=True)
+    await check_free(source.session, target, top, option)
+
+
+async def copy_ancestors(source: TreeReader, target: Importer, top: str) -> None:
+    """Copy the ancestors of `top` that the target lacks."""
+    ancestors, path = [], top
+    while path != "/":
+        path = parent_of(path)
+        ancestors.append(path)
+    heads = zip(ancestors, await TreeReader(target.session).heads(ancestors), strict=True)
     missing = [path for path, found in heads if not isinstance(found, Head)]
-    await TreeCopy(source, target, Ledger(), Findings()).follow(missing)
+    await TreeCopy(source, target, top, ledger=Ledger(), findings=Findings()).copy(missing)
 
 
-async def copy_once(source: AnswerSource, target: AnswerSource, top: str, option: str) -> Findings:
-    """For a source that does not change."""
+async def copy_once(
+    backup: SingleSession, target: SingleSession, top: str, option: str
+) -> Findings:
+    """Copy a subtree of a backup into an ensemble that may have running clients."""
     check_path(top)
-    await prepare(source, target, top, option)
-    findings = Findings()
-    copy = TreeCopy(source, target, Ledger(), findings)
-    await copy.copy_below(top, 0)
+    source, findings = TreeReader(backup, Dialect(reveals_types=True)), Findings()
+    await check_sides(source, target, top, option)
+    importer = await Importer.begin(target, backup.zxid)
+    await copy_ancestors(source, importer, top)
+    copy = TreeCopy(source, importer, top, ledger=Ledger(), findings=findings, keeps_counters=True)
+    await copy.copy_all(0)
     await copy.try_again()
     return findings

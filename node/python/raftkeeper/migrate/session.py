@@ -5,9 +5,11 @@ A session that is lost is not taken up again: who uses it opens another and comp
 """
 
 import asyncio
+import ipaddress
 import ssl
+import struct
 from collections import deque
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from typing import Final, NamedTuple, Protocol
@@ -31,6 +33,9 @@ SHARE_MIN: Final = 8
 REPLY_BYTES_MAX: Final = 1 << 30
 """A length beyond it is no answer of a ZooKeeper, but another protocol."""
 
+_LENGTH_AND_XID = struct.Struct(">II")
+_REPLY_HEADER = struct.Struct(">iqi")
+
 
 class MigrationError(Exception):
     """It cannot go on. The text is a sentence for a person."""
@@ -42,6 +47,10 @@ class CannotReach(MigrationError):
 
 class CannotWrite(MigrationError):
     """The target refuses all writes at present."""
+
+
+class Unsuitable(MigrationError):
+    """A server cannot be used, and retrying will not change that. Another member may be usable."""
 
 
 class ConnectionLost(Exception):
@@ -60,6 +69,14 @@ class AnswerSource(Protocol):
 
     def ask(self, requests: Sequence[bytes]) -> "asyncio.Future[list[Reply]]":
         """Answers come together, in the order of the requests."""
+
+
+class SingleSession(AnswerSource, Protocol):
+    """An AnswerSource that executes requests in order, on one server."""
+
+    @property
+    def zxid(self) -> int:
+        """The zxid of the latest response."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,6 +117,8 @@ class Session(asyncio.Protocol):
         """The server skipped a request without a response."""
         self.endpoint = ("", 0)
         """Host and port of the server."""
+        self.is_local = False
+        """The server is on this host."""
         self.zxid = 0
         """Of the newest answer."""
 
@@ -108,6 +127,9 @@ class Session(asyncio.Protocol):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         assert isinstance(transport, asyncio.Transport)
         self._transport = transport
+        own, peer = (transport.get_extra_info(name) for name in ("sockname", "peername"))
+        if own and peer:
+            self.is_local = own[0] == peer[0] or ipaddress.ip_address(peer[0]).is_loopback
 
     def connection_lost(self, exc: Exception | None) -> None:
         self.is_lost = True
@@ -163,7 +185,7 @@ class Session(asyncio.Protocol):
             xid = self._xid
             for request in requests:
                 xid = (xid + 1) & 0x7FFFFFFF
-                frames += [(len(request) + 4).to_bytes(4, "big"), xid.to_bytes(4, "big"), request]
+                frames += (_LENGTH_AND_XID.pack(len(request) + 4, xid), request)
             self._xid = xid
             self._asked.append((len(requests), [], future))
             self._transport.write(b"".join(frames))
@@ -194,7 +216,7 @@ class Session(asyncio.Protocol):
             if not self._first.done():
                 self._first.set_result([Reply(wire.OK, frame)])
             return
-        xid = int.from_bytes(frame[:4], "big", signed=True)
+        xid, zxid, error = _REPLY_HEADER.unpack_from(frame)
         if xid == wire.XID_EVENT:
             self._on_event(*wire.parse_event(frame[16:]))
         elif xid != wire.XID_PING and self._asked:
@@ -205,9 +227,9 @@ class Session(asyncio.Protocol):
                 return
             self._answered_xid = xid
             count, replies, future = self._asked[0]
-            replies.append(Reply(int.from_bytes(frame[12:16], "big", signed=True), frame[16:]))
+            replies.append(tuple.__new__(Reply, (error, frame[16:])))
             if len(replies) == count:
-                self.zxid = int.from_bytes(frame[4:12], "big", signed=True)
+                self.zxid = zxid
                 self._asked.popleft()
                 if not future.done():
                     future.set_result(replies)
@@ -219,6 +241,9 @@ class Session(asyncio.Protocol):
         elif self._transport is not None and not self.is_lost:
             self._transport.write(wire.ping_frame())
             self._pings = asyncio.get_running_loop().call_later(PING_S, self._ping)
+
+
+Check = Callable[[Session], Awaitable[None]]
 
 
 class Readers:
@@ -258,22 +283,33 @@ async def read_by_many(first: Session, server: Server) -> AsyncIterator[Readers]
 
 @asynccontextmanager
 async def connected(
-    server: Server, timeout_s: float, on_event: Callable[[int, str], None] = lambda *_: None
+    server: Server,
+    timeout_s: float,
+    on_event: Callable[[int, str], None] = lambda *_: None,
+    check: Check | None = None,
 ) -> AsyncIterator[Session]:
-    """A session, closed in the end. CannotReach when no address has given one within this time."""
-    session = await _open(server, timeout_s, on_event)
+    """A session, closed in the end. CannotReach when no address has given one within this time.
+
+    `check` runs on each new session. It raises OSError to retry later, or Unsuitable to exclude that address.
+    """
+    session = await _open(server, timeout_s, on_event, check)
     try:
         yield session
     finally:
         await session.close()
 
 
-async def _open(server: Server, timeout_s: float, on_event: Callable[[int, str], None]) -> Session:
+async def _open(
+    server: Server,
+    timeout_s: float,
+    on_event: Callable[[int, str], None],
+    check: Check | None = None,
+) -> Session:
     loop = asyncio.get_running_loop()
     deadline = loop.time() + timeout_s
-    endpoints = server.endpoints()
+    endpoints, unsuitable = server.endpoints(), ""
     while True:
-        for host, port in endpoints:
+        for host, port in list(endpoints):
             session = Session(on_event)
             session.endpoint = host, port
             try:
@@ -282,7 +318,15 @@ async def _open(server: Server, timeout_s: float, on_event: Callable[[int, str],
                         lambda made=session: made, host, port, ssl=server.tls
                     )
                     await session.begin(server)
+                    if check is not None:
+                        await check(session)
                 return session
+            except Unsuitable as error:
+                await session.close()
+                endpoints.remove((host, port))
+                unsuitable = f"; {host}:{port}: {error}"
+                if not endpoints:
+                    raise Unsuitable(f"{host}:{port}: {error}") from None
             except ssl.SSLCertVerificationError as error:
                 raise MigrationError(f"{host}:{port} is not trusted: {error}") from error
             except (OSError, TimeoutError, ConnectionLost) as error:
@@ -292,5 +336,5 @@ async def _open(server: Server, timeout_s: float, on_event: Callable[[int, str],
                 session.abort()
                 raise
         if loop.time() > deadline:
-            raise CannotReach(f"cannot reach {server.addresses}: {reason}")
+            raise CannotReach(f"cannot reach {server.addresses}: {reason}{unsuitable}")
         await asyncio.sleep(RETRY_S)

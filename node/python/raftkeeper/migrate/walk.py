@@ -1,4 +1,4 @@
-"""The order in which a tree is visited: parents first, some hundred znodes at a time, in memory that stays small."""
+"""The order in which a tree is visited: parents first, a chunk at a time, in memory that stays small."""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 
 from raftkeeper.server.system_paths import KEEPER, ZOOKEEPER, is_reserved
 
-CHUNK_ZNODES: Final = 512
+CHUNK_ZNODES: Final = 2048
 """Asked for at once: enough that the way to the server costs little."""
 CHUNKS_AT_ONCE: Final = 4
 """So that source and target work while the other one does."""

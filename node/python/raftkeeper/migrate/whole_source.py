@@ -4,21 +4,15 @@ The target is not asked at the end: its new writers may be at work by then.
 """
 
 from array import array
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Callable, Sequence
 
-from raftkeeper.migrate.findings import Findings
-from raftkeeper.migrate.ledger import BUCKETS, Ledger, add_to_bucket, digest_of
-from raftkeeper.migrate.reading import (
-    Head,
-    cut,
-    pick_copied,
-    read_data,
-    read_heads,
-    read_names,
-)
-from raftkeeper.migrate.session import AnswerSource
+from raftkeeper.migrate import wire
+from raftkeeper.migrate.findings import Findings, Named
+from raftkeeper.migrate.ledger import BUCKETS, Ledger, add_to_bucket
+from raftkeeper.migrate.reading import PIECE_BYTES, TreeReader, pick_copied
+from raftkeeper.migrate.records import stamp_of
 from raftkeeper.migrate.walk import Visit, Walk, visit_all
-from raftkeeper.migrate.wire import NO_NODE, OPEN_ACL
+from raftkeeper.migrate.wire import NO_NODE, OPEN_ACL, Head
 from raftkeeper.server.reconciliation import SERVER_METADATA, Reconciliation
 from raftkeeper.server.system_paths import QUOTA, is_reserved, is_server_metadata
 
@@ -30,107 +24,123 @@ RESERVED_PATH = "user data at a reserved path"
 Heads = list[tuple[str, Head]]
 
 
-async def count_all(source: AnswerSource, top: str, findings: Findings) -> None:
-    """What a migration would copy. Data are read only where that may be forbidden."""
+async def count_all(source: TreeReader, top: str, findings: Findings) -> None:
+    """Count what a migration would copy."""
 
-    async def count(heads: Heads) -> None:
-        protected = [(path, head) for path, head in heads if head.acl != OPEN_ACL]
-        for piece in cut([head.stat.data_length for _, head in protected]):
-            await read_data(source, protected[piece], findings.unreadable)
+    def count(heads: Heads) -> None:
         findings.created += len(heads)
         findings.data_bytes += sum(head.stat.data_length for _, head in heads)
 
     await _go_through(source, top, findings, count)
 
 
-async def reconcile(source: AnswerSource, top: str, findings: Findings) -> None:
-    """Count the source's znodes into `findings.reconciliation`, without reading their data."""
-    await _go_through(source, top, findings, None)
+async def reconcile(source: TreeReader, top: str, findings: Findings) -> None:
+    """Count the source's znodes into `findings.reconciliation`."""
+    await _go_through(source, top, findings, lambda _: None)
 
 
 async def find_late(
-    source: AnswerSource, top: str, ledger: Ledger, findings: Findings
+    source: TreeReader, top: str, ledger: Ledger, findings: Findings
 ) -> tuple[list[str], int]:
-    """Znodes that are not as the ledger has them, and how many of its own are gone."""
+    """Return the znodes whose stamps differ from the ledger, and how many of the ledger's znodes are gone."""
     sums = array("Q", bytes(8 * BUCKETS))
-    await _read_digests(source, top, findings, lambda p, digest: add_to_bucket(sums, p, digest))
+
+    def add(heads: Heads) -> None:
+        for path, head in heads:
+            add_to_bucket(sums, path, stamp_of(path, head.stat))
+
+    await _go_through(source, top, findings, add, ledger)
     pairs = zip(sums, ledger.buckets(), strict=True)
     differing = {bucket for bucket, (found, noted) in enumerate(pairs) if found != noted}
     late: list[str] = []
     if not differing:
         return late, 0
-    noted = ledger.entries_in(differing)
+    noted = ledger.stamps_in(differing)
 
-    def compare(path: str, digest: int) -> None:
-        if hash(path) % BUCKETS in differing and noted.pop(hash(path), 0) != digest:
-            late.append(path)
+    def compare(heads: Heads) -> None:
+        late.extend(
+            path
+            for path, head in heads
+            if hash(path) % BUCKETS in differing
+            and noted.pop(hash(path), 0) != stamp_of(path, head.stat)
+        )
 
-    await _read_digests(source, top, findings, compare)
+    await _go_through(source, top, findings, compare, ledger)
     return late, len(noted)
 
 
-async def _read_digests(
-    source: AnswerSource, top: str, findings: Findings, note: Callable[[str, int], None]
-) -> None:
-    async def read(heads: Heads) -> None:
-        for piece in cut([head.stat.data_length for _, head in heads]):
-            data = await read_data(source, heads[piece], findings.unreadable)
-            for path, head in heads[piece]:
-                if path in data:
-                    note(path, digest_of(path, data[path], head.acl))
+async def _read_heads(
+    source: TreeReader, paths: Sequence[str], findings: Findings, ledger: Ledger | None
+) -> dict[str, Head | int]:
+    """Return the head of each znode. With a ledger, only the Stat is reliable for a znode that was copied.
 
-    await _go_through(source, top, findings, read)
+    Its ACL need not be read again, because the stamp covers the ACL version. That allows multiRead, which is several
+    times faster, but has no getACL and returns the data.
+    """
+    found: dict[str, Head | int] = {}
+    if ledger is not None and source.dialect.has_multi_read:
+        skipped = {*filter(is_reserved, paths), *filter(ledger.is_large, paths)}
+        for named in filter(None, (findings.unreadable, findings.ephemerals)):
+            skipped.update(filter(named.__contains__, paths))
+        contents = await source.contents([path for path in paths if path not in skipped], Named())
+        found = {path: Head(OPEN_ACL, wire.parse_stat(body)) for path, body in contents.items()}
+    others = [path for path in paths if path not in found]
+    found.update(zip(others, await source.heads(others), strict=True))
+    return found
 
 
 async def _go_through(
-    source: AnswerSource,
+    source: TreeReader,
     top: str,
     findings: Findings,
-    use: Callable[[Heads], Awaitable[None]] | None,
+    use: Callable[[Heads], None],
+    ledger: Ledger | None = None,
 ) -> None:
     """Pass every znode that is copied to `use`, and account for all znodes in `findings.reconciliation`."""
     walk, account = Walk(top, visits_reserved=True), Reconciliation()
 
     async def visit(visits: Sequence[Visit]) -> None:
-        paths = [visit.path for visit in visits]
-        findings.seen += len(paths)
-        found = dict(zip(paths, await read_heads(source, paths), strict=True))
+        findings.seen += len(visits)
+        found = await _read_heads(source, [visit.path for visit in visits], findings, ledger)
         ordinary = {path: head for path, head in found.items() if not is_reserved(path)}
         copied = pick_copied(list(ordinary), list(ordinary.values()), findings)
-        heads = [(path, head) for path, head in copied.items() if head is not None]
-        if use is not None:
-            await use(heads)
+        heads = {path: head for path, head in copied.items() if head is not None}
+        # A readable ACL does not prove that the data is readable.
+        protected = [path for path, head in heads.items() if head.acl != OPEN_ACL]
+        for piece in wire.cut([heads[path].stat.data_length for path in protected], PIECE_BYTES):
+            await source.contents(protected[piece], findings.unreadable)
         parents = [
             path
             for path, head in found.items()
             if isinstance(head, Head)
             and head.stat.children
-            and (copied.get(path) or path not in ordinary)
+            and (path in heads or path not in ordinary)
         ]
-        for path, names in (await read_names(source, parents, findings.unreadable)).items():
+        for path, names in (await source.names(parents, findings.unreadable)).items():
             walk.enter(path, names, is_new=False)
-        existing = {path: head for path, head in found.items() if head != NO_NODE}
-        account.source += len(existing)
-        account.copied += sum(path not in findings.unreadable for path, _ in heads)
-        for path, head in existing.items():
-            if reason := _why_skipped(path, head, findings):
-                account.skipped[reason] += 1
-                if reason == RESERVED_PATH:
-                    findings.reserved.add(path)
+        if findings.unreadable:
+            heads = {path: head for path, head in heads.items() if path not in findings.unreadable}
+        use(list(heads.items()))
+        skipped = {p: head for p, head in found.items() if p not in heads and head != NO_NODE}
+        account.source += len(heads) + len(skipped)
+        account.copied += len(heads)
+        for path, head in skipped.items():
+            reason = _why_skipped(path, head, findings)
+            account.skipped[reason] += 1
+            if reason == RESERVED_PATH:
+                findings.reserved.add(path)
 
     await visit_all(walk, visit)
     findings.reconciliation = account
 
 
 def _why_skipped(path: str, head: Head | int, findings: Findings) -> str:
-    """Return the reason why an existing znode is not copied, or '' if it is."""
+    """Return the reason why an existing znode is not copied."""
     if not isinstance(head, Head) or path in findings.unreadable:
         return UNREADABLE
-    if head.stat.owner:
+    if head.stat.is_ephemeral:
         return EPHEMERAL
     if is_server_metadata(path, head.stat.czxid) or (path == QUOTA and not head.stat.mzxid):
         return SERVER_METADATA
-    if not is_reserved(path):
-        return ""
     is_quota = path.endswith(("/zookeeper_limits", "/zookeeper_stats")) or not head.stat.data_length
     return QUOTAS if is_quota and path.startswith(f"{QUOTA}/") else RESERVED_PATH

@@ -4,11 +4,13 @@ Data and ACLs stay as they are on the wire, because they are only compared and h
 """
 
 import struct
+from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
-CREATE, DELETE, EXISTS, GET_DATA, SET_DATA, GET_ACL, SET_ACL = 1, 2, 3, 4, 5, 6, 7
-GET_CHILDREN, SYNC, PING, GET_CHILDREN2, MULTI = 8, 9, 11, 12, 14
+CREATE, DELETE, EXISTS, GET_DATA, SET_DATA, GET_ACL = 1, 2, 3, 4, 5, 6
+GET_CHILDREN, SYNC, PING, GET_CHILDREN2, MULTI_READ = 8, 9, 11, 12, 22
 AUTH, ADD_WATCH, CLOSE_SESSION = 100, 106, -11
+IMPORT, IMPORT_STATUS, GET_ACL_AND_TYPE = 7000, 7001, 7002
 XID_EVENT, XID_PING, XID_AUTH = -1, -2, -4
 PERSISTENT_RECURSIVE = 1
 
@@ -25,10 +27,10 @@ ERRORS: Final = {
     NO_AUTH: "this identity may not do it",
     BAD_VERSION: "a client of the target has changed it meanwhile",
     -108: "an ephemeral znode has no children",
-    NODE_EXISTS: "there is one already",
+    NODE_EXISTS: "a client of the target has an ephemeral znode there",
     NOT_EMPTY: "it has children",
     -112: "the session has expired",
-    -114: "the server does not take this ACL, as where it has no logins of that scheme",
+    -114: "its ACL is empty or longer than 64 KiB",
     -125: "a quota is used up",
 }
 
@@ -36,37 +38,51 @@ OPEN_ACL: Final = struct.pack(">iii5si6s", 1, 31, 5, b"world", 6, b"anyone")
 _EMPTY_ACL: Final = bytes(4)
 NO_PASSWORD: Final = bytes(16)
 
-_STAT = struct.Struct(">qq16xiiiqiiq")
+STAT: Final = struct.Struct(">qqqqiiiqiiq")
 STAT_BYTES: Final = 68
 _LENGTH = struct.Struct(">i")
+_OPERATION_AND_LENGTH = struct.Struct(">ii")
+_MULTI_HEADER = struct.Struct(">i?i")
+_MULTI_END: Final = _MULTI_HEADER.pack(-1, True, -1)
+
+_CONTAINER_OWNER: Final = -(1 << 63)
+_TTL_BITS: Final = 40
+_TTL_MARK: Final = -(1 << 56) >> _TTL_BITS
 
 
 class Stat(NamedTuple):
-    """What a migration wants to know of a znode's Stat."""
+    """The Stat of a znode."""
 
     czxid: int
     mzxid: int
+    ctime: int
+    mtime: int
     version: int
     children_version: int
     acl_version: int
     owner: int
-    """The session of an ephemeral znode. Servers show 0 for containers and times to live, as for all others."""
+    """The session of an ephemeral znode, or the type of a container or TTL znode if the server reveals it."""
     data_length: int
     children: int
     pzxid: int
+
+    @property
+    def is_ephemeral(self) -> bool:
+        """Whether the owner is a session."""
+        owner = self.owner
+        return owner not in (0, _CONTAINER_OWNER) and owner >> _TTL_BITS != _TTL_MARK
 
     @property
     def may_have_lost_children(self) -> bool:
         """Whether a child may ever have been deleted. Each kind of server counts creations in the version."""
         return self.children_version != self.children
 
-    @property
-    def creations(self) -> int:
-        """How many children were ever created, which is what the next sequential one is numbered by.
 
-        A deletion counts in the version of the children too, and takes a child away.
-        """
-        return (self.children_version + self.children) // 2
+class Head(NamedTuple):
+    """A znode without its data, as getACL returns it. So lengths are known before any data is requested."""
+
+    acl: bytes
+    stat: Stat
 
 
 class Znode(NamedTuple):
@@ -75,6 +91,27 @@ class Znode(NamedTuple):
     data: bytes
     """Without its length; none is the same as empty."""
     acl: bytes
+
+
+def count_creations(children_version: int, children: int) -> int:
+    """Return the sequence counter of a znode: how many children were ever created.
+
+    The cversion counts creations and deletions, and wraps at 32 bits. ClickHouse Keeper also counts other changes.
+    Rounding up keeps its cversion from decreasing.
+    """
+    return ((children_version + children + 1) & 0xFFFFFFFF) >> 1
+
+
+def cut(lengths: Sequence[int], bytes_max: int) -> Iterator[slice]:
+    """Yield consecutive slices whose lengths add up to at most `bytes_max`, unless one item alone exceeds it."""
+    start, size = 0, 0
+    for at, length in enumerate(lengths):
+        if at > start and size + length > bytes_max:
+            yield slice(start, at)
+            start, size = at, 0
+        size += length
+    if start < len(lengths):
+        yield slice(start, len(lengths))
 
 
 def buffer(data: bytes) -> bytes:
@@ -89,7 +126,8 @@ def request(operation: int, body: bytes) -> bytes:
 
 def path_request(operation: int, path: str) -> bytes:
     """getACL, sync."""
-    return request(operation, buffer(path.encode()))
+    name = path.encode()
+    return _OPERATION_AND_LENGTH.pack(operation, len(name)) + name
 
 
 def read_request(operation: int, path: str) -> bytes:
@@ -106,10 +144,6 @@ def set_data_request(path: str, data: bytes, version: int) -> bytes:
     return request(SET_DATA, buffer(path.encode()) + buffer(data) + _LENGTH.pack(version))
 
 
-def set_acl_request(path: str, acl: bytes, version: int) -> bytes:
-    return request(SET_ACL, buffer(path.encode()) + acl + _LENGTH.pack(version))
-
-
 def delete_request(path: str) -> bytes:
     return request(DELETE, buffer(path.encode()) + _LENGTH.pack(-1))
 
@@ -119,12 +153,16 @@ def watch_request(path: str) -> bytes:
     return request(ADD_WATCH, buffer(path.encode()) + _LENGTH.pack(PERSISTENT_RECURSIVE))
 
 
-def counting_request(path: str, pairs: int) -> bytes:
-    """A multi that creates and deletes a child so often: each time moves the counter of sequential names by one."""
-    name = buffer(path.encode())
-    create = struct.pack(">ibi", CREATE, 0, -1) + name + buffer(b"") + OPEN_ACL + _LENGTH.pack(0)
-    delete = struct.pack(">ibi", DELETE, 0, -1) + name + _LENGTH.pack(-1)
-    return request(MULTI, (create + delete) * pairs + struct.pack(">ibi", -1, 1, -1))
+def multi_data_request(paths: Sequence[str]) -> bytes:
+    """Return a multiRead with a getData for each path."""
+    header, pack = _MULTI_HEADER.pack(GET_DATA, False, -1), _LENGTH.pack
+    parts = [b"%b%b%b\0" % (header, pack(len(name)), name) for name in map(str.encode, paths)]
+    return request(MULTI_READ, b"".join(parts) + _MULTI_END)
+
+
+def auth_request(scheme: str, credential: bytes) -> bytes:
+    """Return a request that adds an identity to the connection."""
+    return request(AUTH, _LENGTH.pack(0) + buffer(scheme.encode()) + buffer(credential))
 
 
 def connect_frame(timeout_ms: int) -> bytes:
@@ -133,8 +171,7 @@ def connect_frame(timeout_ms: int) -> bytes:
 
 
 def auth_frame(scheme: str, credential: str) -> bytes:
-    body = _LENGTH.pack(0) + buffer(scheme.encode()) + buffer(credential.encode())
-    return buffer(struct.pack(">ii", XID_AUTH, AUTH) + body)
+    return buffer(_LENGTH.pack(XID_AUTH) + auth_request(scheme, credential.encode()))
 
 
 def ping_frame() -> bytes:
@@ -143,7 +180,7 @@ def ping_frame() -> bytes:
 
 def parse_stat(body: bytes) -> Stat:
     """The Stat at the end of a reply."""
-    return Stat._make(_STAT.unpack_from(body, len(body) - STAT_BYTES))
+    return tuple.__new__(Stat, STAT.unpack_from(body, len(body) - STAT_BYTES))
 
 
 def parse_data(body: bytes) -> bytes:
@@ -182,15 +219,21 @@ def explain(error: int) -> str:
     return ERRORS.get(error, f"error {error}")
 
 
-def parse_multi_error(error: int, body: bytes) -> int:
-    """Of the whole request, or the first of one of its parts."""
-    at = 0
-    while error == OK and len(body) - at >= 13:  # a failed one answers an error for each part
-        kind, _, error = struct.unpack_from(">ibi", body, at)
-        if kind != -1:
-            break
-        at += 13
-    return error
+def parse_multi_data(body: bytes) -> list[bytes | int]:
+    """Return, for each part of the response to `multi_data_request`, the body of a getData response or an error."""
+    found: list[bytes | int] = []
+    at, unpack = 0, struct.Struct(">i5xi").unpack_from
+    end = len(body) - len(_MULTI_END)
+    while at < end:
+        operation, number = unpack(body, at)  # the length of the data, or the error
+        start = at + _MULTI_HEADER.size
+        if operation == GET_DATA:
+            at = start + 4 + STAT_BYTES + max(number, 0)
+            found.append(body[start:at])
+        else:
+            at = start + 4
+            found.append(number)
+    return found
 
 
 def parse_event(body: bytes) -> tuple[int, str]:

@@ -12,7 +12,7 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Protocol
 
-from raftkeeper._engine import EngineError
+from raftkeeper._engine import Engine, EngineError
 from raftkeeper.raft import AcknowledgedEntryLost, MembershipTooNew
 from raftkeeper.server import limits
 from raftkeeper.server.audit_log import AuditLog, open_audit_log
@@ -41,6 +41,7 @@ from raftkeeper.server.startup import (
 )
 from raftkeeper.server.state.snapshot_installer import SnapshotsInThread
 from raftkeeper.server.state.snapshotter import Snapshotter
+from raftkeeper.server.superuser_token import issue_token, remove_token
 from raftkeeper.server.view import NodeParts, NodeView
 from raftkeeper.server.write_path.driver import Driver
 from raftkeeper.server.write_path.ticker import Ticker
@@ -164,6 +165,7 @@ class Node:
                 await transport.stop()
             for surface in started:
                 await surface.stop()
+            remove_token(config.storage.data_dir)
             directory.close()
 
     def _bind_surfaces(self) -> list[tuple[HttpSurface, socket.socket]]:
@@ -294,6 +296,14 @@ class Node:
             on_fatal=on_fatal,
         )
 
+    def _issue_token(self, engine: Engine) -> None:
+        client = self._config.client
+        ports = filter(None, (client.port if client.plain else 0, client.tls_port))
+        try:
+            issue_token(engine, self._config.storage.data_dir, ports)
+        except OSError as error:  # a full disk must not keep the node from serving reads
+            log.warning("node.no_superuser_token", reason=str(error))
+
     async def _serve(self, parts: NodeParts, connections_max: int, stop: StopRequest) -> bool:
         """Replays the log, then lets clients in; False when it was stopped before."""
         asyncio.get_running_loop().add_reader(
@@ -308,6 +318,7 @@ class Node:
         gc.freeze()
         if self._audit is not None:
             self._audit.begin(parts.engine)
+        self._issue_token(parts.engine)
         parts.clients.serve(
             parts.engine,
             self._surfaces.commands(self._view),

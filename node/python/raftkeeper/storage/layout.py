@@ -1,6 +1,7 @@
 """Where things lie in a data directory, and the versions of their formats. Names only, no I/O.
 
 lock                      held by the process that uses the directory
+superuser-token           authenticates local tools while the node runs (`server/superuser_token`)
 identity                  which cluster, which member, which life of its disk
 hard_state                term and vote, twice
 damaged, diverged         what the member knows against its own data (`data_faults`)
@@ -16,6 +17,7 @@ import re
 from pathlib import Path
 
 LOCK = "lock"
+SUPERUSER_TOKEN = "superuser-token"  # noqa: S105  a file name
 IDENTITY = "identity"
 HARD_STATE = "hard_state"
 DAMAGED_MARK = "damaged"

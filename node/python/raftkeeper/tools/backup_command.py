@@ -67,7 +67,10 @@ ReplaceOption = Annotated[
 ]
 AuthOption = Annotated[
     list[str] | None,
-    typer.Option(envvar=AUTH_VARIABLE, help="With --into: scheme:credential."),
+    typer.Option(
+        envvar=AUTH_VARIABLE,
+        help="With --into: scheme:credential of a superuser. Not needed on a member's host.",
+    ),
 ]
 PlaceArgument = Annotated[str, typer.Argument(help="file:///folder, or s3://bucket/prefix.")]
 

@@ -7,8 +7,9 @@ from typing import Any
 
 from raftkeeper._engine import Engine
 from raftkeeper.migrate import wire
+from raftkeeper.migrate.importer import connected_as_superuser
 from raftkeeper.migrate.preparation import check_path, copy_once
-from raftkeeper.migrate.session import ConnectionLost, MigrationError, Server, connected
+from raftkeeper.migrate.session import ConnectionLost, MigrationError, Server
 from raftkeeper.server import limits
 from raftkeeper.server.system_paths import CONFIG, QUOTA, ZOOKEEPER
 from raftkeeper.storage import SnapshotMeta, StorageOptions
@@ -76,11 +77,11 @@ def copy_into(engine: Engine, target: Server, top: str, *, replaces: bool) -> di
     """The znodes of a backup into a running ensemble. BackupError when not all of them are there."""
 
     async def copy() -> dict[str, Any]:
-        async with connected(target, REACH_S) as session:
+        async with connected_as_superuser(target, REACH_S) as session:
             option = "" if replaces else "--replace"
             findings = await copy_once(EngineClient(engine), session, top, option)
-        if findings.unwritten or findings.uncounted:
-            lines = [*findings.unwritten.lines(), *findings.uncounted.lines()]
+        if findings.unwritten:
+            lines = findings.unwritten.lines()
             raise BackupError("not everything could be written:\n" + "\n".join(lines))
         return {
             "created": findings.created,

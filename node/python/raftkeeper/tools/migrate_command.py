@@ -50,7 +50,8 @@ def migrate(
         ),
     ] = None,
     target_auth: Annotated[
-        list[str] | None, typer.Option(help="For the new ensemble, if that is another one.")
+        list[str] | None,
+        typer.Option(help="A superuser of the new ensemble. Not needed on a member's host."),
     ] = None,
     ca: Annotated[Path | None, typer.Option(help="CA of the old servers: TLS.")] = None,
     certificate: Annotated[Path | None, typer.Option(help="A certificate for them.")] = None,

@@ -5,7 +5,6 @@ So what is shown is what would be served. It happens in memory; nothing is logge
 
 import asyncio
 import secrets
-import struct
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
@@ -15,8 +14,6 @@ from raftkeeper.migrate.session import Reply
 from raftkeeper.server.state.recovered_state import load_state
 
 _ROOM = 1 << 30
-
-_STAT = struct.Struct(">qqqqiiiqiiq")
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,6 +52,11 @@ class EngineClient:
         if not engine.bootstrapped:
             raise ValueError("the snapshot is of a cluster that never began")
         self._exchange(wire.connect_frame(1_000_000))
+
+    @property
+    def zxid(self) -> int:
+        """The engine's last zxid."""
+        return self._engine.last_zxid
 
     def call(self, request: bytes) -> Reply:
         """Carried out at once."""
@@ -107,13 +109,13 @@ class SnapshotTree:
 
     def _get(self, path: str) -> Znode:
         reply = self._ask(wire.GET_DATA, path)
-        stat = _STAT.unpack_from(reply, len(reply) - _STAT.size)
+        stat = wire.parse_stat(reply)
         return Znode(
             path=path,
             data=wire.parse_data(reply),
-            czxid=stat[0],
-            mzxid=stat[1],
-            version=stat[4],
-            owner=stat[7],
-            children=stat[9],
+            czxid=stat.czxid,
+            mzxid=stat.mzxid,
+            version=stat.version,
+            owner=stat.owner,
+            children=stat.children,
         )

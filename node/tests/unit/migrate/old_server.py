@@ -9,10 +9,12 @@ from raftkeeper._engine import Engine
 from raftkeeper.migrate import wire
 from raftkeeper.migrate.session import Reply, Server
 from raftkeeper.migrate.wire import OPEN_ACL, Znode
+from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
 from raftkeeper.tools.tree_walk import EngineClient, empty_engine
 
 SESSION = wire.buffer(struct.pack(">iiq", 0, 30_000, 1) + wire.buffer(bytes(16)))
 """The answer to whoever connects."""
+TOKEN = bytes(range(16))
 
 
 def begun() -> Engine:
@@ -23,7 +25,45 @@ def begun() -> Engine:
     )
     while not engine.apply(1, first, 0):
         pass
+    engine.follow_level(FEATURE_LEVEL, enforce_quotas=False)
+    engine.set_superuser_token(TOKEN, "")
     return engine
+
+
+def superuser(engine: Engine) -> EngineClient:
+    """Return a client that may import."""
+    client = EngineClient(engine)
+    assert client.call(wire.auth_request("token", TOKEN)).error == wire.OK
+    return client
+
+
+def create_typed(client: EngineClient, path: str, *, ttl_ms: int = 0) -> None:
+    """Create a TTL znode, or a container."""
+    body = wire.create_request(path, Znode(b"", OPEN_ACL))[4:-4]
+    operation, mode = (21, struct.pack(">iq", 5, ttl_ms)) if ttl_ms else (19, struct.pack(">i", 4))
+    assert client.call(wire.request(operation, body + mode)).error == wire.OK
+
+
+def dump(client: EngineClient, top: str = "/") -> dict[str, tuple[bytes, bytes]]:
+    """Return data, ACL, Stat and type of a subtree, as they are on the wire."""
+    found, waiting = {}, [top]
+    while waiting:
+        path = waiting.pop()
+        found[path] = (
+            client.call(wire.read_request(wire.GET_DATA, path)).body,
+            client.call(wire.path_request(wire.GET_ACL_AND_TYPE, path)).body,
+        )
+        names = wire.parse_names(client.call(wire.read_request(wire.GET_CHILDREN, path)).body)
+        waiting += [f"{path.rstrip('/')}/{name}" for name in names]
+    return found
+
+
+def alter_imports(server: "OldServer", alter: Callable[[bytes], bytes]) -> None:
+    """Change the body of each import before the server applies it."""
+    start = wire.request(wire.IMPORT, b"")
+    server.call = lambda request: server.client.call(
+        start + alter(request.removeprefix(start)) if request.startswith(start) else request
+    )
 
 
 def create(client: EngineClient, path: str, data: bytes) -> None:
@@ -43,7 +83,7 @@ class OldServer:
 
     def __init__(self, engine: Engine) -> None:
         self.engine = engine
-        self.client = EngineClient(engine)
+        self.client = superuser(engine)
         self.server = Server("")
         """How it is reached."""
         self.delay_s = 0.0
@@ -54,6 +94,8 @@ class OldServer:
         """What answers a request for a znode."""
         self.ignores_watches = False
         """Like RaftKeeper 2.x (C++), it gives no answer at all to such a request, and goes on with the next."""
+        self.is_raftkeeper = False
+        """Whether it shows the znode by which a migration recognizes this server."""
         self.zxids_ahead = 0
         """By how many its answers say more than the last transaction."""
         self.commands = {b"srvr": "Zookeeper version: 3.4.14\nConnections: 9\n", b"mntr": ""}
@@ -102,7 +144,9 @@ class OldServer:
         error, body = wire.OK, b""
         if operation == wire.ADD_WATCH and not self.watches():
             return b""
-        if operation not in (wire.ADD_WATCH, wire.PING, wire.SYNC, wire.CLOSE_SESSION):
+        if b"/keeper/max_request_size" in frame and not self.is_raftkeeper:
+            error = wire.NO_NODE
+        elif operation not in (wire.ADD_WATCH, wire.PING, wire.SYNC, wire.CLOSE_SESSION):
             error, body = self.call(frame[4:])
         return struct.pack(">iqi", xid, self.engine.last_zxid + self.zxids_ahead, error) + body
 

@@ -4,11 +4,14 @@ import asyncio
 from collections.abc import Sequence
 
 import pytest
-from tests.unit.migrate.old_server import OldServer, begun, create, read, write
+from tests.unit.migrate.old_server import TOKEN, OldServer, begun, create, read, write
 
+from raftkeeper.migrate import wire
 from raftkeeper.migrate.findings import Findings
+from raftkeeper.migrate.importer import Importer
 from raftkeeper.migrate.ledger import Ledger
 from raftkeeper.migrate.migration import Migration, Plan
+from raftkeeper.migrate.reading import TreeReader
 from raftkeeper.migrate.session import Reply
 from raftkeeper.migrate.tree_copy import TreeCopy
 from raftkeeper.tools.tree_walk import EngineClient
@@ -79,27 +82,44 @@ class RacedClient(EngineClient):
         return super().ask(requests)
 
 
-@pytest.mark.parametrize("at", range(5))
+async def tree_copy(source: EngineClient, target: EngineClient) -> TreeCopy:
+    assert target.call(wire.auth_request("token", TOKEN)).error == wire.OK
+    importer = await Importer.begin(target, source.zxid)
+    return TreeCopy(TreeReader(source), importer, "/", ledger=Ledger(), findings=Findings())
+
+
+@pytest.mark.parametrize("at", range(2))
 async def test_a_late_change_never_replaces_what_a_new_client_writes(at: int) -> None:
     """Whenever it writes."""
     source, target = EngineClient(begun()), RacedClient(begun())
     create(source, "/a", b"1")
-    ledger, findings = Ledger(), Findings()
-    await TreeCopy(source, target, ledger, findings).copy_below("/", 0)
+    copy = await tree_copy(source, target)
+    await copy.copy_all(0)
     write(source, "/a", b"late")
     target.at = at
-    touched = await TreeCopy(source, target, ledger, findings, deletes=False).follow_late(["/a"])
+    conflicts = await copy.follow_late(["/a"])
     if target.at >= 0:  # it comes after all of our requests
-        write(target, "/a", b"theirs")
+        assert (conflicts, read(target, "/a")) == ([], b"late")
     else:
-        assert touched or "/a" in findings.unwritten
-    assert read(target, "/a") == b"theirs"
+        assert (conflicts, read(target, "/a")) == (["/a"], b"theirs")
+
+
+async def test_late_change_keeps_the_counter_that_new_clients_advanced() -> None:
+    """New children are not a conflict, and their numbers are not used again."""
+    source, target = EngineClient(begun()), EngineClient(begun())
+    create(source, "/a", b"1")
+    copy = await tree_copy(source, target)
+    await copy.copy_all(0)
+    write(source, "/a", b"late")
+    create(target, "/a/new", b"")
+    assert await copy.follow_late(["/a"]) == []
+    stat = wire.parse_stat(target.call(wire.read_request(wire.EXISTS, "/a")).body)
+    assert (read(target, "/a"), stat.version, stat.children_version) == (b"late", 1, 1)
 
 
 async def test_a_late_end_of_an_ephemeral_znode_is_no_change() -> None:
     """Its old client was killed, and the new one has the same path by now."""
     source, target = EngineClient(begun()), EngineClient(begun())
     create(target, "/member", b"new")
-    copy = TreeCopy(source, target, Ledger(), Findings(), deletes=False)
-    assert await copy.follow_late(["/member"]) == []
+    assert await (await tree_copy(source, target)).follow_late(["/member"]) == []
     assert read(target, "/member") == b"new"

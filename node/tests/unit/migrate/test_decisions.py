@@ -5,11 +5,10 @@ from itertools import chain
 
 from raftkeeper.migrate import wire
 from raftkeeper.migrate.findings import NAMED_MAX, Findings, Named, Outcome, Verdict
-from raftkeeper.migrate.ledger import Ledger, digest_of
-from raftkeeper.migrate.reading import PIECE_BYTES, Head, cut, pick_copied
-from raftkeeper.migrate.tree_copy import requests_for
+from raftkeeper.migrate.ledger import Ledger
+from raftkeeper.migrate.reading import PIECE_BYTES, pick_copied
 from raftkeeper.migrate.walk import CHUNK_ZNODES, Visit, Walk
-from raftkeeper.migrate.wire import OPEN_ACL, Stat, Znode
+from raftkeeper.migrate.wire import OPEN_ACL, Head, Stat, cut
 
 
 def stat(**fields: int) -> Stat:
@@ -21,21 +20,11 @@ def acl_of(scheme: bytes, identity: bytes) -> bytes:
     return struct.pack(">i", 1) + entry
 
 
-def test_only_what_differs_is_written() -> None:
-    """Data and ACL each have a request of their own, with the version that was read."""
-    new = Znode(b"2", acl_of(b"ip", b"::1"))
-    old, same = (Head(acl, stat(version=3, acl_version=5)) for acl in (OPEN_ACL, new.acl))
-    data, acl = wire.set_data_request("/a", b"2", 3), wire.set_acl_request("/a", new.acl, 5)
-    assert requests_for("/a", new, None, b"") == [wire.create_request("/a", new)]
-    assert requests_for("/a", new, same, b"1") == [data]
-    assert requests_for("/a", new, old, b"2") == [acl]
-    assert requests_for("/a", new, old, b"1") == [data, acl]
-    assert requests_for("/a", new, same, b"2") == []
-
-
 def test_the_counter_is_the_number_of_creations() -> None:
-    """Of five children two are left, which ZooKeeper shows as eight changes."""
-    assert stat(children_version=8, children=2).creations == 5
+    """Of five children two are left, which ZooKeeper shows as eight changes. The cversion overflows first."""
+    assert wire.count_creations(8, 2) == 5
+    assert wire.count_creations(-1, 1) == 0
+    assert wire.count_creations(-(1 << 31), 2) == (1 << 30) + 1
 
 
 def test_ephemerals_and_hidden_znodes_are_not_copied() -> None:
@@ -44,24 +33,28 @@ def test_ephemerals_and_hidden_znodes_are_not_copied() -> None:
     heads: dict[str, Head | int] = {
         "/plain": Head(OPEN_ACL, stat()),
         "/ephemeral": Head(OPEN_ACL, stat(owner=7)),
+        "/session-of-server-255": Head(OPEN_ACL, stat(owner=-(1 << 56) + (1 << 41))),
+        "/container": Head(OPEN_ACL, stat(owner=-(1 << 63))),
+        "/ttl": Head(OPEN_ACL, stat(owner=-(1 << 56) + 5)),
         "/gone": wire.NO_NODE,
         "/closed": wire.NO_AUTH,
         "/masked": Head(acl_of(b"digest", b"owner:x"), stat()),
         "/owned": Head(acl_of(b"digest", b"owner:qy7="), stat()),
     }
     copied = pick_copied(list(heads), list(heads.values()), findings)
-    assert {path for path, head in copied.items() if head is not None} == {"/plain", "/owned"}
-    assert {path for path, head in copied.items() if head is None} == {"/ephemeral", "/gone"}
+    ephemerals = ["/ephemeral", "/session-of-server-255"]
+    assert [path for path in copied if copied[path]] == ["/plain", "/container", "/ttl", "/owned"]
+    assert [path for path in copied if not copied[path]] == [*ephemerals, "/gone"]
     assert list(findings.unreadable.paths) == ["/closed", "/masked"]
-    assert list(findings.ephemerals.paths) == ["/ephemeral"]
+    assert list(findings.ephemerals.paths) == ephemerals
 
 
 def test_data_are_held_in_pieces() -> None:
     """A znode that is longer than a piece has one to itself."""
     lengths = [PIECE_BYTES // 2, PIECE_BYTES // 2, 1, PIECE_BYTES + 1, 0]
     expected = [lengths[:2], [1], [PIECE_BYTES + 1], [0]]
-    assert [lengths[piece] for piece in cut(lengths)] == expected
-    assert list(cut([])) == []
+    assert [lengths[piece] for piece in cut(lengths, PIECE_BYTES)] == expected
+    assert list(cut([], PIECE_BYTES)) == []
 
 
 def test_a_walk_visits_parents_first_and_leaves_out_what_servers_keep() -> None:
@@ -83,26 +76,18 @@ def test_digests_follow_every_change() -> None:
     """The sum is that of the znodes that are there, in whatever order they came and went."""
     ledger = Ledger()
     for number in range(50):
-        digest = digest_of(f"/{number}", b"old", OPEN_ACL)
+        digest = (number + 1) << 58
         ledger.note(f"/{number}", digest, digest, is_first=True)
-    new = digest_of("/1", b"new", OPEN_ACL)
+    new = 7 << 32
     ledger.note("/1", new, new)
     ledger.note("/2", 0, 0)
     ledger.note("/3", new, 0)
-    kept = chain([new], (digest_of(f"/{n}", b"old", OPEN_ACL) for n in range(50) if not 1 <= n < 4))
+    kept = chain([new], ((n + 1) << 58 for n in range(50) if not 1 <= n < 4))
     same = sum(kept)
     assert ledger.digests() == ((same + new) % (1 << 64), same % (1 << 64))
     assert len(ledger) == 48
     assert ledger.find(["/1", "/2"]) == {"/1": new, "/2": 0}
-    assert sum(ledger.buckets()) % (1 << 64) == same % (1 << 64)
-
-
-def test_a_failed_multi_tells_its_first_error() -> None:
-    """The reply itself says that all is well."""
-    parts = b"".join(struct.pack(">ibii", -1, 0, error, error) for error in (0, wire.NO_AUTH, -2))
-    assert wire.parse_multi_error(wire.OK, parts) == wire.NO_AUTH
-    assert wire.parse_multi_error(wire.OK, struct.pack(">ibi", wire.CREATE, 0, 0) + bytes(9)) == 0
-    assert wire.parse_multi_error(wire.NO_NODE, b"") == wire.NO_NODE
+    assert sum(ledger.buckets()) == same >> 32
 
 
 def test_only_the_first_of_many_are_named() -> None:

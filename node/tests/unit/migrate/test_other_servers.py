@@ -61,14 +61,19 @@ async def test_counters_are_not_taken_from_the_answer_to_get_acl(
     source: OldServer, target: OldServer, deleted: int
 ) -> None:
     """There, and only there, RaftKeeper 2.x (C++) leaves deletions out of the version of the children."""
-    change_heads(
-        source,
-        lambda acl, stat: acl + stat[:36] + wire.parse_stat(stat).creations.to_bytes(4) + stat[40:],
-    )
-    source.client.call(wire.counting_request("/a/item", deleted))
+
+    def without_deletions(acl: bytes, stat: bytes) -> bytes:
+        parsed = wire.parse_stat(stat)
+        creations = wire.count_creations(parsed.children_version, parsed.children)
+        return acl + wire.STAT.pack(*parsed._replace(children_version=creations))
+
+    change_heads(source, without_deletions)
+    for _ in range(deleted):
+        create(source.client, "/a/item", b"")
+        source.client.call(wire.delete_request("/a/item"))
     assert (await migrate(source, target)).is_done
     found = target.client.call(wire.read_request(wire.EXISTS, "/a"))
-    assert wire.parse_stat(found.body).creations == deleted
+    assert wire.parse_stat(found.body).children_version == 2 * deleted
 
 
 async def test_a_request_for_a_watch_that_gets_no_answer_is_not_waited_for(

@@ -1,7 +1,7 @@
 """Claims about a migration whose requests are refused: it never takes that for a result."""
 
 import pytest
-from tests.unit.migrate.old_server import OldServer, create
+from tests.unit.migrate.old_server import OldServer, alter_imports, create
 
 from raftkeeper.migrate import wire
 from raftkeeper.migrate.migration import Migration, Plan
@@ -19,9 +19,9 @@ async def test_a_full_disk_ends_it_before_writers_are_stopped(
     source: OldServer, target: OldServer
 ) -> None:
     """With the way on, which leads to the same tree."""
-    refuse(target, wire.request(wire.CREATE, b""), -1)
+    refuse(target, wire.request(wire.IMPORT, b""), -1)
     plan = Plan(source.server, target.server, is_resumed=True, cuts_over=True)
-    with pytest.raises(MigrationError, match=r"/a cannot be written.*full disk.*--resume goes on"):
+    with pytest.raises(MigrationError, match=r"cannot be written.*full disk.*--resume goes on"):
         await Migration(plan, print).run()
     target.call = target.client.call
     assert (await Migration(plan, print).run()).is_done
@@ -30,9 +30,15 @@ async def test_a_full_disk_ends_it_before_writers_are_stopped(
 async def test_a_znode_that_cannot_be_deleted_is_a_difference(
     source: OldServer, target: OldServer
 ) -> None:
-    """Its parent's ACL may forbid it."""
+    """A client of the target has just created a child."""
     create(target.client, "/left", b"")
-    refuse(target, wire.delete_request("/left"), wire.NO_AUTH)
+
+    def add_child(body: bytes) -> bytes:
+        if b"/left" in body:
+            create(target.client, f"/left/{target.engine.last_zxid}", b"")
+        return body
+
+    alter_imports(target, add_child)
     said: list[str] = []
     plan = Plan(source.server, target.server, is_resumed=True, cuts_over=True)
     outcome = await Migration(plan, said.append).run()

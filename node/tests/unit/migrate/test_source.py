@@ -3,7 +3,7 @@
 import asyncio
 
 import pytest
-from tests.unit.migrate.old_server import OldServer, create, read, write
+from tests.unit.migrate.old_server import OldServer, alter_imports, create, read, write
 from tests.unit.migrate.test_other_servers import migrate
 
 from raftkeeper.migrate import wire
@@ -73,10 +73,7 @@ async def test_report_counts_descendants_of_a_rejected_znode(
 ) -> None:
     """The copy itself never visits them."""
     create(source.client, "/a/b", b"")
-    creation = wire.request(wire.CREATE, wire.buffer(b"/a"))
-    target.call = lambda request: (
-        Reply(wire.NO_AUTH, b"") if request.startswith(creation) else target.client.call(request)
-    )
+    alter_imports(target, lambda body: body.replace(wire.buffer(b"/a"), wire.buffer(b"/.")))
     assert (
         "6 znodes in the source = 2 copied + 4 skipped" in (await migrate(source, target)).as_text()
     )

@@ -1,11 +1,12 @@
 """Claims about parts of backups, with engines in this process instead of an ensemble."""
 
 import socket
+import struct
 from pathlib import Path
 from threading import Thread
 
 import pytest
-from tests.unit.migrate.old_server import SESSION, begun
+from tests.unit.migrate.old_server import SESSION, begun, create_typed, dump, superuser
 
 from raftkeeper._engine import Engine
 from raftkeeper.migrate import wire
@@ -70,7 +71,7 @@ def test_what_is_no_part_is_refused(furnished: Engine, tmp_path: Path, path: str
 
 async def test_a_copy_replaces_no_data_unasked(furnished: Engine) -> None:
     """Those of the path itself neither. One without data may be there."""
-    source, target = EngineClient(furnished), EngineClient(begun())
+    source, target = EngineClient(furnished), superuser(begun())
     create(target, "/other", data=b"2")
     create(target, "/app-two", data=b"")
     with pytest.raises(MigrationError, match="has /other already, with other data"):
@@ -88,6 +89,10 @@ def test_a_lost_connection_is_no_reason_to_replace(furnished: Engine) -> None:
             with listener.accept()[0] as connection:
                 connection.recv(1000)
                 connection.sendall(SESSION)
+                while not connection.recv(1000).endswith(wire.request(wire.IMPORT_STATUS, b"")):
+                    pass
+                status = struct.pack(">iqi??ii", 1, 0, wire.OK, True, True, 1 << 20, 0)
+                connection.sendall(wire.buffer(status))
                 connection.recv(1000)
 
         thread = Thread(target=give_a_session_only)
@@ -99,9 +104,25 @@ def test_a_lost_connection_is_no_reason_to_replace(furnished: Engine) -> None:
     assert "--replace" not in str(raised.value)
 
 
+async def test_restore_preserves_types_and_never_lowers_a_counter(furnished: Engine) -> None:
+    """The parent of the restored path is updated as by an ordinary create."""
+    source, target = EngineClient(furnished), superuser(begun())
+    create_typed(source, "/app/container")
+    create_typed(source, "/app/ttl", ttl_ms=5000)
+    root = stat(target, "/")
+    await copy_once(source, target, "/app", "--replace")
+    assert dump(target, "/app") == dump(source, "/app")
+    assert stat(target, "/").children_version == root.children_version + 1
+    create(target, "/app/queue/5")
+    findings = await copy_once(source, target, "/app", "")
+    assert (findings.deleted, len(findings.unwritten)) == (1, 0)
+    queue = stat(target, "/app/queue")
+    assert wire.count_creations(queue.children_version, queue.children) == 6
+
+
 async def test_a_copy_makes_the_target_the_same(furnished: Engine) -> None:
     """Other data are changed and other znodes deleted, but only where that was allowed, and only below the path."""
-    source, target = EngineClient(furnished), EngineClient(begun())
+    source, target = EngineClient(furnished), superuser(begun())
     create(target, "/own", "/app", "/app/other", "/app/other/below", data=b"2")
     with pytest.raises(MigrationError, match=r"To go on .* add --replace"):
         await copy_once(source, target, "/app", "--replace")
@@ -109,5 +130,5 @@ async def test_a_copy_makes_the_target_the_same(furnished: Engine) -> None:
     assert (findings.created, findings.changed, findings.deleted) == (2, 1, 2)
     assert names(target, "/") == ["app", "own", "zookeeper"]
     assert names(target, "/app") == ["queue"]
-    assert stat(target, "/app/queue").creations == 5, "the next sequential child gets number 5"
+    assert dump(target, "/app/queue") == dump(source, "/app/queue")
     assert (await copy_once(source, target, "/app", "")).created == 0

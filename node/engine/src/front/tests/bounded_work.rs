@@ -132,7 +132,9 @@ fn requests_with_many_parts_are_bounded() {
     let empty_list = bench.body(ops::FILTERED_LIST, Arguments { flags: 2, ..Arguments::at("/t") });
     let watches =
         [vec![0; 8], 30_000_i32.to_be_bytes().into(), text("/t").repeat(30_000), vec![0; 8]];
+    let import = bench.part(ops::IMPORT, "/t/0").1;
     for (op, body) in [
+        (ops::IMPORT, [&import[..4], &import[4..].repeat(10_000)].concat()),
         (ops::MULTI_READ, multi(vec![(ops::FILTERED_LIST, empty_list); 500])),
         (ops::MULTI_READ, multi(vec![bench.part(ops::GET_DATA, "/t"); 30_000])),
         (ops::MULTI, multi(vec![bench.part(ops::SET_DATA, "/t"); 10_000])),

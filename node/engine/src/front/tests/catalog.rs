@@ -2,7 +2,9 @@
 
 use super::super::connections::State;
 use super::*;
-use crate::machine::{put_end, put_header};
+use crate::front::SuperuserToken;
+use crate::machine::{Kind, import_record, put_end, put_header};
+use crate::store::Meta;
 
 /// Returns every opcode that `ops.rs` declares, so that a new one cannot be left out.
 pub fn opcodes() -> Vec<i32> {
@@ -39,6 +41,21 @@ pub fn multi(parts: impl IntoIterator<Item = (i32, Vec<u8>)>) -> Vec<u8> {
     out
 }
 
+/// Returns an import that writes a znode, or deletes it first. The arguments select its type and the record's flags.
+fn import(Arguments { path, data, flags, perms, limit }: Arguments<'_>) -> Vec<u8> {
+    let kind = [Kind::Persistent, Kind::Container, Kind::Ttl(1)][flags as usize % 3];
+    let meta =
+        Meta { mzxid: 7, version: perms, creates: 3, owner: kind.owner(), ..Meta::default() };
+    let record =
+        |flags| import_record(flags, path, &meta, Some(data), &[(perms, "world", "anyone")]);
+    let records = match limit {
+        2 => [record(1), record(0)].concat(),
+        4 => record((data.len() as u8) & 0b1_1101),
+        _ => record(0),
+    };
+    [1_u32.to_be_bytes().to_vec(), records].concat()
+}
+
 /// A node with one ClickHouse client.
 pub struct Bench {
     pub node: Node,
@@ -51,6 +68,7 @@ impl Bench {
     pub fn new(config: Config) -> Self {
         let mut node = Node::with(config);
         node.front.rules.level_3 = true;
+        node.front.set_superuser_token(SuperuserToken { secret: [1; 16], file: String::new() });
         let client = Self::connect(&mut node);
         Self { node, client, longest_turn: 0 }
     }
@@ -67,6 +85,9 @@ impl Bench {
         let (int, long) = (|n: i32| n.to_be_bytes().to_vec(), |n: i64| n.to_be_bytes().to_vec());
         let acl = [int(1), int(perms), text("world"), text("anyone")].concat();
         let czxid = || self.node.front.machine.zxids(path).map_or(0, |zxids| zxids.czxid);
+        if op == ops::IMPORT {
+            return import(arguments);
+        }
         let (path, data, filter) = (text(path), framed(data), (flags % 3) as u8);
         let nested = |op| vec![multi([(op, self.body(op, arguments))])];
         let Client { conn, session, .. } = self.client;
@@ -89,6 +110,7 @@ impl Bench {
             ops::FILTERED_LIST => vec![path, vec![1, filter]],
             ops::LIST_WITH_STATS_AND_DATA => vec![path, vec![1, filter, 1, 1]],
             ops::GET_ACL
+            | ops::GET_ACL_AND_TYPE
             | ops::SYNC
             | ops::GET_EPHEMERALS
             | ops::GET_ALL_CHILDREN_NUMBER
@@ -103,7 +125,11 @@ impl Bench {
             ops::AUTH => vec![int(0), text("digest"), text("user:password")],
             ops::SASL => vec![data],
             ops::RECONFIG => vec![int(-1), int(-1), int(-1), long(-1)],
-            ops::PING | ops::WHO_AM_I | ops::CLOSE_SESSION | ops::ATTACH_SESSION => vec![],
+            ops::PING
+            | ops::WHO_AM_I
+            | ops::IMPORT_STATUS
+            | ops::CLOSE_SESSION
+            | ops::ATTACH_SESSION => vec![],
             ops::CREATE_SESSION => vec![int(10_000)],
             ops::ERROR => vec![int(ErrorCode::UNIMPLEMENTED.0)],
             ops::EXPIRE_SESSIONS => {
@@ -154,6 +180,24 @@ impl Bench {
 
     /// Like `run`, and calls `between_turns` after each turn of applying.
     pub fn run_observed(
+        &mut self,
+        op: i32,
+        body: &[u8],
+        between_turns: impl FnMut(&mut Node),
+    ) -> Vec<u8> {
+        if op != ops::IMPORT {
+            return self.run_as_client(op, body, between_turns);
+        }
+        // The usual client stays subject to ACLs. It receives the events.
+        let importer = self.node.client();
+        self.node.ask(importer, &auth("token", &[1; 16]));
+        let client = core::mem::replace(&mut self.client, importer);
+        let output = self.run_as_client(op, body, between_turns);
+        self.client = client;
+        [self.node.front.take_output(client.conn), output].concat()
+    }
+
+    fn run_as_client(
         &mut self,
         op: i32,
         body: &[u8],

@@ -40,6 +40,7 @@ const WRITES: &[i32] = &[
     ops::TRY_REMOVE,
     ops::REMOVE_RECURSIVE,
     ops::SET_DATA,
+    ops::IMPORT,
 ];
 
 #[derive(Clone, Debug)]

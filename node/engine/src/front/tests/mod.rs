@@ -14,6 +14,7 @@ mod entry_time;
 mod fairness;
 mod flow;
 mod forwarding;
+mod import;
 mod lease;
 mod limits;
 mod logins;
@@ -53,6 +54,7 @@ fn config() -> Config {
         held_bytes_max: 512 << 20,
         digest_algorithm: Some(DigestAlgorithm::Sha1),
         super_digest: String::new(),
+        superuser_token: None,
         ensemble_names: Vec::new(),
         required_schemes: Vec::new(),
         skip_acl: false,

@@ -2,6 +2,7 @@
 
 mod capacity;
 mod clickhouse;
+pub mod import;
 mod multi;
 mod quota;
 mod random;

@@ -1,0 +1,44 @@
+//! Only an authenticated superuser can import.
+
+use super::*;
+use crate::front::SuperuserToken;
+
+const SECRET: [u8; 16] = [5; 16];
+
+fn import(node: &mut Node, client: Client) -> i32 {
+    node.ask(client, &request(1, ops::IMPORT, &1_u32.to_be_bytes())).error
+}
+
+#[test]
+fn ordinary_clients_cannot_import_even_if_acls_are_skipped() {
+    for skip_acl in [false, true] {
+        let super_digest = DigestAlgorithm::Sha1.id_of("super:secret");
+        let mut node = Node::with(Config { skip_acl, super_digest, ..config() });
+        node.front.set_superuser_token(SuperuserToken { secret: SECRET, file: "/f".into() });
+        node.front.rules.level_3 = true;
+        for (scheme, credentials, expected) in [
+            ("digest", &b"super:guess"[..], ErrorCode::NO_AUTH.0),
+            ("digest", b"super:secret", OK),
+            ("token", &SECRET, OK),
+        ] {
+            let client = node.client();
+            assert_eq!(import(&mut node, client), ErrorCode::NO_AUTH.0);
+            assert_eq!(node.ask(client, &auth(scheme, credentials)).error, OK);
+            let status = node.ask(client, &request(1, ops::IMPORT_STATUS, &[])).body;
+            assert_eq!(status[0] == 1, expected == OK);
+            assert_eq!(import(&mut node, client), expected);
+        }
+    }
+}
+
+#[test]
+fn wrong_tokens_fail_authentication() {
+    let token = SuperuserToken { secret: SECRET, file: String::new() };
+    for superuser_token in [None, Some(token)] {
+        let mut node = Node::with(Config { superuser_token, ..config() });
+        for guess in [&[][..], &[0; 16], &SECRET[1..], &[5; 17]] {
+            let client = node.client();
+            assert_eq!(node.ask(client, &auth("token", guess)).error, ErrorCode::AUTH_FAILED.0);
+        }
+    }
+}

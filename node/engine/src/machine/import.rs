@@ -1,0 +1,378 @@
+//! The import operation: writes znodes with the metadata that they have in another ensemble (ADR 19).
+//!
+//! ```text
+//! request  = epoch u32, record…
+//! record   = flags u8, [CONDITIONAL: stamp u32], path, [unless DELETE: versions, rest]
+//! versions = czxid i64, mzxid i64, ctime i64, mtime i64, version i32, aversion i32
+//! rest     = owner i64, creates i32, pzxid i64, data, ACL
+//! response = for each record: error i32, change u8, children u32, stamp u32, checksum u32
+//! ```
+//!
+//! The stamp is the CRC-32 of path and versions, with its lowest bit set, or 0 if there is no znode. The checksum is
+//! the CRC-32 of path, versions and rest. Both are computed from the store after the write, so the sender can verify
+//! it without reading the znode again.
+//!
+//! Records are idempotent, and succeed or fail independently. Readers see all of a request or none of it.
+
+use crate::error::ErrorCode;
+use crate::jute::{Malformed, Reader, Writer};
+use crate::store::{Meta, NodeId};
+
+use super::acl_list::{LIST_BYTES_MAX, RawAcl};
+use super::context::Context;
+use super::effects::{Effects, EventKind};
+use super::stat::Kind;
+use super::tree::Tree;
+use super::work::{self, Turn};
+use super::{delete, path, quota};
+
+/// Delete the znode, which must have no children.
+pub const DELETE: u8 = 1;
+/// Fail with `BAD_VERSION` unless the znode has the given stamp.
+pub const CONDITIONAL: u8 = 2;
+/// Append to the data. A value that fits into a setData request may not fit into one record with its metadata.
+pub const APPEND: u8 = 4;
+/// Update the parent as an ordinary create or delete does. For a parent that is not imported itself.
+pub const UPDATE_PARENT: u8 = 8;
+/// Never lower the sequence counter or the pzxid. For a target whose clients are running.
+pub const KEEP_COUNTER: u8 = 16;
+const KNOWN_FLAGS: u8 = DELETE | CONDITIONAL | APPEND | UPDATE_PARENT | KEEP_COUNTER;
+
+/// A zxid is an epoch followed by a counter of this many bits.
+const COUNTER_BITS: u32 = 32;
+/// Leaves 16 million epochs for later restores and recoveries.
+const EPOCH_MAX: u32 = 0x7f00_0000;
+/// The longest value that can be appended to, so that no value is much longer than a request.
+const APPEND_TO_BYTES_MAX: usize = 2 * LIST_BYTES_MAX;
+
+/// What a record did to its znode.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Change {
+    None = 0,
+    Created = 1,
+    Updated = 2,
+    Deleted = 3,
+}
+
+/// One znode to write or delete.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Record<'a> {
+    flags: u8,
+    stamp: Option<u32>,
+    pub path: &'a str,
+    /// `None` for a deletion.
+    content: Option<Content<'a>>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Content<'a> {
+    /// Without the id of the ACL.
+    meta: Meta,
+    data: Option<&'a [u8]>,
+    acl: RawAcl<'a>,
+}
+
+impl<'a> Record<'a> {
+    pub fn read(body: &mut Reader<'a>) -> Result<Self, Malformed> {
+        let flags = body.u8()?;
+        if flags & !KNOWN_FLAGS != 0 {
+            return Err(Malformed);
+        }
+        let stamp = (flags & CONDITIONAL != 0).then(|| body.u32()).transpose()?;
+        let path = body.path()?;
+        if flags & DELETE != 0 {
+            return Ok(Self { flags, stamp, path, content: None });
+        }
+        let meta = Meta {
+            czxid: body.i64()?,
+            mzxid: body.i64()?,
+            ctime: body.i64()?,
+            mtime: body.i64()?,
+            version: body.i32()?,
+            aversion: body.i32()?,
+            owner: body.i64()?,
+            creates: body.i32()?,
+            pzxid: body.i64()?,
+            acl: 0,
+        };
+        let content = Content { meta, data: body.buf()?, acl: RawAcl::read(body)? };
+        Ok(Self { flags, stamp, path, content: Some(content) })
+    }
+}
+
+/// An import request in progress.
+#[derive(Clone, Copy, Debug)]
+pub struct Import {
+    /// The first zxid of the request's epoch. Every imported zxid is lower.
+    pub zxid_floor: i64,
+    /// How much of the body has been decoded, and how much has been applied.
+    decoded_bytes: usize,
+    done_bytes: usize,
+}
+
+impl Import {
+    /// Checks the sender and the epoch. `last_zxid` is that of the previous request.
+    pub fn begin(body: &[u8], context: &Context<'_>, last_zxid: i64) -> Result<Self, ErrorCode> {
+        context.session?;
+        if !context.auth.iter().any(|who| &*who.scheme == "super") {
+            return Err(ErrorCode::NO_AUTH);
+        }
+        let mut reader = Reader::new(body);
+        let epoch = reader.u32()?;
+        let done_bytes = body.len() - reader.rest().len();
+        if epoch > EPOCH_MAX {
+            return Err(ErrorCode::BAD_ARGUMENTS);
+        }
+        // A delayed request of an earlier connection must not overwrite what a later one has imported.
+        if last_zxid >> COUNTER_BITS > epoch.into() {
+            return Err(ErrorCode::BAD_VERSION);
+        }
+        Ok(Self {
+            zxid_floor: i64::from(epoch) << COUNTER_BITS,
+            decoded_bytes: done_bytes,
+            done_bytes,
+        })
+    }
+
+    /// Decodes records until the turn is over, so that a malformed request changes nothing. Returns whether all are
+    /// decoded.
+    pub fn decode(&mut self, tree: &Tree, body: &[u8], turn: Turn) -> Result<bool, Malformed> {
+        let mut reader = Reader::new(body.get(self.decoded_bytes..).unwrap_or_default());
+        while !reader.is_empty() && !tree.is_over(turn) {
+            Record::read(&mut reader)?;
+            let end = body.len() - reader.rest().len();
+            tree.store.meter().charge_processing(end - self.decoded_bytes);
+            self.decoded_bytes = end;
+        }
+        Ok(reader.is_empty())
+    }
+
+    /// Applies records until the turn is over. Returns whether the request is finished.
+    pub fn resume(
+        &mut self,
+        tree: &mut Tree,
+        body: &[u8],
+        context: &Context<'_>,
+        effects: &mut Effects,
+        turn: Turn,
+    ) -> bool {
+        let mut reader = Reader::new(body.get(self.done_bytes..).unwrap_or_default());
+        while !tree.is_over(turn) {
+            // Every record was decoded before, so this fails only at the end.
+            let Ok(record) = Record::read(&mut reader) else { return true };
+            let end = body.len() - reader.rest().len();
+            tree.store.meter().charge(work::OPERATION);
+            tree.store.meter().charge_processing(2 * (end - self.done_bytes));
+            self.done_bytes = end;
+            let outcome = self.apply(&record, tree, context, effects);
+            put_result(tree, &record, outcome, &mut effects.body);
+        }
+        reader.is_empty()
+    }
+
+    /// Returns the change, and the znode if it exists afterwards.
+    fn apply(
+        &self,
+        record: &Record<'_>,
+        tree: &mut Tree,
+        context: &Context<'_>,
+        effects: &mut Effects,
+    ) -> Result<(Change, Option<NodeId>), ErrorCode> {
+        path::validate(record.path)?;
+        if path::is_managed(record.path) {
+            return Err(ErrorCode::BAD_ARGUMENTS);
+        }
+        let existing = tree.find(record.path).ok();
+        if let Some(expected) = record.stamp
+            && expected != existing.map_or(0, |id| stamp_of(record.path, &tree.store.meta(id)).0)
+        {
+            return Err(ErrorCode::BAD_VERSION);
+        }
+        let Some(content) = record.content else {
+            let Some(id) = existing else { return Ok((Change::None, None)) };
+            remove(record, id, tree, context, effects)?;
+            return Ok((Change::Deleted, None));
+        };
+        let meta = self.checked_meta(record.path, &content, tree)?;
+        let write = Write { record, data: content.data, meta, context };
+        match existing {
+            Some(id) => Ok((write.update(id, tree, effects)?, Some(id))),
+            None => Ok((Change::Created, Some(write.create(tree, effects)?))),
+        }
+    }
+
+    /// Validates the metadata of a record, and returns it with the id of its ACL.
+    fn checked_meta(
+        &self,
+        path: &str,
+        content: &Content<'_>,
+        tree: &mut Tree,
+    ) -> Result<Meta, ErrorCode> {
+        let Meta { czxid, mzxid, pzxid, owner, .. } = content.meta;
+        let is_valid_kind = match Kind::of(owner) {
+            Kind::Persistent => true,
+            Kind::Ephemeral(_) | Kind::Ttl(0) => false,
+            Kind::Container | Kind::Ttl(_) => !path::is_special(path),
+        };
+        let is_earlier = |zxid| (0..self.zxid_floor).contains(zxid);
+        if !is_valid_kind || ![czxid, mzxid, pzxid].iter().all(is_earlier) {
+            return Err(ErrorCode::BAD_ARGUMENTS);
+        }
+        // The list is stored as it is. An entry of a scheme that this ensemble lacks matches no client.
+        let encoded = content.acl.encoded.filter(|list| list.len() <= LIST_BYTES_MAX);
+        let encoded = encoded.ok_or(ErrorCode::INVALID_ACL)?;
+        tree.acls.meter.charge(encoded.len());
+        Ok(Meta { acl: tree.acls.intern(encoded)?, ..content.meta })
+    }
+}
+
+/// A validated record that writes a znode.
+struct Write<'a> {
+    record: &'a Record<'a>,
+    data: Option<&'a [u8]>,
+    meta: Meta,
+    context: &'a Context<'a>,
+}
+
+impl Write<'_> {
+    fn create(&self, tree: &mut Tree, effects: &mut Effects) -> Result<NodeId, ErrorCode> {
+        let Record { path, flags, .. } = *self.record;
+        if flags & APPEND != 0 {
+            return Err(ErrorCode::NO_NODE);
+        }
+        let (parent_path, _) = path::split(path)?;
+        let parent = tree.find(parent_path)?;
+        let mut parent_meta = tree.store.meta(parent);
+        if matches!(Kind::of(parent_meta.owner), Kind::Ephemeral(_)) {
+            return Err(ErrorCode::NO_CHILDREN_FOR_EPHEMERALS);
+        }
+        self.check_quota(tree, 1, length(self.data), effects)?;
+        let id = tree.create(parent, path, self.data, &self.meta)?;
+        if flags & UPDATE_PARENT != 0 {
+            parent_meta.creates = parent_meta.creates.wrapping_add(1);
+            parent_meta.pzxid = self.context.zxid;
+        }
+        tree.set_child_changes(parent, path, &parent_meta);
+        let at = effects.add_path(path);
+        let mode = Kind::of(self.meta.owner).create_mode();
+        effects.add_detailed_event(EventKind::Created, at, self.meta.acl, mode);
+        effects.add_parent_event(at, parent_meta.acl);
+        Ok(id)
+    }
+
+    fn update(
+        &self,
+        id: NodeId,
+        tree: &mut Tree,
+        effects: &mut Effects,
+    ) -> Result<Change, ErrorCode> {
+        let Record { path, flags, .. } = *self.record;
+        let (before, old_data) = (tree.store.meta(id), tree.store.data(id));
+        if matches!(Kind::of(before.owner), Kind::Ephemeral(_)) {
+            return Err(ErrorCode::NODE_EXISTS);
+        }
+        let (mut meta, mut data) = (self.meta, self.data);
+        if flags & KEEP_COUNTER != 0 {
+            meta.creates = meta.creates.max(before.creates);
+            meta.pzxid = meta.pzxid.max(before.pzxid);
+        }
+        let joined;
+        if flags & APPEND != 0 {
+            let start = old_data.filter(|start| start.len() <= APPEND_TO_BYTES_MAX);
+            joined = [start.ok_or(ErrorCode::BAD_ARGUMENTS)?, data.unwrap_or_default()].concat();
+            data = Some(&joined);
+        }
+        let has_same_data = data == old_data;
+        if has_same_data && meta == before {
+            return Ok(Change::None);
+        }
+        self.check_quota(tree, 0, length(data) - length(old_data), effects)?;
+        tree.replace(id, path, data, &meta)?;
+        // As for ordinary requests, a change of only the ACL or the child counters fires no watch.
+        let writes = |meta: &Meta| (meta.czxid, meta.mzxid, meta.version);
+        if !has_same_data || writes(&meta) != writes(&before) {
+            let at = effects.add_path(path);
+            effects.add_event(EventKind::DataChanged, at, meta.acl);
+        }
+        Ok(Change::Updated)
+    }
+
+    fn check_quota(
+        &self,
+        tree: &Tree,
+        znodes: i64,
+        bytes: i64,
+        effects: &mut Effects,
+    ) -> Result<(), ErrorCode> {
+        if !self.context.enforces_quotas {
+            return Ok(());
+        }
+        quota::check(tree, self.record.path, znodes, bytes)
+            .inspect_err(|_| effects.over_quota = true)
+    }
+}
+
+fn remove(
+    record: &Record<'_>,
+    id: NodeId,
+    tree: &mut Tree,
+    context: &Context<'_>,
+    effects: &mut Effects,
+) -> Result<(), ErrorCode> {
+    let parent = tree.store.parent(id).filter(|_| !path::is_special(record.path));
+    let parent = parent.ok_or(ErrorCode::BAD_ARGUMENTS)?;
+    if tree.store.num_children(id) > 0 {
+        return Err(ErrorCode::NOT_EMPTY);
+    }
+    let parent_meta = tree.store.meta(parent);
+    delete::remove(tree, id, record.path, context.zxid, effects)?;
+    if record.flags & UPDATE_PARENT == 0 {
+        tree.set_child_changes(parent, record.path, &parent_meta);
+    }
+    Ok(())
+}
+
+fn length(data: Option<&[u8]>) -> i64 {
+    data.map_or(0, <[u8]>::len) as i64
+}
+
+fn put_result(
+    tree: &Tree,
+    record: &Record<'_>,
+    outcome: Result<(Change, Option<NodeId>), ErrorCode>,
+    out: &mut Vec<u8>,
+) {
+    let (change, id) = outcome.unwrap_or((Change::None, None));
+    out.put_i32(outcome.err().unwrap_or(ErrorCode::OK).0);
+    out.push(change as u8);
+    let Some(znode) = id.and_then(|id| tree.store.read(id)) else {
+        return out.extend_from_slice(&[0; 12]);
+    };
+    let mut meta = znode.meta;
+    // A higher counter that was kept on request is not a mismatch.
+    if let Some(sent) = record.content.filter(|_| record.flags & KEEP_COUNTER != 0) {
+        meta.creates = meta.creates.min(sent.meta.creates);
+        meta.pzxid = meta.pzxid.min(sent.meta.pzxid);
+    }
+    let (stamp, mut checksum) = stamp_of(record.path, &meta);
+    checksum.update(&meta.owner.to_be_bytes());
+    checksum.update(&meta.creates.to_be_bytes());
+    checksum.update(&meta.pzxid.to_be_bytes());
+    checksum.update(&znode.data.map_or(-1, |data| data.len() as i32).to_be_bytes());
+    checksum.update(znode.data.unwrap_or_default());
+    checksum.update(tree.acls.encoded(meta.acl));
+    out.put_u32(znode.num_children);
+    out.put_u32(stamp);
+    out.put_u32(checksum.finalize());
+}
+
+/// Returns the stamp of a znode, and the state from which its checksum continues.
+fn stamp_of(path: &str, meta: &Meta) -> (u32, crc32fast::Hasher) {
+    let mut hasher = crc32fast::Hasher::new();
+    hasher.update(&(path.len() as u32).to_be_bytes());
+    hasher.update(path.as_bytes());
+    let longs = [meta.czxid, meta.mzxid, meta.ctime, meta.mtime].map(i64::to_be_bytes);
+    hasher.update(longs.as_flattened());
+    hasher.update([meta.version, meta.aversion].map(i32::to_be_bytes).as_flattened());
+    (hasher.clone().finalize() | 1, hasher)
+}
