@@ -11,6 +11,7 @@ from __future__ import annotations
 import argparse
 import asyncio
 import json
+import os
 import threading
 import time
 from dataclasses import dataclass, field
@@ -133,7 +134,7 @@ def move(old: Peer, new: Peer, znodes: int) -> dict[str, Any]:
     writers = Writers(old.address, znodes)
     writers.start()
     try:
-        began = time.monotonic()
+        began, cpu_before = time.monotonic(), os.times()
         with MigrationProcess(old.address, new.address) as migration:
             copied = wait_for_line(migration, "changes are followed")
             time.sleep(5)
@@ -146,7 +147,7 @@ def move(old: Peer, new: Peer, znodes: int) -> dict[str, Any]:
             printed, _ = migration.process.communicate(timeout=DEADLINE_S)
             ended = time.monotonic()
             assert migration.process.returncode == 0, printed + migration.said()
-            report = json.loads(printed)
+            report, cpu_after = json.loads(printed), os.times()
     finally:
         writers.may_write.set()
         writers.end()
@@ -156,6 +157,8 @@ def move(old: Peer, new: Peer, znodes: int) -> dict[str, Any]:
         "cut_over_s": round(free - stopped, 2),
         "longest_gap_of_a_client_s": round(writers.longest_gap_s, 2),
         "source_read_again_s": round(ended - free, 1),
+        "total_without_following_s": round(copied - began + ended - stopped, 1),
+        "tool_cpu_s": round(sum(cpu_after[2:4]) - sum(cpu_before[2:4]), 1),
         "report": report,
     }
 

@@ -7,7 +7,7 @@ from contextlib import closing
 from typing import Any
 
 import pytest
-from kazoo.security import make_digest_acl
+from kazoo.security import READ_ACL_UNSAFE, make_digest_acl
 from tests.compat.convert.load import SUPER, SUPER_DIGEST, clients_writing, connect
 from tests.compat.convert.old_zookeeper import OldZooKeeper
 from tests.compat.peers import Peer, PeerSettings, RaftKeeper
@@ -31,6 +31,10 @@ def served(peer: Peer) -> dict[str, Any]:
 def test_a_zookeeper_moves_while_clients_write(release: str) -> None:
     """Before 3.6 there are no recursive watches, so all znodes are looked at again and again."""
     with OldZooKeeper(release, SETTINGS) as old, RaftKeeper(SETTINGS) as new:
+        with closing(connect(old)) as client:
+            client.create("/read-only/null", None, makepath=True)
+            client.set_acls("/read-only", READ_ACL_UNSAFE)
+            client.stop()
         with MigrationProcess(old.address, new.address, auth=SUPER) as migration:
             with clients_writing(old, 1, extended=release > "3.5.5"):
                 migration.follow()
