@@ -4,6 +4,7 @@ For people and scripts. The work is `raftkeeper.migrate`'s.
 """
 
 import asyncio
+import gc
 import json
 import os
 import signal
@@ -27,6 +28,9 @@ EXIT_RESUMABLE = 3
 
 LINE_S = 30.0
 """Between two lines of progress where nobody looks at a terminal."""
+
+GC_ALLOCATIONS = 50_000
+"""Allocations between garbage collections. With the default of 700, they take a quarter of the CPU time."""
 
 SkipCheckOption = Annotated[
     bool,
@@ -128,10 +132,13 @@ async def _run(plan: Plan) -> Outcome:
     if reads_keys:
         loop.add_reader(0, _read_key, migration)
     lines = asyncio.create_task(_show(migration))
+    thresholds = gc.get_threshold()
+    gc.set_threshold(GC_ALLOCATIONS)
     try:
         with suppress(asyncio.CancelledError):
             await work
     finally:
+        gc.set_threshold(*thresholds)
         lines.cancel()
         if reads_keys:
             loop.remove_reader(0)
