@@ -61,11 +61,11 @@ pub(super) struct Record<'a> {
     stamp: Option<u32>,
     pub path: &'a str,
     /// `None` for a deletion.
-    content: Option<Content<'a>>,
+    znode: Option<Imported<'a>>,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Content<'a> {
+struct Imported<'a> {
     /// Without the id of the ACL.
     meta: Meta,
     data: Option<&'a [u8]>,
@@ -81,7 +81,7 @@ impl<'a> Record<'a> {
         let stamp = (flags & CONDITIONAL != 0).then(|| body.u32()).transpose()?;
         let path = body.path()?;
         if flags & DELETE != 0 {
-            return Ok(Self { flags, stamp, path, content: None });
+            return Ok(Self { flags, stamp, path, znode: None });
         }
         let meta = Meta {
             czxid: body.i64()?,
@@ -95,8 +95,8 @@ impl<'a> Record<'a> {
             pzxid: body.i64()?,
             acl: 0,
         };
-        let content = Content { meta, data: body.buf()?, acl: RawAcl::read(body)? };
-        Ok(Self { flags, stamp, path, content: Some(content) })
+        let znode = Imported { meta, data: body.buf()?, acl: RawAcl::read(body)? };
+        Ok(Self { flags, stamp, path, znode: Some(znode) })
     }
 }
 
@@ -188,13 +188,13 @@ impl Import {
         {
             return Err(ErrorCode::BAD_VERSION);
         }
-        let Some(content) = record.content else {
+        let Some(znode) = record.znode else {
             let Some(id) = existing else { return Ok((Change::None, None)) };
             remove(record, id, tree, context, effects)?;
             return Ok((Change::Deleted, None));
         };
-        let meta = self.checked_meta(record.path, &content, tree)?;
-        let write = Write { record, data: content.data, meta, context };
+        let meta = self.checked_meta(record.path, &znode, tree)?;
+        let write = Write { record, data: znode.data, meta, context };
         match existing {
             Some(id) => Ok((write.update(id, tree, effects)?, Some(id))),
             None => Ok((Change::Created, Some(write.create(tree, effects)?))),
@@ -205,10 +205,10 @@ impl Import {
     fn checked_meta(
         &self,
         path: &str,
-        content: &Content<'_>,
+        znode: &Imported<'_>,
         tree: &mut Tree,
     ) -> Result<Meta, ErrorCode> {
-        let Meta { czxid, mzxid, pzxid, owner, .. } = content.meta;
+        let Meta { czxid, mzxid, pzxid, owner, .. } = znode.meta;
         let is_valid_kind = match Kind::of(owner) {
             Kind::Persistent => true,
             Kind::Ephemeral(_) | Kind::Ttl(0) => false,
@@ -219,10 +219,10 @@ impl Import {
             return Err(ErrorCode::BAD_ARGUMENTS);
         }
         // The list is stored as it is. An entry of a scheme that this ensemble lacks matches no client.
-        let encoded = content.acl.encoded.filter(|list| list.len() <= LIST_BYTES_MAX);
+        let encoded = znode.acl.encoded.filter(|list| list.len() <= LIST_BYTES_MAX);
         let encoded = encoded.ok_or(ErrorCode::INVALID_ACL)?;
         tree.acls.meter.charge(encoded.len());
-        Ok(Meta { acl: tree.acls.intern(encoded)?, ..content.meta })
+        Ok(Meta { acl: tree.acls.intern(encoded)?, ..znode.meta })
     }
 }
 
@@ -350,7 +350,7 @@ fn put_result(
     };
     let mut meta = znode.meta;
     // A higher counter that was kept on request is not a mismatch.
-    if let Some(sent) = record.content.filter(|_| record.flags & KEEP_COUNTER != 0) {
+    if let Some(sent) = record.znode.filter(|_| record.flags & KEEP_COUNTER != 0) {
         meta.creates = meta.creates.min(sent.meta.creates);
         meta.pzxid = meta.pzxid.min(sent.meta.pzxid);
     }

@@ -313,7 +313,7 @@ impl Machine {
         turn: Turn,
     ) -> Result<bool, ErrorCode> {
         let owner = (request.origin, request.conn);
-        let mut context = Context {
+        let context = Context {
             zxid: self.zxid,
             time_ms: self.time_ms,
             session: self.sessions.check(request.session, owner),
@@ -347,22 +347,7 @@ impl Machine {
                 };
             }
             ops::IMPORT if self.rules.level_3 => {
-                let mut import = match self.import.take() {
-                    Some(import) => import,
-                    None => import::Import::begin(request.body, &context, self.zxid_before)?,
-                };
-                if !import.decode(tree, request.body, turn)? {
-                    self.import = Some(import);
-                    return Ok(false);
-                }
-                self.zxid = self.zxid.max(import.zxid_floor);
-                (context.zxid, effects.zxid) = (self.zxid, self.zxid);
-                let is_finished = import.resume(tree, request.body, &context, effects, turn);
-                self.import = Some(import).filter(|_| !is_finished);
-                if self.importers.insert(request.session) {
-                    self.forget_ended_importers();
-                }
-                return Ok(is_finished);
+                return self.resume_import(request, context, effects, turn);
             }
             // The front puts this in the place of a request that its configuration refuses.
             ops::ERROR => return Err(ErrorCode(body.i32()?)),
@@ -381,6 +366,32 @@ impl Machine {
             _ => return Err(ErrorCode::UNIMPLEMENTED),
         }
         Ok(true)
+    }
+
+    /// Returns whether the import is finished.
+    fn resume_import(
+        &mut self,
+        request: &Request<'_>,
+        mut context: Context<'_>,
+        effects: &mut Effects,
+        turn: Turn,
+    ) -> Result<bool, ErrorCode> {
+        let mut import = match self.import.take() {
+            Some(import) => import,
+            None => import::Import::begin(request.body, &context, self.zxid_before)?,
+        };
+        if self.importers.insert(request.session) {
+            self.forget_ended_importers();
+        }
+        if import.decode(&self.tree, request.body, turn)? {
+            self.zxid = self.zxid.max(import.zxid_floor);
+            (context.zxid, effects.zxid) = (self.zxid, self.zxid);
+            if import.resume(&mut self.tree, request.body, &context, effects, turn) {
+                return Ok(true);
+            }
+        }
+        self.import = Some(import);
+        Ok(false)
     }
 
     fn forget_ended_importers(&mut self) {

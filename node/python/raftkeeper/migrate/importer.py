@@ -6,8 +6,8 @@ from contextlib import AbstractAsyncContextManager
 from pathlib import Path
 from typing import Final, NamedTuple, Self
 
-from raftkeeper.migrate import records, wire
-from raftkeeper.migrate.records import Record, Result
+from raftkeeper.migrate import import_format, wire
+from raftkeeper.migrate.import_format import Record, Result
 from raftkeeper.migrate.session import (
     AnswerSource,
     CannotWrite,
@@ -15,7 +15,7 @@ from raftkeeper.migrate.session import (
     Server,
     Session,
     SingleSession,
-    Unsuitable,
+    UnusableServer,
     connected,
 )
 from raftkeeper.server.superuser_token import read_token
@@ -61,7 +61,7 @@ async def _authorize(session: Session) -> None:
         await session.ask([wire.auth_request("token", token)])
         status = await _read_status(session)
     if not status.is_superuser:
-        raise Unsuitable(
+        raise UnusableServer(
             "importing znodes requires a superuser, and this session is not one. Authenticate as the superuser of"
             " auth.super_digest or auth.super_subject, or run the command on a member's host as a user who can read"
             f" {status.token_file or 'its data directory'}"
@@ -73,7 +73,7 @@ async def _authorize(session: Session) -> None:
 async def _read_status(session: AnswerSource) -> Status:
     ((error, body),) = await session.ask([_STATUS_REQUEST])
     if error != wire.OK:
-        raise Unsuitable(f"expected a RaftKeeper that can import znodes: {wire.explain(error)}")
+        raise UnusableServer(f"expected a RaftKeeper that can import znodes: {wire.explain(error)}")
     is_superuser, is_supported, request_bytes_max = _STATUS.unpack_from(body)
     return Status(is_superuser, is_supported, request_bytes_max, body[_STATUS.size + 4 :].decode())
 
@@ -133,7 +133,7 @@ class Importer:
     async def _write_in_two(self, options: bytes, record: Record, bytes_max: int) -> Result:
         """Write a znode whose data fits into a request, but not together with its metadata."""
         excess = len(record.body) - bytes_max
-        parts = records.split_data(record, excess)
+        parts = import_format.split_data(record, excess)
         if parts is None or excess > SPLIT_BYTES_MAX or len(parts[0]) > bytes_max:
             raise MigrationError(
                 f"{record.path} needs a request of {self._request_bytes_max + excess} bytes, but the target accepts"
@@ -142,8 +142,8 @@ class Importer:
         (first,) = await self._send([options + parts[0]])
         if first[0] != wire.OK:
             return first
-        flags = options[0] | records.APPEND
-        appending = records.encode_options(flags, record.digest >> records.STAMP_SHIFT)
+        flags = options[0] | import_format.APPEND
+        appending = import_format.encode_options(flags, record.digest >> import_format.STAMP_SHIFT)
         ((error, _, children, digest),) = await self._send([appending + parts[1]])
         return error, first[1], children, digest
 
@@ -162,7 +162,7 @@ class Importer:
                     raise _out_of_space("a batch of znodes")
                 if error != wire.OK:
                     raise MigrationError(f"the target rejected an import: {wire.explain(error)}")
-                results += records.parse_results(body)
+                results += import_format.parse_results(body)
             else:
                 return results
         raise MigrationError("other migrations into the target keep interrupting this one")

@@ -9,7 +9,7 @@ from itertools import compress
 from operator import not_
 from typing import Final
 
-from raftkeeper.migrate.records import STAMP_SHIFT
+from raftkeeper.migrate.import_format import STAMP_SHIFT
 
 CHANGED_MAX: Final = 200_000
 """Changes are kept apart, at some hundred bytes each, until there are so many that looking at all znodes pays."""

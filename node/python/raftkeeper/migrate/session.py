@@ -49,7 +49,7 @@ class CannotWrite(MigrationError):
     """The target refuses all writes at present."""
 
 
-class Unsuitable(MigrationError):
+class UnusableServer(MigrationError):
     """A server cannot be used, and retrying will not change that. Another member may be usable."""
 
 
@@ -181,7 +181,7 @@ class Session(asyncio.Protocol):
         elif self.is_lost or self._transport is None:
             future.set_exception(ConnectionLost())
         else:
-            frames = []
+            frames: list[bytes] = []
             xid = self._xid
             for request in requests:
                 xid = (xid + 1) & 0x7FFFFFFF
@@ -290,7 +290,7 @@ async def connected(
 ) -> AsyncIterator[Session]:
     """A session, closed in the end. CannotReach when no address has given one within this time.
 
-    `check` runs on each new session. It raises OSError to retry later, or Unsuitable to exclude that address.
+    `check` runs on each new session. It raises OSError to retry later, or UnusableServer to exclude that address.
     """
     session = await _open(server, timeout_s, on_event, check)
     try:
@@ -307,7 +307,7 @@ async def _open(
 ) -> Session:
     loop = asyncio.get_running_loop()
     deadline = loop.time() + timeout_s
-    endpoints, unsuitable = server.endpoints(), ""
+    endpoints, unusable = server.endpoints(), ""
     while True:
         for host, port in list(endpoints):
             session = Session(on_event)
@@ -321,12 +321,12 @@ async def _open(
                     if check is not None:
                         await check(session)
                 return session
-            except Unsuitable as error:
+            except UnusableServer as error:
                 await session.close()
                 endpoints.remove((host, port))
-                unsuitable = f"; {host}:{port}: {error}"
+                unusable = f"; {host}:{port}: {error}"
                 if not endpoints:
-                    raise Unsuitable(f"{host}:{port}: {error}") from None
+                    raise UnusableServer(f"{host}:{port}: {error}") from None
             except ssl.SSLCertVerificationError as error:
                 raise MigrationError(f"{host}:{port} is not trusted: {error}") from error
             except (OSError, TimeoutError, ConnectionLost) as error:
@@ -336,5 +336,5 @@ async def _open(
                 session.abort()
                 raise
         if loop.time() > deadline:
-            raise CannotReach(f"cannot reach {server.addresses}: {reason}{unsuitable}")
+            raise CannotReach(f"cannot reach {server.addresses}: {reason}{unusable}")
         await asyncio.sleep(RETRY_S)

@@ -6,12 +6,12 @@ target has stored. The step is idempotent, so it can be repeated after a lost co
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 
-from raftkeeper.migrate import records, wire
+from raftkeeper.migrate import import_format, wire
 from raftkeeper.migrate.findings import Findings, Named
+from raftkeeper.migrate.import_format import Result
 from raftkeeper.migrate.importer import Importer, Write
 from raftkeeper.migrate.ledger import Ledger
 from raftkeeper.migrate.reading import PIECE_BYTES, TreeReader, pick_copied
-from raftkeeper.migrate.records import Result
 from raftkeeper.migrate.session import MigrationError
 from raftkeeper.migrate.walk import CHUNK_ZNODES, Visit, Walk, parent_of, visit_all
 from raftkeeper.migrate.wire import Head
@@ -37,7 +37,7 @@ class TreeCopy:
         self._top = top
         self._ledger = ledger
         self._findings = findings
-        self._flags = records.KEEP_COUNTER if keeps_counters else 0
+        self._flags = import_format.KEEP_COUNTER if keeps_counters else 0
 
     async def copy_all(self, since: int, is_abandoned: Callable[[], bool] = lambda: False) -> None:
         """Copy all znodes that may have changed after the zxid `since`; 0 for all."""
@@ -67,17 +67,19 @@ class TreeCopy:
 
         These are left as they are. Nothing is deleted, because the target may have new children there.
         """
-        stamps = {path: d >> records.STAMP_SHIFT for path, d in self._ledger.find(paths).items()}
-        flags = records.KEEP_COUNTER | records.UPDATE_PARENT
+        stamps = {
+            path: d >> import_format.STAMP_SHIFT for path, d in self._ledger.find(paths).items()
+        }
+        flags = import_format.KEEP_COUNTER | import_format.UPDATE_PARENT
         conflicts: list[str] = []
         for chunk in _chunks(sorted(paths)):
             changed = {
                 path: head
                 for path, head in (await self._read_source(chunk)).items()
-                if head is not None and records.stamp_of(path, head.stat) != stamps[path]
+                if head is not None and import_format.stamp_of(path, head.stat) != stamps[path]
             }
             results = await self._import(
-                changed, lambda p: records.encode_options(flags, stamps[p])
+                changed, lambda p: import_format.encode_options(flags, stamps[p])
             )
             conflicts += [path for path, result in results.items() if result[0] == wire.BAD_VERSION]
         return conflicts
@@ -103,7 +105,7 @@ class TreeCopy:
             if path not in changed:
                 walk.enter(path, children, is_new=False)
             elif path in results and results[path][0] == wire.OK:
-                walk.enter(path, children, is_new=results[path][1] == records.CREATED)
+                walk.enter(path, children, is_new=results[path][1] == import_format.CREATED)
 
     async def _read_source(self, paths: Sequence[str]) -> dict[str, Head | None]:
         self._findings.seen += len(paths)
@@ -112,7 +114,7 @@ class TreeCopy:
     def _options(self, path: str, flags: int = 0) -> bytes:
         """The parent of `top`, or of one of its ancestors, is not imported, so the target has to update it."""
         is_outermost = len(path) <= len(self._top)
-        return bytes([flags | self._flags | (records.UPDATE_PARENT if is_outermost else 0)])
+        return bytes([flags | self._flags | (import_format.UPDATE_PARENT if is_outermost else 0)])
 
     async def _import(
         self,
@@ -128,7 +130,7 @@ class TreeCopy:
             paths = [path for path, _ in wanted[piece]]
             contents = await self._source.contents(paths, self._findings.unreadable)
             writes = [
-                (options(path), records.encode_znode(path, head, contents[path]))
+                (options(path), import_format.encode_znode(path, head, contents[path]))
                 for path, head in wanted[piece]
                 if path in contents
             ]
@@ -148,11 +150,11 @@ class TreeCopy:
                 findings.unwritten.add(path, wire.explain(error))
                 continue
             findings.unwritten.drop(path)
-            if change == records.CREATED:
+            if change == import_format.CREATED:
                 findings.created += 1
-            elif change == records.UPDATED:
+            elif change == import_format.UPDATED:
                 findings.changed += 1
-            if change != records.UNCHANGED:
+            if change != import_format.UNCHANGED:
                 findings.data_bytes += len(record.body)
 
     async def _delete_others(self, parents: Sequence[str], names: dict[str, list[str]]) -> None:
@@ -184,9 +186,12 @@ class TreeCopy:
             found.remove(ZOOKEEPER)
             self._record_deletion(ZOOKEEPER, wire.OK)
         for chunk in _chunks(sorted(found, reverse=True)):
-            writes = [(self._options(p, records.DELETE), records.encode_deletion(p)) for p in chunk]
+            writes = [
+                (self._options(p, import_format.DELETE), import_format.encode_deletion(p))
+                for p in chunk
+            ]
             for path, result in zip(chunk, await self._target.write(writes), strict=True):
-                self._findings.deleted += result[1] == records.DELETED
+                self._findings.deleted += result[1] == import_format.DELETED
                 self._record_deletion(path, result[0])
 
     def _record_deletion(self, path: str, error: int) -> None:

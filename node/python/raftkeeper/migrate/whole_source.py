@@ -8,9 +8,9 @@ from collections.abc import Callable, Sequence
 
 from raftkeeper.migrate import wire
 from raftkeeper.migrate.findings import Findings, Named
+from raftkeeper.migrate.import_format import stamp_of
 from raftkeeper.migrate.ledger import BUCKETS, Ledger, add_to_bucket
 from raftkeeper.migrate.reading import PIECE_BYTES, TreeReader, pick_copied
-from raftkeeper.migrate.records import stamp_of
 from raftkeeper.migrate.walk import Visit, Walk, visit_all
 from raftkeeper.migrate.wire import NO_NODE, OPEN_ACL, Head
 from raftkeeper.server.reconciliation import SERVER_METADATA, Reconciliation

@@ -18,7 +18,7 @@ from tests.unit.migrate.old_server import (
 from tests.unit.migrate.test_other_servers import migrate
 from tests.unit.migrate.test_source import record_requests
 
-from raftkeeper.migrate import records, wire
+from raftkeeper.migrate import import_format, wire
 from raftkeeper.migrate.findings import Findings
 from raftkeeper.migrate.importer import Importer
 from raftkeeper.migrate.ledger import Ledger
@@ -158,8 +158,11 @@ async def test_concurrent_migrations_do_not_block_each_other() -> None:
     create(target, "/a", b"")
     first = await Importer.begin(target, 0)
     await Importer.begin(target, 9 << 32)
-    deletion = records.encode_options(records.DELETE), records.encode_deletion("/a")
-    assert await first.write([deletion]) == [(wire.OK, records.DELETED, 0, 0)]
+    deletion = (
+        import_format.encode_options(import_format.DELETE),
+        import_format.encode_deletion("/a"),
+    )
+    assert await first.write([deletion]) == [(wire.OK, import_format.DELETED, 0, 0)]
 
 
 async def test_value_that_fills_a_request_is_copied() -> None:

@@ -13,7 +13,7 @@ fn import(node: &mut Node, client: Client) -> i32 {
 fn ordinary_clients_cannot_import_even_if_acls_are_skipped() {
     for skip_acl in [false, true] {
         let super_digest = DigestAlgorithm::Sha1.id_of("super:secret");
-        let mut node = Node::with(Config { skip_acl, super_digest, ..config() });
+        let mut node = Node::with(Config { super_digest, skip_acl, ..config() });
         node.front.set_superuser_token(SuperuserToken { secret: SECRET, file: "/f".into() });
         node.front.rules.level_3 = true;
         for (scheme, credentials, expected) in [
