@@ -24,7 +24,10 @@ SUPER = f"DigestAuthenticationProvider.superDigest={SUPER_DIGEST}"
 
 CASES = {
     "defaults": "",
-    "ineffective values": "skipACL=true extendedTypesEnabled=yes enforce.auth.enabled=1 enforce.auth.schemes=digest",
+    "ineffective values": (
+        "skipACL=true extendedTypesEnabled=yes enforce.auth.enabled=1 enforce.auth.schemes=digest "
+        "-Djute.maxbuffer=5k maxCnxns=-1"
+    ),
     "misplaced keys": (
         f"zookeeper.skipACL=yes zookeeper.{SUPER} jute.maxbuffer=5000 "
         "readonlymode.enabled=true -DskipACL=yes"

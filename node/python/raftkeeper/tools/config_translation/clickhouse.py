@@ -4,9 +4,11 @@ from pathlib import Path, PurePosixPath
 
 from raftkeeper.server.settings import FOUR_LETTER_WORDS
 from raftkeeper.server.settings.section import MIB
+from raftkeeper.tools.config_translation.keeper_xml import SECURITY_NAME
 from raftkeeper.tools.config_translation.members import ALL_ADDRESSES, Member, put_members
 from raftkeeper.tools.config_translation.translation import (
     DATA_DIR,
+    FALSE,
     SettingReader,
     Translation,
     UnusedTable,
@@ -34,6 +36,12 @@ LEVELS = {
 """Of their loggers, and ours."""
 
 CLIENT_AUTH = {"none": "none", "relaxed": "want", "strict": "need", "once": "need"}
+
+NO_EQUIVALENT = {
+    "check_node_acl_on_remove": "a delete checks only the ACL of the parent",
+    "client_password": "there is no connection password; use auth.required_schemes with ACLs, or TLS certificates",
+}
+"""Reasons for rejecting a security setting, by the start of its name."""
 
 SERVER_SECTIONS = (KEEPER, "logger", "listen_", "openSSL", "prometheus", "max_connections")
 """What of a ClickHouse server's configuration is the keeper's too."""
@@ -176,9 +184,13 @@ def _put_tls(translation: Translation, reader: SettingReader, *, is_peer_secure:
 
 
 def _check_security(translation: Translation, reader: SettingReader) -> None:
-    name = f"{SETTINGS}.check_node_acl_on_remove"
-    if reader.flag(name, default=False):
-        translation.reject(name, "a delete checks only the ACL of the parent")
+    """Reject the security settings that are in effect and that no other function has translated."""
+    for name in reader.names():
+        tag = name.rpartition(".")[2]
+        is_off = reader.peek(name).lower() in FALSE and "password" not in tag
+        if name.startswith(KEEPER) and SECURITY_NAME.fullmatch(tag) and not is_off:
+            reasons = (reason for start, reason in NO_EQUIVALENT.items() if tag.startswith(start))
+            translation.reject(name, next(reasons, "RaftKeeper has no equivalent"))
     if not translation.get("client.tls_port") and not translation.get("peer.tls_ca"):
         return
     tls = "openSSL.server."

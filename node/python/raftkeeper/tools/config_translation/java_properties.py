@@ -1,4 +1,4 @@
-"""Java's property files, and the properties that a Java command line sets with -D.
+"""Parses Java property files.
 
 Only the rules of java.util.Properties: nothing here knows ZooKeeper.
 """
@@ -8,7 +8,6 @@ import re
 _ESCAPE = re.compile(r"\\(u[0-9a-fA-F]{4}|.)", re.DOTALL)
 _CONTROLS = {"t": "\t", "n": "\n", "r": "\r", "f": "\f"}
 _KEY = re.compile(r"((?:\\.|[^\\=:\s])*)[ \t\f]*[=:]?[ \t\f]*(.*)", re.DOTALL)
-_FLAG = re.compile(r"-D([\w.-]+)(?:=[\"']?([^\s\"']*))?")
 
 
 def parse_properties(text: str) -> dict[str, str]:
@@ -25,12 +24,6 @@ def parse_properties(text: str) -> dict[str, str]:
         if match:
             found[_unescape(match[1])] = _unescape(match[2]).strip()
     return found
-
-
-def parse_flags(text: str) -> dict[str, str]:
-    """Those of a shell file such as java.env, by name. Shell variables in values stay as they are."""
-    lines = [line for line in text.splitlines() if not line.lstrip().startswith("#")]
-    return {match[1]: match[2] or "" for match in _FLAG.finditer("\n".join(lines))}
 
 
 def _is_continued(line: str) -> bool:

@@ -7,6 +7,7 @@ Entities and document types are refused: no server needs them, and they can make
 """
 
 import copy
+import re
 from collections.abc import Mapping
 from pathlib import Path
 from xml.etree.ElementTree import Element, ParseError, XMLParser
@@ -23,11 +24,11 @@ INCLUDES_MAX = 100
 
 SUBSTITUTIONS = ("incl", "from_zk", "from_env")
 MERGE_ATTRIBUTES = {"replace", "remove", "optional", "merge", *SUBSTITUTIONS}
-SECURITY_TAGS = frozenset(
-    "superdigest four_letter_word_allow_list four_letter_word_white_list openSSL verificationMode caConfig "
-    "secure tcp_port_secure check_node_acl_on_remove".split()
+SECURITY_NAME = re.compile(
+    r"superdigest|four_letter_word_\w+|openSSL|verificationMode|caConfig|client_password\w*"
+    r"|(\w+_)?(secure|acl)(_\w+)?"
 )
-"""Elements whose default must not silently replace a value that cannot be read."""
+"""Elements whose default must not silently replace a value that cannot be read or translated."""
 INCLUDE_DEFAULT = Path("/etc/metrika.xml")
 
 
@@ -54,7 +55,7 @@ def read_keeper_xml(
             if part.suffix in {".xml", ".conf"}:
                 _merge(root, parse_xml(_read(part), str(part)))
             elif part.suffix in {".yaml", ".yml"}:
-                not_followed.append(f"{part}: YAML is not read; write it as XML and run this again")
+                not_followed.append(_check_yaml(part))
     values: dict[str, str] = {}
     try:
         _Includes(file, root, environment, not_followed).follow(root)
@@ -62,6 +63,16 @@ def read_keeper_xml(
     except RecursionError:
         raise ConfigError([f"{file}: its elements are nested too deeply"]) from None
     return root.tag, values
+
+
+def _check_yaml(file: Path) -> str:
+    """Return a note that the file is not read. Raise ConfigError if it has a security setting of the keeper."""
+    problem = f"{file}: YAML is not read; write it as XML and run this again"
+    keys = re.findall(r"(\w+)[\"']?\s*:", re.sub("#.*", "", _read(file).decode(errors="replace")))
+    found = next(filter(SECURITY_NAME.fullmatch, keys), None)
+    if found and {"keeper_server", "openSSL"}.intersection(keys):
+        raise ConfigError([f"cannot translate the security setting {found} in {problem}"])
+    return problem
 
 
 def _refuse_doctype(*_: object) -> None:
@@ -162,7 +173,7 @@ class _Includes:
                 element[place : place + 1] = list(child)
 
     def _note_unread(self, tag: str, problem: str) -> None:
-        if tag in SECURITY_TAGS:
+        if SECURITY_NAME.fullmatch(tag):
             raise ConfigError([f"cannot translate the security setting {problem}"])
         self._not_followed.append(problem)
 

@@ -30,9 +30,17 @@ class Member(NamedTuple):
 
 
 def put_members(
-    translation: Translation, members: Sequence[Member], own_number: int | None, origin: str
+    translation: Translation,
+    members: Sequence[Member],
+    own_number: int | None,
+    origin: str,
+    *,
+    authenticates: bool = False,
 ) -> None:
-    """Writes [ensemble] and [peer]. A list of one is a node that is alone, as it was there."""
+    """Write [ensemble] and [peer], unless the server was standalone.
+
+    With `authenticates`, the old members authenticated each other, so the new ones do so even on loopback.
+    """
     if len(members) < 2:
         return
     numbers = _new_numbers(translation, members)
@@ -43,7 +51,7 @@ def put_members(
         translation.tasks.append(
             f"ensemble.member and peer.port are those of {own.address}: say which member this node is"
         )
-    _put_peer(translation, members, own, origin)
+    _put_peer(translation, members, own, origin, authenticates=authenticates)
     if not own.votes:
         translation.put("peer.address", own.address, origin)
         translation.put("ensemble.join", True, f"{origin}: this member has no vote")
@@ -81,7 +89,12 @@ def _named(translation: Translation, member: Member) -> Member:
 
 
 def _put_peer(
-    translation: Translation, members: Sequence[Member], own: Member, origin: str
+    translation: Translation,
+    members: Sequence[Member],
+    own: Member,
+    origin: str,
+    *,
+    authenticates: bool,
 ) -> None:
     is_local = all(is_loopback(member.host) for member in members)
     listen = "127.0.0.1" if is_local else everywhere(members)
@@ -89,7 +102,7 @@ def _put_peer(
     translation.put("peer.port", own.port, origin)
     translation.put("admin.token_file", TOKEN_FILE, "opens the port of `raftkeeper admin`")
     files = [TOKEN_FILE]
-    if not is_local and not translation.get("peer.tls_ca"):
+    if (authenticates or not is_local) and not translation.get("peer.tls_ca"):
         translation.put("peer.secret_file", SECRET_FILE, "members prove by it that they are such")
         files.append(SECRET_FILE)
     translation.tasks.extend(

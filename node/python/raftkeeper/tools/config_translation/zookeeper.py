@@ -30,8 +30,8 @@ EVERYWHERE = "ZooKeeper listens on all addresses unless told otherwise"
 DIGEST = "DigestAuthenticationProvider"
 
 PROPERTIES_ELSEWHERE = (
-    "if ZooKeeper gets Java properties from elsewhere, such as a service file, add them as -DNAME=VALUE to java.env "
-    "next to zoo.cfg and run this again (superDigest and jute.maxbuffer are often set that way)"
+    "if ZooKeeper gets Java properties from elsewhere, such as a service file, add them to SERVER_JVMFLAGS in "
+    "java.env next to zoo.cfg and run this again (superDigest and jute.maxbuffer are often set that way)"
 )
 
 AUDIT_FILE = "/var/log/raftkeeper/zookeeper_audit.log"
@@ -50,6 +50,7 @@ def translate_zookeeper(file: Path, text: str) -> Translation:
     servers = read_members(reader, translation, file.parent)
     own_number = read_own_number(data_dir)
     own = next((line for line in servers if line.member.number == own_number), None)
+    own = own or next(iter(servers), None)  # as put_members does without a myid
     listen = everywhere([line.member for line in servers])
     _put_client_ports(translation, reader, own, listen)
     _put_client_limits(translation, reader)
@@ -59,7 +60,13 @@ def translate_zookeeper(file: Path, text: str) -> Translation:
     _put_auth(translation, reader)
     _put_features(translation, reader)
     _put_peer_tls(translation, reader, servers)
-    put_members(translation, [line.member for line in servers], own_number, "server.N")
+    put_members(
+        translation,
+        [line.member for line in servers],
+        own_number,
+        "server.N",
+        authenticates=reader.peek("quorum.auth.serverRequireSasl").lower() == "true",
+    )
     translation.add_unused(reader, UNUSED, UNKNOWN)
     return translation
 
@@ -133,7 +140,7 @@ def _put_client_limits(translation: Translation, reader: SettingReader) -> None:
     for name, place in numbers.items():
         if name in reader:
             value = reader.number(name, 0)
-            is_unbounded = name == "maxCnxns" and value == 0
+            is_unbounded = name == "maxCnxns" and value <= 0
             translation.put(place, 1_000_000 if is_unbounded else value, name)
 
 
@@ -162,7 +169,8 @@ def _put_storage(translation: Translation, reader: SettingReader, data_dir: Path
     log_dir = reader.text("dataLogDir")
     if log_dir and Path(log_dir) != data_dir:
         translation.tasks.append(
-            f"dataLogDir = {log_dir}: mount that volume, or another fast one, at {DATA_DIR}/log"
+            f"dataLogDir = {log_dir}: to keep the log on a separate disk, mount an empty directory of that "
+            f"volume at {DATA_DIR}/log. Pass --log-dir {log_dir} to `raftkeeper convert`"
         )
     if "snapCount" in reader:
         said = "snapCount; an entry has one write or more"
@@ -190,6 +198,8 @@ def _put_http(translation: Translation, reader: SettingReader) -> None:
     if not has_admin and not has_metrics:
         translation.put("http.enabled", False, "admin.enableServer")
         return
+    if has_metrics:
+        reject_if_set(translation, reader, {"metricsProvider.httpsPort": NO_HTTPS})
     if has_admin:
         translation.tasks.append(
             "four_letter.whitelist also restricts /commands on the HTTP port, unlike in ZooKeeper: add the commands "

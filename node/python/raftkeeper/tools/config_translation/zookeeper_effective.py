@@ -8,8 +8,9 @@ import re
 from fnmatch import fnmatchcase
 from pathlib import Path
 
-from raftkeeper.tools.config_translation.java_properties import parse_flags, parse_properties
+from raftkeeper.tools.config_translation.java_properties import parse_properties
 from raftkeeper.tools.config_translation.translation import FALSE, TRUE, Translation
+from raftkeeper.tools.config_translation.zookeeper_environment import Environment
 
 PREFIX = "zookeeper."
 
@@ -40,9 +41,19 @@ BOOLEANS = {
 }
 """Name patterns, and the values that ZooKeeper reads as true. It reads every other value as false."""
 
-_CLIENT_FLAGS = re.compile(
-    r"""^[ \t]*(?:export\s+)?CLIENT_JVMFLAGS\+?=(?:"[^"]*"|'[^']*'|\S*)""", re.MULTILINE
+INTEGERS = (
+    "jute.maxbuffer maxCnxns globalOutstandingLimit snapCount snapSizeLimitInKb admin.serverPort "
+    "znode.container.*"
 )
+"""Read with Integer.getInteger or Long.getLong, which use the default for a value such as `4M`."""
+
+_INTEGER = re.compile(r"([+-]?)(?:(?:0[xX]|#)([0-9a-fA-F]+)|(0[0-7]*)|([1-9][0-9]*))")
+
+_SECURITY = re.compile(
+    r"java\.security\.auth\..*|zookeeper\..*(acl|auth|sasl|ssl|super|kerberos|audit|4lw|admin\.).*",
+    re.IGNORECASE,
+)
+"""Properties that must not be dropped when their value is unknown."""
 
 
 def read_effective_settings(file: Path, text: str, translation: Translation) -> dict[str, str]:
@@ -59,20 +70,50 @@ def read_effective_settings(file: Path, text: str, translation: Translation) -> 
             _note_ignored(translation, f"{written} in {file.name}", written.removeprefix(PREFIX))
         else:
             settings[written] = value
-    return {name: _normalize(translation, name, value) for name, value in settings.items()}
+    normalized = {name: _normalize(translation, name, value) for name, value in settings.items()}
+    return {name: value for name, value in normalized.items() if value is not None}
 
 
 def _read_java_properties(file: Path, translation: Translation) -> dict[str, str]:
-    properties: dict[str, str] = {}
+    environment = Environment({"ZOOCFGDIR": str(file.absolute().parent)})
     for script in filter(Path.is_file, map(file.with_name, ENVIRONMENT_FILES)):
-        text = script.read_text(encoding="utf-8", errors="replace")
-        properties |= parse_flags(_CLIENT_FLAGS.sub("", text))
+        environment.read(script.read_text(encoding="utf-8", errors="replace"))
         translation.source += f" with the Java properties of {script}"
-    return properties
+    properties = environment.properties()
+    for name in (name for name, value in properties.items() if value is None):
+        reason = (
+            "it depends on a shell variable or condition; assign its actual value unconditionally"
+        )
+        if _SECURITY.fullmatch(name):
+            translation.reject(f"-D{name}", reason)
+        else:
+            translation.changes.append(f"-D{name}: not translated, because {reason}")
+    translation.changes += [
+        f"-D{name}: not translated, because it does not end up in SERVER_JVMFLAGS or JVMFLAGS"
+        for name in sorted(environment.mentioned - properties.keys())
+    ]
+    translation.tasks += [
+        f"{included} was not read: if it sets Java properties, copy them to java.env and run this again"
+        for included in environment.unread
+    ]
+    return {name: value for name, value in properties.items() if value is not None}
 
 
-def _normalize(translation: Translation, name: str, value: str) -> str:
-    """Return a boolean as `true` or `false`, and any other value unchanged."""
+def _decode_integer(translation: Translation, name: str, value: str) -> str | None:
+    found = _INTEGER.fullmatch(value)
+    if found is None:
+        translation.changes.append(
+            f"{name} = {value}: not translated, because ZooKeeper ignores a value that is not an integer"
+        )
+        return None
+    sign, hexadecimal, octal, decimal = found.groups()
+    return sign + (decimal or str(int(hexadecimal, 16) if hexadecimal else int(octal, 8)))
+
+
+def _normalize(translation: Translation, name: str, value: str) -> str | None:
+    """Return a boolean as `true` or `false`, an integer in decimal, and None for a value that ZooKeeper ignores."""
+    if _matches(name, INTEGERS):
+        return _decode_integer(translation, name, value)
     pattern = next((true for names, true in BOOLEANS.items() if _matches(name, names)), None)
     if pattern is None:
         return value

@@ -10,6 +10,7 @@ USERS_FILE = "/etc/raftkeeper/users"
 KEYTAB = "/etc/raftkeeper/zookeeper.keytab"
 """Where the JAAS file does not say it."""
 
+KERBEROS_MODULE = "Krb5LoginModule"
 SUPER_PROPERTY = "SASLAuthenticationProvider.superPassword"
 
 SUPER_USER = (
@@ -23,15 +24,23 @@ UNSUPPORTED = {
 }
 
 _STRING_OR_COMMENT = re.compile(r'("(?:\\.|[^"\\])*")|//[^\n]*|/\*.*?\*/', re.DOTALL)
+_SECTION = re.compile(r'([\w$.-]+)"?\s*\{((?:"(?:\\.|[^"\\])*"|[^"}])*)\}')
 
 
 def put_sasl(translation: Translation, reader: SettingReader, *, is_enabled: bool) -> None:
     """Translate the SASL settings, if `is_enabled` or if there is a JAAS file."""
-    jaas = reader.text("java.security.auth.login.config")
+    # The JVM also accepts `==path` and a file URL.
+    jaas = re.sub("^=?(file:(//)?)?", "", reader.text("java.security.auth.login.config"))
     if not (jaas or is_enabled):
         return
     reject_if_set(translation, reader, UNSUPPORTED)
-    server = _read_section(jaas, reader.text("sasl.serverconfig", "Server"))
+    section = reader.text("sasl.serverconfig", "Server")
+    server = _read_section(jaas, section)
+    if server is None:
+        translation.changes.append(
+            f"{jaas} has no section {section}, so clients could not use SASL, and it stays off"
+        )
+        return
     _put_mechanism(translation, jaas, server)
     for name, place in (
         ("kerberos.removeHostFromPrincipal", "auth.kerberos_remove_host"),
@@ -59,31 +68,41 @@ def _put_super_user(translation: Translation, reader: SettingReader, server: str
         )
     # Not granted automatically: auth.super_user allows more than ZooKeeper did.
     may_exist = (
-        has_password or "DigestLoginModule" not in server or re.search(r"\buser_super\s*=", server)
+        has_password or not _uses_passwords(server) or re.search(r"\buser_super\s*=", server)
     )
     if may_exist and users != ["super"]:
         translation.tasks.append(SUPER_USER)
 
 
-def _read_section(jaas: str, name: str) -> str:
-    """Return a section of the JAAS file without comments; '' if the file is on another machine."""
+def _read_section(jaas: str, name: str) -> str | None:
+    """Return a section of the JAAS file without comments: None if it has none, '' if the file cannot be read."""
     try:
-        text = Path(jaas).read_text(encoding="utf-8", errors="replace") if jaas else ""
+        text = Path(jaas).read_text(encoding="utf-8", errors="replace")
     except OSError:
         return ""
     text = _STRING_OR_COMMENT.sub(lambda match: match[1] or " ", text)
-    found = re.search(rf"\b{re.escape(name)}\s*\{{(.*?)\}}\s*;", text, re.DOTALL)
-    return found[1] if found else ""
+    return next((body.strip() for found, body in _SECTION.findall(text) if found == name), None)
+
+
+def _uses_passwords(server: str) -> bool:
+    """Return whether clients use DIGEST-MD5. ZooKeeper takes the `user_` options of any module, such as Kafka's."""
+    has_users = "DigestLoginModule" in server or re.search(r"\buser_\S+?\s*=", server) is not None
+    return has_users and KERBEROS_MODULE not in server
 
 
 def _put_mechanism(translation: Translation, jaas: str, server: str) -> None:
     origin = jaas or "authProvider"
-    if "DigestLoginModule" in server:
+    if _uses_passwords(server):
         translation.put("auth.sasl_users_file", USERS_FILE, origin)
         translation.tasks.append(
             f"make {USERS_FILE}: a line `user:password` for each `user_…` in section Server of {jaas}"
         )
         return
+    if server and KERBEROS_MODULE not in server:
+        translation.reject(
+            f"{server.split(maxsplit=1)[0]} in {jaas}",
+            f"expected {KERBEROS_MODULE} or user_NAME options",
+        )
     keytab = re.search(r'\bkeyTab\s*=\s*"([^"]+)"', server)
     translation.put("auth.kerberos_keytab", keytab[1] if keytab else KEYTAB, origin)
     if not server:

@@ -209,3 +209,29 @@ def test_raftkeeper_translation_follows_its_behavior(
     ours = translate(file, capsys)
     assert (ours["client.listen"], ours["client.frame_bytes_max"]) == ("0.0.0.0", 16 << 20)
     assert ours["four_letter.whitelist"] == ["ruok"]
+
+
+@pytest.mark.parametrize(
+    ("tag", "value"),
+    [
+        ("client_password", "0"),
+        ("client_password_sha256_hex", "9f86d081"),
+        ("client_password_double_sha1_hex", "9f86d081"),
+        ("cleanup_old_and_ignore_new_acl", "true"),
+    ],
+)
+@pytest.mark.parametrize("source", ["xml", "from_env", "yaml"])
+def test_untranslatable_keeper_security_setting_is_an_error(
+    file: Path, capsys: pytest.CaptureFixture[str], tag: str, value: str, source: str
+) -> None:
+    """Dropping a connection password would admit every client."""
+    element = {"xml": f"<{tag}>{value}</{tag}>", "from_env": f'<{tag} from_env="NOT_SET"/>'}
+    file.write_text(CLICKHOUSE.replace("<tcp_port>", f"{element.get(source, '')}<tcp_port>"))
+    if source == "yaml":
+        file.with_name("conf.d").mkdir()
+        (file.with_name("conf.d") / "more.yaml").write_text(f"keeper_server:\n  {tag}: {value}\n")
+    assert main(["check-config", str(file)]) == 2
+    output = capsys.readouterr()
+    assert "cannot translate the security setting" in output.err
+    assert tag in output.err
+    assert output.out == ""

@@ -7,7 +7,7 @@ import pytest
 from tests.unit.tools.config_translation.translated import Translated, translate
 
 from raftkeeper.tools.cli import main
-from raftkeeper.tools.config_translation.java_properties import parse_flags, parse_properties
+from raftkeeper.tools.config_translation.java_properties import parse_properties
 from raftkeeper.tools.config_translation.zookeeper_unused import UNKNOWN
 
 SUPER_DIGEST = "super:xQJmxLMiHGwaqBvst5y6rkB6HQs="
@@ -180,6 +180,10 @@ def test_who_may_do_what_is_translated(server: Ensemble) -> None:
             'org.apache.zookeeper.server.auth.DigestLoginModule required user_bob="secret";',
             ("auth.sasl_users_file", "/etc/raftkeeper/users"),
         ),
+        (
+            'org.apache.kafka.common.security.plain.PlainLoginModule required user_bob="};secret";',
+            ("auth.sasl_users_file", "/etc/raftkeeper/users"),
+        ),
         ("", ("auth.kerberos_keytab", "/etc/raftkeeper/zookeeper.keytab")),
     ],
 )
@@ -316,7 +320,6 @@ def test_properties_are_read_as_java_reads_them() -> None:
     text = "# a=1\n! b=2\na = 1 \nb:2\nc 3\nd\\=e=4\\\n   5\ng=\\u0041\\t|\\\\\nh\nh=last\n"
     expected = {"a": "1", "b": "2", "c": "3", "d=e": "45", "g": "A\t|\\", "h": "last"}
     assert parse_properties(text) == expected
-    assert parse_flags("# -Da=1\nX='-Db=2 -Dc.d'\nY=\"-De=f=\"") == {"b": "2", "c.d": "", "e": "f="}
 
 
 PROVIDER = "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider"
@@ -359,6 +362,22 @@ PROVIDER = "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationPr
             False,
         ),
         (f"{PROVIDER} superUser.1=root", "", "auth.super_user", "root"),
+        ("", "JVMFLAGS=-Xmx1g # -Dzookeeper.skipACL=yes", "auth.skip_acl", None),
+        ("", "JVMFLAGS=-Djute.maxbuffer=4M", "client.frame_bytes_max", None),
+        ("", "JVMFLAGS=-Djute.maxbuffer=020000", "client.frame_bytes_max", 0o20000),
+        ("maxCnxns=-1", "", "client.connections_max", 1_000_000),
+        (
+            "server.1=a:1:2;10.0.0.1:2182 server.2=b:1:2;10.0.0.2:2182",
+            "",
+            "client.listen",
+            "10.0.0.1",
+        ),
+        (
+            "server.1=127.0.0.1:2888:2 server.2=127.0.0.1:2889:4 quorum.auth.serverRequireSasl=true",
+            "",
+            "peer.secret_file",
+            "/etc/raftkeeper/secret",
+        ),
         ("", "", "four_letter.whitelist", ["srvr"]),
         ("4lw.commands.whitelist=ruok,ydld", "", "four_letter.whitelist", ["ruok", "srvr"]),
         ("", "JVMFLAGS=-Dreadonlymode.enabled=true", "four_letter.whitelist", ["srvr", "isro"]),
@@ -406,6 +425,7 @@ def test_relative_certificate_path_is_reported(server: Ensemble) -> None:
         "enforce.auth.schemes=kerberos,digest enforce.auth.enabled=true",
         "admin.forceHttps=true",
         "client.portUnification=true",
+        "metricsProvider.httpsPort=7443 metricsProvider.className=PrometheusMetricsProvider",
         "ssl.crl=true secureClientPort=2281",
         "ssl.enabledProtocols=TLSv1.3 secureClientPort=2281",
         "ssl.clientHostnameVerification=true secureClientPort=2281",
@@ -425,3 +445,35 @@ def test_untranslatable_security_setting_is_an_error(
     output = capsys.readouterr()
     assert f"cannot translate the security setting {lines.partition('=')[0]}" in output.err
     assert output.out == ""
+
+
+@pytest.mark.parametrize("location", ["$ZOOCFGDIR", "=${ZOOCFGDIR}", "file://$ZOOCFGDIR"])
+def test_jaas_file_without_server_section_leaves_sasl_off(server: Ensemble, location: str) -> None:
+    """A file that only authenticates the members must not produce a keytab setting for clients."""
+    (server.folder / "jaas.conf").write_text(
+        'QuorumServer { x.DigestLoginModule required user_a="b"; };'
+    )
+    (server.folder / "java.env").write_text(
+        f"JVMFLAGS=-Djava.security.auth.login.config={location}/jaas.conf"
+    )
+    ours = server.translate("clientPort=2181")
+    assert not {"auth.kerberos_keytab", "auth.sasl_users_file"} & ours.values.keys()
+
+
+@pytest.mark.parametrize(
+    ("script", "setting"),
+    [
+        ("JVMFLAGS=-Djava.security.auth.login.config=$ZOOCFGDIR/jaas.conf", "example.LdapModule"),
+        ("JVMFLAGS=-Dzookeeper.superUser=$ADMIN", "-Dzookeeper.superUser"),
+        ('[ -n "$DEBUG" ] && JVMFLAGS=-Dzookeeper.skipACL=yes', "-Dzookeeper.skipACL"),
+    ],
+)
+def test_security_setting_with_unknown_effect_is_an_error(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], script: str, setting: str
+) -> None:
+    """Its effect depends on a custom login module, or on the environment of the start script."""
+    (tmp_path / "jaas.conf").write_text("Server { example.LdapModule required; };")
+    (tmp_path / "java.env").write_text(script)
+    (tmp_path / "zoo.cfg").write_text("clientPort=2181")
+    assert main(["check-config", str(tmp_path / "zoo.cfg")]) == 2
+    assert f"cannot translate the security setting {setting}" in capsys.readouterr().err

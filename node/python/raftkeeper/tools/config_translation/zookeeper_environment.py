@@ -1,0 +1,124 @@
+"""Determines the Java properties that zookeeper-env.sh and java.env pass to a ZooKeeper server.
+
+The scripts are never executed. Their variable assignments are evaluated, because a flag has no effect in a comment,
+in a variable that is overwritten later, or in one that ZooKeeper's start script does not pass to the server.
+"""
+
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+
+SERVER_VARIABLES = ("JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS", "SERVER_JVMFLAGS", "JVMFLAGS")
+"""In the order in which the JVM receives them. The last value of a property wins."""
+
+_UNKNOWN = "\0"
+"""Stands for text that only running the script would reveal."""
+
+VALUE_CHARACTERS_MAX = 1 << 20
+"""A longer variable counts as unknown: each line of a script can double its length."""
+
+_DOUBLE_QUOTED = r'"(?:\\.|\$\([^)]*\)|[^"\\])*+"'
+_EXPANSION = r"\$\{[^}]*\}|\$\([^)]*\)|`[^`]*`|\$\w+"
+_PART = re.compile(rf"{_DOUBLE_QUOTED}|'[^']*'|\\.|{_EXPANSION}", re.DOTALL)
+_QUOTED_PART = re.compile(rf'\\[\n"\\$`]|{_EXPANSION}')
+_TOKEN = re.compile(
+    rf"\\\n|#[^\n]*|(?P<end>&&|\|\||[\n;])|(?P<word>(?:{_PART.pattern}|[^\s;&|])+)", re.DOTALL
+)
+_VARIABLE = re.compile(r"\$(\w+)|\$\{(\w+)(?::?-.*)?\}", re.DOTALL)
+_ASSIGNMENT = re.compile(r"(\w+)(\+?)=(.*)", re.DOTALL)
+_FLAG = re.compile(r"(?<![\w:])-D([\w.-]+)(?:=(\S*))?")
+
+_NESTING = dict.fromkeys(("if", "case", "for", "while", "until", "{"), 1)
+_NESTING |= dict.fromkeys(("fi", "esac", "done", "}"), -1)
+
+
+@dataclass(slots=True)
+class Environment:
+    """The state of the shell after some scripts."""
+
+    variables: dict[str, str]
+    mentioned: set[str] = field(default_factory=set)
+    """Properties that appear outside comments, whether or not they reach the server."""
+    unread: list[str] = field(default_factory=list)
+    """Files that the scripts include."""
+    _conditional: set[tuple[str, str]] = field(default_factory=set)
+    """(variable, property) pairs that depend on a condition or on the caller's environment."""
+
+    def read(self, script: str) -> None:
+        """Apply the assignments of a script."""
+        for words, is_conditional in _split_commands(script):
+            self.mentioned.update(_find_flags(" ".join(words)))
+            if words[0] in {".", "source"}:
+                self.unread += words[1:2]
+            elif words[0] == "unset":
+                for name in words[1:]:
+                    self._assign(name, "", is_conditional=is_conditional)
+            elif words[0].startswith("-D"):  # flags pasted from a service file
+                self._evaluate(f"JVMFLAGS+= {' '.join(words)}", is_conditional=is_conditional)
+            else:
+                for word in words:
+                    self._evaluate(word, is_conditional=is_conditional)
+
+    def properties(self) -> dict[str, str | None]:
+        """Return the server's properties. A value is None if it cannot be determined without running the scripts."""
+        found: dict[str, str | None] = {}
+        for variable in SERVER_VARIABLES:
+            for name, value in _find_flags(self.variables.get(variable, "")).items():
+                found[name] = None if _UNKNOWN in value else value
+            found |= {name: None for at, name in sorted(self._conditional) if at == variable}
+        return found
+
+    def _evaluate(self, word: str, *, is_conditional: bool) -> None:
+        assignment = _ASSIGNMENT.fullmatch(word)
+        if assignment is None:
+            return
+        name, appends, text = assignment.groups()
+        text = f"${{{name}}}{text}" if appends and name in self.variables else text
+        used = set(re.findall(r"\$\{?(\w+)", text))
+        inherited = {flag for variable, flag in self._conditional if variable in used}
+        for expansion in re.findall(_EXPANSION, text):  # such as ${OPTIONS:--Dname=value}
+            inherited.update(_find_flags(expansion))
+        self._assign(name, _PART.sub(self._expand, text), is_conditional=is_conditional)
+        self._conditional |= {(name, flag) for flag in inherited}
+
+    def _assign(self, name: str, value: str, *, is_conditional: bool) -> None:
+        value = value if len(value) <= VALUE_CHARACTERS_MAX else _UNKNOWN
+        before = self.variables.get(name, "")
+        if is_conditional:
+            changed = _find_flags(before).items() ^ _find_flags(value).items()
+            self._conditional |= {(name, flag) for flag, _ in changed}
+            if value != before and not _find_flags(value):  # may be part of a property's value
+                value = _UNKNOWN
+        else:
+            self._conditional = {pair for pair in self._conditional if pair[0] != name}
+        self.variables[name] = value
+
+    def _expand(self, part: re.Match[str]) -> str:
+        text = part[0]
+        if text[0] == '"':
+            return _QUOTED_PART.sub(self._expand, text[1:-1])
+        if text[0] == "'":
+            return text[1:-1]
+        if text[0] == "\\":
+            return text[1].replace("\n", "")
+        variable = _VARIABLE.fullmatch(text)
+        return self.variables.get(variable[1] or variable[2], _UNKNOWN) if variable else _UNKNOWN
+
+
+def _split_commands(script: str) -> Iterator[tuple[list[str], bool]]:
+    """Yield the words of each command, and whether it runs only under a condition."""
+    words: list[str] = []
+    depth, is_chained = 0, False
+    for token in _TOKEN.finditer(f"{script}\n"):
+        word = token["word"]
+        if word in _NESTING and (not words or word == "{"):
+            depth += _NESTING[word]
+        elif word and (words or word not in {"then", "else", "elif", "do"}):
+            words.append(word)
+        elif token["end"] and words:
+            yield words, depth > 0 or is_chained
+            words, is_chained = [], token["end"] in {"&&", "||"}
+
+
+def _find_flags(text: str) -> dict[str, str]:
+    return {match[1]: match[2] or "" for match in _FLAG.finditer(text)}
