@@ -44,7 +44,7 @@ class Engine(Lifetime):
         return sys.platform == "linux" and platform.machine() == "x86_64"
 
     def start(self) -> Self:
-        self._directory.mkdir()
+        self._directory.mkdir(exist_ok=True)
         configuration = self._directory / "config.xml"
         nodes = "".join(NODE.format(host=HOST, port=port) for port in self._keeper_ports)
         configuration.write_text(CONFIGURATION.format(nodes=nodes))

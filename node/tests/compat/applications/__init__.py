@@ -1,0 +1,1 @@
+"""ClickHouse, HBase and Kafka before and after a migration from ZooKeeper."""

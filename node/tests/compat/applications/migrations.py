@@ -1,0 +1,74 @@
+"""Offline and live migration from a real ZooKeeper behind one interface, as in docs/migrating.md."""
+
+from __future__ import annotations
+
+from abc import abstractmethod
+from contextlib import ExitStack
+from pathlib import Path
+from typing import Self
+
+from tests.compat.convert.load import SUPER, SUPER_DIGEST
+from tests.compat.peers import Ensemble, Peer, PeerSettings, RaftKeeper, ZooKeeper
+from tests.compat.peers.lifetime import Lifetime
+from tests.integration.migration_process import MigrationProcess
+
+from raftkeeper.tools.cli import main
+
+SETTINGS = PeerSettings(
+    super_digest=SUPER_DIGEST,
+    java_heap="256m",
+    environment={"JAVA_TOOL_OPTIONS": "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC"},
+)
+
+
+class Migration(Lifetime):
+    """Owns the source, the target and the tool."""
+
+    def __init__(self, directory: Path) -> None:
+        self.source = ZooKeeper(SETTINGS, directory=directory / "source")
+        self._target_directory = directory / "target"
+        self._running = ExitStack()
+
+    def start(self) -> Self:
+        self._running.enter_context(self.source)
+        return self
+
+    def close(self) -> None:
+        self._running.close()
+
+    @abstractmethod
+    def begin(self) -> None:
+        """Do the steps during which the application still writes to the source."""
+
+    @abstractmethod
+    def cut_over(self) -> Peer | Ensemble:
+        """Finish the migration, stop the source, and return the running target. The application must be stopped."""
+
+
+class OfflineMigration(Migration):
+    """Converts the data directory for a single member."""
+
+    def begin(self) -> None:
+        """Do nothing: `convert` needs a stopped source."""
+
+    def cut_over(self) -> Peer:
+        self.source.stop()
+        target = RaftKeeper(SETTINGS, directory=self._target_directory)
+        source = str(self.source.data_directory)
+        assert main(["convert", source, "--to", str(target.data_directory)]) == 0
+        return self._running.enter_context(target)
+
+
+class LiveMigration(Migration):
+    """Copies into a running ensemble of three, and follows the application's writes."""
+
+    def begin(self) -> None:
+        target = Ensemble(RaftKeeper, SETTINGS, directory=self._target_directory)
+        self._target = self._running.enter_context(target)
+        tool = MigrationProcess(self.source.address, target.address, auth=SUPER)
+        self._tool = self._running.enter_context(tool).follow()
+
+    def cut_over(self) -> Ensemble:
+        self._tool.cut_over()
+        self.source.stop()
+        return self._target
