@@ -50,7 +50,7 @@ async def check_source(server: Server, session: Session) -> str:
         return ""
     if not status.startswith("RaftKeeper version") or await _is_standalone(server, session, status):
         return ""
-    if len(server.endpoints()) > 1:
+    if len(server.endpoints()) > 1 or await _has_several_addresses(*session.endpoint):
         raise MigrationError(
             f"{server.addresses} is a RaftKeeper 2.x ensemble: expected the address of one member without clients."
             f" {EFFECT}"
@@ -61,6 +61,18 @@ async def check_source(server: Server, session: Session) -> str:
             " Move its clients to the other members, or add a learner and migrate from that"
         )
     return f"keep clients away from RaftKeeper 2.x member {member} from now on. {EFFECT}"
+
+
+async def _has_several_addresses(host: str, port: int) -> bool:
+    """Return whether a name may lead to several members, as that of a headless Service does."""
+    try:
+        async with asyncio.timeout(CONNECT_S):
+            found = await asyncio.get_running_loop().getaddrinfo(host, port)
+    except OSError as error:  # includes TimeoutError
+        raise MigrationError(f"cannot resolve {host}: {error}. Use its IP address") from error
+    addresses = {(family, address[0]) for family, _, _, _, address in found}
+    # One host may have an IPv4 and an IPv6 address.
+    return len(addresses) > len({family for family, _ in addresses})
 
 
 async def _is_standalone(server: Server, session: Session, status: str) -> bool:

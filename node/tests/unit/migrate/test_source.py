@@ -1,6 +1,7 @@
 """Tests that a migration accounts for every source znode, and reads the source no more than is safe and necessary."""
 
 import asyncio
+import socket
 
 import pytest
 from tests.unit.migrate.old_server import OldServer, alter_imports, create, read, write
@@ -115,6 +116,31 @@ async def test_raftkeeper_member_that_may_have_clients_is_not_read(
     with pytest.raises(MigrationError, match="could no longer fail over"):
         await Migration(plan, print).run()
     assert {int.from_bytes(request[:4]) for request in requests} <= {wire.EXISTS}
+
+
+@pytest.mark.parametrize(("second", "is_one_host"), [("127.0.0.2", False), ("::1", True)])
+async def test_raftkeeper_name_must_resolve_to_one_member(
+    source: OldServer,
+    target: OldServer,
+    monkeypatch: pytest.MonkeyPatch,
+    *,
+    second: str,
+    is_one_host: bool,
+) -> None:
+    """Further sessions could otherwise reach members that have clients."""
+    imitate_raftkeeper(source, "follower", 0)
+    ((host, port),), resolve = source.server.endpoints(), socket.getaddrinfo
+    monkeypatch.setattr(
+        socket,
+        "getaddrinfo",
+        lambda _, *rest: resolve(host, *rest) + resolve(second, *rest),
+    )
+    migration = Migration(Plan(Server(f"keepers:{port}"), target.server, cuts_over=True), print)
+    if is_one_host:
+        assert (await migration.run()).is_done
+    else:
+        with pytest.raises(MigrationError, match="expected the address of one member"):
+            await migration.run()
 
 
 @pytest.mark.parametrize(
