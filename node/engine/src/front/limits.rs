@@ -117,7 +117,7 @@ pub const CONTENTION_US: i64 = 10_000_000;
 pub const SCANNED_ZNODES_MAX: u64 = 100_000;
 /// The last eighth of a batch is always filled by fair queuing, so that a late small write still joins it.
 pub const BATCH_RESERVE_PARTS: usize = 8;
-/// Memory of a watched path beside its text: its entry in the list, its key in the index, the counts of its `Rc`.
+/// Memory of a watched path beside its text: its entry in the list, its link in the index, and allocator overhead.
 pub const WATCHED_PATH_BYTES: usize = 120;
 /// Memory of each connection that watches a path.
 pub const WATCHER_BYTES: usize = 24;

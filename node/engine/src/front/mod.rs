@@ -53,6 +53,7 @@ mod splitter;
 mod suspended;
 mod touches;
 mod views;
+mod watch_index;
 mod watches;
 
 use std::borrow::Cow;

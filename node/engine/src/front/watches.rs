@@ -5,7 +5,7 @@
 //! connection once.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::hash::BuildHasher;
 
 use super::keyed_hash::{KeyedMap, KeyedState};
 use super::ledger::Ledger;
@@ -13,6 +13,7 @@ use super::limits::{
     LISTED_BYTES_PER_ROW, WATCH_RESERVE_PARTS, WATCHED_PATH_BYTES, WATCHER_BYTES,
     WATCHES_SWEPT_MAX, WATCHES_SWEPT_PER_ADD,
 };
+use super::watch_index::WatchIndex;
 use crate::machine::EventKind;
 
 /// A standard watch left by exists or getData; gone once fired.
@@ -44,7 +45,7 @@ struct Watcher {
 
 #[derive(Debug)]
 struct WatchedPath {
-    path: Arc<str>,
+    path: Box<str>,
     /// Sorted by connection: adding and finding stay cheap where thousands watch one path.
     watchers: Vec<Watcher>,
     /// How many of them are in the data table.
@@ -67,7 +68,8 @@ struct Watching {
 pub struct Watches {
     paths: Vec<WatchedPath>,
     free: Vec<u32>,
-    by_path: KeyedMap<Arc<str>, u32>,
+    hash: KeyedState,
+    by_path: WatchIndex,
     by_conn: KeyedMap<u64, Watching>,
     /// Lost connections, with the paths they still have to be forgotten at.
     leaving: Vec<(u64, BTreeSet<u32>)>,
@@ -93,7 +95,8 @@ impl Watches {
         Self {
             paths: Vec::new(),
             free: Vec::new(),
-            by_path: KeyedMap::with_hasher(hash),
+            hash,
+            by_path: WatchIndex::new(),
             by_conn: KeyedMap::with_hasher(hash),
             leaving: Vec::new(),
             recursive_lengths: BTreeMap::new(),
@@ -174,14 +177,13 @@ impl Watches {
 
     /// The kinds that `conn` watches at `path`.
     pub fn kinds(&self, conn: u64, path: &str) -> u8 {
-        let number = self.by_path.get(path);
-        number.map_or(0, |&number| kinds_in(&self.paths[number as usize].watchers, conn))
+        self.find(path).map_or(0, |number| kinds_in(&self.paths[number as usize].watchers, conn))
     }
 
     /// Takes kinds away from what `conn` watches at `path`. Returns false if it had none of them.
     pub fn remove(&mut self, conn: u64, path: &str, kinds: u8) -> bool {
         let had = self.kinds(conn, path) & kinds != 0;
-        if let Some(&number) = self.by_path.get(path).filter(|_| had) {
+        if let Some(number) = self.find(path).filter(|_| had) {
             self.clear(number, conn, kinds);
         }
         had
@@ -201,7 +203,7 @@ impl Watches {
             return;
         }
         let (fired, used_up) = kinds_of(event);
-        if let Some(&number) = self.by_path.get(path) {
+        if let Some(number) = self.find(path) {
             self.fire_at(number, (fired, used_up), &may_hear, reached);
         }
         if !self.recursive_lengths.is_empty() && event != EventKind::ChildrenChanged {
@@ -249,7 +251,7 @@ impl Watches {
             }
             rest = if at == 0 { "/" } else { &rest[..at] };
             if self.recursive_lengths.contains_key(&rest.len())
-                && let Some(&number) = self.by_path.get(rest)
+                && let Some(number) = self.find(rest)
             {
                 let watchers = &self.paths[number as usize].watchers;
                 let recursive = watchers.iter().filter(|watcher| watcher.kinds & RECURSIVE != 0);
@@ -306,13 +308,21 @@ impl Watches {
         }
     }
 
+    fn find(&self, path: &str) -> Option<u32> {
+        self.find_hashed(path, self.hash.hash_one(path) as u32)
+    }
+
+    fn find_hashed(&self, path: &str, hash: u32) -> Option<u32> {
+        self.by_path.candidates(hash).find(|&number| *self.paths[number as usize].path == *path)
+    }
+
     fn intern(&mut self, path: &str) -> u32 {
-        if let Some(&number) = self.by_path.get(path) {
+        let hash = self.hash.hash_one(path) as u32;
+        if let Some(number) = self.find_hashed(path, hash) {
             return number;
         }
-        let path: Arc<str> = path.into();
         let entry = WatchedPath {
-            path: Arc::clone(&path),
+            path: path.into(),
             watchers: Vec::with_capacity(1),
             in_data_table: 0,
         };
@@ -324,7 +334,7 @@ impl Watches {
             self.paths.len() as u32 - 1
         };
         self.bytes += path.len() + WATCHED_PATH_BYTES;
-        self.by_path.insert(path, number);
+        self.by_path.insert(number, hash);
         number
     }
 
@@ -349,9 +359,9 @@ impl Watches {
 
     fn free_path(&mut self, number: u32) {
         let entry = &mut self.paths[number as usize];
-        self.by_path.remove(&entry.path);
+        self.by_path.remove(number);
         self.bytes -= entry.path.len() + WATCHED_PATH_BYTES;
-        entry.path = Arc::from("");
+        entry.path = Box::default();
         entry.watchers = Vec::new();
         self.free.push(number);
     }

@@ -143,7 +143,7 @@ fn many_watches_are_forgotten_in_steps() {
     watches.disconnect(2);
     watches.sweep();
     watches.sweep();
-    assert_eq!((watches.watch_count(), watches.by_path.len()), (0, 0));
+    assert_eq!((watches.watch_count(), watches.by_path.is_empty()), (0, true));
 }
 
 /// Whoever comes back again and again with many watches, and faster than any tick, leaves no more behind
