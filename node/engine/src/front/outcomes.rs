@@ -6,7 +6,7 @@ use super::handshake::ConnectResponse;
 use super::replies::{EVENT_HEADER_BYTES, begin_reply, end_reply, put_event};
 use super::{Action, Front, Refusal};
 use crate::entry::Request;
-use crate::machine::{Effects, EventKind};
+use crate::machine::{Effects, EventKind, STEPS_PER_EVENT};
 use crate::ops;
 
 impl Front {
@@ -24,7 +24,9 @@ impl Front {
             let connection = connections.get(id).filter(|c| c.state != State::Closed);
             connection.is_some_and(|c| machine.can_read(acl, auth_sets.ids(c.auth)))
         };
-        watches.fire(kind, path, may_hear, &mut self.reached);
+        let work = watches.fire(kind, path, may_hear, &mut self.reached);
+        // The fixed charge for an event covers an ordinary search.
+        machine.meter().charge((work.steps() as usize).saturating_sub(STEPS_PER_EVENT));
         if self.reached.is_empty() {
             return 0;
         }

@@ -15,6 +15,7 @@ use super::limits::{
 };
 use super::watch_index::WatchIndex;
 use crate::machine::EventKind;
+use crate::meter::Meter;
 
 /// A standard watch left by exists or getData; gone once fired.
 pub const DATA: u8 = 1;
@@ -191,24 +192,29 @@ impl Watches {
 
     /// Gathers the connections that an event reaches, each once, and drops the watches it uses up. A
     /// connection that may not hear of it keeps its watch: a missing watch would tell it of the event.
+    ///
+    /// Returns the work of the search, which neither the length of the path nor the number of recipients bounds.
     pub fn fire(
         &mut self,
         event: EventKind,
         path: &str,
         may_hear: impl Fn(u64) -> bool,
         reached: &mut Vec<u64>,
-    ) {
+    ) -> Meter {
+        let work = Meter::default();
         reached.clear();
         if self.by_path.is_empty() {
-            return;
+            return work;
         }
         let (fired, used_up) = kinds_of(event);
         if let Some(number) = self.find(path) {
+            work.charge(self.paths[number as usize].watchers.len());
             self.fire_at(number, (fired, used_up), &may_hear, reached);
         }
         if !self.recursive_lengths.is_empty() && event != EventKind::ChildrenChanged {
-            self.fire_at_ancestors(path, &may_hear, reached);
+            self.fire_at_ancestors(path, &may_hear, reached, &work);
         }
+        work
     }
 
     fn fire_at(
@@ -242,6 +248,7 @@ impl Watches {
         path: &str,
         may_hear: &impl Fn(u64) -> bool,
         reached: &mut Vec<u64>,
+        work: &Meter,
     ) {
         let own = reached.len();
         let mut rest = path;
@@ -250,10 +257,14 @@ impl Watches {
                 break;
             }
             rest = if at == 0 { "/" } else { &rest[..at] };
-            if self.recursive_lengths.contains_key(&rest.len())
-                && let Some(number) = self.find(rest)
-            {
+            work.charge(1);
+            if !self.recursive_lengths.contains_key(&rest.len()) {
+                continue;
+            }
+            work.charge_processing(rest.len());
+            if let Some(number) = self.find(rest) {
                 let watchers = &self.paths[number as usize].watchers;
+                work.charge(2 * watchers.len());
                 let recursive = watchers.iter().filter(|watcher| watcher.kinds & RECURSIVE != 0);
                 let conns = recursive.map(|watcher| watcher.conn);
                 reached.extend(conns.filter(|&conn| may_hear(conn)));

@@ -93,7 +93,7 @@ pub use successor::NoSuccessor;
 pub use tests::import::record as import_record;
 pub use ttl::asks_for_ttl;
 pub use work::{
-    EVENT_SENT as STEPS_PER_EVENT_SENT, PATH as STEPS_PER_PATH, Turn, WRITE_BYTES_MAX,
+    EVENT as STEPS_PER_EVENT, EVENT_SENT as STEPS_PER_EVENT_SENT, PATH as STEPS_PER_PATH, Turn, WRITE_BYTES_MAX,
     WRITE_ZNODES_MAX,
 };
 

@@ -145,6 +145,35 @@ fn requests_with_many_parts_are_bounded() {
     }
 }
 
+/// Searching the watch table costs time even if it reaches one connection, or none.
+#[test]
+fn searching_watches_is_counted_as_work() {
+    let mut bench = Bench::new(config());
+    let (depth, leaf) = (200, "/t".repeat(200));
+    bench.fill((1..=depth).map(|level| "/t".repeat(level)), Arguments::at(""));
+    let steps_to_set = |bench: &mut Bench, path: &str| {
+        let before = bench.node.front.machine.steps();
+        bench.run(ops::SET_DATA, &bench.part(ops::SET_DATA, path).1);
+        (bench.node.front.machine.steps() - before) as usize
+    };
+
+    let unwatched = steps_to_set(&mut bench, "/t");
+    for _ in 0..300 {
+        let client = bench.node.client();
+        bench.node.feed(client.conn, &request(1, ops::GET_CHILDREN, &[text("/t"), vec![1]].concat()));
+    }
+    assert!(steps_to_set(&mut bench, "/t") >= unwatched + 250, "watches of another kind");
+
+    let unwatched = steps_to_set(&mut bench, &leaf);
+    for level in 2..depth {
+        let path = "/t".repeat(level);
+        let recursive = Arguments { flags: 1, ..Arguments::at(&path) };
+        bench.run(ops::ADD_WATCH, &bench.body(ops::ADD_WATCH, recursive));
+    }
+    let hashed_bytes = depth * leaf.len() / 2;
+    assert!(steps_to_set(&mut bench, &leaf) >= unwatched + hashed_bytes / 8, "nested watches");
+}
+
 /// A ping is answered during a long write, and a read waits for one write at most.
 #[test]
 fn other_clients_are_served_during_an_entry_of_failing_multis() {
