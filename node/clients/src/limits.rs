@@ -28,6 +28,11 @@ pub const ENGINE_BYTES_MAX: usize = 64 * 1024;
 pub const DISCONNECT_BYTES: usize = 1024;
 /// The same in steps of work (see the engine's `machine/work.rs`).
 pub const ENGINE_STEPS_MAX: u64 = 20_000;
+/// Steps after which a thread postpones unfinished requests and polls its sockets again: about a millisecond.
+pub const ROUND_STEPS_MAX: u64 = 100_000;
+/// After that, the input that the thread has already read shares this many full turns of the engine. With input from
+/// 64 sockets, each still gets about a hundred small reads.
+pub const ROUND_FULL_TURNS: usize = 3;
 /// Connections that are accepted in a turn, so that a fleet that reconnects leaves time for the others.
 pub const ACCEPTS_MAX: usize = 64;
 

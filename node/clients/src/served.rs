@@ -97,13 +97,23 @@ pub struct Served {
     pub admits: bool,
     /// What clients say is taken.
     reads: bool,
+    /// Each feed gets this fraction (1/n) of a turn of the engine.
+    pub sharers: usize,
     /// An instant and the engine's time at that instant. `None` until an I/O thread has used the engine.
     pub clock: Option<(Instant, i64)>,
 }
 
 impl Served {
     pub const fn new(front: Front) -> Self {
-        Self { front, places: Vec::new(), connected: 0, admits: false, reads: true, clock: None }
+        Self {
+            front,
+            places: Vec::new(),
+            connected: 0,
+            admits: false,
+            reads: true,
+            sharers: 1,
+            clock: None,
+        }
     }
 
     /// Passes the current time to the engine, and returns it. Leases must not be checked against an earlier reading:
@@ -189,7 +199,7 @@ impl Served {
         if !self.reads && !data.is_empty() {
             return 0;
         }
-        self.front.feed(conn, data, now_us);
+        self.front.feed_shared(conn, data, now_us, self.sharers);
         let bytes = self.front.take_output(conn);
         let moved = data.len() + bytes.len();
         if !bytes.is_empty() {

@@ -13,6 +13,7 @@
 
 mod input;
 mod output;
+mod round;
 
 use std::collections::HashMap;
 use std::mem;
@@ -22,6 +23,7 @@ use std::time::{Duration, Instant};
 use mio::{Events, Poll};
 use raftkeeper_engine::front::SocketReport;
 
+use self::round::Round;
 use crate::accept::Acceptor;
 use crate::connection::{Connection, Stage};
 use crate::handshake_slots::HandshakeSlots;
@@ -64,6 +66,8 @@ pub struct IoThread {
     requests: Vec<Request>,
     /// Memory reports. They precede all requests, so that the engine decides on current figures.
     reports: Vec<(u64, SocketReport)>,
+    /// Reports may have freed memory, and the connections that wait for it have not been resumed yet.
+    owes_resume: bool,
     mail: Vec<Mail>,
     /// Buffers that were sent, for the engine to use again.
     spent: Vec<Vec<u8>>,
@@ -108,6 +112,7 @@ impl IoThread {
             sweep_at_us: 0,
             requests: Vec::new(),
             reports: Vec::new(),
+            owes_resume: false,
             mail,
             spent: Vec::new(),
             input: vec![0; INPUT_BYTES].into(),
@@ -126,8 +131,10 @@ impl IoThread {
             self.accept();
             self.read_sockets();
             let mut requests = mem::take(&mut self.requests);
+            let mut round = Round::default();
             loop {
-                self.use_engine(&mut requests);
+                self.use_engine(&mut requests, &mut round);
+                round.defer_continuations(&mut requests, &mut self.requests);
                 self.handle_mail();
                 self.write_to_sockets();
                 if requests.is_empty() {
@@ -145,6 +152,7 @@ impl IoThread {
         let has_work = !self.readable.is_empty()
             || !self.requests.is_empty()
             || !self.reports.is_empty()
+            || self.owes_resume
             || self.acceptor.is_ready();
         if self.engine.owes_wake() {
             // What the clients are just sending joins the batch that the loop's thread is woken for.
@@ -215,10 +223,12 @@ impl IoThread {
     // ---- the engine
 
     /// Does some of the requests, and takes this thread's mail.
-    fn use_engine(&mut self, requests: &mut Vec<Request>) {
-        if requests.is_empty() && self.reports.is_empty() {
+    fn use_engine(&mut self, requests: &mut Vec<Request>, round: &mut Round) {
+        self.owes_resume |= !self.reports.is_empty();
+        if requests.is_empty() && !self.owes_resume {
             return self.engine.take_mail(&self.key, &mut self.mail);
         }
+        let resumes = !round.is_over() && mem::take(&mut self.owes_resume);
         let Self { engine, key, mail, spent, input, now_us, common, read_bytes, reports, .. } =
             self;
         let thread = key.thread();
@@ -230,13 +240,15 @@ impl IoThread {
             }
             let connected = served.connected();
             let steps = served.front.machine().steps();
-            if !reports.is_empty() {
-                for (conn, report) in reports.drain(..) {
-                    served.front.report_socket(conn, report, *now_us);
-                }
+            for (conn, report) in reports.drain(..) {
+                served.front.report_socket(conn, report, *now_us);
+            }
+            if resumes {
+                served.front.begin_turn();
                 served.front.resume_memory_waiters();
             }
             let (mut done, mut bytes) = (0, 0);
+            served.sharers = round.sharers(requests.len());
             for request in requests.iter() {
                 bytes += served.run(thread, request, input, *now_us, mail);
                 done += 1;
@@ -245,6 +257,7 @@ impl IoThread {
                     break;
                 }
             }
+            round.steps += served.front.machine().steps().wrapping_sub(steps);
             *read_bytes = served.front.fair_share_bytes();
             (done, connected > 0 && served.connected() == 0)
         });

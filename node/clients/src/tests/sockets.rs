@@ -34,6 +34,26 @@ fn only_writes_wake_the_loop() {
     }
 }
 
+/// Every connection of a crowd needs several turns, and most of them are deferred in each round.
+#[test]
+fn a_crowd_of_long_pipelines_is_answered_completely_and_in_order() {
+    let node = Node::start(1, None, settings());
+    let mut clients: Vec<Client> = (0..20).map(|_| client(&node)).collect();
+    let missing = "/missing".repeat(10);
+    let reads: Vec<u8> =
+        (1..=3000).flat_map(|xid| request(xid, GET_DATA, &missing, b"", false)).collect();
+    std::thread::scope(|scope| {
+        for client in &mut clients {
+            scope.spawn(|| {
+                assert!(client.send(&reads).is_ok());
+                for xid in 1..=3000 {
+                    assert_eq!(client.read().map(|reply| reply.xid).ok(), Some(xid));
+                }
+            });
+        }
+    });
+}
+
 /// A client reads the answer to its last request before the end of the stream.
 #[test]
 fn answers_leave_before_an_ordered_end() {

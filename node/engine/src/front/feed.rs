@@ -5,7 +5,7 @@ use std::hash::BuildHasher;
 use super::admission::Obstacle;
 use super::connections::{Pause, State};
 use super::keyed_hash::KeyedState;
-use super::limits::HANDSHAKE_US_MAX;
+use super::limits::{HANDSHAKE_US_MAX, STOPPED_CHECKED_MAX};
 use super::splitter::{BadLength, Frame, LENGTH_BYTES};
 use super::{Action, Cow, Front};
 use crate::auth::AuthId;
@@ -41,8 +41,13 @@ impl Front {
     /// which may bring no bytes; the driver is told to stop reading, once for every call that keeps
     /// some back. What is kept back because too much is outstanding goes on when the log has answered.
     pub fn feed(&mut self, id: u64, data: &[u8], now_us: i64) {
+        self.feed_shared(id, data, now_us, 1);
+    }
+
+    /// Like `feed`, but divides one turn of work among `sharers` such calls.
+    pub fn feed_shared(&mut self, id: u64, data: &[u8], now_us: i64, sharers: usize) {
         self.observe(now_us);
-        self.begin_turn();
+        self.begin_shared_turn(sharers.max(1));
         // A feed without bytes counts too: it comes when the client has taken answers.
         self.touch(id);
         self.enforce_lease(id);
@@ -200,7 +205,11 @@ impl Front {
         }
         self.auth_sets.release(connection.auth);
         self.outstanding -= connection.outstanding();
-        self.read_stopped_again();
+        if self.stopped.len() <= STOPPED_CHECKED_MAX {
+            self.read_stopped_again();
+        } else {
+            self.resume_memory_waiters();
+        }
     }
 }
 

@@ -11,7 +11,7 @@ use crate::machine::Turn;
 
 impl Front {
     /// Begins what one call of the driver causes: the bound on its work holds from here.
-    pub(super) fn begin_turn(&mut self) {
+    pub fn begin_turn(&mut self) {
         self.steps_before = self.machine.steps();
     }
 
@@ -115,11 +115,13 @@ impl Front {
         let full = self.is_full();
         let Self { stopped, connections, actions, config, .. } = self;
         stopped.retain(|&id| {
-            let Some(connection) = connections.get_mut(id) else { return false };
+            let Some(connection) = connections.get(id) else { return false };
             if connection.state != State::Closed && !has_room(connection, config, full) {
                 return true;
             }
-            release(connection, actions);
+            if let Some(connection) = connections.get_mut(id) {
+                release(connection, actions);
+            }
             false
         });
     }

@@ -46,6 +46,9 @@ pub const OUTPUT_BYTES_MAX: usize = 1 << 20;
 pub const STEPS_MAX: u64 = 100_000;
 /// Bytes of queued reads at which a connection is no longer read. A thousand typical reads take a tenth of it.
 pub const QUEUED_BYTES_MAX: usize = 1 << 20;
+/// Stopped connections that are checked again after each disconnect. With more, the next entry or tick checks them:
+/// otherwise a mass disconnect would take quadratic time.
+pub const STOPPED_CHECKED_MAX: usize = 256;
 /// Slots that an empty request queue keeps. A larger allocation is left over from a burst, and is freed.
 pub const QUEUE_SLOTS_KEPT_MAX: usize = 8;
 /// Steps that a read may take even in a turn that is over. Suspending a small read would cost more than finishing it.

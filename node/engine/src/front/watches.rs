@@ -332,11 +332,8 @@ impl Watches {
         if let Some(number) = self.find_hashed(path, hash) {
             return number;
         }
-        let entry = WatchedPath {
-            path: path.into(),
-            watchers: Vec::with_capacity(1),
-            in_data_table: 0,
-        };
+        let entry =
+            WatchedPath { path: path.into(), watchers: Vec::with_capacity(1), in_data_table: 0 };
         let number = if let Some(number) = self.free.pop() {
             self.paths[number as usize] = entry;
             number

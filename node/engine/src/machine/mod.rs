@@ -93,8 +93,8 @@ pub use successor::NoSuccessor;
 pub use tests::import::record as import_record;
 pub use ttl::asks_for_ttl;
 pub use work::{
-    EVENT as STEPS_PER_EVENT, EVENT_SENT as STEPS_PER_EVENT_SENT, PATH as STEPS_PER_PATH, Turn, WRITE_BYTES_MAX,
-    WRITE_ZNODES_MAX,
+    EVENT as STEPS_PER_EVENT, EVENT_SENT as STEPS_PER_EVENT_SENT, PATH as STEPS_PER_PATH, Turn,
+    WRITE_BYTES_MAX, WRITE_ZNODES_MAX,
 };
 
 /// Time does not go back if an entry is behind the one before by up to an hour. Clocks that somebody looks after

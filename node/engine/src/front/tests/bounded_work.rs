@@ -145,6 +145,23 @@ fn requests_with_many_parts_are_bounded() {
     }
 }
 
+#[test]
+fn feeds_that_share_a_turn_together_do_the_work_of_one() {
+    let mut bench = Bench::new(config());
+    bench.fill_children("/t", 2000, Arguments::at(""));
+    let count = request(1, ops::GET_ALL_CHILDREN_NUMBER, &text("/t"));
+    let clients: Vec<_> = (0..100).map(|_| bench.node.client()).collect();
+    let front = &mut bench.node.front;
+    let before = front.machine.steps();
+    for client in &clients {
+        front.feed_shared(client.conn, &count, 0, clients.len());
+    }
+    assert!(front.machine.steps() - before < STEPS_MAX + STEPS_MAX / 4);
+    for client in &clients {
+        assert_eq!(bench.node.feed(client.conn, &[])[0].body, 2000_i32.to_be_bytes());
+    }
+}
+
 /// Searching the watch table costs time even if it reaches one connection, or none.
 #[test]
 fn searching_watches_is_counted_as_work() {
@@ -160,7 +177,9 @@ fn searching_watches_is_counted_as_work() {
     let unwatched = steps_to_set(&mut bench, "/t");
     for _ in 0..300 {
         let client = bench.node.client();
-        bench.node.feed(client.conn, &request(1, ops::GET_CHILDREN, &[text("/t"), vec![1]].concat()));
+        bench
+            .node
+            .feed(client.conn, &request(1, ops::GET_CHILDREN, &[text("/t"), vec![1]].concat()));
     }
     assert!(steps_to_set(&mut bench, "/t") >= unwatched + 250, "watches of another kind");
 

@@ -1,0 +1,66 @@
+//! Bounds the work between two polls of the sockets, however many connections have expensive requests.
+//!
+//! The engine bounds each connection's turn to about a millisecond. Without a bound on their sum, a thousand clients
+//! that list a large znode would delay every other request of their thread by a second.
+
+use crate::limits::{ROUND_FULL_TURNS, ROUND_STEPS_MAX};
+use crate::served::Request;
+
+/// The work of one thread since it last polled its sockets.
+#[derive(Debug, Default)]
+pub struct Round {
+    pub steps: u64,
+    /// How many requests were left when the round was over.
+    left: Option<usize>,
+}
+
+impl Round {
+    /// Returns among how many requests a turn is divided, while `waiting` are left in this round.
+    pub fn sharers(&mut self, waiting: usize) -> usize {
+        if self.is_over() { self.left.get_or_insert(waiting).div_ceil(ROUND_FULL_TURNS) } else { 1 }
+    }
+
+    /// Once the round is over, moves the requests that only continue earlier work to the front of `next`. New input
+    /// stays: it may be cheap, and its buffer is reused by the next round.
+    pub fn defer_continuations(&self, requests: &mut Vec<Request>, next: &mut Vec<Request>) {
+        if self.is_over() {
+            let is_continuation = |request: &mut Request| matches!(request, Request::Feed { data, .. } if data.start == data.end);
+            let deferred: Vec<_> = requests.extract_if(.., is_continuation).collect();
+            next.splice(..0, deferred);
+        }
+    }
+
+    pub const fn is_over(&self) -> bool {
+        self.steps >= ROUND_STEPS_MAX
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn feed(conn: u64, bytes: usize) -> Request {
+        Request::Feed { socket: 0, conn, data: 0..bytes }
+    }
+
+    fn conns(requests: &[Request]) -> Vec<u64> {
+        let conn = |request: &Request| match request {
+            Request::Feed { conn, .. } | Request::Disconnect { conn } => *conn,
+            _ => 0,
+        };
+        requests.iter().map(conn).collect()
+    }
+
+    #[test]
+    fn continuations_that_had_no_turn_come_first_in_the_next_round() {
+        let mut requests =
+            vec![feed(2, 0), feed(3, 9), feed(4, 0), Request::Disconnect { conn: 5 }];
+        let (mut round, mut next) = (Round::default(), vec![feed(1, 0)]);
+        round.defer_continuations(&mut requests, &mut next);
+        assert_eq!((conns(&requests), round.sharers(64)), (vec![2, 3, 4, 5], 1));
+        round.steps = ROUND_STEPS_MAX;
+        round.defer_continuations(&mut requests, &mut next);
+        assert_eq!((conns(&requests), conns(&next)), (vec![3, 5], vec![2, 4, 1]));
+        assert_eq!([20 * ROUND_FULL_TURNS, 1].map(|waiting| round.sharers(waiting)), [20, 20]);
+    }
+}
