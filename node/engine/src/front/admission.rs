@@ -39,6 +39,8 @@ pub struct Admission {
     waiters: VecDeque<(u64, i64)>,
     /// The waiter that is being resumed although memory is short.
     exempt: Option<u64>,
+    /// Only small responses are produced now. Larger ones wait for their connection's next feed.
+    pub defers_large: bool,
     last_writer: i64,
     contended_until_us: i64,
 }
@@ -66,6 +68,7 @@ impl Front {
             State::Opening | State::Asking => Some(Obstacle::Log),
             _ if self.must_wait_for_log(connection, frame) => Some(Obstacle::Log),
             _ if self.has_worked_enough() || has_enough(connection) => Some(Obstacle::Feed),
+            _ if self.must_defer(|| self.bytes_needed(connection, frame)) => Some(Obstacle::Feed),
             _ => self
                 .lacks_memory(connection, || self.bytes_needed(connection, frame))
                 .then_some(Obstacle::Memory),
@@ -111,6 +114,11 @@ impl Front {
             }
             _ => 0,
         }
+    }
+
+    /// Returns whether a response of this size has to wait for its connection's next feed.
+    pub(super) fn must_defer(&self, bytes: impl FnOnce() -> usize) -> bool {
+        self.admission.defers_large && bytes() > SMALL_BYTES
     }
 
     fn is_congested(&self) -> bool {

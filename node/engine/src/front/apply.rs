@@ -9,6 +9,7 @@
 //!   that no client waits for two of them.
 
 use super::audit::STEPS_PER_LINE;
+use super::limits::APPLY_STEPS_MAX;
 use super::{Front, Refusal};
 use crate::auth::AuthId;
 use crate::entry::{Batch, Entry, Request};
@@ -59,13 +60,16 @@ impl Front {
         if self.postponed.is_empty() || self.is_amid_request() {
             return;
         }
-        let count = self.postponed.len();
+        let (count, turn) = (self.postponed.len(), self.machine.turn(APPLY_STEPS_MAX as u64));
         for id in core::mem::take(&mut self.postponed) {
+            // One step can copy a megabyte, so small shares alone do not bound the sum.
+            self.admission.defers_large = self.machine.is_over(turn);
             self.begin_shared_turn(count);
             self.resume(id, now_us);
             self.answer_waiting(id, now_us);
             self.consume_held(id, now_us);
         }
+        self.admission.defers_large = false;
         self.read_stopped_again();
     }
 

@@ -52,7 +52,7 @@ impl Front {
     /// The feed that a paused connection waited for.
     pub(super) fn resume(&mut self, id: u64, now_us: i64) {
         let was_suspended = self.connections.get(id).is_some_and(|c| !c.suspended.is_empty());
-        if was_suspended && !self.resume_suspended(id, now_us) {
+        if was_suspended && (self.admission.defers_large || !self.resume_suspended(id, now_us)) {
             return self.stop(id);
         }
         let Some(connection) = self.connections.get_mut(id) else { return };

@@ -152,6 +152,8 @@ impl Front {
                 }
                 Some(_) => {}
             }
+            let bytes = || connection.queue.front().map_or(0, PendingRequest::response_bytes);
+            let worked = worked || self.must_defer(bytes);
             if (worked || has_enough(connection) || !connection.suspended.is_empty())
                 && *may_pause.get_or_insert_with(|| !has_writes(connection))
             {

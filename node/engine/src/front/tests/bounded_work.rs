@@ -162,6 +162,38 @@ fn feeds_that_share_a_turn_together_do_the_work_of_one() {
     }
 }
 
+/// The thread that finishes a write also runs consensus, so it must leave large responses to the I/O threads.
+#[test]
+fn large_reads_that_waited_for_a_write_are_not_all_answered_at_once() {
+    let mut bench = Bench::new(Config { apply_steps_max: 1000, ..config() });
+    bench.fill_children("/t", 1000, Arguments::at(""));
+    bench.fill(["/large".into()], Arguments { data: &vec![7; 900_000], ..Arguments::at("") });
+    let (op, body) = bench.part(ops::REMOVE_RECURSIVE, "/t");
+    let Bench { mut node, client, .. } = bench;
+    let readers: Vec<_> = (0..40).map(|_| node.client()).collect();
+    let small = node.client();
+    node.feed(client.conn, &request(1, op, &body));
+    let entry = node.front.take_entry(1).unwrap_or_default();
+    node.index += 1;
+    assert!(!node.apply_some(&entry));
+    for reader in &readers {
+        assert_eq!(node.feed(reader.conn, &get(1, "/large")), []);
+    }
+    assert_eq!(node.feed(small.conn, &get(1, "/")), []);
+    while !node.apply_some(&entry) {}
+
+    let written = node.written();
+    assert!(written.contains_key(&small.conn));
+    assert!(written.values().map(Vec::len).sum::<usize>() < 10 << 20);
+    let actions = node.front.take_actions();
+    for reader in readers.iter().filter(|reader| !written.contains_key(&reader.conn)) {
+        let asks =
+            actions.iter().filter(|one| (one.0, one.1) == (reader.conn, Action::StopReading));
+        assert_eq!(asks.count(), 2, "once when it was postponed, and once for the next feed");
+        assert_eq!(node.feed(reader.conn, &[])[0].error, OK);
+    }
+}
+
 /// Searching the watch table costs time even if it reaches one connection, or none.
 #[test]
 fn searching_watches_is_counted_as_work() {
