@@ -7,6 +7,7 @@ use std::collections::VecDeque;
 
 use super::auth_sets::AuthSetId;
 use super::budget::Charge;
+use super::fan_out::EventCount;
 use super::lease::SessionLease;
 use super::limits::QUEUE_SLOTS_KEPT_MAX;
 use super::metrics::ConnectionMetrics;
@@ -171,6 +172,7 @@ pub struct Connection {
     pub scanned_znodes: u64,
     /// The size of the last request. In state `Asking` the driver holds a copy of it.
     pub asked_bytes: usize,
+    pub write_events: EventCount,
     pub charge: Charge,
     /// It is in `Connections::changed`.
     is_changed: bool,
@@ -286,6 +288,7 @@ impl Connections {
             largest_write_bytes: 0,
             scanned_znodes: 0,
             asked_bytes: 0,
+            write_events: EventCount::default(),
             charge: Charge::default(),
             is_changed: true,
             touched_us,

@@ -87,6 +87,10 @@ pub const WATCHES_SWEPT_MAX: usize = 2000;
 /// The same with each new watch. It is two, so that old watches go faster than new ones come, even if a client adds
 /// watches and leaves again and again.
 pub const WATCHES_SWEPT_PER_ADD: usize = 2;
+/// Watch events that one write may send to all connections of a member: about a second, during which reads wait.
+pub const WRITE_EVENTS_MAX: usize = 8_000_000;
+/// Events of one write that a connection gets even beyond that limit. Locks and elections need only a few.
+pub const EVENTS_PER_WATCHER_MIN: usize = 100;
 /// Watches, or ephemeral znodes, that one row of a list looks at: some microseconds.
 pub const LISTED_PER_ROW: usize = 100;
 /// Bytes of paths at which a row ends earlier: one path may have a megabyte.

@@ -25,6 +25,7 @@ mod connections;
 mod digest_scheme;
 mod drain;
 mod entry_time;
+mod fan_out;
 mod feed;
 mod flow;
 mod forwarding;
@@ -206,6 +207,7 @@ pub struct Front {
     collecting: usize,
     effects: Effects,
     reached: Vec<u64>,
+    write_events: fan_out::EventCount,
     /// How far an entry is applied that takes more than one turn, and what `digest` said before it.
     progress: Option<Progress>,
     digest_before: Option<(u64, i64, u64)>,
@@ -261,6 +263,7 @@ impl Front {
             collecting: 0,
             effects: Effects::default(),
             reached: Vec::new(),
+            write_events: fan_out::EventCount::default(),
             progress: None,
             digest_before: None,
             postponed: BTreeSet::new(),

@@ -30,6 +30,7 @@ impl Front {
         if self.reached.is_empty() {
             return 0;
         }
+        self.limit_fan_out(zxid);
         self.make_space_for_event(EVENT_HEADER_BYTES + path.len());
         let Self { connections, buffers, dirty, .. } = self;
         let mut sent: usize = 0;
@@ -38,6 +39,7 @@ impl Front {
             let Some(connection) = connection else { continue };
             Self::mark_dirty(buffers, dirty, connection);
             put_event(&mut connection.out, kind as i32, zxid, path);
+            connection.write_events.add(zxid, 1);
             connection.metrics.sent += 1;
             sent += 1;
         }

@@ -110,7 +110,7 @@ OWN = {
     "client_memory_waits": "Large requests that had to wait for memory: client.held_bytes_max",
     "clients_ahead_count": "Clients that had seen a zxid which is not reached here: the data were set back",
     "connection_slots_evicted": "Connections that lost their connection or TLS handshake slot to another client",
-    "connections_shed": "Connections closed because clients held too much in all: client.held_bytes_max",
+    "connections_shed": "Connections closed for client.held_bytes_max, or because one write caused too many events",
     "engine_lock_wait_seconds_total": "Time that the loop has waited for threads that serve clients",
     "ensemble_feature_level": "Feature level in use in the ensemble",
     "feature_level": "Highest feature level that this member speaks",

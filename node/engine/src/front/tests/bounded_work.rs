@@ -1,6 +1,6 @@
 //! Every opcode, alone and nested, stays within bounds on work per turn and on allocated memory.
 
-use super::super::limits::STEPS_MAX;
+use super::super::limits::{EVENTS_PER_WATCHER_MIN, STEPS_MAX, WRITE_EVENTS_MAX};
 use super::catalog::{Arguments, Bench, multi, opcodes};
 use super::*;
 
@@ -191,6 +191,35 @@ fn large_reads_that_waited_for_a_write_are_not_all_answered_at_once() {
             actions.iter().filter(|one| (one.0, one.1) == (reader.conn, Action::StopReading));
         assert_eq!(asks.count(), 2, "once when it was postponed, and once for the next feed");
         assert_eq!(node.feed(reader.conn, &[])[0].error, OK);
+    }
+}
+
+#[test]
+fn a_write_with_too_many_events_closes_only_the_connections_that_get_many() {
+    for (sent_before, is_closed) in [(WRITE_EVENTS_MAX - 501, false), (WRITE_EVENTS_MAX, true)] {
+        let mut bench = Bench::new(config());
+        bench.fill_children("/t", 400, Arguments::at(""));
+        let (recursive, single) = (bench.node.client(), bench.node.client());
+        let watch = bench.body(ops::ADD_WATCH, Arguments { flags: 1, ..Arguments::at("/t") });
+        bench.node.feed(recursive.conn, &request(1, ops::ADD_WATCH, &watch));
+        bench.node.feed(single.conn, &request(1, ops::EXISTS, &bench.part(ops::EXISTS, "/t").1));
+        let (op, body) = bench.part(ops::REMOVE_RECURSIVE, "/t");
+        let Bench { mut node, client, .. } = bench;
+        node.front.write_events.add(node.front.machine.last_zxid() + 1, sent_before);
+        node.feed(client.conn, &request(1, op, &body));
+
+        let written = node.commit_raw();
+        let received =
+            |client: Client| written.get(&client.conn).map_or(0, |out| replies(out).len());
+        assert_eq!((received(client), received(single)), (1, 1));
+        assert!(if is_closed {
+            received(recursive) <= EVENTS_PER_WATCHER_MIN
+        } else {
+            received(recursive) == 401
+        });
+        let aborted = node.front.take_actions().into_iter().filter(|one| one.1 == Action::Abort);
+        let aborted: Vec<_> = aborted.map(|one| one.0).collect();
+        assert_eq!(aborted, Vec::from_iter(is_closed.then_some(recursive.conn)));
     }
 }
 
