@@ -186,6 +186,7 @@ impl Front {
         }
         self.admission.note_writer(request.session, now_us);
         self.follow_sessions(&effects);
+        self.count_sessions(auth, &effects);
         let mut outcome = Ok(());
         if ours && request.conn != 0 {
             outcome = self.answer_write(request, &effects, now_us);

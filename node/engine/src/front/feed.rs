@@ -1,10 +1,7 @@
 //! A connection's beginning, its bytes, its end.
 
-use std::hash::BuildHasher;
-
 use super::admission::Obstacle;
 use super::connections::{Pause, State};
-use super::keyed_hash::KeyedState;
 use super::limits::{HANDSHAKE_US_MAX, STOPPED_CHECKED_MAX};
 use super::splitter::{BadLength, Frame, LENGTH_BYTES};
 use super::{Action, Cow, Front};
@@ -26,7 +23,7 @@ impl Front {
         let connection = self.connections.insert(address, auth, touched_us);
         connection.metrics.established_us = now_us;
         let id = connection.id;
-        let address = KeyedState::new(self.config.origin).hash_one(address);
+        let address = self.hash_address(address);
         self.budget.ledger.open(id, address);
         self.watches.ledger.open(id, address);
         self.handshakes.push_back((touched_us + HANDSHAKE_US_MAX, id));

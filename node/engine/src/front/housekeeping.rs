@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::connections::{Answer, PendingKind, State};
 use super::limits::{COLLECT_LOOKS_MAX, COLLECT_MAX, DECISIONS_BYTES_MAX};
+use super::session_creators::SessionCreators;
 use super::{Action, Front, Refusal};
 use crate::entry::{BatchBuilder, BatchId, FORMAT, FORMAT_MAX, NoEntry, Rules, begin_entry};
 use crate::error::ErrorCode;
@@ -206,6 +207,7 @@ impl Front {
             self.end(id, Action::Abort, "the node's state is being replaced");
         }
         self.clock.clear();
+        self.creators = SessionCreators::default();
         (self.progress, self.digest_before) = (None, None);
         self.machine.restore_begin();
     }

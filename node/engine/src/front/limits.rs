@@ -103,6 +103,9 @@ pub const SHARE_OF_REQUESTS: usize = 8;
 /// The last eighth of the watch memory is reserved for smaller consumers, so that one leaking client is rejected
 /// before any connection has to be closed.
 pub const WATCH_RESERVE_PARTS: usize = 8;
+/// The last eighth of the ensemble's sessions is reserved for addresses that have less than 1/64 of the limit.
+pub const SESSION_RESERVE_PARTS: u64 = 8;
+pub const SESSION_HOG_PARTS: u64 = 64;
 /// The budget holds at least this many of the largest requests, since only a quarter of it is certain to be available.
 pub const HELD_FRAMES_MIN: usize = 4;
 /// Requests and responses up to this size never wait for memory. Most are far smaller.

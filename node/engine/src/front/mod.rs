@@ -49,6 +49,7 @@ mod read_task;
 mod reconfig;
 mod replies;
 mod requests;
+mod session_creators;
 mod session_tracker;
 mod splitter;
 mod suspended;
@@ -77,6 +78,7 @@ use limits::{HELD_FRAMES_MIN, SHARE_OF_WATCHES};
 use metrics::Metrics;
 use proposals::ProposalQueue;
 pub use proposals::{BatchRefused, Proposal};
+use session_creators::SessionCreators;
 use session_tracker::SessionTracker;
 use touches::Touches;
 use watches::Watches;
@@ -206,6 +208,7 @@ pub struct Front {
     /// COLLECT requests on their way through the log: while there are any, none is added.
     collecting: usize,
     effects: Effects,
+    creators: SessionCreators,
     reached: Vec<u64>,
     write_events: fan_out::EventCount,
     /// How far an entry is applied that takes more than one turn, and what `digest` said before it.
@@ -262,6 +265,7 @@ impl Front {
             handshakes: VecDeque::new(),
             collecting: 0,
             effects: Effects::default(),
+            creators: SessionCreators::default(),
             reached: Vec::new(),
             write_events: fan_out::EventCount::default(),
             progress: None,

@@ -114,6 +114,11 @@ impl Front {
             }
             return;
         }
+        if request.session == 0 && self.has_too_many_sessions(id) {
+            self.metrics.handshakes_refused += 1;
+            let reason = "its address has too many sessions for the ensemble's memory limit";
+            return self.end(id, Action::Close, reason);
+        }
         if request.session == 0 {
             let body = self.granted_timeout_ms(&request).to_be_bytes();
             return self.ask_for_session(id, 0, ops::CREATE_SESSION, &body, now_us);

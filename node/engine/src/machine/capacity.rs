@@ -105,10 +105,14 @@ impl Machine {
         };
     }
 
+    /// Returns how many sessions the ensemble may have.
+    pub fn sessions_max(&self) -> u64 {
+        (self.state_limit_bytes().unwrap_or(u64::MAX) / LIMIT_BYTES_PER_SESSION).max(SESSIONS_MIN)
+    }
+
     /// Fails if the ensemble has as many sessions as its limit allows.
     pub(super) fn admit_session(&mut self) -> Result<(), ErrorCode> {
-        let allowed = self.state_limit_bytes().unwrap_or(u64::MAX) / LIMIT_BYTES_PER_SESSION;
-        self.tree.reject_if(self.sessions.live.len() as u64 >= allowed.max(SESSIONS_MIN))
+        self.tree.reject_if(self.sessions.live.len() as u64 >= self.sessions_max())
     }
 }
 

@@ -271,3 +271,31 @@ fn pipelined_scans_do_not_all_precede_another_write() {
         assert_eq!(output[&conn].len(), 100);
     }
 }
+
+#[test]
+fn a_client_that_abandons_sessions_cannot_use_up_the_limit() {
+    let mut bench = Bench::new(config());
+    let small = Arguments { limit: 1, ..Arguments::at("") };
+    bench.run(ops::SET_CAPACITIES, &bench.body(ops::SET_CAPACITIES, small));
+    let (mut node, hello) = (bench.node, connect_request(0, [0; 16], 2000));
+    for _ in 0..node.front.machine.sessions_max() / 100 {
+        for _ in 0..100 {
+            let conn = node.front.connect("10.0.0.9", node.now_us);
+            node.feed_raw(conn, &hello);
+            node.front.disconnect(conn);
+        }
+        node.commit_raw();
+    }
+    let gets_session = |node: &mut Node, address| {
+        let conn = node.front.connect(address, node.now_us);
+        node.feed_raw(conn, &hello);
+        node.commit_raw().contains_key(&conn)
+    };
+    assert!(!gets_session(&mut node, "10.0.0.9"));
+    assert!(gets_session(&mut node, "10.0.0.1"));
+    while node.front.machine.sessions().count() > 10_000 {
+        node.tick(1);
+        node.commit_raw();
+    }
+    assert!(gets_session(&mut node, "10.0.0.9"));
+}
