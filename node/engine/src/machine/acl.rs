@@ -264,9 +264,9 @@ impl AclTable {
     }
 
     /// Every list but the open one that some znode uses, for a snapshot.
-    pub fn used(&self) -> impl Iterator<Item = (u32, &[u8])> {
+    pub fn used(&self) -> impl Iterator<Item = (u32, &Arc<[u8]>)> {
         let used = self.lists.iter().skip(1).filter(|(_, list)| list.uses > 0);
-        used.map(|(&id, list)| (id, &*list.encoded))
+        used.map(|(&id, list)| (id, &list.encoded))
     }
 
     /// Whether any of the ids has one of the permissions in `perms`.

@@ -524,7 +524,7 @@ impl Machine {
 
     /// Every ACL in use but the open one, by its id, as on the wire.
     pub fn acls(&self) -> impl Iterator<Item = (u32, &[u8])> {
-        self.tree.acls.used()
+        self.tree.acls.used().map(|(id, list)| (id, &**list))
     }
 
     /// The schemes in all ACLs in use.

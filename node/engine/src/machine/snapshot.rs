@@ -12,11 +12,12 @@
 //! 7 capacities  as in `capacity.rs`; omitted if there are none
 //! ```
 //!
-//! Everything except the znodes is small, and is encoded when the snapshot begins. The znodes follow as they were at
-//! that moment (`store/walk.rs`). The file has checksums (`storage/snapshot_file.py`). Here it is checked that
-//! everything has arrived, and fits together.
+//! Sessions and members are small, and are encoded when the snapshot begins. ACLs are immutable, so it keeps references
+//! to them. The znodes follow as they were at that moment (`store/walk.rs`). The file has checksums
+//! (`storage/snapshot_file.py`). Here it is checked that everything has arrived, and fits together.
 
 use core::fmt;
+use std::sync::Arc;
 
 use crate::jute::{Malformed, Reader, Writer, patch_i32};
 
@@ -64,10 +65,33 @@ struct Counts {
 pub(super) struct Writing {
     head: Vec<u8>,
     head_at: usize,
+    /// The ACLs that are not in `head` yet, and the frames that follow them.
+    acls: std::vec::IntoIter<(u32, Arc<[u8]>)>,
+    after_acls: Vec<u8>,
     counts: Counts,
     digest: u64,
     znodes_left: bool,
     trailer_left: bool,
+}
+
+impl Writing {
+    /// Encodes further frames until `head` has a piece of `bytes`, or only znodes are left.
+    fn fill_head(&mut self, bytes: usize) {
+        if self.acls.len() > 0 {
+            self.head.drain(..core::mem::take(&mut self.head_at));
+        }
+        while self.head.len() < bytes
+            && let Some((id, list)) = self.acls.next()
+        {
+            put_frame(ACL, &mut self.head, |out| {
+                out.put_u32(id);
+                out.extend_from_slice(&list);
+            });
+        }
+        if self.acls.len() == 0 {
+            self.head.append(&mut self.after_acls);
+        }
+    }
 }
 
 /// A restore under way.
@@ -103,33 +127,32 @@ impl Machine {
         let mut head = Vec::new();
         put_frame(HEADER, &mut head, |out| self.put_header(out));
         let mut counts = Counts { znodes: self.tree.store.node_count(), ..Counts::default() };
-        for (id, list) in self.tree.acls.used() {
-            put_frame(ACL, &mut head, |out| {
-                out.put_u32(id);
-                out.extend_from_slice(list);
-            });
-            counts.acls += 1;
-        }
-        let mut sessions = Vec::new();
+        let acls: Vec<_> = self.tree.acls.used().map(|(id, list)| (id, Arc::clone(list))).collect();
+        counts.acls = acls.len() as u32;
+        let (mut sessions, mut after_acls) = (Vec::new(), Vec::new());
         self.sessions.put(&mut sessions);
         for session in sessions.chunks_exact(SESSION_BYTES) {
-            put_frame(SESSION, &mut head, |out| out.extend_from_slice(session));
+            put_frame(SESSION, &mut after_acls, |out| out.extend_from_slice(session));
             counts.sessions += 1;
         }
         let mut members = Vec::new();
         self.members.put(&mut members);
         for member in members.chunks_exact(MEMBER_BYTES) {
-            put_frame(MEMBER, &mut head, |out| out.extend_from_slice(member));
+            put_frame(MEMBER, &mut after_acls, |out| out.extend_from_slice(member));
             counts.members += 1;
         }
         if !self.capacities.is_empty() {
-            put_frame(CAPACITIES, &mut head, |out| out.extend(Capacity::encode(&self.capacities)));
+            put_frame(CAPACITIES, &mut after_acls, |out| {
+                out.extend(Capacity::encode(&self.capacities));
+            });
         }
         self.tree.store.walk_begin();
         let digest = self.digest();
         self.writing = Some(Writing {
             head,
             head_at: 0,
+            acls: acls.into_iter(),
+            after_acls,
             counts,
             digest,
             znodes_left: true,
@@ -141,6 +164,7 @@ impl Machine {
     /// Appends the next piece, about `bytes_max` long; nothing at the end.
     pub fn snapshot_next(&mut self, bytes_max: usize, out: &mut Vec<u8>) {
         let Some(writing) = &mut self.writing else { return };
+        writing.fill_head(bytes_max.max(1));
         let head_left = writing.head.get(writing.head_at..).unwrap_or_default();
         if !head_left.is_empty() {
             let piece = head_left.get(..bytes_max.max(1)).unwrap_or(head_left);

@@ -223,6 +223,33 @@ fn a_write_with_too_many_events_closes_only_the_connections_that_get_many() {
     }
 }
 
+#[test]
+fn a_snapshot_encodes_large_acls_piece_by_piece() {
+    let mut bench = Bench::new(config());
+    for number in 0..50 {
+        let id = format!("user{number}:{}", "h".repeat(50_000));
+        let request = create_with(1, &format!("/{number}"), b"", 0, (31, "digest", &id));
+        assert_eq!(bench.node.ask(bench.client, &request).error, OK);
+    }
+    let (digest, mut snapshot) = (bench.node.front.digest(), Vec::new());
+    let memory = allocation_counter::measure(|| {
+        assert!(bench.node.front.snapshot_begin().is_ok());
+        bench.node.front.snapshot_next(10_000, &mut snapshot);
+    });
+    assert!(memory.bytes_max as usize <= FIXED_BYTES, "{memory:?}");
+    for number in 0..50 {
+        assert_eq!(bench.node.ask(bench.client, &delete(1, &format!("/{number}"))).error, OK);
+    }
+    let mut length = 0;
+    while snapshot.len() > core::mem::replace(&mut length, snapshot.len()) {
+        bench.node.front.snapshot_next(10_000, &mut snapshot);
+    }
+    let front = &mut bench.node.front;
+    front.restore_begin();
+    assert!(front.restore_piece(&snapshot).is_ok() && front.restore_end().is_ok());
+    assert_eq!(front.digest(), digest);
+}
+
 /// Searching the watch table costs time even if it reaches one connection, or none.
 #[test]
 fn searching_watches_is_counted_as_work() {
