@@ -24,7 +24,10 @@ impl Round {
     /// stays: it may be cheap, and its buffer is reused by the next round.
     pub fn defer_continuations(&self, requests: &mut Vec<Request>, next: &mut Vec<Request>) {
         if self.is_over() {
-            let is_continuation = |request: &mut Request| matches!(request, Request::Feed { data, .. } if data.start == data.end);
+            let is_continuation = |request: &mut Request| match request {
+                Request::Feed { data, .. } => data.start == data.end,
+                _ => false,
+            };
             let deferred: Vec<_> = requests.extract_if(.., is_continuation).collect();
             next.splice(..0, deferred);
         }
