@@ -240,6 +240,10 @@ impl Engine {
         self.with(|front| front.limit_snapshot_backlog(bytes_max));
     }
 
+    fn allow_large_writes(&mut self, bytes_max: usize) {
+        self.with(|front| front.allow_large_writes(bytes_max));
+    }
+
     fn waits_for_snapshot(&mut self) -> bool {
         self.with(|front| front.waits_for_snapshot())
     }

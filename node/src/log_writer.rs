@@ -94,7 +94,10 @@ impl LogWriter {
             None => Vec::new(),
         };
         self.log.add(number, hard_state, records).map_err(|(index, _, _, payload)| {
-            PyValueError::new_err(format!("entry {index} fits no segment: {} bytes", payload.len()))
+            PyValueError::new_err(format!(
+                "entry {index} fits no segment: {} bytes; raise storage.segment_bytes to the leader's value",
+                payload.len()
+            ))
         })?;
         self.write_waiting(py)
     }

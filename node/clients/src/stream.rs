@@ -29,7 +29,7 @@ pub struct Input {
 pub struct Output {
     bytes: Vec<u8>,
     sent: usize,
-    /// Where the frame ends that is being sent.
+    /// The end of the frame that is being sent. It lies beyond `bytes` while a streamed response is incomplete.
     frame_end: usize,
 }
 
@@ -50,7 +50,7 @@ impl Output {
     /// Removes what has been sent. Gives the buffer back when that is everything, and otherwise an empty one.
     fn trim(&mut self) -> Vec<u8> {
         if self.unsent() == 0 {
-            (self.sent, self.frame_end) = (0, 0);
+            (self.sent, self.frame_end) = (0, self.frame_end.saturating_sub(self.sent));
             return mem::take(&mut self.bytes);
         }
         if self.sent >= SENT_KEPT_BYTES && self.sent > self.unsent() {
@@ -69,9 +69,9 @@ impl Output {
             let length = rest.first_chunk().map_or(rest.len(), |head| {
                 (u32::from_be_bytes(*head) as usize).saturating_add(head.len())
             });
-            self.frame_end = self.sent + length.min(rest.len());
+            self.frame_end = self.sent.saturating_add(length);
         }
-        &self.bytes[self.sent..self.frame_end]
+        &self.bytes[self.sent..self.frame_end.min(self.bytes.len())]
     }
 }
 
@@ -278,6 +278,21 @@ mod tests {
             }
             assert_eq!(ends, [14, 18, 222, 231], "step {step}");
         }
+    }
+
+    #[test]
+    fn frame_that_is_pushed_in_parts_keeps_its_boundary() {
+        let (mut output, mut pieces) = (Output::default(), Vec::new());
+        for part in [frame(100), frame(5)].concat().chunks(60) {
+            output.push(part.to_vec());
+            while output.unsent() > 0 {
+                let length = output.next_frame().len();
+                output.sent += length;
+                pieces.push(length);
+            }
+            output.trim();
+        }
+        assert_eq!(pieces, [60, 44, 9]);
     }
 
     /// What has been sent is not kept, and the place in the frame stays right.

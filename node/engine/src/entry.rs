@@ -23,6 +23,8 @@ pub const FORMAT: u8 = 2;
 pub const FORMAT_MAX: u8 = FORMAT + ENFORCES_QUOTAS + LEVEL_3;
 const ENFORCES_QUOTAS: u8 = 1;
 const LEVEL_3: u8 = 2;
+/// Capacity that a builder keeps between batches: enough for ordinary ones, and less than a large write needs.
+const KEPT_BYTES_MAX: usize = 4 << 20;
 
 /// Rules by which the machine applies the requests of an entry. They are part of the entry, because members may be
 /// configured differently, or run two releases, and must still come to the same state.
@@ -263,6 +265,7 @@ impl BatchBuilder {
         out.put_u16(self.auth_count);
         out.append(&mut self.auth);
         out.append(&mut self.requests);
+        self.requests.shrink_to(KEPT_BYTES_MAX);
         let length = (out.len() - length_at - 4) as i32;
         patch_i32(out, length_at, length);
         self.auth_count = 0;

@@ -179,6 +179,9 @@ class Engine:
     def limit_snapshot_backlog(self, bytes_max: int) -> None:
         """Bound the copy-on-write records of a snapshot in progress. Unbounded by default."""
 
+    def allow_large_writes(self, bytes_max: int) -> None:
+        """Let ClickHouse clients exceed `frame_bytes_max` with writes of up to `bytes_max`. Disabled by default."""
+
     def waits_for_snapshot(self) -> bool:
         """Return whether `apply` is paused until `snapshot_next` has drained some copy-on-write records."""
 

@@ -14,8 +14,9 @@ from raftkeeper.testing import client_wire as wire
 FLAGS = "/keeper/feature_flags"
 ALL_FLAGS = bytes([0xFF, 0xFE])
 MULTI_READ, CHECK_NOT_EXISTS, CREATE_IF_NOT_EXISTS, REMOVE_RECURSIVE = 22, 501, 502, 503
-TRY_REMOVE, LIST_RECURSIVE = 505, 507
-NOT_EMPTY, UNIMPLEMENTED = -111, -6
+FILTERED_LIST, TRY_REMOVE, LIST_RECURSIVE = 500, 505, 507
+MIB = 1024 * 1024
+NOT_EMPTY, BAD_ARGUMENTS = -111, -8
 END = struct.pack(">i?i", -1, True, -1)
 
 
@@ -39,7 +40,6 @@ def test_writes_of_clickhouse_are_the_same_on_every_node(ports: list[int]) -> No
     with Wire(ports[0]) as client, Wire(ports[-1]) as other:
         client.handshake()
         other.handshake()
-        assert client.call(TRY_REMOVE, wire.delete_body("/never")).error == UNIMPLEMENTED
         for wired in (client, other):
             wait_until(lambda wired=wired: wired.get(FLAGS).data() == ALL_FLAGS, "all members know")
         for path in ("/t", "/t/a", "/t/a/x", "/t/b"):
@@ -74,6 +74,53 @@ def test_a_client_that_reads_the_flags_gets_multi_reads_as_clickhouse_expects(
             assert client.call(MULTI_READ, absent).body == zookeeper_error + END
             assert client.get(FLAGS).error == wire.OK
             assert client.call(MULTI_READ, absent).body == error + END
+
+
+def test_filtered_list_is_served_without_reading_the_flags(ports: list[int]) -> None:
+    """Clients of RaftKeeper 2.x send it as their first request."""
+    with Wire(ports[0]) as client:
+        client.handshake()
+        for path, flags in (("/t", 0), ("/t/persistent", 0), ("/t/ephemeral", 1)):
+            assert client.create(path, flags=flags).error == wire.OK
+        reply = client.call(FILTERED_LIST, wire.read_body("/t") + b"\2")
+        assert (reply.error, wire.parse_names(reply.body)) == (wire.OK, ["ephemeral"])
+
+
+def test_multi_read_may_exceed_the_frame_limit_and_the_budget(tmp_path: Path) -> None:
+    """A replica loads its whole queue with one request. This one has 3 MiB, and its response 22 MiB."""
+    path, count = "/" + "q" * 140, 20_000
+    with NodeProcess(tmp_path, memory_limit_bytes=128 * MIB) as node, Wire(node.port, 60) as client:
+        client.handshake(40_000)
+        assert client.get("/keeper/max_request_size").data() == b"%d" % (4 * MIB)
+        client.get(FLAGS)
+        client.create(path, bytes(range(250)) * 4 + bytes(70))
+        result = struct.pack(">i?i", wire.GET_DATA, False, wire.OK) + client.get(path).body
+        reply = client.call(MULTI_READ, _part(wire.GET_DATA, wire.read_body(path)) * count + END)
+        assert (reply.error, reply.body == result * count + END) == (wire.OK, True)
+        assert "zk_reads_streamed\t1\n" in four_letter(node.port, "mntr")
+
+
+@pytest.mark.slow
+def test_largest_write_is_replicated_and_survives_a_restart(tmp_path: Path) -> None:
+    """A follower forwards it twice, so that the log has to change segments."""
+    value = bytes(24 * MIB - 8 - len(wire.set_body("/a", b"")))
+    with EnsembleProcess(tmp_path, memory_limit_bytes=1024 * MIB) as ensemble:
+        leader = ensemble.leader()
+        follower = next(node for number, node in ensemble.nodes.items() if number != leader)
+        with Wire(follower.port, 60) as client:
+            client.handshake(40_000)
+            client.get(FLAGS)
+            client.create("/a")
+            assert client.set("/a", value + b"x").error == BAD_ARGUMENTS
+            assert [client.set("/a", value).error for _ in range(2)] == [wire.OK] * 2
+        follower.kill()
+        follower.start()
+        for node in ensemble.nodes.values():
+            with Wire(node.port, 60) as client:
+                client.handshake(40_000)
+                client.call(wire.SYNC, wire.string("/"))
+                data, stat = wire.parse_data(client.get("/a").body)
+                assert (data == value, stat.version) == (True, 2)
 
 
 def test_words_say_what_the_znodes_say(ports: list[int]) -> None:

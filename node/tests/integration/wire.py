@@ -19,7 +19,7 @@ class Wire:
         self.password = bytes(16)
         self.timeout_ms = 0
         self._xid = 0
-        self._received = b""
+        self._received = bytearray()
 
     def __enter__(self) -> Self:
         return self
@@ -90,7 +90,8 @@ class Wire:
             if not piece:
                 raise EOFError("the server closed the connection")
             self._received += piece
-        data, self._received = self._received[:length], self._received[length:]
+        data = bytes(self._received[:length])
+        del self._received[:length]
         return data
 
 

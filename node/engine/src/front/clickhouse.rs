@@ -1,17 +1,20 @@
 //! What clients of ClickHouse need of a node beyond what ZooKeeper's do.
 //!
-//! Each of them reads `/keeper/feature_flags` when it has connected, or `/keeper/api_version` if it is old, and asks
-//! only for what it finds there. By that it is known. From then on it may ask for ClickHouse's own operations, and its
-//! multiReads are answered in ClickHouse's form: an error has no body, several more reads are allowed, and watches are
-//! set. For any other client these operations do not exist, as with ZooKeeper.
+//! A connection counts as a ClickHouse client once it reads `/keeper/feature_flags` or `/keeper/api_version`, or sends
+//! an operation that only ClickHouse Keeper has. Its multiReads then use ClickHouse's format: an error has no body, and
+//! watches are set. It may also exceed `frame_bytes_max`, because ClickHouse Keeper has no such limit and ClickHouse
+//! does not split its batches (docs/reference/clickhouse.md).
 //!
 //! The znodes below `/keeper` are not in the tree. No list of the root names them, and whoever creates znodes of the
 //! same names still reads these: what they say has to be true of this node.
 
+use super::limits::HELD_FRAMES_MIN;
 use super::local::Scene;
+use super::requests::is_write;
 use super::{Config, Front};
-use crate::jute::Writer;
-use crate::machine::{Listing, Query, ReadRequest, put_stat};
+use crate::jute::{Malformed, Reader, Writer};
+use crate::machine::{Listing, Query, ReadRequest, put_stat, read_header};
+use crate::ops;
 use crate::store::Meta;
 
 const ROOT: &str = "/keeper";
@@ -76,7 +79,62 @@ fn flag_bytes(config: &Config, level_3: bool) -> Vec<u8> {
     bytes
 }
 
+/// Returns whether `op` is one of the opcodes that ClickHouse Keeper adds to ZooKeeper's.
+pub(super) const fn is_extension(op: i32) -> bool {
+    matches!(op, ops::FILTERED_LIST..=ops::LIST_RECURSIVE)
+}
+
+/// Returns whether ClickHouse Keeper allows `op` in a multiRead and ZooKeeper does not.
+pub(super) const fn is_extension_in_multi_read(op: i32) -> bool {
+    matches!(
+        op,
+        ops::EXISTS
+            | ops::GET_CHILDREN2
+            | ops::FILTERED_LIST
+            | ops::LIST_WITH_STATS_AND_DATA
+            | ops::LIST_RECURSIVE
+    )
+}
+
+/// Returns whether the body of a multiRead contains a sub-request that only ClickHouse Keeper allows.
+pub(super) fn has_extension(body: &[u8]) -> Result<bool, Malformed> {
+    let mut reader = Reader::new(body);
+    while let Some(op) = read_header(&mut reader)? {
+        if !matches!(op, ops::GET_DATA | ops::GET_CHILDREN) {
+            return Ok(is_extension_in_multi_read(op));
+        }
+        let (_path, _watch) = (reader.buf()?, reader.bool()?);
+    }
+    Ok(false)
+}
+
+impl Config {
+    /// Returns the length of the longest frame that a ClickHouse client may send. It is at least `frame_bytes_max`.
+    pub(super) const fn clickhouse_frame_bytes_max(&self) -> usize {
+        let bytes = self.held_bytes_max / HELD_FRAMES_MIN;
+        if bytes < i32::MAX as usize { bytes } else { i32::MAX as usize }
+    }
+}
+
 impl Front {
+    /// Lets ClickHouse clients send writes of up to `bytes_max`, which must fit into the log together with a full
+    /// batch. By default their writes are limited to `frame_bytes_max`, like those of other clients.
+    pub const fn allow_large_writes(&mut self, bytes_max: usize) {
+        self.large_write_bytes_max = bytes_max;
+    }
+
+    /// Returns the length up to which a request for `op` may exceed `frame_bytes_max`.
+    pub(super) fn request_bytes_max(&self, op: i32) -> usize {
+        match op {
+            ops::MULTI_READ => self.config.clickhouse_frame_bytes_max(),
+            // The value that it writes must stay readable.
+            _ if is_write(op) && op != ops::RECONFIG => {
+                self.large_write_bytes_max.min(self.response_bytes_max() / 2)
+            }
+            _ => 0,
+        }
+    }
+
     /// Each feature by ClickHouse's name, and whether clients may ask for it now.
     pub fn clickhouse_features(&self) -> Vec<(&'static str, bool)> {
         features(&self.config, self.rules.level_3).collect()
@@ -139,7 +197,7 @@ impl Scene<'_> {
     }
 
     fn data_of(&self, name: &str) -> Option<Vec<u8>> {
-        let Config { frame_bytes_max, zone, .. } = self.config;
+        let (frame_bytes_max, zone) = (self.config.clickhouse_frame_bytes_max(), &self.config.zone);
         match name {
             FEATURE_FLAGS => Some(flag_bytes(self.config, self.level_3)),
             API_VERSION => Some(VERSION.to_vec()),

@@ -128,7 +128,11 @@ impl Front {
                 rest = &[];
                 break (None, 0);
             };
-            let max = self.config.frame_bytes_max;
+            let max = if connection.speaks_clickhouse {
+                self.config.clickhouse_frame_bytes_max()
+            } else {
+                self.config.frame_bytes_max
+            };
             let frame = match Frame::peek(rest, max) {
                 Ok(Some(frame)) => frame,
                 Ok(None) => break (None, 0),

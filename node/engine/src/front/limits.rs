@@ -57,6 +57,8 @@ pub const STEPS_MIN: u64 = 500;
 pub const SUSPENDED_STEPS_MAX: u64 = STEPS_MAX / 4;
 /// Old values that are saved for suspended reads may use an eighth of `held_bytes_max`.
 pub const HISTORY_SHARE: usize = 8;
+/// A response is streamed once it exceeds a sixteenth of `held_bytes_max`. Streaming takes twice the CPU time.
+pub const BUFFERED_SHARE: usize = 16;
 /// Steps for which writes wait for suspended reads when that share is used up: about 0.2 s, which is enough to
 /// list a million znodes.
 pub const OVERDUE_STEPS_MAX: u64 = 20_000_000;
@@ -107,6 +109,7 @@ pub const WATCH_RESERVE_PARTS: usize = 8;
 pub const SESSION_RESERVE_PARTS: u64 = 8;
 pub const SESSION_HOG_PARTS: u64 = 64;
 /// The budget holds at least this many of the largest requests, since only a quarter of it is certain to be available.
+/// A ClickHouse client may use all of that quarter for one request.
 pub const HELD_FRAMES_MIN: usize = 4;
 /// Requests and responses up to this size never wait for memory. Most are far smaller.
 pub const SMALL_BYTES: usize = 4096;

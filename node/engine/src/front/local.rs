@@ -140,7 +140,7 @@ impl Scene<'_> {
         match op {
             ops::PING => Ok(()),
             ops::MULTI_READ => {
-                self.begin_multi(task);
+                self.begin_multi(body.rest(), task);
                 Ok(())
             }
             ops::SET_WATCHES | ops::SET_WATCHES2 => self.begin_set_watches(op, body.rest(), task),

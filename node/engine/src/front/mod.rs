@@ -52,6 +52,7 @@ mod requests;
 mod session_creators;
 mod session_tracker;
 mod splitter;
+mod streaming;
 mod suspended;
 mod touches;
 mod views;
@@ -168,6 +169,7 @@ pub struct Front {
     /// What this node decided as the leader, for its next entry.
     decisions: BatchBuilder,
     snapshot_backlog_bytes_max: usize,
+    large_write_bytes_max: usize,
     leading: bool,
     entry_time: EntryTime,
     /// The rules of the entries that this node builds.
@@ -239,6 +241,7 @@ impl Front {
             barriers: Barriers::default(),
             decisions: BatchBuilder::default(),
             snapshot_backlog_bytes_max: usize::MAX,
+            large_write_bytes_max: 0,
             leading: true,
             entry_time: EntryTime::default(),
             rules: Rules::default(),

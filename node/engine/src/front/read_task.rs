@@ -6,6 +6,7 @@
 
 use std::collections::VecDeque;
 
+use super::clickhouse::{has_extension, is_extension_in_multi_read};
 use super::local::Scene;
 use super::replies::{end_reply, put_event};
 use super::watches::{CHILD, DATA, PERSISTENT, RECURSIVE};
@@ -29,6 +30,10 @@ pub(super) struct Task {
     since: i64,
     /// Events for the watches whose znodes have changed since then.
     events: Vec<u8>,
+    /// A multiRead uses ClickHouse's format.
+    is_clickhouse: bool,
+    /// The result is being produced for the second time (`streaming.rs`). The first pass has recorded the watches.
+    is_repeated: bool,
 }
 
 #[derive(Debug)]
@@ -37,7 +42,6 @@ enum Work {
     /// `offset` is where the next sub-request starts.
     Multi {
         offset: usize,
-        is_clickhouse: bool,
         current: Option<SubRead>,
     },
 }
@@ -47,7 +51,7 @@ struct SubRead {
     /// `None` if the result is already written.
     read: Result<Option<Read>, ErrorCode>,
     result_op: i32,
-    /// Bytes of its result so far, including the header.
+    /// Bytes at the end of the output that an error would replace: its result so far, including the header.
     written: usize,
     /// The offset of its path and its query, if it requests a watch.
     watch: Option<(u32, Query)>,
@@ -105,6 +109,20 @@ impl Task {
         read + self.watches.capacity() * size_of::<(u32, Watch)>() + self.events.capacity()
     }
 
+    /// Returns how many bytes at the end of the output the task may still change or read. Earlier ones are final.
+    pub const fn revisable_bytes(&self) -> usize {
+        match &self.work {
+            Some(Work::Single(read)) => read.revisable_bytes(),
+            Some(Work::Multi { current: Some(sub), .. }) => sub.written,
+            _ => 0,
+        }
+    }
+
+    /// Returns the events for watches that missed a change.
+    pub fn events(&self) -> &[u8] {
+        &self.events
+    }
+
     /// Completes the response that starts at `at`, and adds the events. These follow the response of a read, because
     /// a client registers its watches only when it receives that.
     pub fn finish(&self, op: i32, error: ErrorCode, out: &mut Vec<u8>, at: usize) {
@@ -143,10 +161,26 @@ impl Scene<'_> {
         outcome
     }
 
-    pub(super) fn begin_multi(&self, task: &mut Task) {
+    pub(super) fn begin_multi(&mut self, body: &[u8], task: &mut Task) {
+        if !*self.speaks_clickhouse {
+            self.machine.meter().charge_copy(body.len());
+            *self.speaks_clickhouse = has_extension(body) == Ok(true);
+        }
         task.since = self.machine.last_zxid();
-        task.work =
-            Some(Work::Multi { offset: 0, is_clickhouse: *self.speaks_clickhouse, current: None });
+        task.is_clickhouse = *self.speaks_clickhouse;
+        task.work = Some(Work::Multi { offset: 0, current: None });
+    }
+
+    /// Restarts a task that has produced its result, so that it produces the same bytes again.
+    pub(super) fn repeat(&self, op: i32, body: &[u8], task: &mut Task) -> Result<(), ErrorCode> {
+        task.is_repeated = true;
+        task.work = Some(if op == ops::MULTI_READ {
+            Work::Multi { offset: 0, current: None }
+        } else {
+            let request = ReadRequest::decode(op, &mut Reader::new(body))?;
+            Work::Single(self.machine.begin_read(request, self.viewer)?)
+        });
+        Ok(())
     }
 
     /// Decodes a setWatches completely, so that a malformed one has no effect.
@@ -186,7 +220,8 @@ impl Scene<'_> {
     }
 
     fn read_some(&mut self, task: &mut Task, body: &[u8]) -> Result<(), ErrorCode> {
-        let (offset, is_clickhouse, current) = match &mut task.work {
+        let is_clickhouse = task.is_clickhouse;
+        let (offset, current) = match &mut task.work {
             None => return Ok(()),
             Some(Work::Single(read)) => {
                 if self.resume_read(read)? {
@@ -194,9 +229,7 @@ impl Scene<'_> {
                 }
                 return Ok(());
             }
-            Some(Work::Multi { offset, is_clickhouse, current }) => {
-                (offset, *is_clickhouse, current)
-            }
+            Some(Work::Multi { offset, current }) => (offset, current),
         };
         if current.is_none() {
             *current = self.begin_sub_read(body, offset, is_clickhouse)?;
@@ -213,7 +246,8 @@ impl Scene<'_> {
             Err(error) => Err(*error),
         };
         if outcome == Ok(false) {
-            sub.written = self.out.len() - at;
+            let is_final = matches!(&sub.read, Ok(Some(read)) if read.only_appends());
+            sub.written = if is_final { 0 } else { self.out.len() - at };
             return Ok(());
         }
         if let Err(error) = outcome {
@@ -224,7 +258,7 @@ impl Scene<'_> {
                 put_error(error, self.out);
             }
         }
-        if let Some((offset, query)) = sub.watch
+        if let Some((offset, query)) = sub.watch.filter(|_| !task.is_repeated)
             && let Some(watch) = Watch::after(query, outcome.err())
         {
             // A znode below /keeper is not in the tree, and would appear to have been deleted.
@@ -250,14 +284,7 @@ impl Scene<'_> {
         let result_op = match op {
             ops::GET_DATA | ops::GET_CHILDREN => op,
             ops::FILTERED_LIST if is_clickhouse => ops::GET_CHILDREN2,
-            ops::EXISTS
-            | ops::GET_CHILDREN2
-            | ops::LIST_WITH_STATS_AND_DATA
-            | ops::LIST_RECURSIVE
-                if is_clickhouse =>
-            {
-                op
-            }
+            _ if is_clickhouse && is_extension_in_multi_read(op) => op,
             _ => return Err(ErrorCode::MARSHALLING_ERROR),
         };
         let (at, path_offset) = (self.out.len(), (body.len() - reader.rest().len()) as u32);

@@ -3,6 +3,7 @@
 
 use super::auth_sets::{authenticate, decode_auth};
 use super::batch::WriteHeader;
+use super::clickhouse::is_extension;
 use super::connections::{Answer, LocalRequest, PendingKind, PendingRequest, State};
 use super::handshake::{ConnectRequest, ConnectResponse, is_foreign, passwords_agree};
 use super::import::{TOKEN_SCHEME, with_token};
@@ -213,8 +214,16 @@ impl Front {
         if !matches!(op, ops::AUTH | ops::SASL) && !self.has_required_scheme(id) {
             return self.refuse_unauthenticated(id, xid, op, now_us);
         }
-        let class = if self.is_known_to(id, op) { class_of(op) } else { Class::Unknown };
-        match class {
+        if is_extension(op)
+            && let Some(connection) = self.connections.get_mut(id)
+        {
+            connection.speaks_clickhouse = true;
+        }
+        if frame.len() > self.config.frame_bytes_max && frame.len() > self.request_bytes_max(op) {
+            self.metrics.large_requests_refused += 1;
+            return self.answer_later(id, xid, op, Answer::error(ErrorCode::BAD_ARGUMENTS), now_us);
+        }
+        match class_of(op) {
             Class::Local => self.on_local(id, xid, op, body, now_us),
             Class::Write => self.on_write(id, xid, op, body, now_us),
             Class::Sync => self.on_sync(id, xid, body, now_us),
@@ -225,12 +234,6 @@ impl Front {
                 self.answer_later(id, xid, op, answer, now_us);
             }
         }
-    }
-
-    /// ClickHouse's operations are for its own clients.
-    fn is_known_to(&self, id: u64, op: i32) -> bool {
-        !(ops::FILTERED_LIST..=ops::LIST_RECURSIVE).contains(&op)
-            || self.connections.get(id).is_some_and(|connection| connection.speaks_clickhouse)
     }
 
     fn has_required_scheme(&self, id: u64) -> bool {

@@ -19,6 +19,7 @@ use super::limits::{
 use super::local::Header;
 use super::read_task::Task;
 use super::replies::REPLY_HEADER_BYTES;
+use super::streaming::Delivery;
 use super::{Action, Front};
 use crate::error::ErrorCode;
 use crate::machine::Turn;
@@ -37,16 +38,17 @@ pub struct Suspended {
 }
 
 #[derive(Debug)]
-struct SuspendedRead {
-    header: Header,
-    body: Box<[u8]>,
-    task: Task,
+pub(super) struct SuspendedRead {
+    pub header: Header,
+    pub body: Box<[u8]>,
+    pub task: Task,
     /// `None` once the result is complete.
-    version: Option<Version>,
+    pub version: Option<Version>,
     error: ErrorCode,
-    /// Output between the previous suspended response and this one.
-    before: Vec<u8>,
-    response: Vec<u8>,
+    pub delivery: Delivery,
+    /// Output between the previous suspended response and this one, and the sendable part of a streamed response.
+    pub before: Vec<u8>,
+    pub response: Vec<u8>,
 }
 
 impl SuspendedRead {
@@ -105,6 +107,7 @@ impl Front {
             task,
             version,
             error: ErrorCode::OK,
+            delivery: Delivery::Buffered,
             before,
             response,
         };
@@ -185,18 +188,17 @@ impl Front {
 
     /// Continues one suspended read. Returns whether it is finished.
     fn advance(&mut self, id: u64, index: usize, turn: Turn) -> bool {
-        let bytes_max = self.response_bytes_max();
         let read = self.connections.get_mut(id).and_then(|c| c.suspended.remove(index));
         let Some(mut read) = read else { return false };
         let SuspendedRead { task, body, response, version, .. } = &mut read;
-        let mut outcome =
-            self.in_scene(id, *version, turn, response, |scene| scene.resume(task, body));
-        if read.response.len() > bytes_max && read.error == ErrorCode::OK {
-            self.metrics.reads_aborted += 1;
-            outcome = Err(ErrorCode::BAD_ARGUMENTS);
-        }
+        let outcome = self
+            .in_scene(id, *version, turn, response, |scene| scene.resume(task, body))
+            .and_then(|()| self.deliver(id, &mut read));
         if let Err(error) = outcome {
             (read.error, read.task) = (error, Task::default());
+            if matches!(read.delivery, Delivery::Measuring { .. }) {
+                read.delivery = Delivery::Buffered;
+            }
             // The partial result must not be charged: it could get this or another connection evicted.
             read.response.truncate(REPLY_HEADER_BYTES);
             read.response.shrink_to_fit();
@@ -205,8 +207,19 @@ impl Front {
             self.machine.unpin(version);
         }
         let is_finished = read.task.is_finished();
+        let is_streamed = matches!(read.delivery, Delivery::Streaming { .. });
         if let Some(connection) = self.connections.get_mut(id) {
+            if index == 0 && read.delivery != Delivery::Buffered {
+                connection.suspended.reserved_bytes = 0;
+            }
             connection.suspended.insert(index, read);
+            if is_streamed {
+                Self::mark_dirty(&mut self.buffers, &mut self.dirty, connection);
+            }
+        }
+        if is_streamed && let Err(ErrorCode(code)) = outcome {
+            let reason = format!("error {code} occurred after a part of the response was sent");
+            self.end(id, Action::Abort, reason);
         }
         self.settle();
         is_finished
@@ -216,7 +229,11 @@ impl Front {
     fn complete_first(&mut self, id: u64, now_us: i64) {
         let Some(connection) = self.connections.get_mut(id) else { return };
         let Some(mut read) = connection.suspended.remove(0) else { return };
-        read.task.finish(read.header.op, read.error, &mut read.response, 0);
+        if matches!(read.delivery, Delivery::Streaming { .. }) {
+            read.response.extend_from_slice(read.task.events());
+        } else {
+            read.task.finish(read.header.op, read.error, &mut read.response, 0);
+        }
         connection.suspended.reserved_bytes = 0;
         let mut output = read.response;
         output.splice(..0, read.before);

@@ -47,6 +47,7 @@ impl Front {
             ("stale_sessions_expired", all.sessions_expired),
             ("reads_after_write_in_session_queue", all.reads_behind_writes),
             ("reads_suspended", all.reads_suspended),
+            ("reads_streamed", all.reads_streamed),
             ("reads_aborted", all.reads_aborted),
             ("writes_too_large", all.writes_too_large),
             ("read_history_bytes", self.machine.history_bytes() as u64),

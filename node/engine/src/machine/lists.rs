@@ -82,6 +82,11 @@ impl Children {
         Self { listing, pass: Pass::Start, next: None, count: 0 }
     }
 
+    /// Returns whether the children are counted and their permissions are checked.
+    pub const fn has_listed_names(&self) -> bool {
+        matches!(self.pass, Pass::Stats | Pass::Data)
+    }
+
     /// Handles one child, or starts the next pass. Returns whether the list is complete.
     #[inline]
     pub fn step(

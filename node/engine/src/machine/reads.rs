@@ -76,7 +76,7 @@ pub struct Read {
     cursor: Cursor,
     /// The id of /zookeeper/config, if the result may include its data or its Stat.
     config: Option<NodeId>,
-    /// Bytes of the result so far.
+    /// Bytes of the result so far, or 0 once the read only appends to it.
     written: usize,
 }
 
@@ -92,6 +92,16 @@ enum Cursor {
 }
 
 impl Read {
+    /// Returns whether the read can no longer fail, and no longer needs the output that it has produced.
+    pub const fn only_appends(&self) -> bool {
+        matches!(&self.cursor, Cursor::Children(children) if children.has_listed_names())
+    }
+
+    /// Returns how many bytes at the end of the output the next `resume_read` needs.
+    pub const fn revisable_bytes(&self) -> usize {
+        self.written
+    }
+
     /// Returns the heap memory held in addition to the result.
     pub fn memory_bytes(&self) -> usize {
         match &self.cursor {
@@ -232,7 +242,7 @@ impl Machine {
 
     /// Appends to the result of a read until the turn is over. Returns whether the read is finished.
     ///
-    /// `out` must end with the result so far. To continue after the state has changed, the viewer needs a version that
+    /// `out` must end with the revisable bytes. To continue after the state has changed, the viewer needs a version that
     /// was pinned before the change. After an error, the caller must discard the partial result.
     #[inline]
     pub fn resume_read(
@@ -258,7 +268,7 @@ impl Machine {
             self.meter().charge(1);
             self.meter().charge_copy(2 * (out.len() - before));
         }
-        read.written = out.len() - context.start;
+        read.written = if read.only_appends() { 0 } else { out.len() - context.start };
         Ok(is_finished)
     }
 

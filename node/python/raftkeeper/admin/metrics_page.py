@@ -16,7 +16,7 @@ COUNTERS = node_metrics.COUNTERS | frozenset(
     (
         "session_leases_lapsed "
         "audit_lines_dropped batches_given_up batches_skipped clients_ahead_count connections_shed "
-        "reads_aborted reads_suspended writes_too_large "
+        "reads_aborted reads_streamed reads_suspended writes_too_large "
         "log_lines_suppressed remote_work_seconds_total "
         "engine_lock_wait_seconds_total http_connections_evicted loop_stalls process_cpu_seconds_total "
         "quota_exceeded_count memory_rejected_writes_total client_memory_waits connection_slots_evicted "
@@ -154,6 +154,7 @@ OWN = {
     "log_stalled": "1 while a log entry has stayed unapplied for five seconds",
     "read_history_bytes": "Memory of old znode values that are kept for long reads",
     "reads_aborted": "Long reads that exceeded the response limit or delayed writes for too long",
+    "reads_streamed": "Reads whose response was sent in parts because of its size",
     "reads_suspended": "Reads that took more than one turn",
     "request_read_latency_seconds": "Time from a read's frame to its answer",
     "request_write_latency_seconds": "Time from a write's frame to its answer",

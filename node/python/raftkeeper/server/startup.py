@@ -87,6 +87,7 @@ def build_engine(config: "Config") -> Engine:
         read_only_mode=config.client.read_only_mode,
     )
     engine.limit_snapshot_backlog(budget.snapshot_bytes)
+    engine.allow_large_writes(config.large_write_bytes_max)
     return engine
 
 
@@ -130,6 +131,7 @@ def _build_options(config: "Config") -> StorageOptions:
         segment_bytes=config.storage.segment_bytes,
         snapshots_kept=config.snapshot.retain,
         record_bytes_max=config.record_bytes_max,
+        large_write_bytes_max=config.large_write_bytes_max,
     )
 
 

@@ -40,7 +40,9 @@ class StorageOptions:
     """What these entries may take on disk, because an entry holds one request or thousands: some seconds of the
     heaviest load. A follower that lags further costs the leader less if it gets a snapshot."""
     record_bytes_max: int = 4 * MIB
-    """The longest payload that will be proposed."""
+    """The longest payload that will be proposed, unless it contains a large write."""
+    large_write_bytes_max: int = 0
+    """How much one large write can add to a payload. A log on a full disk keeps space for it."""
     mark_ticks: int = 4
     """Ticks of the writer, a quarter of a second each, after which the mark of the log's end is synced if it has
     moved: one fsync a second is little beside those of the log. After a power cut, only the last second of the log

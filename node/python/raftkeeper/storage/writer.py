@@ -78,7 +78,11 @@ class Writer(LogWriter):
             log.segments[-1],
             segment_bytes=options.segment_bytes,
             block_bytes_max=min(BLOCK_BYTES_MAX, options.segment_bytes // 4),
-            reserve_bytes=max(options.segment_bytes // 4, 2 * options.record_bytes_max),
+            reserve_bytes=max(
+                options.segment_bytes // 4,
+                options.record_bytes_max
+                + max(options.record_bytes_max, options.large_write_bytes_max),
+            ),
         )
 
     def __init__(

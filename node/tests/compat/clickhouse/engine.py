@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import platform
+import re
 import subprocess
 import sys
 from collections.abc import Sequence
@@ -27,6 +28,7 @@ CONFIGURATION = """
   <allow_experimental_transactions>1</allow_experimental_transactions>
 </clickhouse>
 """
+KEEPER_ERROR = re.compile(r"Coordination::Exception|KEEPER_EXCEPTION|Finalizing session")
 NODE = "<node><host>{host}</host><port>{port}</port></node>"
 
 
@@ -84,6 +86,11 @@ class Engine(Lifetime):
         if not is_good:
             raise QueryError(f"{text}: {answer}")
         return [line.split("\t") for line in answer.splitlines()]
+
+    def keeper_errors(self) -> list[str]:
+        """Return the log lines, at any level, that report a failed Keeper request or a lost session."""
+        lines = (self._directory / "log").read_text(errors="replace").splitlines()
+        return [line[:500] for line in lines if KEEPER_ERROR.search(line)]
 
     def count(self, event: str) -> int:
         """How often something happened in it, by its own name for that."""

@@ -1,5 +1,6 @@
 //! How clients of ClickHouse learn what they may ask, and what they are answered then.
 
+use super::catalog::{Arguments, Bench, multi};
 use super::*;
 
 /// Type and error of a result in a multiRead.
@@ -36,7 +37,7 @@ fn the_flags_say_what_every_member_serves() {
     let mut node = node(3);
     let client = node.client();
     assert_eq!(ask_data(&mut node, client, "/keeper/feature_flags"), Ok(vec![0xff, 0xfe]));
-    assert_eq!(ask_data(&mut node, client, "/keeper/max_request_size"), Ok(b"1048575".to_vec()));
+    assert_eq!(ask_data(&mut node, client, "/keeper/max_request_size"), Ok(b"134217728".to_vec()));
     assert_eq!(ask_data(&mut node, client, "/keeper/availability_zone"), Ok(b"a".to_vec()));
     node.front.follow_level(2, false);
     // Without 2, 3, 4, 6 and 9, which are writes.
@@ -90,10 +91,67 @@ fn a_multi_read_has_the_form_of_who_asks() {
     assert_eq!(results(&node.ask(clickhouse, &frame)), ((ops::GET_DATA, no_node), 0));
 
     let frame = multi_read(&[(ops::FILTERED_LIST, "/a", false)]);
-    assert_eq!(node.ask(plain, &frame).error, ErrorCode::MARSHALLING_ERROR.0);
     assert_eq!(results(&node.ask(clickhouse, &frame)), ((ops::GET_CHILDREN2, OK), 4 + 68));
     let frame = multi_read(&[(ops::SET_DATA, "/a", false)]);
     assert_eq!(node.ask(clickhouse, &frame).error, ErrorCode::MARSHALLING_ERROR.0);
+}
+
+/// Clients of RaftKeeper 2.x do not read the flags.
+#[test]
+fn extensions_are_served_without_reading_the_flags() {
+    let bench = || {
+        let mut bench = Bench::new(config());
+        bench.fill_children("/t", 3, Arguments::at(""));
+        bench
+    };
+    for op in (ops::FILTERED_LIST..=ops::LIST_RECURSIVE).chain([ops::EXISTS, ops::GET_CHILDREN2]) {
+        let (mut flagged, mut plain) = (bench(), bench());
+        let (part, missing) = (plain.part(op, "/t"), plain.part(ops::GET_DATA, "/missing"));
+        for (outer, body) in [
+            (ops::MULTI_READ, multi([missing, part.clone()])),
+            (ops::MULTI, multi([part.clone()])),
+            part,
+        ] {
+            (flagged.client, plain.client) =
+                (Bench::connect(&mut flagged.node), plain.node.client());
+            let output = plain.run(outer, &body);
+            assert_eq!(output, flagged.run(outer, &body), "opcode {op} in {outer}");
+            assert_ne!(replies(&output)[0].error, ErrorCode::UNIMPLEMENTED.0);
+        }
+    }
+}
+
+#[test]
+fn only_clickhouse_clients_may_exceed_the_frame_limit() {
+    const WRITE_BYTES_MAX: usize = 100_000;
+    let mut bench =
+        Bench::new(Config { frame_bytes_max: 5000, held_bytes_max: 1 << 20, ..config() });
+    bench.node.front.allow_large_writes(WRITE_BYTES_MAX);
+    let too_large = ErrorCode::BAD_ARGUMENTS.0;
+    let repeated = |op, bytes: usize| {
+        let part = bench.part(op, "/");
+        multi(vec![part.clone(); bytes / (9 + part.1.len())])
+    };
+    let value = |bytes| {
+        bench.body(ops::SET_DATA, Arguments { data: &vec![7; bytes], ..Arguments::at("/") })
+    };
+    let too_long = request(1, ops::MULTI_READ, &repeated(ops::EXISTS, 263_000));
+    for (op, body, expected) in [
+        (ops::MULTI_READ, repeated(ops::EXISTS, 262_000), OK),
+        (ops::MULTI, repeated(ops::CHECK, WRITE_BYTES_MAX - 20), OK),
+        (ops::MULTI, repeated(ops::CHECK, WRITE_BYTES_MAX + 20), too_large),
+        (ops::SET_DATA, value(WRITE_BYTES_MAX - 21), OK),
+        (ops::SET_DATA, value(WRITE_BYTES_MAX - 20), too_large),
+        (ops::SET_WATCHES, vec![0; 6000], too_large),
+    ] {
+        let output = outline(&replies(&bench.run(op, &body)));
+        assert_eq!(output.last(), Some(&(1, expected)), "opcode {op}");
+        let plain = bench.node.client();
+        assert_eq!(bench.node.feed(plain.conn, &request(1, op, &body)), []);
+        assert_eq!(bench.node.actions(), [(plain.conn, Action::Close)]);
+    }
+    bench.node.feed(bench.client.conn, &too_long);
+    assert_eq!(bench.node.actions(), [(bench.client.conn, Action::Close)]);
 }
 
 /// Each read leaves its own watch, if it asks for one and succeeds; `exists` also where there is nothing.

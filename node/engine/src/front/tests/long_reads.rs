@@ -8,7 +8,7 @@ use crate::machine::{EventKind, put_end, put_error, put_header};
 const VALUE_BYTES: usize = 100_000;
 
 /// Returns a node on which listing /t with its data takes several turns, and a second client.
-fn with_tree(config: Config) -> (Bench, Client) {
+pub fn with_tree(config: Config) -> (Bench, Client) {
     let mut bench = Bench::new(config);
     bench.fill_children("/t", 40, Arguments { data: &vec![7; VALUE_BYTES], ..Arguments::at("") });
     let other = Bench::connect(&mut bench.node);
@@ -19,12 +19,12 @@ fn list(bench: &Bench) -> (i32, Vec<u8>) {
     bench.part(ops::LIST_WITH_STATS_AND_DATA, "/t")
 }
 
-fn start(bench: &mut Bench, (op, body): &(i32, Vec<u8>)) {
+pub fn start(bench: &mut Bench, (op, body): &(i32, Vec<u8>)) {
     assert_eq!(bench.node.feed(bench.client.conn, &request(1, *op, body)), []);
     assert!(bench.node.front.machine.store().is_pinned());
 }
 
-fn events(replies: &[Reply]) -> Vec<(i32, &str)> {
+pub fn events(replies: &[Reply]) -> Vec<(i32, &str)> {
     replies
         .iter()
         .map(|reply| {
@@ -138,17 +138,6 @@ fn readers_share_the_time_for_which_writes_wait() {
     assert_eq!(outline(&replies(&bench.finish())), [(1, OK)], "the short read survives");
 }
 
-/// The two limits are equal by default in a small container.
-#[test]
-fn response_larger_than_the_budget_fails_without_an_eviction() {
-    let (mut bench, _) =
-        with_tree(Config { unsent_bytes_max: 16 << 20, held_bytes_max: 16 << 20, ..config() });
-    let body = multi(vec![bench.part(ops::GET_DATA, "/t/0"); 300]);
-    let output = replies(&bench.run(ops::MULTI_READ, &body));
-    assert_eq!(outline(&output), [(1, ErrorCode::BAD_ARGUMENTS.0)]);
-    assert_eq!(bench.node.front.metrics.connections_shed, 0);
-}
-
 #[test]
 fn disconnect_releases_the_version() {
     let (mut bench, _) = with_tree(config());
@@ -156,16 +145,6 @@ fn disconnect_releases_the_version() {
     start(&mut bench, &read);
     bench.node.front.disconnect(bench.client.conn);
     assert!(!bench.node.front.machine.store().is_pinned());
-}
-
-#[test]
-fn response_size_is_limited_by_the_configuration() {
-    let (mut bench, _) = with_tree(Config { unsent_bytes_max: 32 << 20, ..config() });
-    for (count, expected) in [(3000, (ErrorCode::BAD_ARGUMENTS.0, 0)), (300, (OK, 300))] {
-        let body = multi(vec![bench.part(ops::GET_DATA, "/t/0"); count]);
-        let reply = replies(&bench.run(ops::MULTI_READ, &body)).remove(0);
-        assert_eq!((reply.error, reply.body.len() / VALUE_BYTES), expected);
-    }
 }
 
 #[test]
@@ -187,7 +166,7 @@ fn zookeeper_multi_read_returns_results_and_errors_side_by_side() {
         (reply.error, reply.body)
     };
     assert_eq!(ask(ops::GET_CHILDREN), (OK, expected));
-    for bad in [ops::EXISTS, ops::DELETE] {
+    for bad in [ops::GET_ACL, ops::DELETE] {
         assert_eq!(ask(bad), (ErrorCode::MARSHALLING_ERROR.0, vec![]));
     }
 }

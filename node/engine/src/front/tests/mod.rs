@@ -25,6 +25,7 @@ mod read_only;
 mod reconfig;
 mod robustness;
 mod sessions;
+mod streaming;
 mod touches;
 mod watching;
 

@@ -114,7 +114,7 @@ class Link(MessageStream, asyncio.Protocol):
 
     def send_batch(self, batch: ForwardedBatch) -> None:
         """In order with other batches, or the end of the link."""
-        if self.unsent_bytes + len(batch.data) > link_limits.BATCH_QUEUE_BYTES_MAX:
+        if self.unsent_bytes >= link_limits.BATCH_QUEUE_BYTES_MAX:
             self._context.metrics.links_reset_full += 1
             self.end("takes no more batches")
         else:
@@ -161,8 +161,8 @@ class Link(MessageStream, asyncio.Protocol):
         self._context.metrics.frames_too_long += 1
         self.end(
             f"a frame of {frame_bytes - FRAME_HEAD_BYTES} bytes is longer than member {self.member_id} takes"
-            f" ({self.hello.frame_bytes_max}); set client.frame_bytes_max and storage.batch_bytes_max alike"
-            " on all members"
+            f" ({self.hello.frame_bytes_max}); use the same client.frame_bytes_max, storage.batch_bytes_max and"
+            " storage.segment_bytes on all members"
         )
 
     def _enqueue(self, frame: bytes) -> None:

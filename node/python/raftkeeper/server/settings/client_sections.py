@@ -72,7 +72,8 @@ class Client(Section):
         ge=4 * KIB,
         le=256 * MIB,
         description="Longest request, ZooKeeper's jute.maxbuffer and its default. Clients must "
-        "agree with it, or they fail to read what others wrote.",
+        "agree with it, or they fail to read what others wrote. ClickHouse clients may send longer "
+        "multiReads and writes, within limits that follow from `held_bytes_max` and storage.segment_bytes.",
     )
     connection_outstanding_max: int = Field(
         1_000,
@@ -91,8 +92,9 @@ class Client(Section):
         64 * MIB,
         ge=64 * KIB,
         le=4096 * MIB,
-        description="Unread answers and events at which a connection is closed, and the longest "
-        "answer. The names of a million children are about 20 MiB and must fit.",
+        description="Unread responses and events at which a connection is closed, and the longest "
+        "value or list of names in a response. The names of a million children are about 20 MiB. A whole "
+        "multiRead may be longer, because it is streamed.",
     )
     held_bytes_max: int = Field(
         0,

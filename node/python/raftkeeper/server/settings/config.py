@@ -38,7 +38,8 @@ class Storage(Section):
         multiple_of=4 * KIB,
         description="Length of a preallocated segment of the log, two of which lie ready. Longer "
         "ones mean fewer directory fsyncs, shorter ones give space back sooner. At least four "
-        "times what a batch can be.",
+        "times what a batch can be. One write of a ClickHouse client may fill three quarters of a segment, so "
+        "use the same value on all members.",
     )
     batch_bytes_max: int = Field(
         1 * MIB,
@@ -195,9 +196,15 @@ class Config(Section):
     @computed_field  # type: ignore[prop-decorator]  # so that it is handed over with the rest
     @property
     def record_bytes_max(self) -> int:
-        """The longest log entry: a full batch, and the request that overfilled it."""
+        """The longest log entry without a large write: a full batch, and the request that overfilled it."""
         requested = self.storage.batch_bytes_max + self.client.frame_bytes_max
         return max(requested, DECISIONS_BYTES_MAX) + ENTRY_OVERHEAD_BYTES
+
+    @computed_field  # type: ignore[prop-decorator]  # the same
+    @property
+    def large_write_bytes_max(self) -> int:
+        """The longest write of a ClickHouse client. The last quarter of a segment holds the rest of its entry."""
+        return self.storage.segment_bytes // 4 * 3
 
     @computed_field  # type: ignore[prop-decorator]  # the same
     @property

@@ -42,8 +42,9 @@ def build_transport(config: "Config", clock: SystemClock, scheduler: Scheduler) 
         if (tls or tickets) and not peer.secret_file
         else Path(peer.secret_file or ensure_user_secret())
     )
+    entries_bytes_max = 2 * config.record_bytes_max + config.large_write_bytes_max
     settings = PeerSettings(
-        frame_bytes_max=max(limits.PEER_FRAME_BYTES_MIN, config.record_bytes_max * 2),
+        frame_bytes_max=max(limits.PEER_FRAME_BYTES_MIN, entries_bytes_max),
         snapshot_bytes_per_s=peer.snapshot_bytes_per_s,
         tls=tls,
         secret_file=secret_file,

@@ -1,0 +1,122 @@
+//! Responses that are too large to buffer.
+
+use super::catalog::{Arguments, Bench, multi};
+use super::long_reads::{events, start, with_tree};
+use super::*;
+
+const BUDGET: usize = 4 << 20;
+
+/// The two limits are equal by default in a small container.
+fn small() -> Config {
+    Config { unsent_bytes_max: BUDGET, held_bytes_max: BUDGET, ..config() }
+}
+
+/// Returns a multiRead of every kind of sub-request, with errors and watches. Its response has about 16 MB.
+fn mixed_reads(bench: &Bench) -> (i32, Vec<u8>) {
+    let ops = [
+        ops::GET_DATA,
+        ops::EXISTS,
+        ops::GET_CHILDREN,
+        ops::GET_CHILDREN2,
+        ops::FILTERED_LIST,
+        ops::LIST_WITH_STATS_AND_DATA,
+        ops::LIST_RECURSIVE,
+    ];
+    let paths = ["/t/1", "/t", "/missing", "/keeper/api_version"];
+    let parts = paths.into_iter().flat_map(|path| ops.map(|op| bench.part(op, path)));
+    (ops::MULTI_READ, multi(parts.cycle().take(4 * ops.len() * paths.len())))
+}
+
+/// Feeds the connection until the first part of a response is sent, and returns that part.
+fn first_part(bench: &mut Bench) -> Vec<u8> {
+    let mut turns = (0..10_000).map(|_| bench.node.feed_raw(bench.client.conn, &[]));
+    turns.find(|output| !output.is_empty()).unwrap_or_default()
+}
+
+#[test]
+fn streamed_response_equals_the_buffered_one_and_needs_little_memory() {
+    let ((mut large, _), (mut bench, _)) = (with_tree(config()), with_tree(small()));
+    for read in [mixed_reads(&bench), bench.part(ops::LIST_WITH_STATS_AND_DATA, "/t")] {
+        let expected = large.run(read.0, &read.1);
+        let mut rest = &*expected;
+        let memory = allocation_counter::measure(|| {
+            start(&mut bench, &read);
+            while bench.node.actions().contains(&(bench.client.conn, Action::StopReading)) {
+                let part = bench.node.feed_raw(bench.client.conn, &[]);
+                assert!(rest.starts_with(&part));
+                rest = &rest[part.len()..];
+            }
+        });
+        assert!(rest.is_empty() && expected.len() > 4_000_000);
+        // The first turn produces 1.6 MB, and a growing buffer is counted with its old and its new allocation.
+        assert!(memory.bytes_max < 6_000_000, "{memory:?}");
+        assert!(!bench.node.front.machine.store().is_pinned());
+    }
+    assert_eq!(large.node.front.metrics.reads_streamed, 0);
+    assert_eq!(bench.node.front.metrics.reads_streamed, 2);
+}
+
+/// /t/0 is watched from the first turn. The other two watches are set after the first pass.
+#[test]
+fn writes_during_a_stream_are_invisible_and_fire_each_watch_once() {
+    let (mut bench, other) = with_tree(small());
+    let values = (0..40).map(|number| bench.part(ops::GET_DATA, &format!("/t/{number}")));
+    let read = (ops::MULTI_READ, multi(values.chain([bench.part(ops::EXISTS, "/missing")])));
+    let expected = replies(&with_tree(config()).0.run(read.0, &read.1));
+    start(&mut bench, &read);
+    bench.node.ask(other, &create(1, "/missing", b""));
+    let mut output = first_part(&mut bench);
+    bench.node.feed(other.conn, &[set(2, "/t/39", b""), set(3, "/t/0", b"")].concat());
+    output.extend(bench.node.commit_raw().remove(&bench.client.conn).unwrap_or_default());
+    output.extend(bench.node.feed_raw(bench.client.conn, &ping()));
+    output.extend(bench.finish());
+    let output = replies(&output);
+    assert!(output[..1] == expected);
+    assert_eq!(events(&output[1..4]), [(1, "/missing"), (3, "/t/39"), (3, "/t/0")]);
+    assert_eq!(outline(&output[4..]), [(PING_XID, OK)]);
+}
+
+#[test]
+fn client_that_stops_reading_a_stream_holds_little_memory() {
+    let (mut bench, _) = with_tree(small());
+    let (read, conn) = (mixed_reads(&bench), bench.client.conn);
+    start(&mut bench, &read);
+    for _ in 0..1000 {
+        let unsent = bench.node.feed_raw(conn, &[]).len();
+        bench.node.front.charge_in_transit(conn, unsent);
+    }
+    assert!((1 << 20..2 << 20).contains(&bench.node.front.held_bytes()));
+    bench.node.front.disconnect(conn);
+    assert!(!bench.node.front.machine.store().is_pinned());
+}
+
+#[test]
+fn stream_that_the_client_does_not_read_cannot_block_writes() {
+    let (mut bench, other) = with_tree(Config { apply_steps_max: 1000, ..small() });
+    let (read, conn) = (mixed_reads(&bench), bench.client.conn);
+    start(&mut bench, &read);
+    first_part(&mut bench);
+    bench.client = other;
+    bench.run(ops::REMOVE_RECURSIVE, &bench.part(ops::REMOVE_RECURSIVE, "/t").1);
+    assert!(bench.node.front.machine.zxids("/t").is_none());
+    assert_eq!(bench.node.front.metrics.connections_shed, 1);
+    assert!(bench.node.feed_raw(conn, &[]).is_empty());
+}
+
+#[test]
+fn response_that_cannot_be_streamed_fails_without_an_eviction() {
+    let (mut bench, _) = with_tree(Config { unsent_bytes_max: 1 << 20, ..small() });
+    let names = (0..20).map(|number| format!("/t/0/{number}{}", "n".repeat(100_000)));
+    bench.fill(names, Arguments::at(""));
+    let list = bench.part(ops::GET_CHILDREN, "/t/0");
+    let list_after_values = [vec![bench.part(ops::GET_DATA, "/t/1"); 20], vec![list.clone()]];
+    let longer_than_a_frame = vec![bench.part(ops::GET_DATA, "/t/1"); 21_500];
+    for (op, body) in [
+        list,
+        (ops::MULTI_READ, multi(list_after_values.concat())),
+        (ops::MULTI_READ, multi(longer_than_a_frame)),
+    ] {
+        assert_eq!(outline(&replies(&bench.run(op, &body))), [(1, ErrorCode::BAD_ARGUMENTS.0)]);
+    }
+    assert_eq!(bench.node.front.metrics.connections_shed, 0);
+}
