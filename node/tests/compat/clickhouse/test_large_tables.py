@@ -1,6 +1,6 @@
 """ClickHouse works with large tables on a member that has the operator's default memory limit.
 
-Each test makes ClickHouse send requests above ZooKeeper's limit of 1 MiB. Background tasks only log their failures and
+These sizes make ClickHouse send requests above ZooKeeper's limit of 1 MiB. Background tasks only log their failures and
 retry, so every test also fails on a Keeper error in ClickHouse's log.
 """
 
@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import struct
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 
 import pytest
@@ -27,15 +27,15 @@ pytestmark = [
 COUNT = 20_000
 POD_MEMORY_BYTES = 1 << 30
 DEADLINE_S = 600
-SEQUENTIAL = 2
 
 SHARD = "/clickhouse/tables/0f8fad5b-d9cb-469f-a165-70867728950e"
 TABLE, REPLICA = f"{SHARD}/01", "chi-main-main-0-0"
+PARTS = f"{TABLE}/replicas/{REPLICA}/parts"
 CREATE_TABLE = f"""
 CREATE TABLE d.t (k UInt32) ENGINE = ReplicatedMergeTree('{TABLE}', '{REPLICA}') PARTITION BY k ORDER BY ()
 SETTINGS cleanup_delay_period = 1, max_cleanup_delay_period = 1, cleanup_delay_period_random_add = 0,
     min_replicated_logs_to_keep = 10, replicated_deduplication_window = 10, finished_mutations_to_keep = 10,
-    old_parts_lifetime = 0
+    old_parts_lifetime = 0, max_replicated_merges_in_queue = 0
 """
 LOG_ENTRY = """format version: 4
 create_time: 2026-01-01 00:00:00
@@ -65,26 +65,27 @@ def engine(node: NodeProcess, tmp_path: Path) -> Iterator[Engine]:
         assert running.keeper_errors() == []
 
 
-def test_table_with_many_parts(engine: Engine) -> None:
-    """Each part is in its own partition, so a mutation locks all of them with one multi."""
+def test_table_with_many_parts(engine: Engine, node: NodeProcess) -> None:
+    """Cleanup removes one partition, and DROP the other. The parts are clones, because inserts take minutes."""
     engine.query(CREATE_TABLE)
-    engine.query("SYSTEM STOP MERGES d.t")
-    engine.query("SYSTEM STOP CLEANUP d.t")
-    for first in range(0, COUNT, 1000):
-        engine.query(
-            f"INSERT INTO d.t SETTINGS max_partitions_per_insert_block = 0"
-            f" SELECT number FROM numbers({first}, 1000)"
-        )
-    assert children(engine, f"replicas/{REPLICA}/parts") == COUNT
+    engine.query("INSERT INTO d.t VALUES (0), (1)")
+    originals = engine.query("SELECT path FROM system.parts WHERE database = 'd'")
     engine.query("DETACH TABLE d.t SYNC")
+    for (path,) in originals:
+        clone_part(node, Path(path), COUNT // 2 - 1)
     attach(engine)
     assert engine.query("SELECT count() FROM d.t") == [[str(COUNT)]]
-    wait_for_cleanup(engine, "log")
-    engine.query("SYSTEM STOP MERGES d.t")
-    engine.query("SYSTEM STOP REPLICATION QUEUES d.t")
-    engine.query("ALTER TABLE d.t DELETE WHERE k = 1 SETTINGS mutations_sync = 0")
-    assert children(engine, "mutations") == 1
-    drop(engine)
+    engine.query("ALTER TABLE d.t DROP PARTITION 0")
+    wait_for(engine, lambda: count_children(node, PARTS) == COUNT // 2)
+    drop(engine, node)
+
+
+def test_mutation_locks_many_partitions_with_one_multi(engine: Engine, node: NodeProcess) -> None:
+    """A partition keeps its block counter after its parts are gone."""
+    engine.query(CREATE_TABLE)
+    create(node, ((f"{TABLE}/block_numbers/{number}", b"") for number in range(COUNT)))
+    engine.query("ALTER TABLE d.t DELETE WHERE k = 1 SETTINGS mutations_sync = 1")
+    drop(engine, node)
 
 
 def test_replica_with_a_long_queue(engine: Engine, node: NodeProcess) -> None:
@@ -92,12 +93,12 @@ def test_replica_with_a_long_queue(engine: Engine, node: NodeProcess) -> None:
     engine.query(CREATE_TABLE)
     engine.query("SYSTEM STOP REPLICATION QUEUES d.t")
     append(node, "log/log-", map(LOG_ENTRY.format, range(COUNT)))
-    wait_for_cleanup(engine, "log")
+    wait_for_cleanup(engine, node, "log")
     engine.query("DETACH TABLE d.t SYNC")
     attach(engine)
     engine.query("SYSTEM STOP REPLICATION QUEUES d.t")
-    wait_for(engine, f"SELECT queue_size > {COUNT * 0.9} FROM system.replicas")
-    drop(engine)
+    assert int(engine.query("SELECT queue_size FROM system.replicas")[0][0]) > COUNT * 0.9
+    drop(engine, node)
 
 
 def test_table_with_many_mutations(engine: Engine, node: NodeProcess) -> None:
@@ -106,8 +107,8 @@ def test_table_with_many_mutations(engine: Engine, node: NodeProcess) -> None:
     engine.query("DETACH TABLE d.t SYNC")
     append(node, "mutations/", map(MUTATION.format, range(COUNT)))
     attach(engine)
-    wait_for_cleanup(engine, "mutations")
-    drop(engine)
+    wait_for_cleanup(engine, node, "mutations")
+    drop(engine, node)
 
 
 @pytest.mark.parametrize(("rows", "value_bytes"), [(100_000, 1), (2000, 10_000)])
@@ -130,48 +131,63 @@ def test_keeper_map_is_written_and_read_in_single_requests(
     engine.query("DROP TABLE d.t SYNC")
 
 
+def clone_part(node: NodeProcess, original: Path, count: int) -> None:
+    """Add `count` hard-linked copies of the first part of a partition to a detached table."""
+    partition = original.name.split("_")[0]
+    names = [f"{partition}_{number}_{number}_0" for number in range(1, count + 1)]
+    files = list(original.iterdir())
+    for name in names:
+        (part := original.with_name(name)).mkdir()
+        for file in files:
+            (part / file.name).hardlink_to(file)
+    with Wire(node.port, DEADLINE_S) as client:
+        header = client.handshake().get(f"{PARTS}/{original.name}").data()
+    create(node, ((f"{PARTS}/{name}", header) for name in names))
+    # Advance the block counter past the clones.
+    lock = f"{TABLE}/block_numbers/{partition}/block-", b""
+    create(node, [lock] * count, wire.EPHEMERAL | wire.SEQUENTIAL)
+
+
 def append(node: NodeProcess, prefix: str, values: Iterable[str]) -> None:
     """Create a sequential znode below the table for each value."""
+    create(node, ((f"{TABLE}/{prefix}", value.encode()) for value in values), wire.SEQUENTIAL)
+
+
+def create(node: NodeProcess, znodes: Iterable[tuple[str, bytes]], flags: int = 0) -> None:
+    """Create znodes from (path, data) in a session of their own, and close it."""
     header, end = struct.pack(">i?i", wire.CREATE, False, -1), struct.pack(">i?i", -1, True, -1)
-    creates = [
-        header + wire.create_body(f"{TABLE}/{prefix}", value.encode(), SEQUENTIAL)
-        for value in values
-    ]
+    creates = [header + wire.create_body(path, data, flags) for path, data in znodes]
     with Wire(node.port, DEADLINE_S) as client:
         client.handshake(40_000)
         for first in range(0, len(creates), 1000):
             reply = client.call(wire.MULTI, b"".join(creates[first : first + 1000]) + end)
             assert reply.body.startswith(header[:4])
+        client.call(wire.CLOSE_SESSION, b"")
 
 
 def attach(engine: Engine) -> None:
     engine.query("ATTACH TABLE d.t")
-    wait_for(engine, "SELECT NOT is_readonly FROM system.replicas")
+    wait_for(engine, lambda: engine.query("SELECT is_readonly FROM system.replicas") == [["0"]])
 
 
-def drop(engine: Engine) -> None:
+def drop(engine: Engine, node: NodeProcess) -> None:
     engine.query("DROP TABLE d.t SYNC")
-    assert engine.query(f"SELECT name FROM system.zookeeper WHERE path = '{SHARD}'") == []
+    assert count_children(node, SHARD) == 0
 
 
-def children(engine: Engine, path: str) -> int:
-    return int(engine.query(f"SELECT numChildren {znode(path)}")[0][0])
+def count_children(node: NodeProcess, path: str) -> int:
+    with Wire(node.port, DEADLINE_S) as client:
+        return wire.parse_stat(client.handshake().exists(path).body).children
 
 
-def znode(path: str) -> str:
-    """Return the clauses that select one znode below the table."""
-    parent, _, name = f"{TABLE}/{path}".rpartition("/")
-    return f"FROM system.zookeeper WHERE path = '{parent}' AND name = '{name}'"
+def wait_for_cleanup(engine: Engine, node: NodeProcess, directory: str) -> None:
+    wait_for(engine, lambda: count_children(node, f"{TABLE}/{directory}") < 100)
 
 
-def wait_for_cleanup(engine: Engine, path: str) -> None:
-    wait_for(engine, f"SELECT numChildren < 100 {znode(path)}")
-
-
-def wait_for(engine: Engine, condition: str) -> None:
-    """Wait until the query returns 1. Fail early on a Keeper error."""
+def wait_for(engine: Engine, condition: Callable[[], bool]) -> None:
+    """Wait until the condition holds. Fail early on a Keeper error."""
     deadline = time.monotonic() + DEADLINE_S
-    while engine.query(condition) != [["1"]]:
+    while not condition():
         assert engine.keeper_errors() == []
-        assert time.monotonic() < deadline, f"not true after {DEADLINE_S} s: {condition}"
+        assert time.monotonic() < deadline, f"the condition does not hold after {DEADLINE_S} s"
         time.sleep(0.5)
