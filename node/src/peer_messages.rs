@@ -11,7 +11,7 @@
 //! never sees garbage. Whether it is true is Raft's matter. Nothing is decided here.
 
 use std::collections::HashMap;
-use std::io;
+use std::io::{self, Write};
 
 use pyo3::exceptions::{PyTypeError, PyValueError};
 use pyo3::prelude::*;
@@ -22,21 +22,40 @@ use rmp::{decode, encode};
 const HEAD_BYTES: usize = 8;
 /// Room for a frame with a few small writes, so that its buffer need not grow.
 const SHORT_FRAME_BYTES: usize = 512;
+/// A longer field is copied straight into the frame. A second copy of a large write would delay heartbeats.
+const BUFFERED_FIELD_BYTES_MAX: usize = 256 * 1024;
 /// Of an index, a term, a zxid: one more still fits everywhere.
 const COUNT_MAX: u64 = (1 << 63) - 1;
 
 #[pyfunction]
 pub fn frame_body<'py>(py: Python<'py>, body: &[u8]) -> PyResult<Bound<'py, PyBytes>> {
-    finish(py, [&[0; HEAD_BYTES], body].concat())
+    build_frame(py, body, &[])
 }
 
-/// Fills in the head, for which the frame has left room.
-fn finish(py: Python<'_>, mut frame: Vec<u8>) -> PyResult<Bound<'_, PyBytes>> {
-    let (head, body) = frame.split_at_mut(HEAD_BYTES);
-    let length = u32::try_from(body.len())?;
-    head[..4].copy_from_slice(&length.to_le_bytes());
-    head[4..].copy_from_slice(&crc32c(body, 0).to_le_bytes());
-    Ok(PyBytes::new(py, &frame))
+/// The content of a long field, and the offset in the buffered body at which it belongs.
+type LongField<'py> = (usize, Bound<'py, PyBytes>);
+
+/// Returns the frame whose body is `buffered` with the long fields inserted.
+fn build_frame<'py>(
+    py: Python<'py>,
+    buffered: &[u8],
+    long_fields: &[LongField<'py>],
+) -> PyResult<Bound<'py, PyBytes>> {
+    let long_bytes: usize = long_fields.iter().map(|(_, field)| field.as_bytes().len()).sum();
+    let length = u32::try_from(buffered.len() + long_bytes)?;
+    PyBytes::new_with(py, HEAD_BYTES + length as usize, |frame| {
+        let (head, body) = frame.split_at_mut(HEAD_BYTES);
+        let (mut rest, mut from) = (&mut *body, 0);
+        for (offset, field) in long_fields {
+            rest.write_all(&buffered[from..*offset])?;
+            rest.write_all(field.as_bytes())?;
+            from = *offset;
+        }
+        rest.write_all(&buffered[from..])?;
+        head[..4].copy_from_slice(&length.to_le_bytes());
+        head[4..].copy_from_slice(&crc32c(body, 0).to_le_bytes());
+        Ok(())
+    })
 }
 
 /// Keeps what came over a connection until it is a whole frame.
@@ -156,12 +175,11 @@ impl MessageCodec {
 
     pub fn frame<'py>(&self, message: &Bound<'py, PyTuple>) -> PyResult<Bound<'py, PyBytes>> {
         let known = self.kind_of(message)?;
-        let mut frame = Vec::with_capacity(SHORT_FRAME_BYTES);
-        frame.resize(HEAD_BYTES, 0);
-        write_length(&mut frame, 1 + known.fields.len())?;
-        encode::write_uint(&mut frame, known.number).map_err(io::Error::from)?;
-        write_fields(&mut frame, &known.fields, message)?;
-        finish(message.py(), frame)
+        let (mut body, mut long_fields) = (Vec::with_capacity(SHORT_FRAME_BYTES), Vec::new());
+        write_length(&mut body, 1 + known.fields.len())?;
+        encode::write_uint(&mut body, known.number).map_err(io::Error::from)?;
+        write_fields(&mut body, &mut long_fields, &known.fields, message)?;
+        build_frame(message.py(), &body, &long_fields)
     }
 
     pub fn read<'py>(
@@ -291,14 +309,28 @@ fn field_named(name: &str) -> PyResult<Field> {
     })
 }
 
-fn write_fields(out: &mut Vec<u8>, fields: &[Field], row: &Bound<'_, PyTuple>) -> PyResult<()> {
+fn write_fields<'py>(
+    out: &mut Vec<u8>,
+    long_fields: &mut Vec<LongField<'py>>,
+    fields: &[Field],
+    row: &Bound<'py, PyTuple>,
+) -> PyResult<()> {
     for (field, value) in fields.iter().zip(row) {
         match field {
             Field::Count | Field::Member | Field::Mark => {
                 encode::write_uint(out, value.extract()?).map_err(io::Error::from)?;
             }
             Field::Flag => encode::write_bool(out, value.extract()?)?,
-            Field::Bytes => encode::write_bin(out, value.extract()?).map_err(io::Error::from)?,
+            Field::Bytes => {
+                let field = value.cast::<PyBytes>()?;
+                let bytes = field.as_bytes();
+                encode::write_bin_len(out, u32::try_from(bytes.len())?).map_err(io::Error::from)?;
+                if bytes.len() > BUFFERED_FIELD_BYTES_MAX {
+                    long_fields.push((out.len(), field.clone()));
+                } else {
+                    out.extend_from_slice(bytes);
+                }
+            }
             Field::Text => {
                 let text = value.cast::<PyString>()?;
                 encode::write_str(out, text.to_str()?).map_err(io::Error::from)?;
@@ -308,7 +340,7 @@ fn write_fields(out: &mut Vec<u8>, fields: &[Field], row: &Bound<'_, PyTuple>) -
                 write_length(out, entries.len())?;
                 for entry in entries {
                     write_length(out, ENTRY.len())?;
-                    write_fields(out, &ENTRY, entry.cast()?)?;
+                    write_fields(out, long_fields, &ENTRY, entry.cast()?)?;
                 }
             }
         }

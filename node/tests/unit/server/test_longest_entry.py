@@ -6,15 +6,17 @@ import pytest
 
 from raftkeeper._engine import Engine
 from raftkeeper.server.settings.client_sections import Client
-from raftkeeper.server.settings.config import Config, Storage
+from raftkeeper.server.settings.config import ENTRY_OVERHEAD_BYTES, Config, Storage
 from raftkeeper.server.settings.section import KIB
 from raftkeeper.testing.client_wire import (
+    GET_DATA,
     OK,
     SET_DATA,
     buffer,
     connect,
     create_body,
     parse_replies,
+    read,
     request,
     set_body,
     string,
@@ -118,6 +120,27 @@ def test_overfilled_batch_is_within_the_bound_of_an_entry(config: Config) -> Non
     length = len(node.engine.take_entry(1) or b"")
     assert length > batch_bytes + frame_bytes, "the batch was not overfilled"
     assert length <= config.record_bytes_max
+
+
+def test_overfilled_batch_with_a_large_write_fits_into_a_segment() -> None:
+    """The batch is as large as the configuration allows for this segment size."""
+    segment_bytes = 4096 * KIB
+    frame_bytes = 4 * KIB
+    batch_bytes = segment_bytes // 4 - frame_bytes - ENTRY_OVERHEAD_BYTES
+    config = Config(
+        client=Client(frame_bytes_max=frame_bytes),
+        storage=Storage(segment_bytes=segment_bytes, batch_bytes_max=batch_bytes),
+    )
+    node = Node(config)
+    node.engine.allow_large_writes(config.large_write_bytes_max)
+    first, last = node.client(), node.client()
+    node.commit()
+    node.feed(last, read(1, GET_DATA, "/keeper/feature_flags"))
+    for _ in range((batch_bytes - ROOM_BYTES) // PIECE_BYTES):
+        node.feed(first, set_frame(PIECE_BYTES - OWN_BYTES))
+    node.feed(last, set_frame(config.large_write_bytes_max))
+    length = len(node.engine.take_entry(1) or b"")
+    assert batch_bytes + config.large_write_bytes_max - KIB < length < segment_bytes - KIB
 
 
 @pytest.mark.parametrize("config", [Config(), SMALLEST])

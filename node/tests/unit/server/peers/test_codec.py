@@ -272,3 +272,14 @@ def test_what_was_not_asked_for_is_handed_on_whole() -> None:
     following.add(frame_body(b"two")[5:])
     assert following.next_body() == b"two"
     assert reader.take_rest() == b""
+
+
+def test_long_payloads_between_short_ones_round_trip() -> None:
+    """Long fields are copied into the frame separately from the rest."""
+    lengths = (300_000, 10, 0, 400_000, 300_000, 10)
+    entries = tuple(
+        Entry(index, 1, EntryKind.BATCH, bytes([index]) * length)
+        for index, length in enumerate(lengths, start=1)
+    )
+    message = Append(1, 2, 100, 0, 0, entries, 3, 4)
+    assert MESSAGE_CODEC.read(FrameReader(1 << 21), MESSAGE_CODEC.frame(message)) == [message]

@@ -137,6 +137,14 @@ def test_messages_are_dropped_and_counted_when_the_queue_is_full(wired: Wired) -
     assert not wired.transport.aborted
 
 
+def test_a_batch_longer_than_the_queue_limit_does_not_end_the_link(wired: Wired) -> None:
+    """A large write must reach the leader."""
+    wired.transport.unsent = link_limits.BATCH_QUEUE_BYTES_MAX - 1
+    wired.link.send_batch(ForwardedBatch(1, 1, bytes(100)))
+    assert wired.transport.sent
+    assert not wired.transport.aborted
+
+
 def test_a_full_queue_ends_the_link_rather_than_leave_out_a_batch(wired: Wired) -> None:
     """A later batch must never arrive without the earlier one."""
     wired.transport.unsent = link_limits.BATCH_QUEUE_BYTES_MAX
