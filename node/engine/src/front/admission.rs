@@ -6,6 +6,9 @@
 //! Waiting for memory helps only while the clients that hold it make progress. So the memory of stalled clients
 //! counts as free, and all waiters are accepted if no large transfer advances for `MEMORY_PROGRESS_US_MAX`. In both
 //! cases `budget.rs` then closes the largest consumers.
+//!
+//! A few requests above `frame_bytes_max` can use up the memory for transfers, and free it only by running. So once
+//! received, they go first and wait only for responses, not for each other.
 
 use std::collections::VecDeque;
 
@@ -17,7 +20,7 @@ use super::limits::{
     SHARE_OF_REQUESTS, SMALL_BYTES,
 };
 use super::requests::is_write;
-use super::splitter::Frame;
+use super::splitter::{Frame, LENGTH_BYTES};
 
 /// What has to happen before the next request of a connection is accepted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,7 +38,7 @@ pub enum Obstacle {
 pub struct Admission {
     /// When a large transfer last advanced, or the first of the current waiters arrived.
     pub progress_us: i64,
-    /// (connection, deadline) of those that wait for memory, oldest first, each once.
+    /// (connection, deadline) of those that wait for memory, in the order of resumption, each once.
     waiters: VecDeque<(u64, i64)>,
     /// The waiter that is being resumed although memory is short.
     exempt: Option<u64>,
@@ -70,7 +73,9 @@ impl Front {
             _ if self.has_worked_enough() || has_enough(connection) => Some(Obstacle::Feed),
             _ if self.must_defer(|| self.bytes_needed(connection, frame)) => Some(Obstacle::Feed),
             _ => self
-                .lacks_memory(connection, || self.bytes_needed(connection, frame))
+                .lacks_memory(connection, self.is_oversized(frame) && frame.is_complete(), || {
+                    self.bytes_needed(connection, frame)
+                })
                 .then_some(Obstacle::Memory),
         }
     }
@@ -85,6 +90,8 @@ impl Front {
         let is_small = connection.outstanding_bytes() + frame.length <= SMALL_BYTES;
         self.requests_bytes() >= share + if is_small { share / 2 } else { 0 }
             || is_busy(connection, &self.config)
+            // In the queue it would use up the share that all writes need.
+            || (!is_write && self.is_oversized(frame))
             || (is_write && self.must_delay_write(connection))
     }
 
@@ -121,21 +128,42 @@ impl Front {
         self.admission.defers_large && bytes() > SMALL_BYTES
     }
 
-    fn is_congested(&self) -> bool {
+    const fn is_oversized(&self, frame: &Frame<'_>) -> bool {
+        frame.length > self.config.frame_bytes_max
+    }
+
+    /// Returns whether a connection waits with a received request above `frame_bytes_max`.
+    fn holds_oversized(&self, id: u64) -> bool {
+        self.connections.get(id).is_some_and(|connection| {
+            let bytes = connection.receiving_bytes;
+            bytes > LENGTH_BYTES + self.config.frame_bytes_max && connection.held.len() >= bytes
+        })
+    }
+
+    /// Returns whether large transfers should wait. With `ignores_requests`, only responses count as in transfer.
+    pub(super) fn is_congested(&self, ignores_requests: bool) -> bool {
         let (usage, admission) = (&self.budget.usage, &self.admission);
-        usage.in_transfer() - usage.stalled > self.free_bytes() + usage.stalled
+        let in_transfer = if ignores_requests { usage.responses } else { usage.in_transfer() };
+        in_transfer.saturating_sub(usage.stalled) > self.free_bytes() + usage.stalled
             && (admission.waiters.is_empty()
                 || self.seen_us - admission.progress_us < MEMORY_PROGRESS_US_MAX)
     }
 
-    fn lacks_memory(&self, connection: &Connection, bytes: impl FnOnce() -> usize) -> bool {
-        self.is_congested() && self.admission.exempt != Some(connection.id) && bytes() > SMALL_BYTES
+    fn lacks_memory(
+        &self,
+        connection: &Connection,
+        ignores_requests: bool,
+        bytes: impl FnOnce() -> usize,
+    ) -> bool {
+        self.is_congested(ignores_requests)
+            && self.admission.exempt != Some(connection.id)
+            && bytes() > SMALL_BYTES
     }
 
     /// Returns whether the response to the first queued request of a connection should wait for memory.
     pub(super) fn next_response_lacks_memory(&self, id: u64) -> bool {
         self.connections.get(id).is_some_and(|connection| {
-            self.lacks_memory(connection, || {
+            self.lacks_memory(connection, false, || {
                 let next = connection.queue.front();
                 next.map_or(0, |next| connection.unsent_bytes() + next.response_bytes())
             })
@@ -150,7 +178,12 @@ impl Front {
             if self.admission.waiters.is_empty() {
                 self.admission.progress_us = self.seen_us;
             }
-            self.admission.waiters.push_back((id, self.seen_us + wait_us));
+            let waiter = (id, self.seen_us + wait_us);
+            if self.holds_oversized(id) {
+                self.admission.waiters.push_front(waiter);
+            } else {
+                self.admission.waiters.push_back(waiter);
+            }
             self.metrics.memory_waits += 1;
         }
     }
@@ -168,14 +201,14 @@ impl Front {
         for _ in 0..self.admission.waiters.len() {
             let Some(&(id, deadline_us)) = self.admission.waiters.front() else { return };
             let is_overdue = deadline_us <= self.seen_us;
-            let is_due = is_overdue || !self.is_congested();
+            let is_due = is_overdue || !self.is_congested(self.holds_oversized(id));
             if !is_due || self.has_worked_enough() || self.is_amid_request() {
                 return;
             }
             self.admission.waiters.pop_front();
             let Some(connection) = self.connections.get_mut(id) else { continue };
             connection.waits_for_memory = false;
-            self.admission.exempt = self.is_congested().then_some(id);
+            self.admission.exempt = self.is_congested(false).then_some(id);
             self.answer_waiting(id, self.seen_us);
             self.consume_held(id, self.seen_us);
             self.admission.exempt = None;

@@ -32,7 +32,8 @@ impl Front {
         let final_bytes = read.response.len() - read.task.revisable_bytes();
         let buffered_bytes_max =
             (self.config.held_bytes_max / BUFFERED_SHARE).min(self.response_bytes_max() / 2);
-        let is_large = read.response.len() > buffered_bytes_max;
+        let is_large = read.response.len() > buffered_bytes_max
+            || (read.response.len() > OUTPUT_BYTES_MAX && self.is_congested(false));
         match read.delivery {
             Delivery::Streaming { remaining_bytes } => {
                 return stream(read, final_bytes, remaining_bytes);

@@ -30,7 +30,7 @@ use crate::store::Version;
 pub struct Suspended {
     reads: VecDeque<SuspendedRead>,
     bytes: usize,
-    /// The expected size of the first response. Charging it early makes other large reads wait, instead of all
+    /// The expected size of the first request and its response. Charging it early makes other large reads wait, instead of all
     /// growing together until the budget is exceeded.
     reserved_bytes: usize,
     /// Steps for which writes have waited for these reads.
@@ -95,7 +95,7 @@ impl Front {
         let Some(connection) = self.connections.get_mut(id) else { return };
         if connection.suspended.is_empty() {
             let expected = self.machine.estimate_response(connection.session, header.op, body, 0);
-            connection.suspended.reserved_bytes = expected.min(free_bytes / 4);
+            connection.suspended.reserved_bytes = body.len() + expected.min(free_bytes / 4);
         }
         let response = connection.out.split_off(at);
         let mut before = core::mem::take(&mut connection.out);
@@ -207,6 +207,9 @@ impl Front {
             self.machine.unpin(version);
         }
         let is_finished = read.task.is_finished();
+        if read.delivery != Delivery::Buffered {
+            self.admission.progress_us = self.seen_us;
+        }
         let is_streamed = matches!(read.delivery, Delivery::Streaming { .. });
         if let Some(connection) = self.connections.get_mut(id) {
             if index == 0 && read.delivery != Delivery::Buffered {

@@ -120,3 +120,35 @@ fn response_that_cannot_be_streamed_fails_without_an_eviction() {
     }
     assert_eq!(bench.node.front.metrics.connections_shed, 0);
 }
+
+/// Replicas restart together. Their requests add up to twice the budget, and every other one follows a write.
+#[test]
+fn concurrent_oversized_reads_take_turns_without_an_eviction() {
+    const HELD_BYTES: usize = 16 << 20;
+    for (clients, request_bytes) in [(8, HELD_BYTES / 4 - 100), (24, HELD_BYTES / 12)] {
+        let mut bench = Bench::new(Config { held_bytes_max: HELD_BYTES, ..config() });
+        let path = format!("/{}", "n".repeat(2000));
+        bench.fill([path.clone()], Arguments { data: &[7; 3000], ..Arguments::at("") });
+        let part = bench.part(ops::GET_DATA, &path);
+        let reads = multi(vec![part.clone(); request_bytes / (9 + part.1.len())]);
+        let input = [set(1, "/", b""), request(2, ops::MULTI_READ, &reads)];
+        let (read_only, with_write, node) = (&input[1], input.concat(), &mut bench.node);
+        let mut clients: Vec<_> = (0..clients)
+            .map(|number| {
+                let input = if number % 2 == 0 { read_only } else { &with_write };
+                (Bench::connect(node).conn, input.chunks(64 << 10), Vec::new())
+            })
+            .collect();
+        for _ in 0..1000 {
+            let mut applied = node.commit_raw();
+            for (conn, input, output) in &mut clients {
+                output.extend(applied.remove(conn).unwrap_or_default());
+                let is_read = node.front.connections.get(*conn).is_some_and(|c| !c.stopped);
+                let chunk = if is_read { input.next() } else { None };
+                output.extend(node.feed_raw(*conn, chunk.unwrap_or_default()));
+            }
+        }
+        assert_eq!(node.front.metrics.connections_shed, 0);
+        assert!(clients.iter().all(|client| outline(&replies(&client.2)).last() == Some(&(2, OK))));
+    }
+}
