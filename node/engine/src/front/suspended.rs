@@ -30,8 +30,8 @@ use crate::store::Version;
 pub struct Suspended {
     reads: VecDeque<SuspendedRead>,
     bytes: usize,
-    /// The expected size of the first request and its response. Charging it early makes other large reads wait, instead of all
-    /// growing together until the budget is exceeded.
+    /// The expected size of the first request and its response. Charging it early makes other large reads wait,
+    /// instead of all growing together until the budget is exceeded.
     reserved_bytes: usize,
     /// Steps for which writes have waited for these reads.
     overdue_steps: u64,

@@ -242,8 +242,8 @@ impl Machine {
 
     /// Appends to the result of a read until the turn is over. Returns whether the read is finished.
     ///
-    /// `out` must end with the revisable bytes. To continue after the state has changed, the viewer needs a version that
-    /// was pinned before the change. After an error, the caller must discard the partial result.
+    /// `out` must end with the revisable bytes. To continue after the state has changed, the viewer needs a version
+    /// that was pinned before the change. After an error, the caller must discard the partial result.
     #[inline]
     pub fn resume_read(
         &self,

@@ -115,6 +115,7 @@ def test_table_with_many_mutations(engine: Engine, node: NodeProcess) -> None:
 def test_keeper_map_is_written_and_read_in_single_requests(
     engine: Engine, rows: int, value_bytes: int
 ) -> None:
+    """An INSERT or UPDATE is one multi, and a block of keys is one multiRead."""
     engine.query("CREATE TABLE d.t (k UInt64, v String) ENGINE = KeeperMap('/t') PRIMARY KEY k")
     engine.query(f"INSERT INTO d.t SELECT number, repeat('x', {value_bytes}) FROM numbers({rows})")
     engine.query("ALTER TABLE d.t UPDATE v = upper(v) WHERE 1")

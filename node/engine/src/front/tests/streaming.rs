@@ -139,7 +139,7 @@ fn concurrent_oversized_reads_take_turns_without_an_eviction() {
                 (Bench::connect(node).conn, input.chunks(64 << 10), Vec::new())
             })
             .collect();
-        for _ in 0..1000 {
+        for _ in 0..5000 {
             let mut applied = node.commit_raw();
             for (conn, input, output) in &mut clients {
                 output.extend(applied.remove(conn).unwrap_or_default());
@@ -148,7 +148,8 @@ fn concurrent_oversized_reads_take_turns_without_an_eviction() {
                 output.extend(node.feed_raw(*conn, chunk.unwrap_or_default()));
             }
         }
-        assert_eq!(node.front.metrics.connections_shed, 0);
+        assert_eq!((node.front.metrics.connections_shed, node.front.outstanding), (0, 0));
+        assert!(!node.front.machine.store().is_pinned());
         assert!(clients.iter().all(|client| outline(&replies(&client.2)).last() == Some(&(2, OK))));
     }
 }

@@ -74,7 +74,8 @@ of appends in flight to one follower, so that a healthy follower never gets ther
 
 BATCH_QUEUE_BYTES_MAX: Final = 16 * 1024 * 1024
 """Unsent bytes at which a link is reset rather than leave out a batch. A follower keeps at most
-4 MiB of batches and one more, which may be longer than this limit, and the messages' bound comes first, so this means a broken network."""
+4 MiB of batches and one more, which may itself be longer than this limit. The messages' bound comes
+first, so this means a broken network."""
 
 FRAME_BYTES_MAX: Final = 16 * 1024 * 1024
 """The longest frame between members, unless the longest log entry needs more."""
