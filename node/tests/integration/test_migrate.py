@@ -1,7 +1,6 @@
 """Claims about `raftkeeper migrate`, between nodes of ours."""
 
 import signal
-import threading
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
@@ -22,6 +21,7 @@ from tests.integration.tls_nodes import TlsNode
 from raftkeeper.migrate.migration import Migration, Plan
 from raftkeeper.migrate.session import MigrationError, Server
 from raftkeeper.server.superuser_token import read_token
+from raftkeeper.testing.tcp_proxy import TcpProxy
 
 
 @contextmanager
@@ -257,29 +257,41 @@ def test_a_subtree_comes_with_the_parents_that_are_missing(
 
 
 @pytest.mark.slow
-def test_a_writer_that_goes_on_is_noticed(lone: tuple[NodeProcess, NodeProcess]) -> None:
-    """At the cut-over, or when the source is read again: either way the end is no success."""
+async def test_cut_over_fails_while_the_source_is_written(
+    lone: tuple[NodeProcess, NodeProcess], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """A write precedes every request of the tool, so no pause of the writer can look like its end."""
+    source, target = lone
+    monkeypatch.setattr("raftkeeper.migrate.migration.WRITERS_END_S", 0.5)
+    with client_of(address(source)) as old:
+        old.create("/app", b"")
+
+        async def write() -> None:
+            old.set("/app", b"still here")
+
+        async with TcpProxy(("127.0.0.1", source.port)) as proxy:
+            monkeypatch.setattr(proxy.there.open, "wait", write)
+            plan = Plan(Server(proxy.address), Server(address(target)), cuts_over=True)
+            with pytest.raises(MigrationError, match="the source still changes, as /app did"):
+                await Migration(plan, print).run()
+
+
+@pytest.mark.slow
+async def test_write_to_the_source_after_the_cut_over_fails_the_migration(
+    lone: tuple[NodeProcess, NodeProcess],
+) -> None:
     source, target = lone
     with client_of(address(source)) as old:
-        furnish(old)
-        stop = threading.Event()
+        old.create("/app", b"")
 
-        def write() -> None:
-            while not stop.is_set():
-                old.set("/app/config", b"still here")
+        def write_late(message: str) -> None:
+            if "writers may start" in message:
+                old.set("/app", b"still here")
 
-        writer = threading.Thread(target=write)
-        writer.start()
-        try:
-            with MigrationProcess(address(source), address(target), "--cut-over") as migration:
-                printed, _ = migration.process.communicate(timeout=100)
-                assert migration.process.returncode == 1
-                told = printed + migration.said()
-        finally:
-            stop.set()
-            writer.join()
-        at_once = "the source still changes, as /app/config did" in told
-        assert at_once or '"/app/config": "written in the source"' in told
+        plan = Plan(Server(address(source)), Server(address(target)), cuts_over=True)
+        outcome = await Migration(plan, write_late).run()
+    assert not outcome.is_done
+    assert "written in the source" in outcome.as_text()
 
 
 @pytest.mark.slow

@@ -92,6 +92,11 @@ class Changes:
                 self.is_overfull = True
             self.woken.set()
 
+    @property
+    def is_far_behind(self) -> bool:
+        """Whether more than one chunk is left to copy."""
+        return self.is_overfull or len(self.paths) > CHUNK_ZNODES
+
     def take(self) -> list[str]:
         """The oldest ones, parents first."""
         chunk = [path for path, _ in zip(self.paths, range(CHUNK_ZNODES), strict=False)]
@@ -242,7 +247,8 @@ class Migration:
         await self._look_through(copy, source)
         self._phase = "following"
         if self._can_watch:  # what has come meanwhile, or the writers would have to wait for it
-            await self._catch_up(copy, source, enough=CHUNK_ZNODES)
+            while self.changes.is_far_behind and not self.changes.writers_stopped:
+                await self._catch_up(copy, source)
         else:
             await self._rescan(copy, source)
         if not self.changes.writers_stopped:
@@ -313,14 +319,14 @@ class Migration:
             self._since = max(reached, 1)
             self._scan_s, self._is_scan_final = now() - began, is_final
 
-    async def _catch_up(self, copy: TreeCopy, source: Session, enough: int = 0) -> None:
-        """Copies what the watch has told of, until so little is left."""
+    async def _catch_up(self, copy: TreeCopy, source: Session) -> None:
+        """Copy the changes reported so far. Later ones are left for the next call: a busy source never runs out."""
         if self.changes.is_overfull:
             self.changes.is_overfull = False
             await self._look_through(copy, source)
-        while len(self.changes.paths) > enough:
+        for _ in range(0, len(self.changes.paths), CHUNK_ZNODES):
             await copy.follow(self.changes.take())
-        if self._can_watch and not self.changes.paths:
+        if self._can_watch and not (self.changes.paths or self.changes.is_overfull):
             self._since = max(self._since, source.zxid)
 
     async def _cut_over(self, copy: TreeCopy, source: Session, importer: Importer) -> Verdict:
