@@ -34,8 +34,9 @@ from raftkeeper.testing.sim_trace import Trace
 
 CALM_MAX_US = 20_000_000
 """Progress must come within this much simulated time after the last fault: dozens of elections."""
-SLOW_MAX_US = 60_000_000
-"""The same while slow faults last: a backlog of writes may have to drain first."""
+SLOW_MAX_US = 180_000_000
+"""The same while slow faults last. Simulated segments are tiny, so one large append can take a follower hundreds of
+slow fsyncs, and it is acknowledged only after the last."""
 CALM_STEP_US = 100_000
 RESET_PER_MILLE = 800
 """How often the end of a process is noticed by its peers at once (a reset), and not by silence."""
