@@ -280,6 +280,7 @@ async def test_cut_over_fails_while_the_source_is_written(
 async def test_write_to_the_source_after_the_cut_over_fails_the_migration(
     lone: tuple[NodeProcess, NodeProcess],
 ) -> None:
+    """The second read of the source finds it."""
     source, target = lone
     with client_of(address(source)) as old:
         old.create("/app", b"")
