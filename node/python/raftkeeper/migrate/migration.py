@@ -2,7 +2,7 @@
 
 copy everything ──► follow changes ──► (the writers have stopped) ──► the rest, digests ──► read the source again
       ▲                    │
-      └── only what has changed since ◄── connection lost, or a server without recursive watches
+      └── connection lost ◄┘
 """
 
 import asyncio
@@ -236,11 +236,11 @@ class Migration:
             await self._watch(source)
         if not self._since:  # the first time, or again after a connection was lost too early
             await check_sides(readers, target, top, self._option)
-            self._ledger = Ledger()
-        elif not self._can_watch:
-            # RaftKeeper 2.x (C++) counts our reads as transactions, on that member alone and until it restarts. So
-            # new writes may have lower zxids than we have seen, and everything is compared again.
-            self._since = 1
+        else:
+            self._tell("a connection was lost, so all znodes are copied again")
+        # Nothing that an earlier connection saw can be trusted. The target may have lost its data or been written to,
+        # and the zxids of a RaftKeeper 2.x (C++) source decrease when it restarts.
+        self._since, self._ledger = 0, Ledger()
         importer = await Importer.begin(target, source.zxid)
         await copy_ancestors(readers, importer, top)
         copy = TreeCopy(readers, importer, top, ledger=self._ledger, findings=self.outcome.findings)

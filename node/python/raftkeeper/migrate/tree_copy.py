@@ -220,8 +220,7 @@ def _children_to_delete(path: str, listing: bytes) -> list[str]:
 def _is_changed(head: Head | None, since: int) -> bool:
     """Return whether a znode may differ from its copy.
 
-    A change of the ACL leaves no zxid, nor does the deletion of a child in ClickHouse Keeper. The target may have
-    collected a container or TTL znode while the migration was disconnected.
+    A change of the ACL leaves no zxid, nor does the deletion of a child in ClickHouse Keeper.
     """
     if head is None:
         return True
@@ -230,5 +229,4 @@ def _is_changed(head: Head | None, since: int) -> bool:
         max(stat.mzxid, stat.pzxid) > since
         or stat.acl_version != 0
         or stat.may_have_lost_children
-        or stat.owner != 0
     )

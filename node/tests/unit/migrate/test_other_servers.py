@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Callable
 
 import pytest
-from tests.unit.migrate.old_server import OldServer, create, read, write
+from tests.unit.migrate.old_server import OldServer, create, dump, read, write
 
 from raftkeeper.migrate import wire
 from raftkeeper.migrate.findings import Outcome
@@ -83,6 +83,24 @@ async def test_a_request_for_a_watch_that_gets_no_answer_is_not_waited_for(
     source.ignores_watches = True
     async with asyncio.timeout(20):
         assert (await migrate(source, target)).is_done
+
+
+@pytest.mark.parametrize("has_watches", [False, True])
+async def test_a_target_that_lost_znodes_while_disconnected_is_copied_again(
+    source: OldServer, target: OldServer, *, has_watches: bool
+) -> None:
+    """For example, it restarted with an empty volume."""
+    source.watches = lambda: has_watches
+    create(source.client, "/a/b", b"2")
+    create(source.client, "/c", b"3")
+
+    def damage() -> None:
+        target.hang_up()
+        target.client.call(wire.delete_request("/a/b"))
+        write(target.client, "/c", b"other")
+
+    assert (await migrate(source, target, damage)).is_done
+    assert dump(target.client) == dump(source.client)
 
 
 async def test_zxids_of_an_earlier_connection_are_not_relied_on(
