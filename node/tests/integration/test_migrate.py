@@ -122,6 +122,29 @@ def test_it_goes_on_when_either_side_restarts_or_it_is_interrupted(
             assert "/app/between" in read_tree(new)
 
 
+@pytest.mark.slow
+def test_other_writers_of_the_target_are_reported(lone: tuple[NodeProcess, NodeProcess]) -> None:
+    """Their changes stay until --resume discards them."""
+    source, target = lone
+    with client_of(address(source)) as old, client_of(address(target)) as new:
+        furnish(old)
+        with MigrationProcess(address(source), address(target)) as migration:
+            migration.follow()
+            new.set("/app/config", b"theirs")
+            new.delete("/app/secret/below")
+            new.create("/early")
+            migration.process.send_signal(migration.CUT_OVER)
+            report = migration.report(1)
+            assert "another client changed /app/config" in migration.said()
+            assert "writers may start" not in migration.said()
+        assert list(report["foreign"]["first"]) == ["/app/config", "/app/secret/below", "/early"]
+        assert new.get("/app/config")[0] == b"theirs"
+        options = "--resume", "--cut-over"
+        with MigrationProcess(address(source), address(target), *options) as migration:
+            migration.report(0)
+        assert read_tree(new) == read_tree(old)
+
+
 def test_import_needs_a_superuser_or_the_token_file(tmp_path: Path) -> None:
     """A dry run reports it too. The file is private to the node's user, and removed at shutdown."""
     (tmp_path / "a").mkdir()
@@ -201,6 +224,7 @@ def test_what_cannot_be_read_is_named(lone: tuple[NodeProcess, NodeProcess]) -> 
         for options in (["--dry-run"], ["--cut-over"]):
             with MigrationProcess(address(source), address(target), *options) as migration:
                 report = migration.report(1)
+                assert "writers may start" not in migration.said()
             assert list(report["unreadable"]["first"]) == ["/closed"]
         with client_of(address(target)) as new:
             assert sorted(read_tree(new)) == ["/", "/open"]

@@ -55,8 +55,21 @@ class Findings:
     unreadable: Named = field(default_factory=Named)
     unwritten: Named = field(default_factory=Named)
     reserved: Named = field(default_factory=Named)
+    foreign: Named = field(default_factory=Named)
     reconciliation: Reconciliation | None = None
     """From the last complete read-only pass over the source; None before that."""
+
+    def first_problem(self) -> str:
+        """Describe a znode that keeps the target from being a complete copy. Return '' if none is known."""
+        for named, problem in (
+            (self.unreadable, "could not be read"),
+            (self.unwritten, "could not be written"),
+            (self.reserved, "is a reserved path"),
+            (self.foreign, "was changed by another client of the target"),
+        ):
+            if named:
+                return f"{next(iter(named.paths), 'a znode')} {problem}"
+        return ""
 
 
 @dataclass(slots=True)
@@ -91,13 +104,13 @@ class Outcome:
     @property
     def is_done(self) -> bool:
         """Whether everything is there that can be, and nothing is in the way."""
-        verdict, findings = self.verdict, self.findings
-        hindered = findings.unreadable, findings.unwritten, findings.reserved
+        verdict = self.verdict
         return (
             verdict is not None
             and verdict.source_digest == verdict.target_digest
             and verdict.is_confirmed
-            and not any(map(len, (*hindered, verdict.late)))
+            and not verdict.late
+            and not self.findings.first_problem()
         )
 
     def as_json(self) -> dict[str, Any]:
@@ -181,6 +194,7 @@ NAMED: Final = {
     "unreadable": "could not be read, so these and what is below them are missing",
     "unwritten": "could not be written",
     "reserved": "hold user data at paths that RaftKeeper reserves: move them in the source",
+    "foreign": "were changed by other clients of the target before the cut-over",
 }
 
 

@@ -1,7 +1,7 @@
 """Connects to a target as a superuser, and sends it import requests (ADR 19). Nothing else writes to a target."""
 
 import struct
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import AbstractAsyncContextManager
 from pathlib import Path
 from typing import Final, NamedTuple, Self
@@ -48,10 +48,10 @@ class Status(NamedTuple):
 
 
 def connected_as_superuser(
-    server: Server, timeout_s: float
+    server: Server, timeout_s: float, on_event: Callable[[int, str], None] = lambda *_: None
 ) -> AbstractAsyncContextManager[Session]:
     """Open a session with a member that accepts imports from this process."""
-    return connected(server, timeout_s, check=_authorize)
+    return connected(server, timeout_s, on_event, _authorize)
 
 
 async def _authorize(session: Session) -> None:
@@ -85,6 +85,8 @@ class Importer:
         self.session = session
         self._request_bytes_max = request_bytes_max
         self._epoch = epoch
+        self._writing: list[set[str]] = []
+        """The paths of each call of `write` that is in progress."""
 
     @classmethod
     async def begin(cls, session: SingleSession, source_zxid: int) -> Self:
@@ -101,6 +103,10 @@ class Importer:
         self._epoch = max(self._epoch, _next_epoch(source_zxid))
         await self._send([b""])
 
+    def is_writing(self, path: str) -> bool:
+        """Return whether an event for this path can be caused by this importer. Events precede the response."""
+        return any(path in paths for paths in self._writing)
+
     async def write(self, writes: Sequence[Write]) -> list[Result]:
         """Apply records in order, and return the result of each.
 
@@ -108,6 +114,14 @@ class Importer:
             CannotWrite: The target is out of memory or disk space.
             MigrationError: A znode is larger than the target allows.
         """
+        paths = {record.path for _, record in writes}
+        self._writing.append(paths)
+        results = await self._write(writes)
+        # Not on cancellation: the target still applies what was sent.
+        self._writing.remove(paths)
+        return results
+
+    async def _write(self, writes: Sequence[Write]) -> list[Result]:
         zxid = max((record.zxid for _, record in writes), default=0)
         self._epoch = max(self._epoch, _next_epoch(zxid))
         record_bytes_max = self._request_bytes_max - HEADER_BYTES - OPTIONS_BYTES_MAX

@@ -126,6 +126,8 @@ class Migration:
             plan.source.addresses, plan.target.addresses, plan.top, Findings(), is_dry=plan.is_dry
         )
         self._ledger = Ledger()
+        self._importer: Importer | None = None
+        """That of the session which watches the target."""
         self._since = 0
         """Everything up to this zxid of the source is copied."""
         self._can_watch = True
@@ -193,7 +195,7 @@ class Migration:
                 async with (
                     connected(self._plan.source, reach_s, self.changes.hear) as source,
                     read_by_many(source, self._plan.source) as sessions,
-                    connected_as_superuser(self._plan.target, reach_s) as target,
+                    connected_as_superuser(self._plan.target, reach_s, self._hear_target) as target,
                 ):
                     readers = TreeReader(sessions, self._dialect)
                     if self._plan.is_dry:
@@ -242,6 +244,7 @@ class Migration:
         # and the zxids of a RaftKeeper 2.x (C++) source decrease when it restarts.
         self._since, self._ledger = 0, Ledger()
         importer = await Importer.begin(target, source.zxid)
+        await self._watch_target(target, importer)
         await copy_ancestors(readers, importer, top)
         copy = TreeCopy(readers, importer, top, ledger=self._ledger, findings=self.outcome.findings)
         await self._look_through(copy, source)
@@ -300,6 +303,27 @@ class Migration:
             )
             raise ConnectionLost
 
+    async def _watch_target(self, target: Session, importer: Importer) -> None:
+        """Watch for other writers. The ledger describes the target only if there are none."""
+        self._importer = importer
+        ((error, _),) = await target.ask([wire.watch_request(self._plan.top)])
+        if error != wire.OK:
+            raise MigrationError(
+                f"cannot watch {self._plan.top} in the target: {wire.explain(error)}"
+            )
+
+    def _hear_target(self, _kind: int, path: str) -> None:
+        is_ours = self._importer is None or self._importer.is_writing(path)
+        if is_ours or self.outcome.verdict is not None or is_reserved(path):
+            return
+        foreign = self.outcome.findings.foreign
+        if not foreign:
+            self._tell(
+                f"another client changed {path} in the target, so the trees differ. Stop that client. Then interrupt"
+                " this command and run it with --resume, which discards that client's changes"
+            )
+        foreign.add(path)
+
     async def _rescan(self, copy: TreeCopy, source: Session) -> None:
         """Scan a source without watches. A cut-over abandons the scan, because it needs a complete one of its own."""
         if not self.changes.writers_stopped:
@@ -352,7 +376,9 @@ class Migration:
         self._since = source.zxid
         ours, theirs = self._ledger.digests()
         verdict = Verdict(len(self._ledger), ours, theirs, round((now() - began) * 1000))
-        if ours == theirs:
+        if problem := self.outcome.findings.first_problem():
+            self._tell(f"do not start writers at the target before you read the report: {problem}")
+        elif ours == theirs:
             self._tell(
                 f"both trees have the digest {ours:016x}: writers may start at the target. The source is read once more"
             )

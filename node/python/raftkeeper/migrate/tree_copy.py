@@ -226,7 +226,5 @@ def _is_changed(head: Head | None, since: int) -> bool:
         return True
     stat = head.stat
     return (
-        max(stat.mzxid, stat.pzxid) > since
-        or stat.acl_version != 0
-        or stat.may_have_lost_children
+        max(stat.mzxid, stat.pzxid) > since or stat.acl_version != 0 or stat.may_have_lost_children
     )

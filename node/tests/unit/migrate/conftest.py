@@ -18,4 +18,5 @@ async def source() -> AsyncIterator[OldServer]:
 async def target() -> AsyncIterator[OldServer]:
     """An empty one."""
     async with OldServer(begun()).serving() as server:
+        server.watches = lambda: True
         yield server

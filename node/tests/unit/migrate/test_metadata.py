@@ -112,6 +112,7 @@ async def test_migration_resumes_after_any_request(source: OldServer) -> None:
     source.watches = lambda: True
     for last in range(1, 100):
         async with OldServer(begun()).serving() as target:
+            target.watches = lambda: True
             left = last
 
             def call(request: bytes, client: EngineClient = target.client) -> Reply:
