@@ -130,6 +130,8 @@ class Migration:
         """That of the session which watches the target."""
         self._since = 0
         """Everything up to this zxid of the source is copied."""
+        self._watched_since = 0
+        """The zxid after which only the watch has reported changes."""
         self._can_watch = True
         self._dialect: Dialect | None = None
         self._watches_lost = 0
@@ -248,6 +250,7 @@ class Migration:
         await copy_ancestors(readers, importer, top)
         copy = TreeCopy(readers, importer, top, ledger=self._ledger, findings=self.outcome.findings)
         await self._look_through(copy, source)
+        self._watched_since = self._since
         self._phase = "following"
         if self._can_watch:  # what has come meanwhile, or the writers would have to wait for it
             while self.changes.is_far_behind and not self.changes.writers_stopped:
@@ -395,10 +398,13 @@ class Migration:
             findings.reconciliation.skip_copied(missing, NOT_WRITTEN)
             return
         self._phase = "reading the source again"
-        found, verdict.gone = await find_late(readers, self._plan.top, self._ledger, findings)
+        since = self._watched_since if self._can_watch else self._since
+        found, verdict.gone, parents = await find_late(
+            readers, self._plan.top, self._ledger, findings, since
+        )
         late = sorted({*found, *self.changes.paths})
         copy = TreeCopy(readers, importer, self._plan.top, ledger=self._ledger, findings=findings)
-        for path in await copy.follow_late(late):
+        for path in await copy.follow_late(list({*late, *parents})):
             verdict.late.add(path, "its new clients had changed it too, so it was left alone")
         for start in range(0, len(late), CHUNK_ZNODES):
             chunk = late[start : start + CHUNK_ZNODES]

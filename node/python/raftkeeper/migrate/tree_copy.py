@@ -66,6 +66,8 @@ class TreeCopy:
         """Copy znodes that changed after the cut-over. Return those that clients of the target have changed too.
 
         These are left as they are. Nothing is deleted, because the target may have new children there.
+        A znode also counts as changed if its sequence counter is lower in the target, because ZooKeeper sends no
+        events for children that the watcher may not read.
         """
         stamps = {
             path: d >> import_format.STAMP_SHIFT for path, d in self._ledger.find(paths).items()
@@ -73,10 +75,17 @@ class TreeCopy:
         flags = import_format.KEEP_COUNTER | import_format.UPDATE_PARENT
         conflicts: list[str] = []
         for chunk in _chunks(sorted(paths)):
+            copies = dict(
+                zip(chunk, await TreeReader(self._target.session).heads(chunk), strict=True)
+            )
             changed = {
                 path: head
                 for path, head in (await self._read_source(chunk)).items()
-                if head is not None and import_format.stamp_of(path, head.stat) != stamps[path]
+                if head is not None
+                and (
+                    import_format.stamp_of(path, head.stat) != stamps[path]
+                    or _is_behind(copies[path], head)
+                )
             }
             results = await self._import(
                 changed, lambda p: import_format.encode_options(flags, stamps[p])
@@ -215,6 +224,16 @@ def _children_to_delete(path: str, listing: bytes) -> list[str]:
         )
     children = (f"{path}/{name}" for name in wire.parse_names(listing))
     return [child for child in children if not is_reserved(child)]
+
+
+def _is_behind(copy: Head | int, original: Head) -> bool:
+    """Return whether the target would assign a sequence number that the source has used."""
+    if not isinstance(copy, Head):
+        return False
+    ours, theirs = (
+        wire.count_creations(h.stat.children_version, h.stat.children) for h in (copy, original)
+    )
+    return ours < theirs
 
 
 def _is_changed(head: Head | None, since: int) -> bool:

@@ -40,21 +40,27 @@ async def reconcile(source: TreeReader, top: str, findings: Findings) -> None:
 
 
 async def find_late(
-    source: TreeReader, top: str, ledger: Ledger, findings: Findings
-) -> tuple[list[str], int]:
-    """Return the znodes whose stamps differ from the ledger, and how many of the ledger's znodes are gone."""
+    source: TreeReader, top: str, ledger: Ledger, findings: Findings, since: int
+) -> tuple[list[str], int, list[str]]:
+    """Return the znodes whose stamps differ from the ledger, and how many of the ledger's znodes are gone.
+
+    The third result is the znodes whose children changed after the zxid `since`. Stamps do not cover their counters.
+    """
     sums = array("Q", bytes(8 * BUCKETS))
+    parents: list[str] = []
 
     def add(heads: Heads) -> None:
         for path, head in heads:
             add_to_bucket(sums, path, stamp_of(path, head.stat))
+            if head.stat.pzxid > since and head.stat.may_have_lost_children:
+                parents.append(path)
 
     await _go_through(source, top, findings, add, ledger)
     pairs = zip(sums, ledger.buckets(), strict=True)
     differing = {bucket for bucket, (found, noted) in enumerate(pairs) if found != noted}
     late: list[str] = []
     if not differing:
-        return late, 0
+        return late, 0, parents
     noted = ledger.stamps_in(differing)
 
     def compare(heads: Heads) -> None:
@@ -66,7 +72,7 @@ async def find_late(
         )
 
     await _go_through(source, top, findings, compare, ledger)
-    return late, len(noted)
+    return late, len(noted), parents
 
 
 async def _read_heads(

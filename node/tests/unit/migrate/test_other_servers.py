@@ -103,6 +103,20 @@ async def test_a_target_that_lost_znodes_while_disconnected_is_copied_again(
     assert dump(target.client) == dump(source.client)
 
 
+async def test_children_that_no_event_reported_advance_the_counter(
+    source: OldServer, target: OldServer
+) -> None:
+    """ZooKeeper 3.9 sends no events for znodes that the watcher may not read."""
+    source.watches = lambda: True
+
+    def lock_and_unlock() -> None:
+        create(source.client, "/a/lock", b"")
+        source.client.call(wire.delete_request("/a/lock"))
+
+    assert (await migrate(source, target, lock_and_unlock)).is_done
+    assert dump(target.client) == dump(source.client)
+
+
 async def test_zxids_of_an_earlier_connection_are_not_relied_on(
     source: OldServer, target: OldServer
 ) -> None:
