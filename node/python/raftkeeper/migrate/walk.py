@@ -68,8 +68,10 @@ async def visit_all(
                 running.add(asyncio.create_task(run(chunk)))
             if not running:
                 return
-            done, running = await asyncio.wait(running, return_when=asyncio.FIRST_COMPLETED)
+            done, _ = await asyncio.wait(running, return_when=asyncio.FIRST_COMPLETED)
             for task in done:
+                # The others stay in `running`, so that their exceptions are retrieved if this one raises.
+                running.remove(task)
                 task.result()
     finally:
         for task in running:

@@ -1,13 +1,16 @@
 """Claims about what a migration decides, without a server."""
 
+import asyncio
+import gc
 import struct
+from contextlib import suppress
 from itertools import chain
 
 from raftkeeper.migrate import wire
 from raftkeeper.migrate.findings import NAMED_MAX, Findings, Named, Outcome, Verdict
 from raftkeeper.migrate.ledger import Ledger
 from raftkeeper.migrate.reading import PIECE_BYTES, pick_copied
-from raftkeeper.migrate.walk import CHUNK_ZNODES, Visit, Walk
+from raftkeeper.migrate.walk import CHUNK_ZNODES, Visit, Walk, visit_all
 from raftkeeper.migrate.wire import OPEN_ACL, Head, Stat, cut
 
 
@@ -88,6 +91,24 @@ def test_digests_follow_every_change() -> None:
     assert len(ledger) == 48
     assert ledger.find(["/1", "/2"]) == {"/1": new, "/2": 0}
     assert sum(ledger.buckets()) == same >> 32
+
+
+async def test_a_walk_leaves_no_exception_for_asyncio_to_print() -> None:
+    """A lost connection fails all chunks at once."""
+    unhandled: list[object] = []
+    asyncio.get_running_loop().set_exception_handler(lambda _, error: unhandled.append(error))
+    walk = Walk("/")
+    walk.take()
+    walk.enter("/", ["a"] * 3 * CHUNK_ZNODES, is_new=True)
+
+    async def fail(_visits: object) -> None:
+        raise ConnectionError
+
+    with suppress(ConnectionError):
+        await visit_all(walk, fail)
+    await asyncio.sleep(0)
+    gc.collect()
+    assert unhandled == []
 
 
 def test_only_the_first_of_many_are_named() -> None:
