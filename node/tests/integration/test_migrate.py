@@ -10,6 +10,7 @@ from kazoo.client import KazooClient
 from kazoo.security import OPEN_ACL_UNSAFE, make_digest_acl, make_digest_acl_credential
 from tests.integration.ensemble_process import EnsembleProcess
 from tests.integration.migration_process import (
+    DEADLINE_S,
     MigrationProcess,
     connect,
     furnish,
@@ -139,6 +140,14 @@ def test_other_writers_of_the_target_are_reported(lone: tuple[NodeProcess, NodeP
             assert "writers may start" not in migration.said()
         assert list(report["foreign"]["first"]) == ["/app/config", "/app/secret/below", "/early"]
         assert new.get("/app/config")[0] == b"theirs"
+        with MigrationProcess(address(source), address(target), "--resume") as migration:
+            migration.follow()
+            new.create("/second")
+            wait_until(lambda: "another client changed /second" in migration.said(), DEADLINE_S)
+            source.terminate()
+            source.start()
+            assert migration.process.wait(DEADLINE_S) == 1
+        assert new.exists("/second"), "a reconnect must not discard it"
         options = "--resume", "--cut-over"
         with MigrationProcess(address(source), address(target), *options) as migration:
             migration.report(0)

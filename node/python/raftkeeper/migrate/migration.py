@@ -236,6 +236,11 @@ class Migration:
 
     async def _copy(self, source: Session, readers: TreeReader, target: Session) -> Importer:
         top = self._plan.top
+        if foreign := self.outcome.findings.foreign:
+            raise MigrationError(
+                f"a connection was lost after another client changed {next(iter(foreign.paths))} in the target. To"
+                " continue and discard that client's changes, run the command with --resume"
+            )
         if self._can_watch:
             await self._watch(source)
         if not self._since:  # the first time, or again after a connection was lost too early
