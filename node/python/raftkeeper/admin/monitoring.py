@@ -73,7 +73,7 @@ def describe_version(view: NodeView) -> str:
 
     Exporters parse `<number>.<number>.<number>-<rest>, built on <date>`.
     """
-    return f"3.9.4-raftkeeper-{view.version}, built on {engine_built_on()}"
+    return f"3.9.7-raftkeeper-{view.version}, built on {engine_built_on()}"
 
 
 def is_read_only(parts: NodeParts) -> bool:
