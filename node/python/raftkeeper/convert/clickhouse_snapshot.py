@@ -35,6 +35,7 @@ from raftkeeper.convert.records import (
 VERSION_MAX = 9
 
 _U32, _U64, _I64 = struct.Struct("<I"), struct.Struct("<Q"), struct.Struct("<q")
+_PERMISSIONS = struct.Struct("<i")
 _RAFT_SNAPSHOT = struct.Struct("<BQQ")
 _OPEN_BEFORE_7 = (1 << 64) - 1
 _take_byte, _take_count = unpacker("<B"), unpacker("<Q")
@@ -149,8 +150,8 @@ def _parse_entries(data: bytes, at: int) -> tuple[tuple[AclEntry, ...], int]:
     at += _U64.size
     entries = []
     for _ in range(count):
-        (permissions,) = _U32.unpack_from(data, at)
-        who, at = _parse_identity(data, at + _U32.size)
+        (permissions,) = _PERMISSIONS.unpack_from(data, at)
+        who, at = _parse_identity(data, at + _PERMISSIONS.size)
         entries.append(AclEntry(permissions, who))
     return tuple(entries), at
 

@@ -61,6 +61,14 @@ def test_snapshot_of_each_version_is_read(tmp_path: Path, version: int) -> None:
     assert list(read_snapshot(file)) == expected(version, head, ZNODES + extra)
 
 
+def test_permissions_are_signed(tmp_path: Path) -> None:
+    """A client may send -1 for all permissions, and the server stores it."""
+    acl = AclList(1, (AclEntry(-1, USER),))
+    file = tmp_path / "snapshot_77.bin.zstd"
+    file.write_bytes(writer.zstd(writer.snapshot(6, SnapshotHeader(77, 2, 77, 7), [acl], [], [])))
+    assert acl in list(read_snapshot(file))
+
+
 @pytest.mark.parametrize("method", [0x82, 0x90, 0x02])
 def test_snapshot_in_blocks_is_read(tmp_path: Path, method: int) -> None:
     """Whatever compresses them; records go on from one block to the next."""
