@@ -88,6 +88,7 @@ class Elections(RaftState):
     """A member with its role. `candidate` and `leader` are there as long as it is one."""
 
     __slots__ = (
+        "_blocks_election",
         "_election",
         "_is_told_removed",
         "_yields",
@@ -104,6 +105,8 @@ class Elections(RaftState):
         self._election: Candidate | None = None
         """This member's undecided election in the current term. It stays open during the next pre-vote."""
         self._yields = 0
+        self._blocks_election = False
+        """Since it last knew a leader, this member has rejected a pre-candidate that counts it as a voter."""
         self.leader: Leader | None = None
         self.reset_election_timeout = False
         """The next Ready asks for a new random timeout."""
@@ -114,15 +117,19 @@ class Elections(RaftState):
 
     @property
     def may_campaign(self) -> bool:
-        """Whether this is a voter of the committed membership or of a later one.
+        """Whether this is a voter of the committed membership or of a later one, or blocks an election.
 
         The newest alone would not do (thesis 4.2.2). Suppose that a change removes the leader, and that only
         this leader has the last entry of the change. For the others the joint membership still counts, so they
         need its vote; but it refuses, because their logs are shorter. Then it must lead once more. Its own vote
         counts only if it is a voter of the newest membership.
+
+        A learner can block an election in the same way: a voter still has an uncommitted promotion that a later
+        leader overwrote in the learner's log. The learner then leads until it has committed one entry, and resigns.
         """
         is_voter = self.memberships.is_voter_since(self.commit_index, self.config.member_id)
-        return is_voter and not self._is_told_removed and not self.has_lost_entries
+        is_needed = is_voter or (self._blocks_election and not self.is_removed)
+        return is_needed and not self._is_told_removed and not self.has_lost_entries
 
     @property
     def is_removed(self) -> bool:
@@ -192,6 +199,7 @@ class Elections(RaftState):
         """Reads that wait for an answer of the former leader fail."""
         if self.leader_id != leader_id:
             self.leader_id = leader_id
+            self._blocks_election &= leader_id == NO_MEMBER
             self.follower.reads.fail()
 
     def _hear_leader(self, leader_id: MemberId) -> None:
@@ -368,6 +376,10 @@ class Elections(RaftState):
         elif is_due and not granted and self.role is Role.FOLLOWER and self.may_campaign:
             # Both members miss the leader. The sender lacks entries and cannot be elected, so this one campaigns soon.
             self.follower.timer.campaign_within(STAGGER_TICKS)
+        elif is_due and not granted and request.last_index > 0 and not self.may_campaign:
+            # An empty log only asks whether its sender was removed. This member campaigns at its next timeout.
+            self._set_leader(NO_MEMBER)
+            self._blocks_election = True
 
     def _on_vote_request(self, request: VoteRequest) -> None:
         """Votes once in a term, and only for a log that holds everything that the log here holds."""

@@ -1,8 +1,8 @@
 """One leader a term (Raft, figure 3: election safety)."""
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
-from raftkeeper.raft import RaftCore
+from raftkeeper.raft import PreVoteRequest, RaftCore
 from raftkeeper.testing.checkers.watch import Checker
 
 if TYPE_CHECKING:
@@ -14,6 +14,11 @@ class OneLeader(Checker):
 
     def __init__(self) -> None:
         self._leaders: dict[int, tuple[int, int]] = {}
+        self._counted_as_voters: set[int] = set()
+
+    def sent(self, machine: "Machine", message: Any) -> None:
+        if isinstance(message, PreVoteRequest) and message.last_index > 0:
+            self._counted_as_voters.add(message.to)
 
     def leads(self, machine: "Machine", core: RaftCore) -> None:
         me = (core.config.member_id, machine.lives)
@@ -23,5 +28,6 @@ class OneLeader(Checker):
                 f"members {leader[0]} (life {leader[1]}) and {me[0]} (life {me[1]})"
                 f" both lead term {core.term}"
             )
-        if core.config.member_id in core.membership.learners:
+        # See `Elections.may_campaign` for the one case in which a learner has to lead.
+        if me[0] in core.membership.learners - self._counted_as_voters:
             self.broken(f"member {me[0]}, a learner, leads term {core.term}")
