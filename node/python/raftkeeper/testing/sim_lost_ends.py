@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 from raftkeeper.storage.files import opened
 from raftkeeper.storage.hard_state import MARK_OFFSET, UNKNOWN_END, LogEnd, decode_mark
 from raftkeeper.storage.layout import HARD_STATE, SECTOR_BYTES, segment_sequence
+from raftkeeper.storage.segments import HEADER_BYTES
 from raftkeeper.testing.faulty_files import FaultyFiles, Survival
 from raftkeeper.testing.sim_disk_faults import list_blocks
 
@@ -65,15 +66,18 @@ class LostEnds:
         if kind == 0:
             path, start, end = blocks[-1]
             files.rot(path, self.rng.between(start, end - 1), self.rng.below(8))
+            # A torn write in a later segment would make this corruption in the middle of the log, on which a node
+            # refuses to start. That is the rot fault, not this one.
+            for later in segments[segments.index(path) + 1 :]:
+                if any(files.content(later)[HEADER_BYTES:]):
+                    _zero_from(files, later, HEADER_BYTES)
             return f"a bit of the last block of {path.name}"
         if kind == 1 and path != segments[0]:
             for other in segments[segments.index(path) :]:
                 files.remove(other)
             files.sync_directory(path.parent)
             return f"{path.name} and all behind it"
-        with opened(files, files.open(path)) as fd:
-            files.write(fd, bytes(files.size(fd) - start), start)
-            files.sync(fd)
+        _zero_from(files, path, start)
         return f"{path.name} from byte {start} on"
 
 
@@ -92,6 +96,12 @@ def forget_healed(machines: "list[Machine]") -> None:
         core = getattr(machine.node, "core", None)
         if machine.files_before_loss is not None and core is not None and not core.has_lost_entries:
             machine.files_before_loss = None
+
+
+def _zero_from(files: FaultyFiles, path: Path, start: int) -> None:
+    with opened(files, files.open(path)) as fd:
+        files.write(fd, bytes(files.size(fd) - start), start)
+        files.sync(fd)
 
 
 def _end(block: Block) -> LogEnd:
