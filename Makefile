@@ -50,8 +50,7 @@ WHEELS_READY   := dist/wheels/.ready-$(WHEELS_PYTHON)
 VERSION := $(shell sed -n 's/^appVersion: //p' charts/raftkeeper-operator/Chart.yaml)
 IMAGE_ARGS := $(if $(BASE),--build-arg BASE=$(BASE))
 
-RUST_SOURCES := $(shell find node/src node/clients/src node/engine/src -name '*.rs' 2>/dev/null) \
-	node/Cargo.toml node/Cargo.lock node/clients/Cargo.toml node/engine/Cargo.toml
+RUST_SOURCES := $(shell find node/crates -name '*.rs' -o -name Cargo.toml) node/Cargo.toml node/Cargo.lock
 PYTHON_SOURCES := $(shell find node/python operator/src -name '*.py' -not -path '*/testing/*' 2>/dev/null) \
 	node/pyproject.toml operator/pyproject.toml
 QUIETLY := --quiet --disable-pip-version-check
@@ -226,14 +225,14 @@ test-full: test test-slow ## `make test`, then `make test-slow`
 
 .PHONY: test-engine
 test-engine: need-cargo need-cc ## Tests of the Rust engine, of the threads that serve clients, and of the load generator
-	cargo test --quiet $(CARGO_IN_NODE) -p raftkeeper-engine -p raftkeeper-clients
+	cargo test --quiet $(CARGO_IN_NODE) -p raftkeeper-engine -p raftkeeper-client-io
 	cargo test --quiet $(CARGO_IN_LOAD)
 
 # Left out are the model check, which brings its own threads, and those that wait for a deliberate bug to show.
 .PHONY: sanitize
 sanitize: need-nightly need-cc ## Thread and address sanitizer over the threads that serve clients (half an hour)
 	for sanitizer in thread address; do \
-	  RUSTFLAGS=-Zsanitizer=$$sanitizer cargo +nightly test --quiet $(CARGO_IN_NODE) -p raftkeeper-clients \
+	  RUSTFLAGS=-Zsanitizer=$$sanitizer cargo +nightly test --quiet $(CARGO_IN_NODE) -p raftkeeper-client-io \
 	    -Zbuild-std --target $$(uname -m)-unknown-linux-gnu -- --skip tests::model --skip late_; \
 	done
 

@@ -28,7 +28,7 @@ WARM_UP_S = 3.0
 MEASURED_S = 10.0
 PROCESSORS = (4, 16, 64)
 IO_THREADS_MAX = 8
-"""`THREADS_MAX` in node/clients/src/limits.rs."""
+"""`THREADS_MAX` in node/crates/client-io/src/limits.rs."""
 READS, WRITES = ("get", "list"), ("set", "create")
 
 
@@ -88,7 +88,7 @@ def main() -> None:
 def time_under_the_lock() -> dict[str, float]:
     """Microseconds for each kind of request, of the engine alone."""
     command = ["cargo", "run", "--quiet", "--release", "--locked", "--example", "measure_front"]
-    command += ["--manifest-path", str(REPOSITORY / "node" / "engine" / "Cargo.toml")]
+    command += ["--manifest-path", str(REPOSITORY / "node" / "crates" / "engine" / "Cargo.toml")]
     done = subprocess.run(command, check=True, capture_output=True, text=True)
     lines = re.findall(r"^(\w+).* (\d+) ns a request$", done.stdout, re.MULTILINE)
     return {operation: int(nanoseconds) / 1000 for operation, nanoseconds in lines}

@@ -239,7 +239,11 @@ def test_versions_agree() -> None:
     """The node's crates and the operator are released together, under one version."""
     crates = [
         tomllib.loads((ROOT / name).read_text(encoding="utf-8"))["package"]["version"]
-        for name in ("node/Cargo.toml", "node/clients/Cargo.toml", "node/engine/Cargo.toml")
+        for name in (
+            "node/Cargo.toml",
+            "node/crates/client-io/Cargo.toml",
+            "node/crates/engine/Cargo.toml",
+        )
     ]
     operator = (ROOT / "operator/src/raftkeeper_operator/__init__.py").read_text(encoding="utf-8")
     match = re.search(r'^__version__ = "(.+)"$', operator, re.MULTILINE)

@@ -8,8 +8,8 @@ more than one each, so Python reads them: that takes some microseconds for each 
 
 | part | what it does |
 |---|---|
-| `engine/src/machine/state_import.rs` | `StateImport`: a state under construction. Every format puts its znodes here |
-| `engine/src/foreign/` | a reader for each format; `mod.rs` cuts pieces into records and counts offsets |
+| `crates/engine/src/machine/state_import.rs` | `StateImport`: a state under construction. Every format puts its znodes here |
+| `crates/engine/src/foreign/` | a reader for each format; `mod.rs` cuts pieces into records and counts offsets |
 | `zookeeper_source.py` | which of ZooKeeper's files count, and in which order |
 | `keeper_source.py` | the same for ClickHouse Keeper and RaftKeeper 2.x (C++) |
 | `clickhouse_….py`, `raftkeeper_cpp_….py` | read the files of these two: they yield `records.py` |

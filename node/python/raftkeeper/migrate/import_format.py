@@ -1,4 +1,4 @@
-"""Encodes the records of the import operation. `engine/src/machine/import.rs` defines the format."""
+"""Encodes the records of the import operation. `crates/engine/src/machine/import.rs` defines the format."""
 
 import struct
 from typing import Final, NamedTuple

@@ -1,4 +1,4 @@
-"""The running node. It has the event loop and its timers. The sockets of clients are in `node/clients`.
+"""The running node. It has the event loop and its timers. The sockets of clients are in `node/crates/client-io`.
 
     settings     the configuration file, and what each part of a node takes of it
     clients      the way to the threads that serve clients

@@ -1,6 +1,6 @@
 """The clients of this node: the ports where they come in, and what Python does for them.
 
-Their sockets belong to threads in Rust (`node/clients`), which answer reads without Python. They wake the driver when
+Their sockets belong to threads in Rust (`node/crates/client-io`), which answer reads without Python. They wake the driver when
 clients' writes are to be taken. They wake this file when a four-letter command is to be answered, or when something is
 to be logged.
 """

@@ -2,7 +2,7 @@
 
 All certificates may be replaced while the node runs: the files are looked at before each new connection (see
 `followed_files`). Connections that are there keep what they have shaken hands with. Clients' handshakes are in the
-threads that serve clients: see `node/clients`.
+threads that serve clients: see `node/crates/client-io`.
 
 A certificate whose dates are wrong is warned of and used all the same. TLS, at the other end, decides on that.
 """

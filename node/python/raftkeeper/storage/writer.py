@@ -1,7 +1,7 @@
 """Turns what the core wants persisted into jobs of the disk thread, and tells what is durable.
 
-What every write passes is in the engine (`engine/src/log_writer.rs`): it gathers records, gives them their place in the
-log, and hands them to the disk's thread. `write` and `poll` are in its binding, `node/src/log_writer.rs`.
+What every write passes is in the engine (`crates/engine/src/log_writer.rs`): it gathers records, gives them their place in the
+log, and hands them to the disk's thread. `write` and `poll` are in its binding, `node/crates/bindings/src/log_writer.rs`.
 
 Here is what comes once for many of them: segments are made and removed, and
 failures end the node. Everything runs on the loop's thread and never waits. The disk thread and the files thread wake

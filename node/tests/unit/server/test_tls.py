@@ -66,7 +66,7 @@ def made(tmp_path_factory: pytest.TempPathFactory) -> Made:
 
 
 def test_certificate_that_is_in_the_file_itself_is_believed(made: Made) -> None:
-    """By the admin port, and by members of each other. The client port has its own tests, in `node/clients`."""
+    """By the admin port, and by members of each other. The client port has its own tests, in `node/crates/client-io`."""
     members = PeerTls(PeerTlsSettings(made.own, made.key, made.trusted))
     admin = AdminTls(str(made.own), str(made.key), str(made.trusted))
     for server in (members.server(), admin.context):

@@ -1,7 +1,7 @@
 """Replicates how much state each member can hold, and reports the resulting alarm.
 
 Every member sends its capacity to the leader, which writes the table of all capacities to the log when it changes.
-The state machine enforces the table (`engine/src/machine/capacity.rs`). Nothing here rejects a write, because a
+The state machine enforces the table (`crates/engine/src/machine/capacity.rs`). Nothing here rejects a write, because a
 local decision would make members with different limits diverge.
 """
 

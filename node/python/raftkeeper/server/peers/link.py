@@ -1,6 +1,6 @@
 """An established connection to one member: messages in, messages out, and bounds in both directions.
 
-`send` and `data_received` only move bytes, so they are in Rust (`node/src/message_stream.rs`). Raft's messages may
+`send` and `data_received` only move bytes, so they are in Rust (`node/crates/bindings/src/message_stream.rs`). Raft's messages may
 be dropped. A batch of requests is never dropped: the link ends instead. This file must not decide whether there should
 be a link.
 

@@ -2,7 +2,7 @@
 
 use pyo3::IntoPyObjectExt;
 use pyo3::prelude::*;
-use raftkeeper_clients::Served;
+use raftkeeper_client_io::Served;
 use raftkeeper_engine::front::{ConnectionView, Cursor};
 
 use crate::engine::Engine;

@@ -9,7 +9,7 @@ use std::time::Instant;
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 use pyo3::types::PyDict;
-use raftkeeper_clients::{
+use raftkeeper_client_io::{
     Certificate, ClientAuth, CommandId, ForAll, LoopWakeups, Notice, Served, Server, Settings,
     threads_for_this_machine,
 };
@@ -21,7 +21,7 @@ use crate::engine::Engine;
 type NoticeRow = (&'static str, u64, String, String);
 
 #[pyclass(frozen, module = "raftkeeper._engine")]
-pub struct TlsConfig(raftkeeper_clients::TlsConfig);
+pub struct TlsConfig(raftkeeper_client_io::TlsConfig);
 
 #[pymethods]
 impl TlsConfig {
@@ -34,7 +34,7 @@ impl TlsConfig {
             "need" => ClientAuth::Need,
             other => return Err(PyValueError::new_err(format!("client_auth: {other:?}"))),
         };
-        let config = raftkeeper_clients::TlsConfig::new(certificate, key, ca, client_auth);
+        let config = raftkeeper_client_io::TlsConfig::new(certificate, key, ca, client_auth);
         Ok(Self(config.map_err(|why| PyValueError::new_err(why.0))?))
     }
 }

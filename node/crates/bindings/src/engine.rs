@@ -8,7 +8,7 @@ use std::sync::Arc;
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyDict};
-use raftkeeper_clients::{LoopKey, Served, SharedEngine};
+use raftkeeper_client_io::{LoopKey, Served, SharedEngine};
 use raftkeeper_engine::front::limits::APPLY_STEPS_MAX;
 use raftkeeper_engine::front::{
     BatchRefused, Config, DigestAlgorithm, Front, LoginStep, SuperuserToken,
