@@ -119,6 +119,7 @@ engine: $(NEEDS) $(ENGINE_READY) ## Compile the engine (release) and install the
 $(VENV_READY): requirements/dev.txt | need-python
 	@test -x $(BIN)/python || $(PYTHON) -m venv $(VENV)
 	$(BIN)/python -m pip $(QUIETLY) install --require-hashes -r $<
+	$(BIN)/python -m pip $(QUIETLY) install --no-deps --no-build-isolation -e tests
 	@touch $@
 
 $(ENGINE_READY): $(VENV_READY) node/pyproject.toml $(RUST_SOURCES) | need-cargo need-cc
@@ -210,7 +211,7 @@ need-java:
 
 .PHONY: test-unit
 test-unit: $(NEEDS) $(ENGINE_READY) $(OPERATOR_READY) ## Python unit tests, for the edit loop
-	cd node && $(PYTEST) --quiet -n auto --dist worksteal $(SELECT) tests/unit tests/raft
+	cd node && $(PYTEST) --quiet -n auto --dist worksteal $(SELECT) tests/unit tests/scenarios
 	cd operator && $(PYTEST) --quiet $(SELECT_OPERATOR) tests/{api,build,decide,observe,report}
 
 .PHONY: test
@@ -289,7 +290,7 @@ fix: need-rust-checks $(VENV_READY) ## Let the formatters and the safe lint fixe
 
 .PHONY: sim
 sim: $(NEEDS) $(ENGINE_READY) ## Simulate SEEDS ensembles with all their bad luck; exit 10 crash, 11 promise broken, 12 no progress
-	cd node && $(CURDIR)/$(BIN)/python -m raftkeeper.testing.sim --jobs 2 $(if $(SEED),--seed $(SEED),--seeds $(SEEDS)) $(ARGS)
+	cd node && $(CURDIR)/$(BIN)/python -m harness.sim --jobs 2 $(if $(SEED),--seed $(SEED),--seeds $(SEEDS)) $(ARGS)
 
 # An explicit --target keeps the instrumentation out of build scripts and macros.
 FUZZ_TRIPLE = $(shell uname -m)-unknown-linux-gnu

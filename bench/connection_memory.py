@@ -14,13 +14,9 @@ import tempfile
 from pathlib import Path
 
 import processes
-from servers import REPOSITORY
-
-from raftkeeper.testing import client_wire as wire
-
-sys.path.insert(0, str(REPOSITORY / "node"))
-
 from tests.integration.tls_nodes import TlsNode
+
+from harness import client_wire as wire
 
 TIMEOUT_MS = 3_600_000
 """No session expires while others are still opened."""

@@ -8,14 +8,12 @@ from __future__ import annotations
 import re
 import shutil
 import subprocess
-import sys
 from collections.abc import Mapping
 from pathlib import Path
 
 REPOSITORY = Path(__file__).resolve().parent.parent
-sys.path.insert(0, str(REPOSITORY / "node" / "tests" / "compat"))
 
-from peers import PEERS, Ensemble, Peer, PeerSettings, RaftKeeper, applied_zxid  # noqa: E402
+from harness.cluster import PEERS, Ensemble, Peer, PeerSettings, RaftKeeper, applied_zxid  # noqa: E402
 
 __all__ = ["Ensemble", "Peer", "PeerSettings", "RaftKeeper", "applied_zxid"]
 

@@ -1,6 +1,6 @@
 """What the control path of a write costs: `python bench/write_path.py [--nodes 3] [--clients 1] [--calls]`.
 
-Nodes of one thread without system calls (`raftkeeper.testing.memory_nodes`) set znodes, one request of each client at
+Nodes of one thread without system calls (`harness.memory_nodes`) set znodes, one request of each client at
 a time. Printed is the CPU time from the requests to their answers, on all nodes together: the tenth percentile of
 many samples, which holds on a busy machine too. `--calls` counts the functions of a write in place of that.
 """
@@ -13,8 +13,8 @@ from collections import Counter
 
 import structlog
 
-from raftkeeper.testing import client_wire as wire
-from raftkeeper.testing.memory_nodes import Node, Nodes, running_nodes
+from harness import client_wire as wire
+from harness.memory_nodes import Node, Nodes, running_nodes
 
 SAMPLES = 120
 WRITES_PER_SAMPLE = 50

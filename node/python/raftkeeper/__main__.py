@@ -18,9 +18,9 @@ def main() -> int:
     try:
         if sys.argv[1:2] == [SERVES]:
             signal.pthread_sigmask(signal.SIG_UNBLOCK, {signal.SIGINT})
-            from raftkeeper.tools.serve import main as run
+            from raftkeeper.cli.serve import main as run
         else:
-            from raftkeeper.tools.cli import main as run
+            from raftkeeper.cli.main import main as run
         return run()
     except KeyboardInterrupt:
         return EXIT_INTERRUPTED

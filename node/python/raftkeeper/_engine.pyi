@@ -434,7 +434,7 @@ class Engine:
 
 @final
 class StateImport:
-    """A state that is made of the files of another server. See `raftkeeper.convert`.
+    """A state that is made of the files of another server. See `raftkeeper.migration.offline`.
 
     `open` a file, hand its content to `take` in pieces, `end` it; after the last file `finish`. EngineError says where
     in a file, and why, when it is damaged; throw the state away then.

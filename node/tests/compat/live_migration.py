@@ -19,11 +19,11 @@ from typing import Any
 
 from kazoo.client import KazooClient
 from kazoo.protocol.states import ZnodeStat
-from tests.compat.peers import Peer, PeerSettings, RaftKeeper, ZooKeeper
 from tests.integration.migration_process import MigrationProcess
 
-from raftkeeper.migrate import wire
-from raftkeeper.migrate.session import Server, connected
+from harness.cluster import Peer, PeerSettings, RaftKeeper, ZooKeeper
+from raftkeeper.client import wire
+from raftkeeper.client.session import Server, connected
 
 PER_PARENT = 1000
 DATA = bytes(100)

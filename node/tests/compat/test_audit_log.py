@@ -6,11 +6,12 @@ import re
 from collections.abc import Sequence
 
 import pytest
-from tests.compat.peers import Ensemble, PeerSettings, RaftKeeper, ZooKeeper
-from tests.compat.peers.process import Peer
 from tests.compat.transcript.recording import Recording
 from tests.compat.transcript.run import Run
 from tests.compat.transcript.verbs import create_op, delete_op, set_data_op
+
+from harness.cluster import Ensemble, PeerSettings, RaftKeeper, ZooKeeper
+from harness.cluster.process import Peer
 
 pytestmark = pytest.mark.compat
 

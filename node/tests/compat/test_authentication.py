@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 
 import pytest
-from tests.compat.peers import PeerSettings, RaftKeeper, ZooKeeper
 from tests.compat.transcript.comparison import differences
 from tests.compat.transcript.recording import Recording, Step
 from tests.compat.transcript.run import Run
 from tests.compat.transcript.verbs import Verbs
+
+from harness.cluster import PeerSettings, RaftKeeper, ZooKeeper
 
 pytestmark = pytest.mark.compat
 

@@ -10,10 +10,11 @@ import re
 from collections.abc import Iterator
 
 import pytest
-from tests.compat.peers import Peer, RaftKeeper, ZooKeeper
 from tests.compat.transcript.recording import Recording
 from tests.compat.transcript.run import SETTINGS, Run
 from tests.compat.transcript.verbs import EPHEMERAL, WATCH_MODE_PERSISTENT
+
+from harness.cluster import Peer, RaftKeeper, ZooKeeper
 
 pytestmark = pytest.mark.compat
 

@@ -11,7 +11,8 @@ from pathlib import Path
 import pytest
 from kazoo.client import KazooClient
 from tests.compat.dashboard import ALERTS, panels
-from tests.compat.peers import Ensemble, Peer, PeerSettings, RaftKeeper, ZooKeeper
+
+from harness.cluster import Ensemble, Peer, PeerSettings, RaftKeeper, ZooKeeper
 
 pytestmark = pytest.mark.compat
 

@@ -10,8 +10,9 @@ import pytest
 from kazoo.security import READ_ACL_UNSAFE, make_digest_acl
 from tests.compat.convert.load import SUPER, SUPER_DIGEST, clients_writing, connect
 from tests.compat.convert.old_zookeeper import OldZooKeeper
-from tests.compat.peers import Peer, PeerSettings, RaftKeeper
 from tests.integration.migration_process import MigrationProcess, read_tree
+
+from harness.cluster import Peer, PeerSettings, RaftKeeper
 
 # The first run fetches the releases.
 pytestmark = [pytest.mark.compat, pytest.mark.timeout(600)]

@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 from kazoo.client import KazooClient
 from kazoo.exceptions import KazooException
-from tests.compat.peers import PeerSettings, make
+
+from harness.cluster import PeerSettings, make
 
 pytestmark = [pytest.mark.compat, pytest.mark.timeout(300)]
 

@@ -6,7 +6,6 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from tests.compat.peers import Ensemble, Peer, RaftKeeper, ZooKeeper
 from tests.compat.transcript.comparison import (
     ENSEMBLE_LIST,
     differences,
@@ -19,6 +18,8 @@ from tests.compat.transcript.recording import Recording, Step
 from tests.compat.transcript.run import SETTINGS, Run
 from tests.compat.transcript.runner import run_stories, story_names
 from tests.compat.transcript.verbs import CONTAINER, EPHEMERAL, PERSISTENT, SEQUENTIAL
+
+from harness.cluster import Ensemble, Peer, RaftKeeper, ZooKeeper
 
 REQUESTS_MIN = 400
 

@@ -8,15 +8,15 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 
 import pytest
-from tests.compat.peers import Peer, RaftKeeper, ZooKeeper
-from tests.compat.peers.process import HOST
-from tests.compat.peers.zookeeper import class_path, java
 from tests.compat.transcript.recording import Recording
 from tests.compat.transcript.run import SUPER_DIGEST, SUPER_PASSWORD, Run
 from tests.compat.transcript.verbs import Verbs
 
+from harness.cluster import Peer, RaftKeeper, ZooKeeper
+from harness.cluster.process import HOST
+from harness.cluster.zookeeper import class_path, java
+from raftkeeper.migration.config import translate_config
 from raftkeeper.server.settings import FOUR_LETTER_WORDS
-from raftkeeper.tools.config_translation import translate_config
 
 pytestmark = pytest.mark.compat
 

@@ -19,6 +19,7 @@ from tests.faults.storage_story import (
     state_in,
 )
 
+from harness.faulty_files import FaultyFiles
 from raftkeeper.raft import (
     Append,
     Entry,
@@ -30,7 +31,6 @@ from raftkeeper.raft import (
 )
 from raftkeeper.raft import SnapshotMeta as CoreMeta
 from raftkeeper.storage import SnapshotMeta, SnapshotStore
-from raftkeeper.testing.faulty_files import FaultyFiles
 
 MEMBERS = Membership.of([1, 2, 3])
 """The follower is member 1."""

@@ -25,8 +25,8 @@ from tests.integration.node_process import NodeProcess
 from tests.integration.tls_nodes import TlsEnsemble
 from tests.integration.wire import Wire, four_letter
 
+from harness import client_wire
 from raftkeeper.server.tls import build_client_context
-from raftkeeper.testing import client_wire
 
 MIB = 1024 * 1024
 LIMIT_MIB = 256

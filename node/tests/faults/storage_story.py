@@ -10,6 +10,12 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from harness.faulty_files import (
+    CountingWakeup,
+    FaultyDisk,
+    FaultyFiles,
+    InlineExecutor,
+)
 from raftkeeper.raft import (
     HardState,
     Membership,
@@ -30,12 +36,6 @@ from raftkeeper.storage import (
     Writer,
 )
 from raftkeeper.storage.wal import read_entries
-from raftkeeper.testing.faulty_files import (
-    CountingWakeup,
-    FaultyDisk,
-    FaultyFiles,
-    InlineExecutor,
-)
 
 ROOT = Path("/data")
 IDENTITY = Identity(b"cluster-of-tests", 1, b"first-life-of-it")

@@ -8,9 +8,10 @@ import shutil
 from pathlib import Path
 
 import pytest
-from tests.compat.peers import RaftKeeper
 from tests.faults.kill import checker
 from tests.faults.kill.session import ConnectionLostError, SessionGoneError, WrongReplyError
+
+from harness.cluster import RaftKeeper
 
 pytestmark = pytest.mark.slow
 

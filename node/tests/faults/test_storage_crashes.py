@@ -15,8 +15,8 @@ from tests.faults.storage_story import (
     open_directory,
 )
 
+from harness.faulty_files import Crashed, FaultyFiles, Survival
 from raftkeeper.storage import StorageError, StorageFailed, StorageFull
-from raftkeeper.testing.faulty_files import Crashed, FaultyFiles, Survival
 
 PROPOSALS = 30
 """Enough for several segments, three snapshots, retirement and a purge."""

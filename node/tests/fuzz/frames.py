@@ -5,20 +5,20 @@ from collections.abc import Iterator
 from contextlib import suppress
 from itertools import product
 
-from tests.unit.server.logins.test_digest_md5 import USERS, answer
 from tests.unit.server.peers.test_codec import ON_THE_WIRE, read
 from tests.unit.server.peers.test_handshake import DISKS, hello, member
+from tests.unit.server.sasl.test_digest_md5 import USERS, answer
 from tests.unit.test_engine_bindings import Node
 
+from harness import client_wire as wire
 from raftkeeper._engine import frame_body
 from raftkeeper.raft import Entry, EntryKind, Membership
 from raftkeeper.raft.messages import Append
 from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
-from raftkeeper.server.logins.digest_md5 import PasswordExchange
 from raftkeeper.server.peers import codec, handshake
 from raftkeeper.server.peers.authentication import Role, Transcript
+from raftkeeper.server.sasl.digest_md5 import PasswordExchange
 from raftkeeper.server.write_path.interfaces import ForwardedBatch
-from raftkeeper.testing import client_wire as wire
 
 SEPARATOR = b"\xfe|\xfe"
 """Splits an input into frames or records."""

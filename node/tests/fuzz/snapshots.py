@@ -12,9 +12,9 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from tests.fuzz.frames import SEPARATOR, populated_node
-from tests.unit.convert import clickhouse_writer, raftkeeper_cpp_writer, zookeeper_files
-from tests.unit.convert.test_raftkeeper_cpp import ACL, HEAD, SESSIONS, ZNODES
-from tests.unit.convert.test_zookeeper_source import write_some
+from tests.unit.migration.offline import clickhouse_writer, raftkeeper_cpp_writer, zookeeper_files
+from tests.unit.migration.offline.test_raftkeeper_cpp import ACL, HEAD, SESSIONS, ZNODES
+from tests.unit.migration.offline.test_zookeeper_source import write_some
 
 from raftkeeper._engine import (
     EngineError,
@@ -23,16 +23,16 @@ from raftkeeper._engine import (
     crc32c,
     uncompress_snappy,
 )
-from raftkeeper.convert import clickhouse_snapshot, raftkeeper_cpp_snapshot
-from raftkeeper.convert.clickhouse_compression import PLAIN
-from raftkeeper.convert.content import ConversionError
-from raftkeeper.convert.keeper_replay import Replay
-from raftkeeper.convert.keeper_source import _translated
-from raftkeeper.convert.records import Record
+from raftkeeper.backup.tree_walk import empty_engine
+from raftkeeper.migration.offline import clickhouse_snapshot, raftkeeper_cpp_snapshot
+from raftkeeper.migration.offline.clickhouse_compression import PLAIN
+from raftkeeper.migration.offline.content import ConversionError
+from raftkeeper.migration.offline.keeper_replay import Replay
+from raftkeeper.migration.offline.keeper_source import _translated
+from raftkeeper.migration.offline.records import Record
 from raftkeeper.server.state.recovered_state import load_state
 from raftkeeper.storage import StorageError, snapshot_file
 from raftkeeper.storage.files import RealFiles
-from raftkeeper.tools.tree_walk import empty_engine
 
 FILE_HEAD = snapshot_file.encode_head(snapshot_file.SnapshotMeta(1, 1, 1, b"{}", bytes(16)))
 

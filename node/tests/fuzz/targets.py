@@ -6,9 +6,9 @@ from typing import NamedTuple
 from tests.fuzz import frames, snapshots
 
 from raftkeeper._engine import EngineError
-from raftkeeper.convert.content import ConversionError
-from raftkeeper.server.logins.mechanism import LoginRefused
+from raftkeeper.migration.offline.content import ConversionError
 from raftkeeper.server.peers.codec import CodecError
+from raftkeeper.server.sasl.mechanism import LoginRefused
 from raftkeeper.storage import StorageError
 
 

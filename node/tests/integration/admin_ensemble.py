@@ -3,11 +3,11 @@
 from pathlib import Path
 from typing import Any
 
-from tests.compat.peers.ports import free_port
 from tests.integration.ensemble_process import EnsembleProcess, wait_until
 from tests.integration.node_process import NodeProcess
 
-from raftkeeper.tools.admin_client import Access, AdminClient, AdminError
+from harness.cluster.ports import free_port
+from raftkeeper.cli.admin_client import Access, AdminClient, AdminError
 
 TOKEN = "a token for tests only"
 

@@ -6,8 +6,9 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Self
 
-from tests.compat.peers.ports import free_port
 from tests.integration.node_process import NodeProcess
+
+from harness.cluster.ports import free_port
 
 DEADLINE_S = 90.0
 SECRET = "what members of an ensemble of tests share"

@@ -11,7 +11,7 @@ import urllib.request
 from pathlib import Path
 from typing import Any, Self
 
-from tests.compat.peers.ports import free_port
+from harness.cluster.ports import free_port
 
 START_DEADLINE_S = 90.0
 STOP_DEADLINE_S = 60.0

@@ -13,17 +13,17 @@ from typing import Any
 
 import pytest
 from kazoo.client import KazooClient
-from tests.compat.peers.ports import free_port
 from tests.integration.admin_ensemble import TOKEN, AdminEnsemble
 from tests.integration.ensemble_process import wait_until
 from tests.integration.migration_process import AUTH, furnish, read_tree
 from tests.integration.node_process import NodeProcess
 from tests.integration.wire import Wire
-from tests.unit.tools.fake_s3 import BUCKET, FakeS3
+from tests.unit.cli.fake_s3 import BUCKET, FakeS3
 
+from harness.client_wire import EPHEMERAL
+from harness.cluster.ports import free_port
+from raftkeeper.cli.admin_client import Access, AdminClient
 from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
-from raftkeeper.testing.client_wire import EPHEMERAL
-from raftkeeper.tools.admin_client import Access, AdminClient
 
 ANSWER_DEADLINE_S = 50.0
 

@@ -9,7 +9,7 @@ from tests.integration.ensemble_process import EnsembleProcess, wait_until
 from tests.integration.node_process import NodeProcess
 from tests.integration.wire import Wire, four_letter
 
-from raftkeeper.testing import client_wire as wire
+from harness import client_wire as wire
 
 FLAGS = "/keeper/feature_flags"
 ALL_FLAGS = bytes([0xFF, 0xFE])

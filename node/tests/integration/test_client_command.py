@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from tests.integration.node_process import NodeProcess, wait_until
 
-from raftkeeper.tools.status_command import fetch_status
+from raftkeeper.cli.status import fetch_status
 
 TIMEOUT_S = 30
 

@@ -15,7 +15,7 @@ from tests.integration.certificates import CertificateAuthority
 from tests.integration.node_process import wait_until
 from tests.integration.tls_nodes import TlsNode
 
-from raftkeeper.testing.client_wire import (
+from harness.client_wire import (
     CREATE,
     GET_DATA,
     PERSISTENT,
@@ -26,7 +26,7 @@ from raftkeeper.testing.client_wire import (
     set_body,
     string,
 )
-from raftkeeper.testing.client_wire import connect as connect_frame
+from harness.client_wire import connect as connect_frame
 
 Connect = Callable[..., KazooClient]
 

@@ -12,7 +12,7 @@ import pytest
 from tests.integration.node_process import NodeProcess, wait_until
 from tests.integration.wire import Wire
 
-from raftkeeper.migrate.wire import explain
+from raftkeeper.client.wire import explain
 
 MIB = 1024 * 1024
 

@@ -9,7 +9,7 @@ import pytest
 from tests.integration.node_process import NodeProcess, wait_until
 from tests.integration.wire import Wire
 
-from raftkeeper.testing.client_wire import GET_DATA, frame, read
+from harness.client_wire import GET_DATA, frame, read
 
 
 @pytest.fixture

@@ -9,18 +9,18 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.compat.peers.ports import free_port
 from tests.integration.inspecting import inspect_folder
 from tests.integration.node_process import NodeProcess
 from tests.integration.wire import Wire
 
+from harness.client_wire import EPHEMERAL
+from harness.cluster.ports import free_port
 from raftkeeper._engine import encode_mark
 from raftkeeper.storage import SnapshotMeta, SnapshotStore, StorageOptions
 from raftkeeper.storage.files import RealFiles, opened
 from raftkeeper.storage.hard_state import MARK_OFFSET, HardStateFile, LogMark
 from raftkeeper.storage.layout import SECTOR_BYTES
 from raftkeeper.storage.snapshot_file import read_chunks
-from raftkeeper.testing.client_wire import EPHEMERAL
 
 pytestmark = pytest.mark.slow
 

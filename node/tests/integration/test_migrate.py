@@ -19,10 +19,10 @@ from tests.integration.migration_process import (
 from tests.integration.node_process import NodeProcess, wait_until
 from tests.integration.tls_nodes import TlsNode
 
-from raftkeeper.migrate.migration import Migration, Plan
-from raftkeeper.migrate.session import MigrationError, Server
+from harness.tcp_proxy import TcpProxy
+from raftkeeper.client.session import MigrationError, Server
+from raftkeeper.migration.live.migration import Migration, Plan
 from raftkeeper.server.superuser_token import read_token
-from raftkeeper.testing.tcp_proxy import TcpProxy
 
 
 @contextmanager
@@ -247,7 +247,7 @@ async def test_a_source_that_stays_away_ends_it_with_the_way_on(
     source, target = lone
     with client_of(address(source)) as old:
         old.create("/app", b"1")
-    monkeypatch.setattr("raftkeeper.migrate.migration.REACH_S", 1.0)
+    monkeypatch.setattr("raftkeeper.migration.live.migration.REACH_S", 1.0)
     plan = Plan(Server(address(source)), Server(address(target)))
     with pytest.raises(MigrationError, match=r"cannot reach .* with --resume goes on"):
         await Migration(plan, lambda _: source.kill()).run()
@@ -295,7 +295,7 @@ async def test_cut_over_fails_while_the_source_is_written(
 ) -> None:
     """A write precedes every request of the tool, so no pause of the writer can look like its end."""
     source, target = lone
-    monkeypatch.setattr("raftkeeper.migrate.migration.WRITERS_END_S", 0.5)
+    monkeypatch.setattr("raftkeeper.migration.live.migration.WRITERS_END_S", 0.5)
     with client_of(address(source)) as old:
         old.create("/app", b"")
 

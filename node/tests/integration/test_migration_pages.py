@@ -16,13 +16,13 @@ from pathlib import Path
 
 import pytest
 from kazoo.client import KazooClient
-from tests.compat.peers import RaftKeeper
-from tests.compat.peers.ports import free_port
 from tests.integration.node_process import NodeProcess, wait_until
-from tests.unit.convert.test_keeper_source import write_clickhouse, write_raftkeeper
-from tests.unit.convert.zookeeper_files import Server, log
+from tests.unit.migration.offline.test_keeper_source import write_clickhouse, write_raftkeeper
+from tests.unit.migration.offline.zookeeper_files import Server, log
 
-from raftkeeper.tools.cli import main
+from harness.cluster import RaftKeeper
+from harness.cluster.ports import free_port
+from raftkeeper.cli.main import main
 
 pytestmark = pytest.mark.slow
 

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 from tests.integration.ensemble_process import DEADLINE_S, EnsembleProcess, wait_until
 
-from raftkeeper.testing import client_wire as wire
+from harness import client_wire as wire
 
 pytestmark = pytest.mark.slow
 

@@ -11,12 +11,12 @@ import textwrap
 import pytest
 from tests.integration.peer_nodes import CLUSTER, Node, disk, linked_pair, on_uvloop, stop, until
 
+from harness.tcp_proxy import TcpProxy
 from raftkeeper._engine import frame_body
 from raftkeeper.raft import Entry
 from raftkeeper.raft.messages import Append, Heartbeat
 from raftkeeper.server.peers import link_limits
 from raftkeeper.server.write_path.interfaces import ForwardedBatch
-from raftkeeper.testing.tcp_proxy import TcpProxy
 
 
 @on_uvloop

@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 from tests.integration.peer_nodes import Node, on_uvloop, stop, until
 
+from harness.tcp_proxy import TcpProxy
 from raftkeeper.server.peers import link_limits
 from raftkeeper.storage import StorageError
-from raftkeeper.testing.tcp_proxy import TcpProxy
 
 
 class Disk:

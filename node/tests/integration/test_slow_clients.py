@@ -12,7 +12,7 @@ from tests.integration.test_client_tls import TlsNode
 from tests.integration.test_hostile_clients import read_monitor
 from tests.integration.wire import Wire
 
-from raftkeeper.testing.client_wire import (
+from harness.client_wire import (
     EPHEMERAL,
     GET_DATA,
     PING,

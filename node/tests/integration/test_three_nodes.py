@@ -15,8 +15,8 @@ from tests.integration.ensemble_process import EnsembleProcess, wait_until
 from tests.integration.node_process import NodeProcess
 from tests.integration.wire import Wire
 
+from harness.client_wire import GET_DATA, read
 from raftkeeper.server import limits
-from raftkeeper.testing.client_wire import GET_DATA, read
 
 Connect = Callable[[str], KazooClient]
 

@@ -5,11 +5,11 @@ import ssl
 from pathlib import Path
 from typing import Any
 
-from tests.compat.peers.ports import free_port
 from tests.integration.certificates import CertificateAuthority
 from tests.integration.ensemble_process import EnsembleProcess
 from tests.integration.node_process import NodeProcess
 
+from harness.cluster.ports import free_port
 from raftkeeper.server.tls import build_client_context
 
 

@@ -6,8 +6,8 @@ Not a client library: no threads, no reconnects, one request at a time unless to
 import socket
 from typing import Self
 
-from raftkeeper.testing import client_wire
-from raftkeeper.testing.client_wire import Reply
+from harness import client_wire
+from harness.client_wire import Reply
 
 
 class Wire:

@@ -17,8 +17,8 @@ from concurrent.futures import ProcessPoolExecutor, as_completed
 from pathlib import Path
 from typing import NamedTuple
 
-from raftkeeper.testing.sim_mutations import MUTATIONS
-from raftkeeper.testing.sim_run import run_seed
+from harness.sim.mutations.core import MUTATIONS
+from harness.sim.run import run_seed
 
 LIST = Path(__file__).parent / "mutations.toml"
 SEEDS_TRIED = 5_000

@@ -4,9 +4,9 @@ from typing import Any
 
 import pytest
 
-from raftkeeper.testing.checkers.tree import Ephemerals
-from raftkeeper.testing.sim_failure import SimFailure
-from raftkeeper.testing.sim_history import Fact, Operation, What
+from harness.sim.checkers.tree import Ephemerals
+from harness.sim.failure import SimFailure
+from harness.sim.history import Fact, Operation, What
 
 OWNER = 7
 

@@ -6,8 +6,8 @@ import sys
 
 import pytest
 
-from raftkeeper.testing.sim_options import draw_options
-from raftkeeper.testing.sim_run import LEVELS, run_seed
+from harness.sim.options import draw_options
+from harness.sim.run import LEVELS, run_seed
 
 pytestmark = pytest.mark.slow
 
@@ -27,7 +27,7 @@ def test_a_seed_gives_the_same_trace_twice(seed: int, level: str) -> None:
 def test_a_seed_gives_the_same_trace_in_another_process(level: str) -> None:
     """With other hashes of strings, so that no order of a set or a dict decides anything."""
     program = (
-        "from raftkeeper.testing.sim_run import run_seed;"
+        "from harness.sim.run import run_seed;"
         f"print(run_seed(5, level={level!r}, keep='all').digest)"
     )
     digests = {

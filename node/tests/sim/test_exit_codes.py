@@ -2,9 +2,9 @@
 
 import pytest
 
-from raftkeeper.testing import sim
-from raftkeeper.testing.sim_failure import Kind, SimFailure
-from raftkeeper.testing.sim_run import Outcome
+from harness.sim import __main__ as sim
+from harness.sim.failure import Kind, SimFailure
+from harness.sim.run import Outcome
 
 
 def outcome(kind: Kind | None) -> Outcome:

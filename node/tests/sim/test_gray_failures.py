@@ -4,20 +4,21 @@ from dataclasses import replace
 
 import pytest
 
+from harness import client_wire as wire
+from harness.faulty_files import Survival
+from harness.sim import full_node as sim_full_node
+from harness.sim.disk import DiskOptions
+from harness.sim.failure import SimFailure
+from harness.sim.faults.gray import GrayFaults
+from harness.sim.lock_clients import LockClient
+from harness.sim.machine import Machine
+from harness.sim.mutations import node  # noqa: F401 - registers the mutations
+from harness.sim.mutations.core import MUTATIONS, switched_on
+from harness.sim.network import NetworkOptions
+from harness.sim.options import Pauses, draw_options
+from harness.sim.world import World
 from raftkeeper.server import limits
 from raftkeeper.server.write_path.driver import Driver
-from raftkeeper.testing import client_wire as wire
-from raftkeeper.testing import sim_full_node, sim_node_mutations  # noqa: F401  registers the mutations
-from raftkeeper.testing.faulty_files import Survival
-from raftkeeper.testing.sim_disk import DiskOptions
-from raftkeeper.testing.sim_failure import SimFailure
-from raftkeeper.testing.sim_gray_faults import GrayFaults
-from raftkeeper.testing.sim_lock_clients import LockClient
-from raftkeeper.testing.sim_machine import Machine
-from raftkeeper.testing.sim_mutations import MUTATIONS, switched_on
-from raftkeeper.testing.sim_network import NetworkOptions
-from raftkeeper.testing.sim_options import Pauses, draw_options
-from raftkeeper.testing.sim_world import World
 
 SECOND_US = 1_000_000
 ROLES = ("leader", "follower")

@@ -5,9 +5,9 @@ from pathlib import Path
 
 import pytest
 
-from raftkeeper.testing.checkers import CHECKERS
-from raftkeeper.testing.sim_mutations import MUTATIONS
-from raftkeeper.testing.sim_run import run_seed
+from harness.sim.checkers import CHECKERS
+from harness.sim.mutations.core import MUTATIONS
+from harness.sim.run import run_seed
 
 CAUGHT = tomllib.loads((Path(__file__).parent / "mutations.toml").read_text(encoding="utf-8"))
 

@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from raftkeeper.testing.sim_run import LEVELS, run_seed
-from raftkeeper.testing.sim_world import World
+from harness.sim.run import LEVELS, run_seed
+from harness.sim.world import World
 
 HERE = Path(__file__).parent
 REGRESSIONS = tomllib.loads((HERE / "regressions.toml").read_text(encoding="utf-8"))["seed"]

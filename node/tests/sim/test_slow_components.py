@@ -5,14 +5,14 @@ from dataclasses import replace
 
 import pytest
 
+from harness.faulty_files import Survival
+from harness.sim import links as sim_links
+from harness.sim.disk import DiskOptions
+from harness.sim.machine import Machine
+from harness.sim.network import NetworkOptions
+from harness.sim.options import Pauses, draw_options
+from harness.sim.world import World
 from raftkeeper.raft import RaftCore, Update
-from raftkeeper.testing import sim_links
-from raftkeeper.testing.faulty_files import Survival
-from raftkeeper.testing.sim_disk import DiskOptions
-from raftkeeper.testing.sim_machine import Machine
-from raftkeeper.testing.sim_network import NetworkOptions
-from raftkeeper.testing.sim_options import Pauses, draw_options
-from raftkeeper.testing.sim_world import World
 
 STEP_US = 10_000
 

@@ -7,8 +7,7 @@ import struct
 
 import pytest
 
-from raftkeeper._engine import Engine, EngineError
-from raftkeeper.testing.client_wire import (
+from harness.client_wire import (
     CLOSE_SESSION,
     CREATE,
     EXISTS,
@@ -25,6 +24,7 @@ from raftkeeper.testing.client_wire import (
     set_body,
     string,
 )
+from raftkeeper._engine import Engine, EngineError
 
 WANTS_BATCH, WANTS_ACTIONS = 1, 2
 CLOSE, ABORT, STOP_READING, READ_AGAIN = 1, 2, 3, 4

@@ -7,8 +7,7 @@ import struct
 
 import pytest
 
-from raftkeeper._engine import Engine, EngineError
-from raftkeeper.testing.client_wire import (
+from harness.client_wire import (
     CREATE,
     GET_DATA,
     NO_NODE,
@@ -23,6 +22,7 @@ from raftkeeper.testing.client_wire import (
     request,
     string,
 )
+from raftkeeper._engine import Engine, EngineError
 
 WANTS_BATCH, WANTS_ACTIONS, WANTS_BARRIER, WANTS_WHOLE_BATCH = 1, 2, 4, 32
 CLOSE, ABORT = 1, 2

@@ -19,7 +19,7 @@ Why this is safe
     voters elect another, and the same request goes on from there.
 3.  When all new participants have caught up, and a majority of the participants to be is in contact, one joint change
     gives everybody the new role. `raft/membership_change.py` says why no two majorities can decide without each other.
-    If the leader stops here, the next one ends the change: `tests/raft/scenarios/whole_list_replaced.txt` shows it.
+    If the leader stops here, the next one ends the change: `tests/scenarios/scenarios/whole_list_replaced.txt` shows it.
 """
 
 import asyncio

@@ -22,7 +22,7 @@ This pre-vote changes nobody's term, and promises nothing. A member that hears i
 
 When a leader hands its leadership over, there is no pre-vote: the others still hear that leader and would say no.
 
-Source: Raft's thesis, section 9.6. `tests/raft/scenarios/pre_vote_partition.txt` shows it. What follows from the
+Source: Raft's thesis, section 9.6. `tests/scenarios/scenarios/pre_vote_partition.txt` shows it. What follows from the
 result of an election is decided in elections.py.
 """
 

@@ -41,7 +41,7 @@ So member 2 votes as if it had lost nothing. Storage remembers where its log had
     that member 2 has them, and would never send them again. The leader of a newer term asks everybody anew.
 
 Source: "Protocol-Aware Recovery for Consensus-Based Storage" (Alagappan and others, FAST 2018).
-`tests/raft/scenarios/lost_end.txt` shows it. `storage/hard_state.py` explains how the loss is noticed.
+`tests/scenarios/scenarios/lost_end.txt` shows it. `storage/hard_state.py` explains how the loss is noticed.
 """
 
 from raftkeeper.raft.candidate import Candidate

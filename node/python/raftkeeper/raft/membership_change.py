@@ -23,7 +23,7 @@ needs a majority of both. The leader ends this step as soon as it is committed.
 A change that leaves the voters as they are is one step. There is one change at a time. Each change says which
 membership it is for, so a request that comes twice is refused the second time, and not done twice.
 
-Source: Raft's thesis, section 4.3. `tests/raft/scenarios/replace.txt` shows it.
+Source: Raft's thesis, section 4.3. `tests/scenarios/scenarios/replace.txt` shows it.
 """
 
 from dataclasses import dataclass, replace

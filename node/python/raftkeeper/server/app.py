@@ -22,10 +22,10 @@ from raftkeeper.server.ensemble.bootstrap import say_other_details
 from raftkeeper.server.ensemble.operations import Operations
 from raftkeeper.server.ensemble.peer_message_handler import PeerMessageHandler
 from raftkeeper.server.listening import bind
-from raftkeeper.server.logins import ClientLogins, open_mechanisms
 from raftkeeper.server.logs import get_logger, report_suppressed, set_up_logging
 from raftkeeper.server.node_error import EXIT_FAILED, EXIT_OK, DamagedData, NodeError
 from raftkeeper.server.peers import PeerTransport
+from raftkeeper.server.sasl import ClientLogins, open_mechanisms
 from raftkeeper.server.settings.node_settings import (
     build_settings,
     build_transport,

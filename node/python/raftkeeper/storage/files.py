@@ -1,7 +1,7 @@
 """The few file operations that storage is built on, so that a test can play every bad disk.
 
 `Files` is what storage asks for; `RealFiles` is the operating system. The faulty twin lives in
-`raftkeeper.testing.faulty_files`. Nothing here retries: after a failed fsync there is no second try.
+`harness.faulty_files`. Nothing here retries: after a failed fsync there is no second try.
 """
 
 import errno

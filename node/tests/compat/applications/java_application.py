@@ -9,9 +9,10 @@ from subprocess import PIPE
 from typing import Self
 
 from tests.compat.java.compiler import compile_into
-from tests.compat.peers import PeerError
-from tests.compat.peers.lifetime import Lifetime
-from tests.compat.peers.zookeeper import fetch_jars, java
+
+from harness.cluster import PeerError
+from harness.cluster.lifetime import Lifetime
+from harness.cluster.zookeeper import fetch_jars, java
 
 HERE = Path(__file__).resolve().parent
 

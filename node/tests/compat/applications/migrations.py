@@ -8,11 +8,11 @@ from pathlib import Path
 from typing import Self
 
 from tests.compat.convert.load import SUPER, SUPER_DIGEST
-from tests.compat.peers import Ensemble, Peer, PeerSettings, RaftKeeper, ZooKeeper
-from tests.compat.peers.lifetime import Lifetime
 from tests.integration.migration_process import MigrationProcess
 
-from raftkeeper.tools.cli import main
+from harness.cluster import Ensemble, Peer, PeerSettings, RaftKeeper, ZooKeeper
+from harness.cluster.lifetime import Lifetime
+from raftkeeper.cli.main import main
 
 SETTINGS = PeerSettings(
     super_digest=SUPER_DIGEST,

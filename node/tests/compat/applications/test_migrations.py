@@ -14,8 +14,9 @@ import pytest
 from tests.compat.applications.java_application import DEADLINE_S, JavaApplication
 from tests.compat.applications.migrations import LiveMigration, Migration, OfflineMigration
 from tests.compat.clickhouse.engine import Engine
-from tests.compat.peers import Ensemble, Peer
-from tests.compat.peers.process import wait_for
+
+from harness.cluster import Ensemble, Peer
+from harness.cluster.process import wait_for
 
 # The first run fetches the applications.
 pytestmark = [pytest.mark.compat, pytest.mark.timeout(1200)]

@@ -12,10 +12,11 @@ from pathlib import Path
 from typing import Self
 
 from tests.compat.clickhouse.server import QueryError
-from tests.compat.peers.environments import environment
-from tests.compat.peers.lifetime import Lifetime
-from tests.compat.peers.ports import free_port
-from tests.compat.peers.process import HOST
+
+from harness.cluster.environments import environment
+from harness.cluster.lifetime import Lifetime
+from harness.cluster.ports import free_port
+from harness.cluster.process import HOST
 
 HERE = Path(__file__).parent
 STOP_DEADLINE_S = 60.0

@@ -17,9 +17,9 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Self
 
-from tests.compat.peers.lifetime import Lifetime
-from tests.compat.peers.ports import free_port
-from tests.compat.peers.process import HOST, POLL_S, PeerError, wait_for
+from harness.cluster.lifetime import Lifetime
+from harness.cluster.ports import free_port
+from harness.cluster.process import HOST, POLL_S, PeerError, wait_for
 
 MISSING = "clickhouse-server is missing; `apt-get install -y clickhouse-server` brings it (root)"
 

@@ -6,7 +6,8 @@ from pathlib import Path
 
 import pytest
 from tests.compat.clickhouse.server import MISSING, ClickHouse
-from tests.compat.peers import PEERS, Peer
+
+from harness.cluster import PEERS, Peer
 
 pytestmark = [pytest.mark.compat, pytest.mark.timeout(600)]
 

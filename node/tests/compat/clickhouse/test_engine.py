@@ -8,8 +8,9 @@ from pathlib import Path
 import pytest
 from tests.compat.clickhouse.engine import Engine
 from tests.compat.clickhouse.server import QueryError
-from tests.compat.peers import Ensemble, Peer, RaftKeeper, make
 from tests.integration.node_process import NodeProcess
+
+from harness.cluster import Ensemble, Peer, RaftKeeper, make
 
 pytestmark = [
     pytest.mark.compat,

@@ -16,7 +16,7 @@ from tests.compat.clickhouse.engine import Engine
 from tests.integration.node_process import NodeProcess
 from tests.integration.wire import Wire
 
-from raftkeeper.testing import client_wire as wire
+from harness import client_wire as wire
 
 pytestmark = [
     pytest.mark.compat,

@@ -13,8 +13,9 @@ from kazoo.client import KazooClient
 from kazoo.exceptions import KazooException
 from kazoo.retry import KazooRetry
 from kazoo.security import make_acl, make_digest_acl
-from tests.compat.peers import Peer
-from tests.compat.peers.ensemble import Ensemble
+
+from harness.cluster import Peer
+from harness.cluster.ensemble import Ensemble
 
 SUPER = ("digest", "super:test")
 SUPER_DIGEST = "super:D/InIHSb7yEEbrWz8b9l71RjZJU="

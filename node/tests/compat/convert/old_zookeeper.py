@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from pathlib import Path
 
-from tests.compat.peers import PeerSettings, ZooKeeper
-from tests.compat.peers.process import Membership, cache_directory
-from tests.compat.peers.zookeeper import fetch_jars
+from harness.cluster import PeerSettings, ZooKeeper
+from harness.cluster.process import Membership, cache_directory
+from harness.cluster.zookeeper import fetch_jars
 
 RELEASES = ("3.4.14", "3.5.10", "3.6.4", "3.7.2", "3.8.4", "3.9.7")
 

@@ -16,9 +16,10 @@ import pytest
 from kazoo.client import KazooClient, KazooState
 from tests.compat.convert.load import SUPER_DIGEST, Tree, clients_writing, connect, read_tree
 from tests.compat.convert.old_zookeeper import RELEASES, OldZooKeeper
-from tests.compat.peers import Peer, PeerSettings, RaftKeeper, ZooKeeper
-from tests.compat.peers.ensemble import Ensemble, applied_zxid
-from tests.compat.peers.process import wait_for
+
+from harness.cluster import Peer, PeerSettings, RaftKeeper, ZooKeeper
+from harness.cluster.ensemble import Ensemble, applied_zxid
+from harness.cluster.process import wait_for
 
 # The first run fetches six releases.
 pytestmark = [pytest.mark.compat, pytest.mark.timeout(600)]

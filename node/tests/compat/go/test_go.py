@@ -7,7 +7,8 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from tests.compat.peers import make
+
+from harness.cluster import make
 
 HERE = Path(__file__).resolve().parent
 BUILD_DEADLINE_S = 300.0

@@ -6,7 +6,7 @@ import shutil
 import subprocess
 from pathlib import Path
 
-from tests.compat.peers import PeerError
+from harness.cluster import PeerError
 
 COMPILE_DEADLINE_S = 120.0
 

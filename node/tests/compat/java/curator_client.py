@@ -10,9 +10,10 @@ from pathlib import Path
 from threading import Timer
 
 from tests.compat.java.compiler import compile_into
-from tests.compat.peers import Ensemble, Peer
-from tests.compat.peers.raftkeeper import SECRET
-from tests.compat.peers.zookeeper import fetch_jars, java
+
+from harness.cluster import Ensemble, Peer
+from harness.cluster.raftkeeper import SECRET
+from harness.cluster.zookeeper import fetch_jars, java
 
 HERE = Path(__file__).resolve().parent / "curator"
 MAIN = "raftkeeper.compat.Recipes"

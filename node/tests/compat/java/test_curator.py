@@ -6,7 +6,8 @@ from pathlib import Path
 
 import pytest
 from tests.compat.java import curator_client
-from tests.compat.peers import make
+
+from harness.cluster import make
 
 pytestmark = [pytest.mark.compat, pytest.mark.timeout(600)]
 

@@ -7,8 +7,9 @@ from pathlib import Path
 
 import pytest
 from tests.compat.java.compiler import compile_into
-from tests.compat.peers import make
-from tests.compat.peers.zookeeper import fetch_jars, java
+
+from harness.cluster import make
+from harness.cluster.zookeeper import fetch_jars, java
 
 HERE = Path(__file__).resolve().parent / "flink"
 RUN_DEADLINE_S = 180.0

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 from tests.compat.java import shell
-from tests.compat.peers import make
+
+from harness.cluster import make
 
 COMMANDS = shell.read_commands()
 

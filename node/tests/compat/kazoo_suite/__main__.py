@@ -18,8 +18,9 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from ..peers import PEERS
-from ..peers.environments import environment
+from harness.cluster import PEERS
+from harness.cluster.environments import environment
+
 from .plugin_names import (
     NODES_VARIABLE,
     ONLY_VARIABLE,

@@ -17,7 +17,8 @@ from types import ModuleType
 from typing import Any
 
 import pytest
-from tests.compat.peers import Ensemble, Peer, PeerSettings, make
+
+from harness.cluster import Ensemble, Peer, PeerSettings, make
 
 from .plugin_names import NODES_VARIABLE, ONLY_VARIABLE, OUTCOMES_VARIABLE, PEER_VARIABLE
 from .skips import load_skips, names

@@ -11,8 +11,8 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Self
 
-from tests.compat.peers import PeerError
-from tests.compat.peers.ports import free_port
+from harness.cluster import PeerError
+from harness.cluster.ports import free_port
 
 REALM = "RAFTKEEPER.TEST"
 

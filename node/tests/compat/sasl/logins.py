@@ -6,9 +6,10 @@ import os
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from tests.compat.peers import PeerSettings
 from tests.compat.sasl.kdc import REALM, Kdc
 from tests.compat.sasl.packages import packages
+
+from harness.cluster import PeerSettings
 
 SERVICE = f"zookeeper/localhost@{REALM}"
 PASSWORDS = {"roger": "muscadet", "root": 'a "top" secret', "zoë": "œuf"}

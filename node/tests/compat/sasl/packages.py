@@ -8,7 +8,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from tests.compat.peers.process import cache_directory
+from harness.cluster.process import cache_directory
 
 REQUIREMENTS = Path(__file__).with_name("requirements.txt")
 

@@ -9,10 +9,11 @@ from subprocess import PIPE
 
 import pytest
 from tests.compat.java.compiler import compile_into
-from tests.compat.peers import Ensemble, Peer, make
-from tests.compat.peers.zookeeper import fetch_jars, java
 from tests.compat.sasl.kdc import REALM, Kdc, why_not
 from tests.compat.sasl.logins import Logins
+
+from harness.cluster import Ensemble, Peer, make
+from harness.cluster.zookeeper import fetch_jars, java
 
 pytestmark = [
     pytest.mark.compat,

@@ -14,11 +14,11 @@ from tests.integration.ensemble_process import EnsembleProcess
 from tests.integration.peer_nodes import Node, on_uvloop, stop, until
 from tests.integration.test_peers_secret import OURS, THEIRS, hello, say, secret
 
-from raftkeeper.server.logins.mechanism import LoginRefused
 from raftkeeper.server.node_error import NodeError
 from raftkeeper.server.peers.authentication import Tickets
 from raftkeeper.server.peers.codec import pack
 from raftkeeper.server.peers.handshake import Purpose, Refusal, RefusalCause, decode_hello
+from raftkeeper.server.sasl.mechanism import LoginRefused
 from raftkeeper.server.settings.ensemble_sections import Peer
 from raftkeeper.server.settings.node_settings import open_tickets
 

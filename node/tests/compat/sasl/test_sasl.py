@@ -10,11 +10,12 @@ from pathlib import Path
 
 import pytest
 from tests.compat.java.compiler import compile_into
-from tests.compat.peers import make
-from tests.compat.peers.zookeeper import jars, java
 from tests.compat.sasl.kdc import REALM, Kdc, why_not
 from tests.compat.sasl.logins import PASSWORDS, SERVICE, Logins, python_path
 from tests.integration.tls_nodes import TlsNode
+
+from harness.cluster import make
+from harness.cluster.zookeeper import jars, java
 
 pytestmark = [pytest.mark.compat, pytest.mark.timeout(900)]
 

@@ -9,8 +9,8 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from tests.compat.peers import PeerError
-from tests.compat.peers.process import cache_directory
+from harness.cluster import PeerError
+from harness.cluster.process import cache_directory
 
 PROGRAM = Path(__file__).with_name("client.c")
 BUILD_DEADLINE_S = 600.0

@@ -7,10 +7,11 @@ from pathlib import Path
 
 import pytest
 from kazoo.client import KazooClient
-from tests.compat.peers import make
 from tests.compat.tls import c_client
 from tests.integration.certificates import CertificateAuthority
 from tests.integration.tls_nodes import TlsEnsemble, TlsNode
+
+from harness.cluster import make
 
 pytestmark = [pytest.mark.compat, pytest.mark.timeout(900)]
 

@@ -18,7 +18,8 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
-from ..peers import PEERS, make
+from harness.cluster import PEERS, make
+
 from .comparison import ENSEMBLE_LIST, differences, judge, load_divergences
 from .golden import read_golden, write_golden
 from .recording import Recording

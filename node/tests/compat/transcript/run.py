@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from ..peers import Ensemble, Peer, PeerSettings
+from harness.cluster import Ensemble, Peer, PeerSettings
+
 from .recording import Recording
 from .verbs import Verbs
 

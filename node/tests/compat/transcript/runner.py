@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from types import ModuleType
 
-from ..peers import Ensemble, Peer
+from harness.cluster import Ensemble, Peer
+
 from .recording import Recording
 from .run import Run
 from .stories import STORIES, chance

@@ -10,7 +10,7 @@ import asyncio
 from collections.abc import Collection
 from contextlib import suppress
 
-from raftkeeper.testing import client_wire
+from harness import client_wire
 
 from .board import ROOT
 from .load import CLIENT_PORT, Nodes

@@ -13,7 +13,7 @@ from collections.abc import Callable, Sequence
 from tests.faults.kill import model_wire
 from tests.faults.kill.model import Create
 
-from raftkeeper.testing import client_wire
+from harness import client_wire
 
 from .board import (
     EPHEMERALS,

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from tests.faults.kill import model_wire
 from tests.faults.kill.model import Create, Delete, Multi, SetData
 
-from raftkeeper.testing import client_wire
+from harness import client_wire
 
 from .board import PARENT, QUEUE, Board, ephemeral_path, latch_path, register_path
 from .history import FOREVER_US, NONE, OK, SYSTEM_ERROR, UNANSWERED, Kind, Record, Space

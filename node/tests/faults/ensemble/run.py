@@ -15,7 +15,7 @@ from pathlib import Path
 
 import aiohttp
 
-from raftkeeper.testing import client_wire
+from harness import client_wire
 
 from .board import EPHEMERALS, LATCHES, QUEUE, REGISTERS, Board
 from .ensemble import Ensemble, NotWellError

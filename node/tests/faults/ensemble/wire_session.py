@@ -11,7 +11,7 @@ import time
 from collections import deque
 from collections.abc import Callable
 
-from raftkeeper.testing import client_wire
+from harness import client_wire
 
 CONNECT_DEADLINE_S = 2.0
 """A node that hangs must not hold up a client that could go to another."""

@@ -11,7 +11,7 @@ import asyncio
 import sys
 from pathlib import Path
 
-from tests.compat.peers import PEERS, Ensemble
+from harness.cluster import PEERS, Ensemble
 
 from .cut_off import CutOffsFailedError, measure_cut_offs
 from .measure import Gaps, Transfers, measure_freezes, measure_kills, measure_transfers

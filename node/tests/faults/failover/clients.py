@@ -26,7 +26,7 @@ from tests.faults.ensemble.wire_session import (
 from tests.faults.kill import model_wire
 from tests.faults.kill.model import Create, SetData
 
-from raftkeeper.testing import client_wire
+from harness import client_wire
 
 TIMEOUT_MS = 30_000
 """Of sessions: longer than any failover that is measured."""

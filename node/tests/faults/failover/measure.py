@@ -13,8 +13,9 @@ import signal
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 
-from tests.compat.peers import Ensemble, Peer, PeerError
 from tests.faults.ensemble.wire_session import now_us
+
+from harness.cluster import Ensemble, Peer, PeerError
 
 from .clients import RawClient, gap_ms, until, writing_at
 

@@ -8,7 +8,7 @@ import random
 import sys
 from pathlib import Path
 
-from tests.compat.peers import PEERS, PeerError
+from harness.cluster import PEERS, PeerError
 
 from . import checker
 from .session import ConnectionLostError, SessionGoneError, WrongReplyError

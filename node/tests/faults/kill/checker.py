@@ -15,7 +15,7 @@ import random
 import time
 from dataclasses import dataclass, field
 
-from tests.compat.peers import Peer, PeerError, PeerSettings, RaftKeeper
+from harness.cluster import Peer, PeerError, PeerSettings, RaftKeeper
 
 from .departures import Departures
 from .session import ConnectionLostError, Session, WrongReplyError

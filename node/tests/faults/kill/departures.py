@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from raftkeeper.testing import client_wire
+from harness import client_wire
 
 from .session import Session, WrongReplyError
 

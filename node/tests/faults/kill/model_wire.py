@@ -5,8 +5,8 @@ from __future__ import annotations
 import struct
 from typing import NamedTuple
 
-from raftkeeper.testing import client_wire
-from raftkeeper.testing.client_wire import Stat
+from harness import client_wire
+from harness.client_wire import Stat
 
 from .model import Create, Delete, Multi, Op, SetData
 

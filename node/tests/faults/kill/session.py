@@ -11,7 +11,7 @@ import contextlib
 from collections import deque
 from collections.abc import Callable
 
-from raftkeeper.testing import client_wire
+from harness import client_wire
 
 REPLY_DEADLINE_S = 30.0
 """A server on a busy machine answers within milliseconds; this long means that it hangs."""

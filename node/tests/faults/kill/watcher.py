@@ -6,7 +6,7 @@ the time it was away are not its business.
 
 from __future__ import annotations
 
-from raftkeeper.testing import client_wire
+from harness import client_wire
 
 from .session import Session, WrongReplyError
 

@@ -10,7 +10,7 @@ import random
 from collections import deque
 from dataclasses import dataclass, field, replace
 
-from raftkeeper.testing import client_wire
+from harness import client_wire
 
 from . import model_wire
 from .model import Create, Delete, Multi, Observed, Op, SetData, Settled, Znodes, settle

@@ -9,12 +9,12 @@ from typing import Any, cast
 from aiohttp.test_utils import TestClient, TestServer
 from tests.unit.admin.fake_ensemble import CLUSTER, FakeEnsemble, incarnation
 
+from harness.memory_nodes import FakeClock
 from raftkeeper.admin.admin_server import AdminServer, build_application
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.view import NodeView
 from raftkeeper.storage import Identity
 from raftkeeper.storage.layout import SNAPSHOTS, snapshot_name
-from raftkeeper.testing.memory_nodes import FakeClock
 
 TOKEN = "a token of some length"
 

@@ -4,12 +4,12 @@ from collections import Counter
 from types import SimpleNamespace
 from typing import Any, cast
 
+from harness.memory_nodes import FakeClock
 from raftkeeper._engine import Histogram
 from raftkeeper.raft import Membership, Role
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.view import NodeParts, NodeView
 from raftkeeper.server.write_path.driver_metrics import DriverMetrics, ElectionMetrics
-from raftkeeper.testing.memory_nodes import FakeClock
 
 ROW = {
     "conn": 7,

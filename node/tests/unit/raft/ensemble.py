@@ -1,6 +1,6 @@
 """An ensemble with a leader, for tests that look at one decision of one member."""
 
-from tests.raft.cluster_runner import ClusterScenario
+from tests.scenarios.cluster_runner import ClusterScenario
 
 from raftkeeper.raft import RaftCore
 

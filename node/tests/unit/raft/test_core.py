@@ -1,7 +1,7 @@
-"""One member's decisions, where the transcripts in tests/raft do not reach."""
+"""One member's decisions, where the transcripts in tests/scenarios do not reach."""
 
 import pytest
-from tests.raft.scenario_runner import is_empty
+from tests.scenarios.scenario_runner import is_empty
 
 from raftkeeper.raft import (
     Append,

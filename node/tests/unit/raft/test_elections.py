@@ -1,7 +1,7 @@
 """Who stands, who votes, and when a vote counts."""
 
 import pytest
-from tests.raft.cluster_runner import ClusterScenario
+from tests.scenarios.cluster_runner import ClusterScenario
 from tests.unit.raft.ensemble import core_of, ensemble
 
 from raftkeeper.raft import (

@@ -1,6 +1,6 @@
 """Linearizable reads of followers."""
 
-from tests.raft.scenario_runner import is_empty
+from tests.scenarios.scenario_runner import is_empty
 from tests.unit.raft.ensemble import core_of, ensemble
 
 from raftkeeper.raft import (

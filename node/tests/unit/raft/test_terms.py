@@ -1,7 +1,7 @@
 """Whose message counts: older and newer terms, strangers, former leaders."""
 
 import pytest
-from tests.raft.scenario_runner import is_empty
+from tests.scenarios.scenario_runner import is_empty
 from tests.unit.raft.ensemble import core_of, ensemble
 
 from raftkeeper.raft import (

@@ -1,7 +1,7 @@
 """Handing leadership over: to whom, and what stops meanwhile."""
 
 import pytest
-from tests.raft.cluster_runner import ClusterScenario
+from tests.scenarios.cluster_runner import ClusterScenario
 from tests.unit.raft.ensemble import core_of, ensemble
 
 from raftkeeper.raft import (

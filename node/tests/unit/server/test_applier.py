@@ -6,12 +6,12 @@ from pathlib import Path
 from tests.unit.server.ensemble.stand_ins import HandLoop
 from tests.unit.server.fakes import FakeEngine
 
+from harness.memory_nodes import FakeClock
 from raftkeeper.raft import Entry, EntryKind
 from raftkeeper.server import limits
 from raftkeeper.server.write_path.applier import Applier
 from raftkeeper.server.write_path.driver_metrics import DriverMetrics
 from raftkeeper.storage import StorageFull
-from raftkeeper.testing.memory_nodes import FakeClock
 
 
 class Bench:

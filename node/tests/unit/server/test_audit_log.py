@@ -10,10 +10,10 @@ from pathlib import Path
 import pytest
 from structlog.testing import capture_logs
 
+from raftkeeper.backup.tree_walk import empty_engine
 from raftkeeper.server import limits
 from raftkeeper.server.audit_log import AuditLog, open_audit_log
 from raftkeeper.server.node_error import NodeError
-from raftkeeper.tools.tree_walk import empty_engine
 
 DEADLINE_S = 20.0
 LINE = re.compile(

@@ -10,13 +10,13 @@ from typing import Any
 import pytest
 from tests.unit.server.fakes import FakeEngine, FakeWriter
 
+from harness import client_wire as wire
+from harness.memory_nodes import FakeClock, running_nodes
 from raftkeeper.raft import HardState, InitialState, Membership, RaftConfig, RaftCore
 from raftkeeper.server import limits
 from raftkeeper.server.write_path.driver import Driver
 from raftkeeper.server.write_path.ticker import Ticker
 from raftkeeper.storage import StorageFailed
-from raftkeeper.testing import client_wire as wire
-from raftkeeper.testing.memory_nodes import FakeClock, running_nodes
 
 
 class FakeClients:

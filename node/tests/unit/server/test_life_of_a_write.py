@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from raftkeeper.testing import client_wire as wire
-from raftkeeper.testing.memory_nodes import running_nodes
+from harness import client_wire as wire
+from harness.memory_nodes import running_nodes
 
 ARCHITECTURE = Path(__file__).resolve().parents[4] / "ARCHITECTURE.md"
 STEP = re.compile(r"^\| \d+ \| (leader|follower) \| `([\w/]+\.py)` `([\w.]+)` \|", re.MULTILINE)

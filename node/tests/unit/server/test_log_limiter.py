@@ -4,9 +4,9 @@ import json
 import subprocess
 import sys
 
+from harness.memory_nodes import FakeClock
 from raftkeeper.server import limits
 from raftkeeper.server.log_limiter import LogLimiter
-from raftkeeper.testing.memory_nodes import FakeClock
 
 FLOOD = """
 import asyncio, logging

@@ -4,11 +4,7 @@ import struct
 
 import pytest
 
-from raftkeeper._engine import Engine
-from raftkeeper.server.settings.client_sections import Client
-from raftkeeper.server.settings.config import ENTRY_OVERHEAD_BYTES, Config, Storage
-from raftkeeper.server.settings.section import KIB
-from raftkeeper.testing.client_wire import (
+from harness.client_wire import (
     GET_DATA,
     OK,
     SET_DATA,
@@ -21,6 +17,10 @@ from raftkeeper.testing.client_wire import (
     set_body,
     string,
 )
+from raftkeeper._engine import Engine
+from raftkeeper.server.settings.client_sections import Client
+from raftkeeper.server.settings.config import ENTRY_OVERHEAD_BYTES, Config, Storage
+from raftkeeper.server.settings.section import KIB
 
 AUTH, CREATE_TTL = 100, 21
 XID_AUTH = -4

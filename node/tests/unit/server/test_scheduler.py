@@ -7,14 +7,14 @@ from contextlib import ExitStack
 from functools import partial
 
 import pytest
-from tests.compat.peers.ports import free_port
 
+from harness.cluster.ports import free_port
+from harness.memory_nodes import FakeClock
 from raftkeeper._engine import Engine
 from raftkeeper.server import limits
 from raftkeeper.server.clients import Clients
 from raftkeeper.server.scheduler import Lane, Scheduler
 from raftkeeper.server.settings.config import Config
-from raftkeeper.testing.memory_nodes import FakeClock
 
 
 class Recorder:

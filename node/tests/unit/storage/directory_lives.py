@@ -2,13 +2,13 @@
 
 from pathlib import Path
 
-from raftkeeper.storage import DataDirectory, Identity, StorageOptions, Writer
-from raftkeeper.testing.faulty_files import (
+from harness.faulty_files import (
     CountingWakeup,
     FaultyDisk,
     FaultyFiles,
     InlineExecutor,
 )
+from raftkeeper.storage import DataDirectory, Identity, StorageOptions, Writer
 
 ROOT = Path("/data")
 CLUSTER = b"cluster-of-tests"

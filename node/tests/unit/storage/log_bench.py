@@ -3,12 +3,12 @@
 import random
 from pathlib import Path
 
+from harness.faulty_files import CountingWakeup, FaultyDisk, FaultyFiles
 from raftkeeper._engine import LogWriter
 from raftkeeper.storage.hard_state import MARK_OFFSET, UNKNOWN_END, HardStateFile, LogEnd
 from raftkeeper.storage.log_scan import LogImage, LogScan
 from raftkeeper.storage.segments import SegmentMaker
 from raftkeeper.storage.wal import Record, Wal
-from raftkeeper.testing.faulty_files import CountingWakeup, FaultyDisk, FaultyFiles
 
 LOG = Path("/log")
 CLUSTER = b"cluster-of-tests"

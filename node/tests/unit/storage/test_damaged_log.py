@@ -7,10 +7,10 @@ from pathlib import Path
 import pytest
 from tests.unit.storage.directory_lives import CLUSTER, ROOT, DirectoryLives, settle
 
+from harness.faulty_files import CountingWakeup, FaultyDisk, InlineExecutor
 from raftkeeper.storage import Recovered, SnapshotMeta, StorageError
 from raftkeeper.storage.hard_state import MARK_OFFSET, NOTHING
 from raftkeeper.storage.layout import damaged, segment_name, segment_sequence
-from raftkeeper.testing.faulty_files import CountingWakeup, FaultyDisk, InlineExecutor
 
 LAST = 14
 """Entries of 1,400 bytes; five fit into a segment."""

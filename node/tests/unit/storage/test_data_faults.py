@@ -5,9 +5,9 @@ from pathlib import Path
 import pytest
 from tests.unit.storage.directory_lives import ROOT, DirectoryLives
 
+from harness.faulty_files import FaultyFiles, Survival
 from raftkeeper.storage import StorageError
 from raftkeeper.storage.data_faults import DataFault, drop_fault, read_fault, write_fault
-from raftkeeper.testing.faulty_files import FaultyFiles, Survival
 
 PATH = Path("/data/diverged")
 LIFE = b"i" * 16

@@ -8,6 +8,14 @@ from pathlib import Path
 
 import pytest
 
+from harness.faulty_files import (
+    CountingWakeup,
+    Crashed,
+    FaultyDisk,
+    FaultyFiles,
+    InlineExecutor,
+    Survival,
+)
 from raftkeeper.storage import (
     DataDirectory,
     Identity,
@@ -18,14 +26,6 @@ from raftkeeper.storage import (
 )
 from raftkeeper.storage.files import RealFiles
 from raftkeeper.storage.identity import read_identity
-from raftkeeper.testing.faulty_files import (
-    CountingWakeup,
-    Crashed,
-    FaultyDisk,
-    FaultyFiles,
-    InlineExecutor,
-    Survival,
-)
 
 ROOT = Path("/data")
 OPTIONS = StorageOptions(segment_bytes=8192, record_bytes_max=1500, snapshots_kept=2)

@@ -4,6 +4,7 @@ from pathlib import Path
 
 import pytest
 
+from harness.faulty_files import FaultyFiles
 from raftkeeper._engine import encode_mark
 from raftkeeper.storage.hard_state import (
     MARK_OFFSET,
@@ -17,7 +18,6 @@ from raftkeeper.storage.hard_state import (
     encode_slot,
 )
 from raftkeeper.storage.storage_errors import StorageError
-from raftkeeper.testing.faulty_files import FaultyFiles
 
 PATH = Path("/data/hard_state")
 

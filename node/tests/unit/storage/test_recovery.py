@@ -6,6 +6,11 @@ from collections.abc import Callable
 import pytest
 from tests.unit.storage.directory_lives import CLUSTER, ROOT, DirectoryLives, settle
 
+from harness.faulty_files import (
+    CountingWakeup,
+    FaultyDisk,
+    InlineExecutor,
+)
 from raftkeeper._engine import crc32c
 from raftkeeper.storage import (
     Recovered,
@@ -14,11 +19,6 @@ from raftkeeper.storage import (
 )
 from raftkeeper.storage.hard_state import HardStateFile
 from raftkeeper.storage.layout import snapshot_name
-from raftkeeper.testing.faulty_files import (
-    CountingWakeup,
-    FaultyDisk,
-    InlineExecutor,
-)
 
 Records = list[tuple[int, int, int, bytes]]
 

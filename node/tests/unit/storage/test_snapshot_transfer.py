@@ -5,6 +5,12 @@ import dataclasses
 import pytest
 from tests.unit.storage.directory_lives import CLUSTER, OPTIONS, ROOT, DirectoryLives, settle
 
+from harness.faulty_files import (
+    CountingWakeup,
+    FaultyDisk,
+    FaultyFiles,
+    InlineExecutor,
+)
 from raftkeeper.raft import Membership, RaftConfig
 from raftkeeper.server.state.recovered_state import build_core
 from raftkeeper.storage import (
@@ -15,12 +21,6 @@ from raftkeeper.storage import (
     StorageError,
 )
 from raftkeeper.storage.hard_state import SLOT_OFFSETS
-from raftkeeper.testing.faulty_files import (
-    CountingWakeup,
-    FaultyDisk,
-    FaultyFiles,
-    InlineExecutor,
-)
 
 MEMBERS = Membership.of([1, 2, 3])
 PIECES = [b"one", bytes(5000), b"three"]

@@ -11,13 +11,13 @@ from pathlib import Path
 
 import pytest
 
+from harness.faulty_files import FaultyFiles, Survival
 from raftkeeper._engine import crc32c
 from raftkeeper.storage.layout import FORMAT_VERSION, snapshot_name
 from raftkeeper.storage.snapshot_file import SnapshotMeta, Summary
 from raftkeeper.storage.snapshots import SnapshotStore
 from raftkeeper.storage.storage_errors import StorageError, StorageFull
 from raftkeeper.storage.storage_options import SNAPSHOT_SYNC_BYTES, StorageOptions
-from raftkeeper.testing.faulty_files import FaultyFiles, Survival
 
 ROOT = Path("/snapshots")
 CLUSTER = b"cluster-of-tests"

@@ -5,9 +5,9 @@ import random
 import pytest
 from tests.unit.storage.log_bench import LOG, LogBench
 
+from harness.faulty_files import Crashed, Survival
 from raftkeeper.storage.segments import remove_segments
 from raftkeeper.storage.storage_errors import StorageError
-from raftkeeper.testing.faulty_files import Crashed, Survival
 
 BIG = b"x" * 1200
 

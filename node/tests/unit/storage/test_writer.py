@@ -10,6 +10,13 @@ from pathlib import Path
 import pytest
 from tests.unit.storage.log_bench import end_of
 
+from harness.faulty_files import (
+    CountingWakeup,
+    FaultyDisk,
+    FaultyFiles,
+    InlineExecutor,
+    Survival,
+)
 from raftkeeper.storage import (
     DataDirectory,
     Identity,
@@ -20,13 +27,6 @@ from raftkeeper.storage import (
 )
 from raftkeeper.storage.hard_state import NOTHING, HardStateFile, LogMark
 from raftkeeper.storage.storage_options import BLOCK_BYTES_MAX
-from raftkeeper.testing.faulty_files import (
-    CountingWakeup,
-    FaultyDisk,
-    FaultyFiles,
-    InlineExecutor,
-    Survival,
-)
 
 SMALL = StorageOptions(segment_bytes=8192, record_bytes_max=1500)
 

@@ -31,7 +31,6 @@ from pathlib import Path
 from typing import Final, Protocol
 
 from raftkeeper.server.followed_files import UNUSABLE, FollowedFiles, describe_unusable
-from raftkeeper.server.logins.mechanism import LoginRefused
 from raftkeeper.server.node_error import NodeError
 from raftkeeper.server.peers import codec, link_limits
 from raftkeeper.server.peers.codec import CodecError
@@ -44,6 +43,7 @@ from raftkeeper.server.peers.handshake import (
     printable,
 )
 from raftkeeper.server.peers.peer_connection import PeerConnection
+from raftkeeper.server.sasl.mechanism import LoginRefused
 from raftkeeper.server.tls import PeerTls
 
 LENGTH_MIN: Final = 32

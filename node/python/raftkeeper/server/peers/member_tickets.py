@@ -20,9 +20,9 @@ from pathlib import Path
 
 import gssapi
 
-from raftkeeper.server.logins.mechanism import LoginRefused
 from raftkeeper.server.peers import link_limits
 from raftkeeper.server.peers.authentication import Sign, Verify
+from raftkeeper.server.sasl.mechanism import LoginRefused
 
 KERBEROS = gssapi.MechType.kerberos
 MUTUAL = gssapi.RequirementFlag.mutual_authentication

@@ -9,12 +9,12 @@ from typing import Any
 import pytest
 from structlog.testing import capture_logs
 
+from harness.faulty_files import FaultyFiles
 from raftkeeper.raft import Member
 from raftkeeper.server import limits
 from raftkeeper.server.ensemble.bootstrap import find_identity, resume_bootstrap, say_other_details
 from raftkeeper.server.peers import DiscoveredNode
 from raftkeeper.storage import DataDirectory, Identity, StorageOptions
-from raftkeeper.testing.faulty_files import FaultyFiles
 
 LIST = ("1=a:1", "2=b:1", "3=c:1")
 

@@ -6,11 +6,11 @@ from typing import Any
 import pytest
 from tests.unit.server.ensemble.stand_ins import StandInCore, StandInWriter
 
+from harness.memory_nodes import FakeClock
 from raftkeeper.raft import DiskRead
 from raftkeeper.server import limits
 from raftkeeper.server.ensemble.catch_up_reads import CatchUpReads
 from raftkeeper.server.ensemble.settings import EnsembleSettings
-from raftkeeper.testing.memory_nodes import FakeClock
 
 RATE = 1_000_000
 ENTRY_BYTES = 200_000

@@ -2,9 +2,9 @@
 
 from tests.unit.server.ensemble.stand_ins import BatchEngine, RecordingLinks, StandInCore
 
+from harness.memory_nodes import FakeClock
 from raftkeeper.server.ensemble.consistency_check import ConsistencyCheck
 from raftkeeper.server.ensemble.settings import EnsembleSettings
-from raftkeeper.testing.memory_nodes import FakeClock
 
 GOOD, BAD = 0x600D, 0xBAD
 EVERY, EVERY_S = 1000, 60.0

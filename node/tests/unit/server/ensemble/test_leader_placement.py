@@ -1,13 +1,13 @@
 """Leadership moves when the leader stops, should not lead, or another is preferred; never in a hurry."""
 
-from tests.raft.cluster_runner import ClusterScenario
+from tests.scenarios.cluster_runner import ClusterScenario
 from tests.unit.raft.ensemble import core_of, ensemble
 from tests.unit.server.ensemble.stand_ins import StandInCore
 
+from harness.memory_nodes import FakeClock
 from raftkeeper.raft import NO_MEMBER, RaftCore
 from raftkeeper.server import limits
 from raftkeeper.server.ensemble.leader_placement import LeaderPlacement
-from raftkeeper.testing.memory_nodes import FakeClock
 
 PAUSE_US = int(limits.TRANSFER_PAUSE_S * 1_000_000)
 

@@ -5,12 +5,12 @@ from typing import Any
 
 from tests.unit.server.ensemble.stand_ins import BatchEngine, RecordingLinks
 
+from harness.memory_nodes import FakeClock
 from raftkeeper.raft import ReadGrant
 from raftkeeper.server.ensemble.leases import Leases
 from raftkeeper.server.ensemble.settings import EnsembleSettings
 from raftkeeper.server.write_path.barriers import Barriers
 from raftkeeper.server.write_path.storage_health import StorageHealth
-from raftkeeper.testing.memory_nodes import FakeClock
 
 
 class Member:

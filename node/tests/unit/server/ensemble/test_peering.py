@@ -12,6 +12,7 @@ from tests.unit.server.ensemble.stand_ins import (
     StandInWriter,
 )
 
+from harness.memory_nodes import FakeClock
 from raftkeeper.raft import (
     NO_MEMBER,
     Append,
@@ -31,7 +32,6 @@ from raftkeeper.server.write_path.interfaces import (
     WANTS_WHOLE_BATCH,
     ForwardedBatch,
 )
-from raftkeeper.testing.memory_nodes import FakeClock
 
 
 class Bench:

@@ -5,10 +5,10 @@ from collections.abc import Callable
 import pytest
 from tests.unit.server.ensemble.stand_ins import RecordingLinks, StandInCore
 
+from harness.memory_nodes import FakeClock
 from raftkeeper.server import limits
 from raftkeeper.server.ensemble.reconfig_requests import ReconfigRequests
 from raftkeeper.server.write_path.condition_waiters import ConditionWaiters
-from raftkeeper.testing.memory_nodes import FakeClock
 
 
 class ReconfigEngine:

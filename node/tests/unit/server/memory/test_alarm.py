@@ -4,10 +4,10 @@ from collections.abc import Iterator
 
 import pytest
 
+from harness import client_wire as wire
+from harness.memory_nodes import TICK_US, Nodes, running_nodes
 from raftkeeper.raft import Remove
 from raftkeeper.server.memory.alarm import read_alarm
-from raftkeeper.testing import client_wire as wire
-from raftkeeper.testing.memory_nodes import TICK_US, Nodes, running_nodes
 
 REJECTED = -1
 

@@ -4,10 +4,10 @@ from pathlib import Path
 
 import pytest
 
+from harness.memory_nodes import FakeClock
 from raftkeeper.server.memory import system
 from raftkeeper.server.memory.budget import MIB, RUNTIME_BYTES, MemoryBudget
 from raftkeeper.server.memory.monitor import MemoryMonitor
-from raftkeeper.testing.memory_nodes import FakeClock
 
 V1 = "40 36 0:36 {} /cg rw shared:1 - cgroup cgroup rw,memory\n41 36 0:37 / /u rw - cgroup2 cgroup2 rw"
 V2 = "40 36 0:36 / /cg rw - cgroup2 cgroup2 rw,nsdelegate"

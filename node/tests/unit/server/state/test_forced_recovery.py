@@ -6,6 +6,12 @@ from pathlib import Path
 
 import pytest
 
+from harness.faulty_files import (
+    CountingWakeup,
+    FaultyDisk,
+    FaultyFiles,
+    InlineExecutor,
+)
 from raftkeeper._engine import Engine
 from raftkeeper.raft import EntryKind, Member, Membership
 from raftkeeper.server.state.forced_recovery import (
@@ -17,12 +23,6 @@ from raftkeeper.server.state.forced_recovery import (
     recover_alone,
 )
 from raftkeeper.storage import DataDirectory, DataFault, Identity, StorageOptions
-from raftkeeper.testing.faulty_files import (
-    CountingWakeup,
-    FaultyDisk,
-    FaultyFiles,
-    InlineExecutor,
-)
 
 ROOT = Path("/data")
 OPTIONS = StorageOptions(segment_bytes=65536, record_bytes_max=8192)

@@ -7,10 +7,10 @@ import pytest
 from tests.unit.storage.directory_lives import ROOT, DirectoryLives, settle
 
 from raftkeeper._engine import EngineError
+from raftkeeper.backup.tree_walk import empty_engine
 from raftkeeper.raft import EntryKind, Membership, RaftConfig
 from raftkeeper.server.state.recovered_state import build_core, load_state
 from raftkeeper.storage import StorageError
-from raftkeeper.tools.tree_walk import empty_engine
 
 
 def test_contradiction_that_only_the_core_sees_is_damage() -> None:

@@ -14,11 +14,11 @@ from tests.unit.server.ensemble.stand_ins import (
     StandInWriter,
 )
 
+from harness.memory_nodes import FakeClock
 from raftkeeper.raft import SnapshotMeta as CoreMeta
 from raftkeeper.server import limits
 from raftkeeper.server.state.snapshot_installer import SnapshotInstaller, SnapshotsInThread
 from raftkeeper.storage import DataFault, SnapshotMeta, StorageFull
-from raftkeeper.testing.memory_nodes import FakeClock
 
 RIGHT = frozenset({2, 3})
 

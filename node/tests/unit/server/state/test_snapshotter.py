@@ -9,13 +9,13 @@ from typing import Any
 
 import pytest
 
+from harness.memory_nodes import FakeClock
 from raftkeeper.raft import InvariantBroken, Membership
 from raftkeeper.server import limits
 from raftkeeper.server.settings.config import Snapshot
 from raftkeeper.server.state.snapshotter import Snapshotter
 from raftkeeper.server.write_path.driver_metrics import DriverMetrics
 from raftkeeper.storage import StorageError
-from raftkeeper.testing.memory_nodes import FakeClock
 
 DEADLINE_S = 10.0
 

@@ -5,12 +5,12 @@ from pathlib import Path
 
 import pytest
 
+from harness.faulty_files import Crashed, FaultyFiles, Survival
 from raftkeeper._engine import Engine
+from raftkeeper.backup.tree_walk import empty_engine
 from raftkeeper.raft import Member, Membership
 from raftkeeper.server.state.forced_recovery import begin_successor
 from raftkeeper.storage import DataDirectory, Identity, StorageError, StorageOptions
-from raftkeeper.testing.faulty_files import Crashed, FaultyFiles, Survival
-from raftkeeper.tools.tree_walk import empty_engine
 
 ROOT = Path("/data")
 OPTIONS = StorageOptions(segment_bytes=65536, record_bytes_max=8192)

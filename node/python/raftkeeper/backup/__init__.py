@@ -1,0 +1,1 @@
+"""Backup, restore and inspection of data directories."""

@@ -1,0 +1,1 @@
+"""An asyncio ZooKeeper client: the wire codec and a pipelined session."""

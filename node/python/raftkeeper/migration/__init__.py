@@ -1,0 +1,1 @@
+"""Migration from other servers: offline conversion, live copy and configuration translation."""

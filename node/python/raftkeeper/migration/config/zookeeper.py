@@ -1,0 +1,300 @@
+"""zoo.cfg as TOML: what has a counterpart. What has none is in `zookeeper_unused`.
+
+`zookeeper_effective` decides which settings count.
+"""
+
+from pathlib import Path
+
+from raftkeeper.migration.config.members import ALL_ADDRESSES, everywhere, put_members
+from raftkeeper.migration.config.translation import DATA_DIR, SettingReader, Translation
+from raftkeeper.migration.config.zookeeper_effective import read_effective_settings
+from raftkeeper.migration.config.zookeeper_members import (
+    ServerLine,
+    read_members,
+    read_own_number,
+)
+from raftkeeper.migration.config.zookeeper_sasl import put_sasl
+from raftkeeper.migration.config.zookeeper_security import (
+    NO_HTTPS,
+    check_tls,
+    reject_if_set,
+    take_providers,
+)
+from raftkeeper.migration.config.zookeeper_unused import UNKNOWN, UNUSED
+
+TICK_MS = 3000
+"""ZooKeeper's, where zoo.cfg has no tickTime."""
+
+EVERYWHERE = "ZooKeeper listens on all addresses unless told otherwise"
+
+DIGEST = "DigestAuthenticationProvider"
+
+PROPERTIES_ELSEWHERE = (
+    "if ZooKeeper gets Java properties from elsewhere, such as a service file, add them to SERVER_JVMFLAGS in "
+    "java.env next to zoo.cfg and run this again (superDigest and jute.maxbuffer are often set that way)"
+)
+
+AUDIT_FILE = "/var/log/raftkeeper/zookeeper_audit.log"
+"""In the log directory of the service in `examples`, whose working directory is read-only."""
+
+WORDS = "conf cons crst dirs dump envi isro mntr ruok srst srvr stat wchc wchp wchs".split()
+"""The four-letter commands that both servers have. ZooKeeper's `*` must not enable those that move leadership."""
+
+
+def translate_zookeeper(file: Path, text: str) -> Translation:
+    """What zoo.cfg says, in our words."""
+    translation = Translation(f"{file}, a configuration of ZooKeeper")
+    reader = SettingReader(str(file), read_effective_settings(file, text, translation))
+    translation.tasks.append(PROPERTIES_ELSEWHERE)
+    data_dir = Path(reader.text("dataDir"))
+    servers = read_members(reader, translation, file.parent)
+    own_number = read_own_number(data_dir)
+    own = next((line for line in servers if line.member.number == own_number), None)
+    own = own or next(iter(servers), None)  # as put_members does without a myid
+    listen = everywhere([line.member for line in servers])
+    _put_client_ports(translation, reader, own, listen)
+    _put_client_limits(translation, reader)
+    _put_commands(translation, reader)
+    _put_storage(translation, reader, data_dir)
+    _put_http(translation, reader)
+    _put_auth(translation, reader)
+    _put_features(translation, reader)
+    _put_peer_tls(translation, reader, servers)
+    put_members(
+        translation,
+        [line.member for line in servers],
+        own_number,
+        "server.N",
+        authenticates=reader.peek("quorum.auth.serverRequireSasl").lower() == "true",
+    )
+    translation.add_unused(reader, UNUSED, UNKNOWN)
+    return translation
+
+
+def _put_client_ports(
+    translation: Translation, reader: SettingReader, own: ServerLine | None, default: str
+) -> None:
+    plain, secure = reader.number("clientPort", 0), reader.number("secureClientPort", 0)
+    listen = reader.text("clientPortAddress")
+    secure_listen = reader.text("secureClientPortAddress")
+    if own and own.client_port:
+        plain, listen = own.client_port, own.client_host or listen
+    origin = "clientPortAddress" if listen else EVERYWHERE
+    if secure and not plain:
+        listen, origin = secure_listen, "secureClientPortAddress" if secure_listen else EVERYWHERE
+    listen = listen or default
+    translation.put("client.listen", listen, origin)
+    if secure and (secure_listen or default) != listen:
+        reason = f"both client ports listen on one address, {listen}"
+        if (secure_listen or default) in ALL_ADDRESSES:
+            translation.tasks.append(f"check that TLS clients can still connect: {reason}")
+        else:
+            translation.reject(f"secureClientPortAddress = {secure_listen}", reason)
+    reject_if_set(
+        translation,
+        reader,
+        {"client.portUnification": "TLS clients need their own port, client.tls_port"},
+    )
+    translation.put_ports(("clientPort", plain), ("secureClientPort", secure))
+    if secure:
+        _put_tls(translation, reader, "client", "ssl")
+        asked = reader.text("ssl.clientAuth", "need").lower()
+        translation.put("client.tls_client_auth", asked, "ssl.clientAuth, which is need by default")
+
+
+def _put_tls(translation: Translation, reader: SettingReader, section: str, prefix: str) -> None:
+    """Keystores become PEM files beside them."""
+    check_tls(translation, reader, prefix)
+    for store, key in (("keyStore", "tls_certificate"), ("trustStore", "tls_ca")):
+        name = f"{prefix}.{store}.location"
+        location = reader.text(name)
+        if location.endswith(".pem"):
+            translation.put(f"{section}.{key}", location, name)
+            continue
+        pem = f"{location.rpartition('.')[0] or location}.pem"
+        if not location:
+            pem = f"/etc/raftkeeper/{section}-{key.removeprefix('tls_')}.pem"
+        translation.put(f"{section}.{key}", pem, name)
+        made_of = f"from {location}" if location else f"as {name} is not set"
+        translation.tasks.append(
+            f"make {pem} {made_of}; docs/migrating-from-zookeeper.md, Certificates, has the commands"
+        )
+
+
+def _put_client_limits(translation: Translation, reader: SettingReader) -> None:
+    tick = reader.number("tickTime", TICK_MS)
+    shortest = reader.number("minSessionTimeout", -1)
+    longest = reader.number("maxSessionTimeout", -1)
+    for place, given, default, name, ticks in (
+        ("session.min_timeout_ms", shortest, 2 * tick, "minSessionTimeout", 2),
+        ("session.max_timeout_ms", longest, 20 * tick, "maxSessionTimeout", 20),
+    ):
+        origin = f"{ticks} times tickTime" if given == -1 else name
+        translation.put(place, default if given == -1 else given, origin)
+    numbers = {
+        "maxClientCnxns": "client.connections_per_address_max",
+        "maxCnxns": "client.connections_max",
+        "globalOutstandingLimit": "client.outstanding_max",
+        "jute.maxbuffer": "client.frame_bytes_max",
+    }
+    for name, place in numbers.items():
+        if name in reader:
+            value = reader.number(name, 0)
+            is_unbounded = name == "maxCnxns" and value <= 0
+            translation.put(place, 1_000_000 if is_unbounded else value, name)
+
+
+def _put_commands(translation: Translation, reader: SettingReader) -> None:
+    name = "4lw.commands.whitelist"
+    listed = [word.strip() for word in reader.text(name).split(",") if word.strip()]
+    words = WORDS if "*" in listed else [word for word in listed if word in WORDS]
+    implied = ["srvr", "isro"] if reader.peek("readonlymode.enabled") == "true" else ["srvr"]
+    translation.put_words(
+        list(dict.fromkeys(words + implied)), f"{name}; ZooKeeper always allows srvr"
+    )
+    if unknown := [word for word in listed if word not in {*WORDS, "*"}]:
+        translation.changes.append(
+            f"{name}: there is no {', '.join(unknown)} that both servers support"
+        )
+    if "mntr" not in words:
+        translation.tasks.append(
+            "add mntr to four_letter.whitelist if you want to use `raftkeeper status`. ZooKeeper before 3.5.3 allowed "
+            "most commands by default: add those that your monitoring uses"
+        )
+
+
+def _put_storage(translation: Translation, reader: SettingReader, data_dir: Path) -> None:
+    said = f"the service's folder, not dataDir = {data_dir}"
+    translation.put("storage.data_dir", DATA_DIR, said)
+    log_dir = reader.text("dataLogDir")
+    if log_dir and Path(log_dir) != data_dir:
+        translation.tasks.append(
+            f"dataLogDir = {log_dir}: to keep the log on a separate disk, mount an empty directory of that "
+            f"volume at {DATA_DIR}/log. Pass --log-dir {log_dir} to `raftkeeper convert`"
+        )
+    if "snapCount" in reader:
+        said = "snapCount; an entry has one write or more"
+        translation.put("snapshot.every_entries", reader.number("snapCount", 0), said)
+    kibibytes = reader.number("snapSizeLimitInKb", 0)
+    if kibibytes > 0:
+        translation.put("snapshot.every_log_bytes", kibibytes * 1024, "snapSizeLimitInKb")
+    retain = reader.number("autopurge.snapRetainCount", 0)
+    if retain:
+        translation.put("snapshot.retain", max(3, retain), "autopurge.snapRetainCount")
+    if reader.number("autopurge.purgeInterval", 0) <= 0:
+        translation.changes.append(
+            "autopurge.purgeInterval is not set: ZooKeeper kept all snapshots and logs; here old ones "
+            "are always removed, except for the last snapshot.retain"
+        )
+
+
+def _put_http(translation: Translation, reader: SettingReader) -> None:
+    has_admin = reader.flag("admin.enableServer", default=True)
+    has_metrics = "Prometheus" in reader.text("metricsProvider.className")
+    metrics_port = reader.number("metricsProvider.httpPort", 7000)
+    metrics_host = reader.text("metricsProvider.httpHost", "0.0.0.0")
+    admin_port = reader.number("admin.serverPort", 8080)
+    admin_host = reader.text("admin.serverAddress", "0.0.0.0")
+    if not has_admin and not has_metrics:
+        translation.put("http.enabled", False, "admin.enableServer")
+        return
+    if has_metrics:
+        reject_if_set(translation, reader, {"metricsProvider.httpsPort": NO_HTTPS})
+    if has_admin:
+        translation.tasks.append(
+            "four_letter.whitelist also restricts /commands on the HTTP port, unlike in ZooKeeper: add the commands "
+            "that your probes use there, such as ruok"
+        )
+        reject_if_set(
+            translation, reader, {"admin.forceHttps": NO_HTTPS, "admin.needClientAuth": NO_HTTPS}
+        )
+    origin = "admin.serverPort" if has_admin else "metricsProvider.httpPort"
+    translation.put("http.listen", admin_host if has_admin else metrics_host, EVERYWHERE)
+    translation.put("http.port", admin_port if has_admin else metrics_port, origin)
+    if has_admin and has_metrics:
+        translation.tasks.append(
+            f"Prometheus finds the metrics at port {admin_port}, no longer at {metrics_port}; "
+            "their names are in docs/reference/monitoring.md"
+        )
+
+
+def _put_auth(translation: Translation, reader: SettingReader) -> None:
+    providers = take_providers(translation, reader)
+    if "skipACL" in reader:
+        translation.put("auth.skip_acl", reader.flag("skipACL", default=False), "skipACL")
+    algorithm = reader.text(f"{DIGEST}.digestAlg").upper().replace("SHA-1", "SHA1")
+    if not reader.flag(f"{DIGEST}.enabled", default=True) and "Digest" not in providers:
+        translation.put("auth.digest_algorithm", "none", f"{DIGEST}.enabled")
+        reader.text(f"{DIGEST}.superDigest")  # no client could use it
+    elif algorithm:
+        translation.put("auth.digest_algorithm", algorithm, f"{DIGEST}.digestAlg")
+    for name, place in (
+        (f"{DIGEST}.superDigest", "auth.super_digest"),
+        ("X509AuthenticationProvider.superUser", "auth.super_subject"),
+    ):
+        value = reader.text(name)
+        if value:
+            translation.put(place, value, name)
+    names = [name.strip() for name in reader.text("ensembleAuthName").split(",") if name.strip()]
+    if names and "Ensemble" in providers:
+        translation.put("auth.ensemble_names", names, "ensembleAuthName")
+    elif names:
+        translation.changes.append(
+            "ensembleAuthName: had no effect without EnsembleAuthenticationProvider"
+        )
+    required = _put_required_schemes(translation, reader)
+    put_sasl(translation, reader, is_enabled="SASL" in providers or "sasl" in required)
+
+
+def _put_required_schemes(translation: Translation, reader: SettingReader) -> list[str]:
+    """Set and return the schemes of which a client must use one."""
+    origin = "enforce.auth.schemes"
+    schemes = reader.text(origin).replace(",", " ").split()
+    is_enforced = reader.flag("enforce.auth.enabled", default=False)
+    if reader.flag("sessionRequireClientSASLAuth", default=False):  # overrides enforce.auth
+        schemes, origin = ["sasl"], "sessionRequireClientSASLAuth"
+    elif not is_enforced:
+        return []
+    if "ip" in schemes:
+        translation.changes.append(
+            f"{origin}: had no effect, because every client has an ip identity"
+        )
+        return []
+    if not schemes or not {"digest", "x509", "sasl"}.issuperset(schemes):
+        translation.reject(f"{origin} = {','.join(schemes)}", "expected digest, x509 or sasl")
+    translation.put("auth.required_schemes", schemes, origin)
+    return schemes
+
+
+def _put_features(translation: Translation, reader: SettingReader) -> None:
+    if reader.flag("audit.enable", default=False):
+        translation.put("log.audit_file", AUDIT_FILE, "audit.enable")
+        translation.tasks.append(
+            f"create {Path(AUDIT_FILE).parent} for the audit log, unless systemd does (LogsDirectory=raftkeeper)"
+        )
+    has_ttl = reader.flag("extendedTypesEnabled", default=False)
+    translation.put("features.ttl_nodes", has_ttl, "extendedTypesEnabled")
+    for name, place in (
+        ("readonlymode.enabled", "client.read_only_mode"),
+        ("reconfigEnabled", "features.reconfig"),
+        ("enforceQuota", "features.enforce_quotas"),
+    ):
+        if name in reader:
+            translation.put(place, reader.flag(name, default=False), name)
+    for name, place in (
+        ("znode.container.checkIntervalMs", "features.collect_interval_ms"),
+        ("znode.container.maxNeverUsedIntervalMs", "features.container_unused_ms"),
+    ):
+        if name in reader:
+            translation.put(place, reader.number(name, 0), name)
+
+
+def _put_peer_tls(
+    translation: Translation, reader: SettingReader, servers: list[ServerLine]
+) -> None:
+    if not reader.flag("sslQuorum", default=False) or len(servers) < 2:
+        return
+    _put_tls(translation, reader, "peer", "ssl.quorum")
+    if reader.flag("ssl.quorum.hostnameVerification", default=True):
+        names = sorted({line.member.host for line in servers})
+        translation.put("peer.tls_names", names, "ssl.quorum.hostnameVerification")

@@ -1,0 +1,145 @@
+"""Determines which settings a ZooKeeper server actually used, and with which values.
+
+ZooKeeper parses some keys of zoo.cfg itself, and turns every other key into the Java property `zookeeper.KEY`. It
+silently ignores a setting in the wrong place, and each boolean has its own spelling.
+"""
+
+import re
+from fnmatch import fnmatchcase
+from pathlib import Path
+
+from raftkeeper.migration.config.java_properties import parse_properties
+from raftkeeper.migration.config.translation import FALSE, TRUE, Translation
+from raftkeeper.migration.config.zookeeper_environment import Environment
+
+PREFIX = "zookeeper."
+
+ENVIRONMENT_FILES = ("zookeeper-env.sh", "java.env")
+"""In the order in which ZooKeeper's start script reads them."""
+
+FILE_ONLY = (
+    "dataDir dataLogDir clientPort* secureClientPort* tickTime maxClientCnxns m??SessionTimeout dynamicConfigFile "
+    "autopurge.* reconfigEnabled sslQuorum portUnification server.* metricsProvider.* quorum.auth.*"
+)
+"""Read from zoo.cfg, never from a Java property."""
+
+PROPERTY_ONLY = (
+    "jute.maxbuffer readonlymode.enabled znode.container.* "
+    "java.* javax.* jdk.* sun.* com.sun.* log4j* logback*"
+)
+"""Java properties without the prefix, which zoo.cfg therefore cannot set."""
+
+BOOLEANS = {
+    "skipACL": "yes",
+    "admin.enableServer": "(?!false$).*",
+    "kerberos.remove*FromPrincipal": "true",
+    (
+        "DigestAuthenticationProvider.enabled enforce.auth.enabled sessionRequireClientSASLAuth audit.enable "
+        "allowSaslFailedClients readonlymode.enabled extendedTypesEnabled enforceQuota client.portUnification "
+        "admin.forceHttps admin.needClientAuth ssl.*crl ssl.*ocsp ssl.*ostnameVerification"
+    ): "(?i)true",
+}
+"""Name patterns, and the values that ZooKeeper reads as true. It reads every other value as false."""
+
+INTEGERS = (
+    "jute.maxbuffer maxCnxns globalOutstandingLimit snapCount snapSizeLimitInKb admin.serverPort "
+    "znode.container.*"
+)
+"""Read with Integer.getInteger or Long.getLong, which use the default for a value such as `4M`."""
+
+_INTEGER = re.compile(r"([+-]?)(?:(?:0[xX]|#)([0-9a-fA-F]+)|(0[0-7]*)|([1-9][0-9]*))")
+
+_SECURITY = re.compile(
+    r"java\.security\.auth\..*|zookeeper\..*(acl|auth|sasl|ssl|super|kerberos|audit|4lw|admin\.).*",
+    re.IGNORECASE,
+)
+"""Properties that must not be dropped when their value is unknown."""
+
+
+def read_effective_settings(file: Path, text: str, translation: Translation) -> dict[str, str]:
+    """Return the settings that took effect, without the prefix. Those that did not are noted in `translation`."""
+    settings: dict[str, str] = {}
+    for written, value in _read_java_properties(file, translation).items():
+        name = written.removeprefix(PREFIX)
+        if _matches(name, FILE_ONLY) or written != _property_name(name):
+            _note_ignored(translation, f"-D{written}", name)
+        else:
+            settings[name] = value
+    for written, value in parse_properties(text).items():
+        if written.startswith(PREFIX) or _matches(written, PROPERTY_ONLY):
+            _note_ignored(translation, f"{written} in {file.name}", written.removeprefix(PREFIX))
+        else:
+            settings[written] = value
+    normalized = {name: _normalize(translation, name, value) for name, value in settings.items()}
+    return {name: value for name, value in normalized.items() if value is not None}
+
+
+def _read_java_properties(file: Path, translation: Translation) -> dict[str, str]:
+    environment = Environment({"ZOOCFGDIR": str(file.absolute().parent)})
+    for script in filter(Path.is_file, map(file.with_name, ENVIRONMENT_FILES)):
+        environment.read(script.read_text(encoding="utf-8", errors="replace"))
+        translation.source += f" with the Java properties of {script}"
+    properties = environment.properties()
+    for name in (name for name, value in properties.items() if value is None):
+        reason = (
+            "it depends on a shell variable or condition; assign its actual value unconditionally"
+        )
+        if _SECURITY.fullmatch(name):
+            translation.reject(f"-D{name}", reason)
+        else:
+            translation.changes.append(f"-D{name}: not translated, because {reason}")
+    translation.changes += [
+        f"-D{name}: not translated, because it does not end up in SERVER_JVMFLAGS or JVMFLAGS"
+        for name in sorted(environment.mentioned - properties.keys())
+    ]
+    translation.tasks += [
+        f"{included} was not read: if it sets Java properties, copy them to java.env and run this again"
+        for included in environment.unread
+    ]
+    return {name: value for name, value in properties.items() if value is not None}
+
+
+def _decode_integer(translation: Translation, name: str, value: str) -> str | None:
+    found = _INTEGER.fullmatch(value)
+    if found is None:
+        translation.changes.append(
+            f"{name} = {value}: not translated, because ZooKeeper ignores a value that is not an integer"
+        )
+        return None
+    sign, hexadecimal, octal, decimal = found.groups()
+    return sign + (decimal or str(int(hexadecimal, 16) if hexadecimal else int(octal, 8)))
+
+
+def _normalize(translation: Translation, name: str, value: str) -> str | None:
+    """Return a boolean as `true` or `false`, an integer in decimal, and None for a value that ZooKeeper ignores."""
+    if _matches(name, INTEGERS):
+        return _decode_integer(translation, name, value)
+    pattern = next((true for names, true in BOOLEANS.items() if _matches(name, names)), None)
+    if pattern is None:
+        return value
+    if "$" in value:
+        translation.reject(
+            name, f"its value {value} depends on a shell variable; replace that with its value"
+        )
+    is_on = re.fullmatch(pattern, value) is not None
+    if value.lower() not in (TRUE if is_on else FALSE):
+        state = "on" if is_on else "off"
+        translation.changes.append(
+            f"{name} = {value}: ZooKeeper reads this value as {state}, so it stays {state}"
+        )
+    return str(is_on).lower()
+
+
+def _note_ignored(translation: Translation, written: str, name: str) -> None:
+    expected = f"{name} in zoo.cfg" if _matches(name, FILE_ONLY) else f"-D{_property_name(name)}"
+    translation.changes.append(
+        f"{written}: not translated, because it does not configure ZooKeeper (that would be {expected})"
+    )
+
+
+def _property_name(name: str) -> str:
+    return name if _matches(name, PROPERTY_ONLY) else PREFIX + name
+
+
+def _matches(name: str, patterns: str) -> bool:
+    return any(fnmatchcase(name, pattern) for pattern in patterns.split())

@@ -1,0 +1,113 @@
+"""Logins by SASL: what a zoo.cfg and the JAAS file of a ZooKeeper say about them, in our words."""
+
+import re
+from pathlib import Path
+
+from raftkeeper.migration.config.translation import SettingReader, Translation
+from raftkeeper.migration.config.zookeeper_security import reject_if_set
+
+USERS_FILE = "/etc/raftkeeper/users"
+KEYTAB = "/etc/raftkeeper/zookeeper.keytab"
+"""Where the JAAS file does not say it."""
+
+KERBEROS_MODULE = "Krb5LoginModule"
+SUPER_PROPERTY = "SASLAuthenticationProvider.superPassword"
+
+SUPER_USER = (
+    "ZooKeeper lets a SASL user named `super` match every ACL of scheme sasl; here it is an ordinary user. If you "
+    'rely on it, set auth.super_user = "super", which also bypasses the ACLs of all other schemes'
+)
+
+UNSUPPORTED = {
+    "allowSaslFailedClients": "a client that fails SASL authentication is always disconnected",
+    "letAnySaslUserDoX": "no ACL entry matches all SASL users",
+}
+
+_STRING_OR_COMMENT = re.compile(r'("(?:\\.|[^"\\])*")|//[^\n]*|/\*.*?\*/', re.DOTALL)
+_SECTION = re.compile(r'([\w$.-]+)"?\s*\{((?:"(?:\\.|[^"\\])*"|[^"}])*)\}')
+
+
+def put_sasl(translation: Translation, reader: SettingReader, *, is_enabled: bool) -> None:
+    """Translate the SASL settings, if `is_enabled` or if there is a JAAS file."""
+    # The JVM also accepts `==path` and a file URL.
+    jaas = re.sub("^=?(file:(//)?)?", "", reader.text("java.security.auth.login.config"))
+    if not (jaas or is_enabled):
+        return
+    reject_if_set(translation, reader, UNSUPPORTED)
+    section = reader.text("sasl.serverconfig", "Server")
+    server = _read_section(jaas, section)
+    if server is None:
+        translation.changes.append(
+            f"{jaas} has no section {section}, so clients could not use SASL, and it stays off"
+        )
+        return
+    _put_mechanism(translation, jaas, server)
+    for name, place in (
+        ("kerberos.removeHostFromPrincipal", "auth.kerberos_remove_host"),
+        ("kerberos.removeRealmFromPrincipal", "auth.kerberos_remove_realm"),
+    ):
+        if name in reader:
+            translation.put(place, reader.flag(name, default=False), name)
+    rules = reader.text("security.auth_to_local")
+    if rules:
+        translation.put("auth.kerberos_name_rules", rules, "security.auth_to_local")
+    _put_super_user(translation, reader, server)
+
+
+def _put_super_user(translation: Translation, reader: SettingReader, server: str) -> None:
+    names = [name for name in reader.names() if name.partition(".")[0] == "superUser"]
+    users = sorted({reader.text(name) for name in names} - {""})
+    if len(users) > 1:
+        translation.reject(", ".join(names), f"auth.super_user takes one user, not {len(users)}")
+    elif users:
+        translation.put("auth.super_user", users[0], names[0])
+    has_password = bool(reader.text(SUPER_PROPERTY))
+    if has_password:
+        translation.tasks.append(
+            f"add the user super to {USERS_FILE}, with the password in {SUPER_PROPERTY}"
+        )
+    # Not granted automatically: auth.super_user allows more than ZooKeeper did.
+    may_exist = (
+        has_password or not _uses_passwords(server) or re.search(r"\buser_super\s*=", server)
+    )
+    if may_exist and users != ["super"]:
+        translation.tasks.append(SUPER_USER)
+
+
+def _read_section(jaas: str, name: str) -> str | None:
+    """Return a section of the JAAS file without comments: None if it has none, '' if the file cannot be read."""
+    try:
+        text = Path(jaas).read_text(encoding="utf-8", errors="replace")
+    except OSError:
+        return ""
+    text = _STRING_OR_COMMENT.sub(lambda match: match[1] or " ", text)
+    return next((body.strip() for found, body in _SECTION.findall(text) if found == name), None)
+
+
+def _uses_passwords(server: str) -> bool:
+    """Return whether clients use DIGEST-MD5. ZooKeeper takes the `user_` options of any module, such as Kafka's."""
+    has_users = "DigestLoginModule" in server or re.search(r"\buser_\S+?\s*=", server) is not None
+    return has_users and KERBEROS_MODULE not in server
+
+
+def _put_mechanism(translation: Translation, jaas: str, server: str) -> None:
+    origin = jaas or "authProvider"
+    if _uses_passwords(server):
+        translation.put("auth.sasl_users_file", USERS_FILE, origin)
+        translation.tasks.append(
+            f"make {USERS_FILE}: a line `user:password` for each `user_…` in section Server of {jaas}"
+        )
+        return
+    if server and KERBEROS_MODULE not in server:
+        translation.reject(
+            f"{server.split(maxsplit=1)[0]} in {jaas}",
+            f"expected {KERBEROS_MODULE} or user_NAME options",
+        )
+    keytab = re.search(r'\bkeyTab\s*=\s*"([^"]+)"', server)
+    translation.put("auth.kerberos_keytab", keytab[1] if keytab else KEYTAB, origin)
+    if not server:
+        translation.tasks.append(
+            f"put the keytab of zookeeper/HOST@REALM at {KEYTAB}; where clients log in with passwords, set "
+            "auth.sasl_users_file instead"
+        )
+    translation.tasks.append("install the node with Kerberos: pip install 'raftkeeper[kerberos]'")

@@ -1,0 +1,88 @@
+"""Encodes the records of the import operation. `crates/engine/src/machine/import.rs` defines the format."""
+
+import struct
+from typing import Final, NamedTuple
+from zlib import crc32
+
+from raftkeeper.client import wire
+from raftkeeper.client.wire import STAT_BYTES, Head, Stat
+
+DELETE, CONDITIONAL, APPEND, UPDATE_PARENT, KEEP_COUNTER = 1, 2, 4, 8, 16
+UNCHANGED, CREATED, UPDATED, DELETED = range(4)
+
+STAMP_SHIFT: Final = 32
+"""A digest is a stamp, which identifies one version of a znode, followed by a checksum of all its fields."""
+
+_LENGTH = struct.Struct(">i")
+_STAMP = struct.Struct(">I")
+_VERSIONS = struct.Struct(">qqqqii")
+_COUNTERS = struct.Struct(">qIq")
+_RESULT = struct.Struct(">iBIQ")
+
+
+class Record(NamedTuple):
+    """A znode to write or delete."""
+
+    path: str
+    body: bytes
+    """The encoded record without its options."""
+    digest: int
+    """The digest that the target must report; 0 for a deletion."""
+    zxid: int
+    """The highest zxid in the record."""
+
+
+Result = tuple[int, int, int, int]
+"""The target's error code, kind of change, number of children and digest. A plain tuple, for speed."""
+
+
+def encode_znode(path: str, head: Head, content: bytes) -> Record:
+    """Encode a znode from the responses to getACL (`head`) and to a later getData (`content`).
+
+    The ACL version comes from the same response as the ACL, so a change between the two reads alters the stamp later.
+    The counter comes from getData, because RaftKeeper 2.x omits deletions from the cversion in getACL.
+    """
+    czxid, mzxid, ctime, mtime, version, cversion, _, _, _, children, pzxid = wire.STAT.unpack_from(
+        content, len(content) - STAT_BYTES
+    )
+    name, stat = path.encode(), head.stat
+    versions = _VERSIONS.pack(czxid, mzxid, ctime, mtime, version, stat.acl_version)
+    start = _LENGTH.pack(len(name)) + name + versions
+    counters = _COUNTERS.pack(stat.owner, wire.count_creations(cversion, children), pzxid)
+    body = b"".join((start, counters, content[:-STAT_BYTES], head.acl))
+    digest = (crc32(start) | 1) << STAMP_SHIFT | crc32(body)
+    return Record(path, body, digest, max(czxid, mzxid, pzxid))
+
+
+def encode_deletion(path: str) -> Record:
+    """Encode the deletion of a znode. It needs the option DELETE."""
+    return Record(path, wire.buffer(path.encode()), 0, 0)
+
+
+def encode_options(flags: int, stamp: int | None = None) -> bytes:
+    """Encode what precedes a record. With a stamp, the record applies only to that version; 0 means no znode."""
+    return bytes([flags]) if stamp is None else bytes([flags | CONDITIONAL]) + _STAMP.pack(stamp)
+
+
+def stamp_of(path: str, stat: Stat) -> int:
+    """Return the stamp of a znode. It changes with the data and the ACL, but not with the children."""
+    versions = _VERSIONS.pack(*stat[:5], stat.acl_version)
+    return crc32(wire.buffer(path.encode()) + versions) | 1
+
+
+def split_data(record: Record, first_bytes: int) -> tuple[bytes, bytes] | None:
+    """Return two record bodies that share the data, the first with `first_bytes`. None if the data is too short."""
+    body = record.body
+    length_at = _LENGTH.size + _LENGTH.unpack_from(body)[0] + _VERSIONS.size + _COUNTERS.size
+    (length,) = _LENGTH.unpack_from(body, length_at)
+    if length < first_bytes:
+        return None
+    start = length_at + _LENGTH.size
+    before, data, acl = body[:length_at], body[start : start + length], body[start + length :]
+    first, second = (wire.buffer(part) for part in (data[:first_bytes], data[first_bytes:]))
+    return before + first + acl, before + second + acl
+
+
+def parse_results(body: bytes) -> list[Result]:
+    """Decode the response to an import."""
+    return list(_RESULT.iter_unpack(body))

@@ -1,0 +1,191 @@
+"""Connects to a target as a superuser, and sends it import requests (ADR 19). Nothing else writes to a target."""
+
+import struct
+from collections.abc import Callable, Sequence
+from contextlib import AbstractAsyncContextManager
+from pathlib import Path
+from typing import Final, NamedTuple, Self
+
+from raftkeeper.client import wire
+from raftkeeper.client.session import (
+    AnswerSource,
+    CannotWrite,
+    MigrationError,
+    Server,
+    Session,
+    SingleSession,
+    UnusableServer,
+    connected,
+)
+from raftkeeper.migration.live import import_format
+from raftkeeper.migration.live.import_format import Record, Result
+from raftkeeper.server.superuser_token import read_token
+
+BATCH_BYTES: Final = 256 * 1024
+"""The usual size of a request. Clients of the target wait a few milliseconds while it is applied."""
+HEADER_BYTES: Final = 12
+"""The xid, opcode and epoch of a request."""
+OPTIONS_BYTES_MAX: Final = 5
+SPLIT_BYTES_MAX: Final = 128 * 1024
+"""The longest value to which the target appends."""
+ATTEMPTS_MAX: Final = 10
+"""Attempts to send a request while other migrations keep starting new epochs."""
+EPOCH_SHIFT: Final = 32
+
+_STATUS = struct.Struct(">??i")
+_STATUS_REQUEST: Final = wire.request(wire.IMPORT_STATUS, b"")
+
+Write = tuple[bytes, Record]
+"""A record and its encoded options."""
+
+
+class Status(NamedTuple):
+    """The response to IMPORT_STATUS."""
+
+    is_superuser: bool
+    is_supported: bool
+    request_bytes_max: int
+    token_file: str
+
+
+def connected_as_superuser(
+    server: Server, timeout_s: float, on_event: Callable[[int, str], None] = lambda *_: None
+) -> AbstractAsyncContextManager[Session]:
+    """Open a session with a member that accepts imports from this process."""
+    return connected(server, timeout_s, on_event, _authorize)
+
+
+async def _authorize(session: Session) -> None:
+    status = await _read_status(session)
+    path, port = Path(status.token_file), session.endpoint[1]
+    if not status.is_superuser and session.is_local and (token := read_token(path, port)):
+        await session.ask([wire.auth_request("token", token)])
+        status = await _read_status(session)
+    if not status.is_superuser:
+        raise UnusableServer(
+            "importing znodes requires a superuser, and this session is not one. Authenticate as the superuser of"
+            " auth.super_digest or auth.super_subject, or run the command on a member's host as a user who can read"
+            f" {status.token_file or 'its data directory'}"
+        )
+    if not status.is_supported:
+        raise ConnectionError("not all members are known to support imports yet")
+
+
+async def _read_status(session: AnswerSource) -> Status:
+    ((error, body),) = await session.ask([_STATUS_REQUEST])
+    if error != wire.OK:
+        raise UnusableServer(f"expected a RaftKeeper that can import znodes: {wire.explain(error)}")
+    is_superuser, is_supported, request_bytes_max = _STATUS.unpack_from(body)
+    return Status(is_superuser, is_supported, request_bytes_max, body[_STATUS.size + 4 :].decode())
+
+
+class Importer:
+    """Writes records through one session. Create it with `begin`."""
+
+    def __init__(self, session: SingleSession, request_bytes_max: int, epoch: int) -> None:
+        self.session = session
+        self._request_bytes_max = request_bytes_max
+        self._epoch = epoch
+        self._writing: list[set[str]] = []
+        """The paths of each call of `write` that is in progress."""
+
+    @classmethod
+    async def begin(cls, session: SingleSession, source_zxid: int) -> Self:
+        """Start a new epoch in the target, after which it rejects delayed imports of earlier connections."""
+        status = await _read_status(session)
+        # An earlier connection may have a request in flight for the epoch after the source's.
+        epoch = max(_next_epoch(source_zxid), session.zxid >> EPOCH_SHIFT) + 1
+        importer = cls(session, status.request_bytes_max, epoch)
+        await importer.advance(source_zxid)
+        return importer
+
+    async def advance(self, source_zxid: int) -> None:
+        """Move the target's zxid beyond the epoch of a source zxid."""
+        self._epoch = max(self._epoch, _next_epoch(source_zxid))
+        await self._send([b""])
+
+    def is_writing(self, path: str) -> bool:
+        """Return whether an event for this path can be caused by this importer. Events precede the response."""
+        return any(path in paths for paths in self._writing)
+
+    async def write(self, writes: Sequence[Write]) -> list[Result]:
+        """Apply records in order, and return the result of each.
+
+        Raises:
+            CannotWrite: The target is out of memory or disk space.
+            MigrationError: A znode is larger than the target allows.
+        """
+        paths = {record.path for _, record in writes}
+        self._writing.append(paths)
+        results = await self._write(writes)
+        # Not on cancellation: the target still applies what was sent.
+        self._writing.remove(paths)
+        return results
+
+    async def _write(self, writes: Sequence[Write]) -> list[Result]:
+        zxid = max((record.zxid for _, record in writes), default=0)
+        self._epoch = max(self._epoch, _next_epoch(zxid))
+        record_bytes_max = self._request_bytes_max - HEADER_BYTES - OPTIONS_BYTES_MAX
+        results: list[Result] = []
+        encoded: list[bytes] = []
+        for options, record in writes:
+            if len(record.body) <= record_bytes_max:
+                encoded.append(options + record.body)
+                continue
+            results += await self._send(self._batches(encoded))
+            results.append(await self._write_in_two(options, record, record_bytes_max))
+            encoded = []
+        results += await self._send(self._batches(encoded))
+        for (_, record), result in zip(writes, results, strict=True):
+            if result[0] == wire.SYSTEM_ERROR:
+                raise _out_of_space(record.path)
+        return results
+
+    def _batches(self, encoded: Sequence[bytes]) -> list[bytes]:
+        bytes_max = min(BATCH_BYTES, self._request_bytes_max - HEADER_BYTES)
+        return [b"".join(encoded[part]) for part in wire.cut(list(map(len, encoded)), bytes_max)]
+
+    async def _write_in_two(self, options: bytes, record: Record, bytes_max: int) -> Result:
+        """Write a znode whose data fits into a request, but not together with its metadata."""
+        excess = len(record.body) - bytes_max
+        parts = import_format.split_data(record, excess)
+        if parts is None or excess > SPLIT_BYTES_MAX or len(parts[0]) > bytes_max:
+            raise MigrationError(
+                f"{record.path} needs a request of {self._request_bytes_max + excess} bytes, but the target accepts"
+                f" at most {self._request_bytes_max}; raise its client.frame_bytes_max"
+            )
+        (first,) = await self._send([options + parts[0]])
+        if first[0] != wire.OK:
+            return first
+        flags = options[0] | import_format.APPEND
+        appending = import_format.encode_options(flags, record.digest >> import_format.STAMP_SHIFT)
+        ((error, _, children, digest),) = await self._send([appending + parts[1]])
+        return error, first[1], children, digest
+
+    async def _send(self, batches: Sequence[bytes]) -> list[Result]:
+        results: list[Result] = []
+        for _ in range(ATTEMPTS_MAX):
+            header = wire.request(wire.IMPORT, self._epoch.to_bytes(4))
+            replies = await self.session.ask([header + batch for batch in batches])
+            for done, (error, body) in enumerate(replies):
+                if error == wire.BAD_VERSION:
+                    # Another migration has started an epoch. This one is still connected, so it joins that epoch.
+                    self._epoch = max(self._epoch, self.session.zxid >> EPOCH_SHIFT)
+                    batches = batches[done:]
+                    break
+                if error == wire.SYSTEM_ERROR:
+                    raise _out_of_space("a batch of znodes")
+                if error != wire.OK:
+                    raise MigrationError(f"the target rejected an import: {wire.explain(error)}")
+                results += import_format.parse_results(body)
+            else:
+                return results
+        raise MigrationError("other migrations into the target keep interrupting this one")
+
+
+def _next_epoch(zxid: int) -> int:
+    return (max(zxid, 0) >> EPOCH_SHIFT) + 1
+
+
+def _out_of_space(what: str) -> CannotWrite:
+    return CannotWrite(f"{what} cannot be written to the target: {wire.explain(wire.SYSTEM_ERROR)}")

@@ -1,0 +1,154 @@
+"""Reads many znodes of a server at once, on either side of a migration."""
+
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import Final
+
+from raftkeeper.client import wire
+from raftkeeper.client.session import (
+    AnswerSource,
+    CannotReach,
+    ConnectionLost,
+    Server,
+    connected,
+)
+from raftkeeper.client.wire import Head
+from raftkeeper.migration.live.findings import Findings, Named
+from raftkeeper.server.system_paths import CONFIG, KEEPER, is_server_metadata
+
+PIECE_BYTES: Final = 4 * 1024 * 1024
+"""Data that are held at once, or those of one znode."""
+MULTI_READ_BYTES: Final = 16 * 1024
+"""The approximate size of a multiRead request: a few hundred paths, and far below any server's limit."""
+PART_BYTES: Final = 32
+"""Counted for each path in addition to its length, which bounds the number of parts."""
+
+CLOSED: Final = "the given identities may not read it, nor what is below it"
+MASKED: Final = ":x"
+"""What ZooKeeper shows in place of a digest to those who may not administer the znode."""
+
+
+@dataclass(frozen=True, slots=True)
+class Dialect:
+    """The optional requests that a server supports."""
+
+    reveals_types: bool = False
+    """GET_ACL_AND_TYPE, which only this RaftKeeper has."""
+    has_multi_read: bool = False
+    """multiRead in ZooKeeper's format."""
+
+
+async def detect_dialect(server: Server, timeout_s: float) -> Dialect:
+    """Return the dialect of a server, assuming that it has recursive watches. Both came with ZooKeeper 3.6."""
+    paths = [f"{KEEPER}/api_version", f"{KEEPER}/max_request_size", CONFIG]
+    checks = [wire.read_request(wire.EXISTS, path) for path in paths]
+    # Other servers close the connection on an unknown request. A second attempt rules out other causes.
+    for _ in range(2):
+        async with connected(server, timeout_s) as session:
+            exists = [reply.error == wire.OK for reply in await session.ask(checks)]
+            if not all(exists):
+                return Dialect(has_multi_read=not exists[0])
+            with suppress(ConnectionLost):
+                status, _ = await session.ask([wire.request(wire.IMPORT_STATUS, b""), checks[0]])
+                is_ours = status.error == wire.OK
+                return Dialect(reveals_types=is_ours, has_multi_read=is_ours)
+    return Dialect()
+
+
+@dataclass(frozen=True, slots=True)
+class TreeReader:
+    """Reads znodes in bulk. It never writes."""
+
+    session: AnswerSource
+    dialect: Dialect = Dialect()
+
+    async def heads(self, paths: Sequence[str]) -> list[Head | int]:
+        """Return the ACL and Stat of each znode, or an error code."""
+        operation = wire.GET_ACL_AND_TYPE if self.dialect.reveals_types else wire.GET_ACL
+        found = await self._ask([wire.path_request(operation, path) for path in paths])
+        return [
+            body if isinstance(body, int) else Head(wire.parse_acl(body), wire.parse_stat(body))
+            for body in found
+        ]
+
+    async def contents(self, paths: Sequence[str], hidden: Named) -> dict[str, bytes]:
+        """Return the getData response of each znode that still exists. The caller bounds their total size."""
+        found = await self._ask_in_multis(paths) if self.dialect.has_multi_read else None
+        if found is None:
+            found = await self._ask([wire.read_request(wire.GET_DATA, path) for path in paths])
+        return dict(_readable(paths, found, hidden))
+
+    async def names(self, paths: Sequence[str], hidden: Named) -> dict[str, list[str]]:
+        """Return the children of each znode that still exists."""
+        found = await self._ask([wire.read_request(wire.GET_CHILDREN, path) for path in paths])
+        return {path: wire.parse_names(body) for path, body in _readable(paths, found, hidden)}
+
+    async def _ask(self, requests: Sequence[bytes]) -> list[bytes | int]:
+        found = [error or body for error, body in await self.session.ask(requests)]
+        _check_served(found)
+        return found
+
+    async def _ask_in_multis(self, paths: Sequence[str]) -> list[bytes | int] | None:
+        """Return None if the server rejects a multiRead as a whole."""
+        parts = wire.cut([len(path) + PART_BYTES for path in paths], MULTI_READ_BYTES)
+        found: list[bytes | int] = []
+        for body in await self._ask([wire.multi_data_request(paths[part]) for part in parts]):
+            if isinstance(body, int):
+                return None
+            found += wire.parse_multi_data(body)
+        _check_served(found)
+        return found
+
+
+def _check_served(found: Sequence[bytes | int]) -> None:
+    """These errors say nothing about a znode. A copy that went on would lack it, and both digests would be equal."""
+    for error in (wire.CONNECTION_LOSS, wire.TIMED_OUT):
+        if error in found:
+            raise CannotReach(f"a server does not serve reads: {wire.explain(error)}")
+
+
+def _readable(
+    paths: Sequence[str], found: Sequence[bytes | int], hidden: Named
+) -> Iterator[tuple[str, bytes]]:
+    """ZooKeeper 3.4 shows the ACL of a znode to everybody, so only here it turns out that its data are closed."""
+    for path, body in zip(paths, found, strict=True):
+        if not isinstance(body, int):
+            yield path, body
+        elif body != wire.NO_NODE:
+            hidden.add(path, CLOSED if body == wire.NO_AUTH else wire.explain(body))
+
+
+def pick_copied(
+    paths: Sequence[str], heads: Sequence[Head | int], findings: Findings
+) -> dict[str, Head | None]:
+    """What the target is to have of the source: None for what is gone, and for an ephemeral, which stays behind.
+    What cannot be read is named and left out.
+    """
+    copied: dict[str, Head | None] = {}
+    unreadable, ephemerals = findings.unreadable, findings.ephemerals
+    for path, head in zip(paths, heads, strict=True):
+        if isinstance(head, int):
+            if head != wire.NO_NODE:
+                unreadable.add(path, CLOSED if head == wire.NO_AUTH else wire.explain(head))
+                continue
+            copied[path] = None
+        elif head.acl != wire.OPEN_ACL and _is_masked(head.acl):
+            unreadable.add(path, "the given identities may not read the digests in its ACL")
+            continue
+        elif head.stat.owner and head.stat.is_ephemeral:
+            copied[path] = None
+            ephemerals.add(path)
+            unreadable.drop(path)
+            continue
+        elif head.stat.czxid or not is_server_metadata(path, head.stat.czxid):
+            copied[path] = head
+        unreadable.drop(path)
+        ephemerals.drop(path)
+    return copied
+
+
+def _is_masked(acl: bytes) -> bool:
+    """Whether digests were taken out: such a list would lock their owners out."""
+    identities = wire.parse_identities(acl)
+    return any(scheme == "digest" and name.endswith(MASKED) for scheme, name in identities)

@@ -1,0 +1,103 @@
+"""Protects the clients of a RaftKeeper 2.x source from the side effect of reading it.
+
+RaftKeeper 2.x consumes a zxid for each getACL, only on the member that serves it. The other members then reject that
+member's clients, which have seen a higher zxid than theirs. No other request returns an ACL, so the member must not
+have clients. Nothing here sends a request that consumes a zxid on one member only.
+"""
+
+import asyncio
+import re
+from contextlib import closing, suppress
+from typing import Final
+
+from raftkeeper.client import wire
+from raftkeeper.client.session import (
+    CONNECT_S,
+    ConnectionLost,
+    MigrationError,
+    Server,
+    Session,
+    connected,
+)
+
+RESPONSE_BYTES_MAX: Final = 1 << 16
+"""The fields of interest are in the first lines of srvr and mntr."""
+
+EFFECT: Final = (
+    "Reading ACLs advances the zxid of that member only, so its clients could no longer fail over"
+)
+
+
+async def check_source(server: Server, session: Session) -> str:
+    """Check that the source can be read without harm, and return a notice for the operator, or ''.
+
+    Args:
+        server: The source as given on the command line.
+        session: The only session that this process has with the source.
+
+    Raises:
+        MigrationError: The source is a member of a RaftKeeper 2.x ensemble, and may have clients.
+    """
+    member = "{}:{}".format(*session.endpoint)
+    status = await _run_command(server, session, b"srvr")
+    connections = re.search(r"^Connections: (\d+)", status, re.MULTILINE)
+    if connections is None:
+        if await _drops_unknown_requests(server):
+            raise MigrationError(
+                f"{member} behaves like RaftKeeper 2.x, and does not report its clients. {EFFECT}. Add srvr to its"
+                " four_letter_word_white_list, or use --skip-source-check if you know that it has no clients"
+            )
+        return ""
+    if not status.startswith("RaftKeeper version") or await _is_standalone(server, session, status):
+        return ""
+    if len(server.endpoints()) > 1 or await _has_several_addresses(*session.endpoint):
+        raise MigrationError(
+            f"{server.addresses} is a RaftKeeper 2.x ensemble: expected the address of one member without clients."
+            f" {EFFECT}"
+        )
+    if (clients := int(connections[1]) - 1) > 0:
+        raise MigrationError(
+            f"RaftKeeper 2.x member {member} has {clients} client connections, expected 0. {EFFECT}."
+            " Move its clients to the other members, or add a learner and migrate from that"
+        )
+    return f"keep clients away from RaftKeeper 2.x member {member} from now on. {EFFECT}"
+
+
+async def _has_several_addresses(host: str, port: int) -> bool:
+    """Return whether a name may lead to several members, as that of a headless Service does."""
+    try:
+        async with asyncio.timeout(CONNECT_S):
+            found = await asyncio.get_running_loop().getaddrinfo(host, port)
+    except OSError as error:  # includes TimeoutError
+        raise MigrationError(f"cannot resolve {host}: {error}. Use its IP address") from error
+    addresses = {(family, address[0]) for family, _, _, _, address in found}
+    # One host may have an IPv4 and an IPv6 address.
+    return len(addresses) > len({family for family, _ in addresses})
+
+
+async def _is_standalone(server: Server, session: Session, status: str) -> bool:
+    # A learner has no followers, so it also reports the mode "standalone".
+    return "Mode: standalone" in status and "zk_is_leader\t0" not in await _run_command(
+        server, session, b"mntr"
+    )
+
+
+async def _drops_unknown_requests(server: Server) -> bool:
+    """Return whether addWatch gets no response. Other servers respond or close the connection."""
+    async with connected(server, CONNECT_S) as probe:
+        with suppress(ConnectionLost):
+            await probe.ask([wire.watch_request("/"), wire.read_request(wire.EXISTS, "/")])
+        return probe.has_dropped_request
+
+
+async def _run_command(server: Server, session: Session, command: bytes) -> str:
+    """Return as much of the response to a four-letter command as the session's server sends."""
+    response = b""
+    with suppress(OSError):  # includes TimeoutError
+        async with asyncio.timeout(CONNECT_S):
+            reader, writer = await asyncio.open_connection(*session.endpoint, ssl=server.tls)
+            with closing(writer):
+                writer.write(command)
+                while piece := await reader.read(RESPONSE_BYTES_MAX - len(response)):
+                    response += piece
+    return response.decode(errors="replace")

@@ -1,0 +1,250 @@
+"""Makes znodes of the target equal to those of the source: the step that copying, following and restoring share.
+
+It reads the source, imports what it has read, and records in the ledger the digests of what was sent and of what the
+target has stored. The step is idempotent, so it can be repeated after a lost connection.
+"""
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+
+from raftkeeper.client import wire
+from raftkeeper.client.session import MigrationError
+from raftkeeper.client.wire import Head
+from raftkeeper.migration.live import import_format
+from raftkeeper.migration.live.findings import Findings, Named
+from raftkeeper.migration.live.import_format import Result
+from raftkeeper.migration.live.importer import Importer, Write
+from raftkeeper.migration.live.ledger import Ledger
+from raftkeeper.migration.live.reading import PIECE_BYTES, TreeReader, pick_copied
+from raftkeeper.migration.live.walk import CHUNK_ZNODES, Visit, Walk, parent_of, visit_all
+from raftkeeper.server.system_paths import ZOOKEEPER, is_reserved
+
+
+class TreeCopy:
+    """Copies the subtree at `top`. The ledger and the findings outlive the sessions."""
+
+    def __init__(
+        self,
+        source: TreeReader,
+        target: Importer,
+        top: str,
+        *,
+        ledger: Ledger,
+        findings: Findings,
+        keeps_counters: bool = False,
+    ) -> None:
+        """With `keeps_counters`, a sequence counter that is higher in the target stays as it is."""
+        self._source = source
+        self._target = target
+        self._top = top
+        self._ledger = ledger
+        self._findings = findings
+        self._flags = import_format.KEEP_COUNTER if keeps_counters else 0
+
+    async def copy_all(self, since: int, is_abandoned: Callable[[], bool] = lambda: False) -> None:
+        """Copy all znodes that may have changed after the zxid `since`; 0 for all."""
+        walk = Walk(self._top)
+        await visit_all(walk, lambda visits: self._visit(walk, visits, since), is_abandoned)
+
+    async def copy(self, paths: Iterable[str]) -> None:
+        """Copy or delete these znodes. Their descendants are not copied."""
+        for chunk in _chunks(sorted(paths)):
+            heads = await self._read_source(chunk)
+            await self._delete_trees([path for path, head in heads.items() if head is None])
+            await self._import(heads, self._options)
+
+    async def follow(self, paths: Sequence[str]) -> None:
+        """Copy changed znodes, and their parents, whose counters change without an event."""
+        await self.copy({*paths, *(parent_of(path) for path in paths if path != self._top)})
+
+    async def try_again(self) -> None:
+        """Copy the znodes whose digests differ once more, and report those that still do."""
+        await self.follow(list(self._ledger.differing))
+        for path in self._ledger.differing:
+            if path not in self._findings.unwritten:
+                self._findings.unwritten.add(path, "the target stored other values than were sent")
+
+    async def follow_late(self, paths: Sequence[str]) -> list[str]:
+        """Copy znodes that changed after the cut-over. Return those that clients of the target have changed too.
+
+        These are left as they are. Nothing is deleted, because the target may have new children there.
+        A znode also counts as changed if its sequence counter is lower in the target, because ZooKeeper sends no
+        events for children that the watcher may not read.
+        """
+        stamps = {
+            path: d >> import_format.STAMP_SHIFT for path, d in self._ledger.find(paths).items()
+        }
+        flags = import_format.KEEP_COUNTER | import_format.UPDATE_PARENT
+        conflicts: list[str] = []
+        for chunk in _chunks(sorted(paths)):
+            copies = dict(
+                zip(chunk, await TreeReader(self._target.session).heads(chunk), strict=True)
+            )
+            changed = {
+                path: head
+                for path, head in (await self._read_source(chunk)).items()
+                if head is not None
+                and (
+                    import_format.stamp_of(path, head.stat) != stamps[path]
+                    or _is_behind(copies[path], head)
+                )
+            }
+            results = await self._import(
+                changed, lambda p: import_format.encode_options(flags, stamps[p])
+            )
+            conflicts += [path for path, result in results.items() if result[0] == wire.BAD_VERSION]
+        return conflicts
+
+    async def _visit(self, walk: Walk, visits: Sequence[Visit], since: int) -> None:
+        """Copy one chunk of a walk, and add its children to the walk."""
+        heads = await self._read_source([visit.path for visit in visits])
+        changed = {
+            path: heads[path]
+            for path, is_new in visits
+            if path in heads and (is_new or not since or _is_changed(heads[path], since))
+        }
+        parents = [path for path, head in heads.items() if head is not None and head.stat.children]
+        names = await self._source.names(parents, self._findings.unreadable)
+        await self._delete_trees(
+            [path for path, is_new in visits if not is_new and heads.get(path, True) is None]
+        )
+        results = await self._import(changed, self._options, is_first=not since)
+        unlisted = set(parents).difference(names)
+        occupied = [path for path, result in results.items() if result[2] and path not in unlisted]
+        await self._delete_others(occupied, names)
+        for path, children in names.items():
+            if path not in changed:
+                walk.enter(path, children, is_new=False)
+            elif path in results and results[path][0] == wire.OK:
+                walk.enter(path, children, is_new=results[path][1] == import_format.CREATED)
+
+    async def _read_source(self, paths: Sequence[str]) -> dict[str, Head | None]:
+        self._findings.seen += len(paths)
+        return pick_copied(paths, await self._source.heads(paths), self._findings)
+
+    def _options(self, path: str, flags: int = 0) -> bytes:
+        """The parent of `top`, or of one of its ancestors, is not imported, so the target has to update it."""
+        is_outermost = len(path) <= len(self._top)
+        return bytes([flags | self._flags | (import_format.UPDATE_PARENT if is_outermost else 0)])
+
+    async def _import(
+        self,
+        heads: Mapping[str, Head | None],
+        options: Callable[[str], bytes],
+        *,
+        is_first: bool = False,
+    ) -> dict[str, Result]:
+        """Import existing znodes, and return their results. One that has since been deleted has no result."""
+        wanted = [(path, head) for path, head in heads.items() if head is not None]
+        results: dict[str, Result] = {}
+        for piece in wire.cut([head.stat.data_length for _, head in wanted], PIECE_BYTES):
+            paths = [path for path, _ in wanted[piece]]
+            contents = await self._source.contents(paths, self._findings.unreadable)
+            writes = [
+                (options(path), import_format.encode_znode(path, head, contents[path]))
+                for path, head in wanted[piece]
+                if path in contents
+            ]
+            written = await self._target.write(writes)
+            self._record(writes, written, is_first=is_first)
+            results.update(zip((record.path for _, record in writes), written, strict=True))
+        return results
+
+    def _record(
+        self, writes: Sequence[Write], results: Sequence[Result], *, is_first: bool
+    ) -> None:
+        findings, ledger = self._findings, self._ledger
+        for (_, record), (error, change, _, digest) in zip(writes, results, strict=True):
+            path = record.path
+            ledger.note(path, record.digest, digest, size=len(record.body), is_first=is_first)
+            if error != wire.OK:
+                findings.unwritten.add(path, wire.explain(error))
+                continue
+            findings.unwritten.drop(path)
+            if change == import_format.CREATED:
+                findings.created += 1
+            elif change == import_format.UPDATED:
+                findings.changed += 1
+            if change != import_format.UNCHANGED:
+                findings.data_bytes += len(record.body)
+
+    async def _delete_others(self, parents: Sequence[str], names: dict[str, list[str]]) -> None:
+        """Delete the children that only the target has."""
+        listed = await TreeReader(self._target.session).names(parents, Named())
+        others = [
+            f"{parent.rstrip('/')}/{name}"
+            for parent, found in listed.items()
+            for name in set(found).difference(names.get(parent, ()))
+        ]
+        await self._delete_trees([path for path in others if not is_reserved(path)])
+
+    async def _delete_trees(self, tops: Sequence[str]) -> None:
+        """Delete subtrees from the target, children first."""
+        found: set[str] = set()
+        waiting = list(tops)
+        while waiting:
+            chunk = waiting[-CHUNK_ZNODES:]
+            del waiting[-CHUNK_ZNODES:]
+            requests = [wire.read_request(wire.GET_CHILDREN2, path) for path in chunk]
+            replies = await self._target.session.ask(requests)
+            for path, (error, body) in zip(chunk, replies, strict=True):
+                if error == wire.NO_NODE:
+                    self._record_deletion(path, wire.OK)
+                elif path not in found:
+                    found.add(path)
+                    waiting += _children_to_delete(path, body) if error == wire.OK else []
+        if ZOOKEEPER in found:  # the target always has it, but some sources do not
+            found.remove(ZOOKEEPER)
+            self._record_deletion(ZOOKEEPER, wire.OK)
+        for chunk in _chunks(sorted(found, reverse=True)):
+            writes = [
+                (self._options(p, import_format.DELETE), import_format.encode_deletion(p))
+                for p in chunk
+            ]
+            for path, result in zip(chunk, await self._target.write(writes), strict=True):
+                self._findings.deleted += result[1] == import_format.DELETED
+                self._record_deletion(path, result[0])
+
+    def _record_deletion(self, path: str, error: int) -> None:
+        if error == wire.OK:
+            self._findings.unwritten.drop(path)
+        else:
+            self._findings.unwritten.add(path, f"it cannot be deleted: {wire.explain(error)}")
+        # Any digest but 0 makes the trees differ.
+        self._ledger.note(path, 0, int(error != wire.OK))
+
+
+def _chunks(paths: list[str]) -> Iterable[list[str]]:
+    return (paths[start : start + CHUNK_ZNODES] for start in range(0, len(paths), CHUNK_ZNODES))
+
+
+def _children_to_delete(path: str, listing: bytes) -> list[str]:
+    if wire.parse_stat(listing).is_ephemeral:
+        raise MigrationError(
+            f"a client of the target has made {path}: it is at work there already, so nothing"
+            " more is copied"
+        )
+    children = (f"{path}/{name}" for name in wire.parse_names(listing))
+    return [child for child in children if not is_reserved(child)]
+
+
+def _is_behind(copy: Head | int, original: Head) -> bool:
+    """Return whether the target would assign a sequence number that the source has used."""
+    if not isinstance(copy, Head):
+        return False
+    ours, theirs = (
+        wire.count_creations(h.stat.children_version, h.stat.children) for h in (copy, original)
+    )
+    return ours < theirs
+
+
+def _is_changed(head: Head | None, since: int) -> bool:
+    """Return whether a znode may differ from its copy.
+
+    A change of the ACL leaves no zxid, nor does the deletion of a child in ClickHouse Keeper.
+    """
+    if head is None:
+        return True
+    stat = head.stat
+    return (
+        max(stat.mzxid, stat.pzxid) > since or stat.acl_version != 0 or stat.may_have_lost_children
+    )

@@ -1,0 +1,152 @@
+"""Goes through the source alone: before a migration to see what there is, after it to see that nothing was missed.
+
+The target is not asked at the end: its new writers may be at work by then.
+"""
+
+from array import array
+from collections.abc import Callable, Sequence
+
+from raftkeeper.client import wire
+from raftkeeper.client.wire import NO_NODE, OPEN_ACL, Head
+from raftkeeper.migration.live.findings import Findings, Named
+from raftkeeper.migration.live.import_format import stamp_of
+from raftkeeper.migration.live.ledger import BUCKETS, Ledger, add_to_bucket
+from raftkeeper.migration.live.reading import PIECE_BYTES, TreeReader, pick_copied
+from raftkeeper.migration.live.walk import Visit, Walk, visit_all
+from raftkeeper.server.reconciliation import SERVER_METADATA, Reconciliation
+from raftkeeper.server.system_paths import QUOTA, is_reserved, is_server_metadata
+
+EPHEMERAL = "ephemeral"
+UNREADABLE = "unreadable (descendants cannot be counted)"
+QUOTAS = f"in {QUOTA} (set any quotas again on the target)"
+RESERVED_PATH = "user data at a reserved path"
+
+Heads = list[tuple[str, Head]]
+
+
+async def count_all(source: TreeReader, top: str, findings: Findings) -> None:
+    """Count what a migration would copy."""
+
+    def count(heads: Heads) -> None:
+        findings.created += len(heads)
+        findings.data_bytes += sum(head.stat.data_length for _, head in heads)
+
+    await _go_through(source, top, findings, count)
+
+
+async def reconcile(source: TreeReader, top: str, findings: Findings) -> None:
+    """Count the source's znodes into `findings.reconciliation`."""
+    await _go_through(source, top, findings, lambda _: None)
+
+
+async def find_late(
+    source: TreeReader, top: str, ledger: Ledger, findings: Findings, since: int
+) -> tuple[list[str], int, list[str]]:
+    """Return the znodes whose stamps differ from the ledger, and how many of the ledger's znodes are gone.
+
+    The third result is the znodes whose children changed after the zxid `since`. Stamps do not cover their counters.
+    """
+    sums = array("Q", bytes(8 * BUCKETS))
+    parents: list[str] = []
+
+    def add(heads: Heads) -> None:
+        for path, head in heads:
+            add_to_bucket(sums, path, stamp_of(path, head.stat))
+            if head.stat.pzxid > since and head.stat.may_have_lost_children:
+                parents.append(path)
+
+    await _go_through(source, top, findings, add, ledger)
+    pairs = zip(sums, ledger.buckets(), strict=True)
+    differing = {bucket for bucket, (found, noted) in enumerate(pairs) if found != noted}
+    late: list[str] = []
+    if not differing:
+        return late, 0, parents
+    noted = ledger.stamps_in(differing)
+
+    def compare(heads: Heads) -> None:
+        late.extend(
+            path
+            for path, head in heads
+            if hash(path) % BUCKETS in differing
+            and noted.pop(hash(path), 0) != stamp_of(path, head.stat)
+        )
+
+    await _go_through(source, top, findings, compare, ledger)
+    return late, len(noted), parents
+
+
+async def _read_heads(
+    source: TreeReader, paths: Sequence[str], findings: Findings, ledger: Ledger | None
+) -> dict[str, Head | int]:
+    """Return the head of each znode. With a ledger, only the Stat is reliable for a znode that was copied.
+
+    Its ACL need not be read again, because the stamp covers the ACL version. That allows multiRead, which is several
+    times faster, but has no getACL and returns the data.
+    """
+    found: dict[str, Head | int] = {}
+    if ledger is not None and source.dialect.has_multi_read:
+        skipped = {*filter(is_reserved, paths), *filter(ledger.is_large, paths)}
+        for named in filter(None, (findings.unreadable, findings.ephemerals)):
+            skipped.update(filter(named.__contains__, paths))
+        contents = await source.contents([path for path in paths if path not in skipped], Named())
+        found = {path: Head(OPEN_ACL, wire.parse_stat(body)) for path, body in contents.items()}
+    others = [path for path in paths if path not in found]
+    found.update(zip(others, await source.heads(others), strict=True))
+    return found
+
+
+async def _go_through(
+    source: TreeReader,
+    top: str,
+    findings: Findings,
+    use: Callable[[Heads], None],
+    ledger: Ledger | None = None,
+) -> None:
+    """Pass every znode that is copied to `use`, and account for all znodes in `findings.reconciliation`."""
+    walk, account = Walk(top, visits_reserved=True), Reconciliation()
+
+    async def visit(visits: Sequence[Visit]) -> None:
+        findings.seen += len(visits)
+        found = await _read_heads(source, [visit.path for visit in visits], findings, ledger)
+        ordinary = {path: head for path, head in found.items() if not is_reserved(path)}
+        copied = pick_copied(list(ordinary), list(ordinary.values()), findings)
+        heads = {path: head for path, head in copied.items() if head is not None}
+        # A readable ACL does not prove that the data is readable.
+        protected = [path for path, head in heads.items() if head.acl != OPEN_ACL]
+        for piece in wire.cut([heads[path].stat.data_length for path in protected], PIECE_BYTES):
+            await source.contents(protected[piece], findings.unreadable)
+        parents = [
+            path
+            for path, head in found.items()
+            if isinstance(head, Head)
+            and head.stat.children
+            and (path in heads or path not in ordinary)
+        ]
+        for path, names in (await source.names(parents, findings.unreadable)).items():
+            walk.enter(path, names, is_new=False)
+        if findings.unreadable:
+            heads = {path: head for path, head in heads.items() if path not in findings.unreadable}
+        use(list(heads.items()))
+        skipped = {p: head for p, head in found.items() if p not in heads and head != NO_NODE}
+        account.source += len(heads) + len(skipped)
+        account.copied += len(heads)
+        for path, head in skipped.items():
+            reason = _why_skipped(path, head, findings)
+            account.skipped[reason] += 1
+            if reason == RESERVED_PATH:
+                findings.reserved.add(path)
+
+    await visit_all(walk, visit)
+    findings.reconciliation = account
+
+
+def _why_skipped(path: str, head: Head | int, findings: Findings) -> str:
+    """Return the reason why an existing znode is not copied."""
+    if not isinstance(head, Head) or path in findings.unreadable:
+        return UNREADABLE
+    if head.stat.is_ephemeral:
+        return EPHEMERAL
+    if is_server_metadata(path, head.stat.czxid) or (path == QUOTA and not head.stat.mzxid):
+        return SERVER_METADATA
+    is_quota = path.endswith(("/zookeeper_limits", "/zookeeper_stats")) or not head.stat.data_length
+    return QUOTAS if is_quota and path.startswith(f"{QUOTA}/") else RESERVED_PATH

@@ -1,0 +1,196 @@
+"""A snapshot of ClickHouse Keeper, versions 0 to 9. Numbers are little-endian; `string` has a varuint in front.
+
+    version u8, bytes of NuRaft (with the last index and term), [5: zxid i64, digest version u8, [digest u64]],
+    next session i64, [1: count u64 of ACL lists], count u64 of znodes, count u64 of sessions, [cluster configuration]
+
+What stands behind [n: is there from version n on. Before version 5 the zxid is the last index. The digest is not
+compared: older releases computed it in other ways.
+"""
+
+import struct
+from collections.abc import Iterator
+from pathlib import Path
+
+from raftkeeper.migration.offline.clickhouse_compression import uncompress
+from raftkeeper.migration.offline.content import (
+    RECORD_BYTES_MAX,
+    Content,
+    Parser,
+    Progress,
+    ignore_progress,
+    unpacker,
+)
+from raftkeeper.migration.offline.records import (
+    OPEN,
+    TTL_OWNER,
+    AclEntry,
+    AclList,
+    AuthIdentity,
+    Record,
+    Session,
+    SnapshotHeader,
+    Znode,
+)
+
+VERSION_MAX = 9
+
+_U32, _U64, _I64 = struct.Struct("<I"), struct.Struct("<Q"), struct.Struct("<q")
+_PERMISSIONS = struct.Struct("<i")
+_RAFT_SNAPSHOT = struct.Struct("<BQQ")
+_OPEN_BEFORE_7 = (1 << 64) - 1
+_take_byte, _take_count = unpacker("<B"), unpacker("<Q")
+_take_i64 = unpacker("<q")
+
+
+def read_snapshot(path: Path, progress: Progress = ignore_progress) -> Iterator[Record]:
+    """Raises DamagedFile where the file is not whole."""
+    content = Content(path, uncompress(path, progress))
+    (version,) = content.take(_take_byte)
+    if version > VERSION_MAX:
+        raise content.damaged(f"its version is {version}, and {VERSION_MAX} is the last known one")
+    index, term = content.take(_parse_raft_snapshot)
+    zxid = index
+    if version >= 5:
+        (zxid,) = content.take(_take_i64)
+        if content.take(_take_byte) != (0,):
+            content.take(_take_count)
+    (next_session,) = content.take(_take_i64)
+    yield SnapshotHeader(index, term, zxid, next_session)
+    if version >= 1:
+        parse_list = _acl_list_parser(_U32 if version >= 7 else _U64)
+        for _ in range(content.take(_take_count)[0]):
+            yield content.take(parse_list)
+    yield from _read_znodes(content, version)
+    parse_session = _parse_session if version >= 1 else _parse_session_0
+    for _ in range(content.take(_take_count)[0]):
+        yield content.take(parse_session)
+    if not content.is_at_end():
+        content.take(_parse_string)
+    if not content.is_at_end():
+        raise content.damaged("there are bytes behind the end of the snapshot")
+
+
+def _read_znodes(content: Content, version: int) -> Iterator[Record]:
+    parse = _znode_parser(version)
+    (count,) = content.take(_take_count)
+    if version >= 1:
+        for _ in range(count):
+            yield content.take(parse)[0]
+        return
+    known: dict[tuple[AclEntry, ...], int] = {(): OPEN}
+    for _ in range(count):
+        znode, entries = content.take(parse)
+        if entries not in known:
+            known[entries] = len(known)
+            yield AclList(known[entries], entries)
+        yield znode._replace(acl=known[entries])
+
+
+def _znode_parser(version: int) -> Parser[tuple[Znode, tuple[AclEntry, ...]]]:
+    """For each version the numbers of a znode stand in a row. The second value is the ACL of version 0."""
+    layout = "<" + ("" if version == 0 else "Q" if version < 7 else "I")
+    layout += ("B" if version < 6 else "") + "qqqqiiiq" + ("i" if version < 6 else "")
+    layout += "iq" + ("i" if version < 7 else "q") + ("Q" if version in {4, 5} else "")
+    numbers = struct.Struct(layout + ("B" if version >= 8 else ""))
+    czxid = (version > 0) + (version < 6)  # the place of the first number of the stat
+    pzxid = czxid + 9 + (version < 6)
+
+    def parse(data: bytes, at: int) -> tuple[tuple[Znode, tuple[AclEntry, ...]], int]:
+        path, at = _parse_string(data, at)
+        value, at = _parse_string(data, at)
+        entries: tuple[AclEntry, ...] = ()
+        if version == 0:
+            entries, at = _parse_entries(data, at)
+        found = numbers.unpack_from(data, at)
+        at += numbers.size
+        owner = found[czxid + 7]
+        if version >= 8 and found[-1]:
+            (ttl_ms,) = _I64.unpack_from(data, at)
+            owner, at = TTL_OWNER + ttl_ms, at + _I64.size
+        acl = found[0] if version > 0 and found[0] != _OPEN_BEFORE_7 else OPEN
+        znode = Znode(
+            path.decode(),
+            value,
+            acl,
+            found[czxid],
+            found[czxid + 1],
+            found[pzxid],
+            found[czxid + 2],
+            found[czxid + 3],
+            found[czxid + 4],
+            found[czxid + 5],
+            found[czxid + 6],
+            owner,
+            found[pzxid + 1] if owner <= 0 else 0,  # means nothing for an ephemeral znode
+        )
+        return (znode, entries), at
+
+    return parse
+
+
+def _parse_raft_snapshot(data: bytes, at: int) -> tuple[tuple[int, int], int]:
+    inner, end = _parse_string(data, at)
+    if len(inner) < _RAFT_SNAPSHOT.size:
+        raise ValueError("it does not say which log entry is its last")
+    _, index, term = _RAFT_SNAPSHOT.unpack_from(inner)
+    return (index, term), end
+
+
+def _acl_list_parser(number: struct.Struct) -> Parser[AclList]:
+    def parse(data: bytes, at: int) -> tuple[AclList, int]:
+        (found,) = number.unpack_from(data, at)
+        entries, at = _parse_entries(data, at + number.size)
+        return AclList(found, entries), at
+
+    return parse
+
+
+def _parse_entries(data: bytes, at: int) -> tuple[tuple[AclEntry, ...], int]:
+    (count,) = _U64.unpack_from(data, at)
+    at += _U64.size
+    entries = []
+    for _ in range(count):
+        (permissions,) = _PERMISSIONS.unpack_from(data, at)
+        who, at = _parse_identity(data, at + _PERMISSIONS.size)
+        entries.append(AclEntry(permissions, who))
+    return tuple(entries), at
+
+
+def _parse_session(data: bytes, at: int) -> tuple[Session, int]:
+    session, at = _parse_session_0(data, at)
+    (count,) = _U64.unpack_from(data, at)
+    at += _U64.size
+    identities = []
+    for _ in range(count):
+        who, at = _parse_identity(data, at)
+        identities.append(who)
+    return session._replace(identities=tuple(identities)), at
+
+
+def _parse_session_0(data: bytes, at: int) -> tuple[Session, int]:
+    (number,), (timeout_ms,) = _I64.unpack_from(data, at), _I64.unpack_from(data, at + 8)
+    return Session(number, timeout_ms, ()), at + 16
+
+
+def _parse_identity(data: bytes, at: int) -> tuple[AuthIdentity, int]:
+    scheme, at = _parse_string(data, at)
+    name, at = _parse_string(data, at)
+    return AuthIdentity(scheme.decode(), name.decode()), at
+
+
+def _parse_string(data: bytes, at: int) -> tuple[bytes, int]:
+    length = data[at]
+    at += 1
+    if length > 0x7F:
+        length &= 0x7F
+        for shift in range(7, 64, 7):
+            byte = data[at]
+            at += 1
+            length |= (byte & 0x7F) << shift
+            if byte < 0x80:
+                break
+    if length > RECORD_BYTES_MAX:
+        raise ValueError("a length is damaged")
+    if at + length > len(data):
+        raise IndexError
+    return data[at : at + length], at + length

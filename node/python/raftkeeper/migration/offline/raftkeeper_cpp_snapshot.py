@@ -1,0 +1,299 @@
+"""A snapshot of RaftKeeper in C++, versions 0 to 3: several files, called objects, each with znodes or tables.
+
+    object = "SnapHead", version u8, batch*, "SnapTail", checksum u32        version 0 has only the batches
+    batch  = length u32, CRC u32, body
+    body   = kind i32, count i32, count times (length i32, element)          versions 0 and 1: the same in protobuf,
+                                                                             version 3: compressed by zstd
+
+These numbers are little-endian, those in elements big-endian as on the wire. The checksum of an object is the CRC over
+that of all batches before and that of the batch. Version 3 is that of a branch which was not released until 2.3.
+"""
+
+import struct
+import zlib
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+
+import zstandard
+
+from raftkeeper.migration.offline.content import (
+    Content,
+    DamagedFile,
+    Progress,
+    ignore_progress,
+    read_pieces,
+    unpacker,
+)
+from raftkeeper.migration.offline.records import (
+    OPEN,
+    AclEntry,
+    AclList,
+    AuthIdentity,
+    Record,
+    Session,
+    SnapshotHeader,
+    Znode,
+)
+from raftkeeper.storage.snapshot_file import decompress_frame
+
+HEAD, TAIL = b"SnapHead", b"SnapTail"
+VERSION_MAX = 3
+
+BATCH_BYTES_MAX = 1 << 30
+"""Ten thousand znodes are in one, so this is 100 KiB for each."""
+
+ZNODES, SESSIONS, NUMBERS, ACLS = 0, 4, 6, 7
+"""The kinds of batches that matter."""
+
+_BATCH = struct.Struct("<II")
+_BODY = struct.Struct("<ii")
+_LENGTH = struct.Struct("<i")
+_SHORT, _LONG = struct.Struct(">i"), struct.Struct(">q")
+_STAT = struct.Struct(">qqqqiiiqiiq")
+_FLAGS_BYTES = 2
+_OPEN_IDS = {0, -1}
+
+
+def read_snapshot(
+    objects: Sequence[Path], index: int, term: int, progress: Progress = ignore_progress
+) -> Iterator[Record]:
+    """The objects are in order, from the first on. `index` and `term` are those in their names."""
+    numbers: dict[str, int] = {}
+    has_head = False
+    for path in objects:
+        for kind, version, elements, damaged in _read_batches(path, progress):
+            try:
+                if kind == NUMBERS:
+                    numbers |= dict(map(_parse_number, elements))
+                    continue
+                if not has_head:
+                    has_head = True
+                    yield _head(numbers, index, term, objects)
+                if kind == ZNODES:
+                    yield from (_parse_znode(element, version) for element in elements)
+                elif kind == SESSIONS:
+                    yield from (_parse_session(element, version) for element in elements)
+                elif kind == ACLS and version > 0:
+                    yield from map(_parse_acl_list, elements)
+            except (ValueError, IndexError, struct.error) as error:
+                raise DamagedFile(path, damaged, f"an element does not decode: {error}") from error
+
+
+def counts_its_objects(first: Path) -> bool:
+    """Whether the snapshot that begins with this object would show that its last ones are missing."""
+    for kind, _, elements, offset in _read_batches(first, ignore_progress):
+        try:
+            if kind == NUMBERS and "OBJECTCOUNT" in dict(map(_parse_number, elements)):
+                return True
+        except (ValueError, struct.error) as error:
+            raise DamagedFile(first, offset, f"an element does not decode: {error}") from error
+    return False
+
+
+def compute_crc(data: bytes) -> int:
+    """The CRC of zlib, but begun with zero."""
+    return zlib.crc32(data, 0xFFFFFFFF)
+
+
+def _head(
+    numbers: dict[str, int], index: int, term: int, objects: Sequence[Path]
+) -> SnapshotHeader:
+    """ZXID is the next one. The count of objects is written from release 2.2 on."""
+    if "ZXID" not in numbers or "SESSIONID" not in numbers:
+        raise DamagedFile(objects[0], 0, "it does not say the last transaction and session")
+    count = numbers.get("OBJECTCOUNT", len(objects))
+    if count != len(objects):
+        said = f"the snapshot has {count} objects, and {len(objects)} are here"
+        raise DamagedFile(objects[0], 0, said)
+    return SnapshotHeader(index, term, numbers["ZXID"] - 1, numbers["SESSIONID"])
+
+
+def take_version(content: Content, magic: bytes, version_max: int) -> int:
+    """What the head of a file says. The oldest files have no head: 0."""
+    if content.peek(len(magic)) != magic:
+        return 0
+    content.take(unpacker("8x"))
+    (version,) = content.take(unpacker("<B"))
+    if version > version_max:
+        raise content.damaged(f"its version is {version}, and {version_max} is the last known one")
+    return version
+
+
+def _read_batches(path: Path, progress: Progress) -> Iterator[tuple[int, int, list[bytes], int]]:
+    """(kind, version, elements, offset) of each."""
+    content = Content(path, read_pieces(path, progress))
+    if content.is_at_end():
+        raise content.damaged("it is empty")
+    version, checksum = take_version(content, HEAD, VERSION_MAX), 0
+    while not content.is_at_end():
+        if version > 0 and content.peek(len(TAIL)) == TAIL:
+            content.take(unpacker("8x"))
+            if content.take(unpacker("<I")) != (checksum,) or not content.is_at_end():
+                raise content.damaged("the checksum of the object is another")
+            return
+        offset = content.offset
+        crc, body = content.take(_parse_batch)
+        checksum = compute_crc(struct.pack("<II", checksum, crc))
+        try:
+            kind, elements = _parse_body(body, version)
+        except (ValueError, IndexError, struct.error, zstandard.ZstdError) as error:
+            raise DamagedFile(path, offset, f"a batch does not decode: {error}") from error
+        yield kind, version, elements, offset
+    if version > 0:
+        raise content.damaged("its end is missing")
+
+
+def _parse_batch(data: bytes, at: int) -> tuple[tuple[int, bytes], int]:
+    length, crc = _BATCH.unpack_from(data, at)
+    if length > BATCH_BYTES_MAX:
+        raise ValueError("the length of a batch is damaged")
+    begin, end = at + _BATCH.size, at + _BATCH.size + length
+    if end > len(data):
+        raise IndexError
+    body = data[begin:end]
+    if compute_crc(body) != crc:
+        raise ValueError("the checksum of a batch is another")
+    return (crc, body), end
+
+
+def _parse_body(body: bytes, version: int) -> tuple[int, list[bytes]]:
+    if version < 2:
+        return _parse_protobuf(body)
+    if version == 3:
+        body = decompress_frame(body, BATCH_BYTES_MAX)
+    kind, count = _BODY.unpack_from(body)
+    at, elements = _BODY.size, []
+    for _ in range(count):
+        (length,) = _LENGTH.unpack_from(body, at)
+        at += _LENGTH.size
+        elements.append(_slice(body, at, length))
+        at += length
+    if at != len(body):
+        raise ValueError("it is longer than its elements")
+    return kind, elements
+
+
+def _parse_protobuf(body: bytes) -> tuple[int, list[bytes]]:
+    """Message {1: kind, 2: repeated {1: element}}."""
+    kind, at, elements = 0, 0, []
+    while at < len(body):
+        tag, at = _parse_varint(body, at)
+        value, at = _parse_varint(body, at)
+        if tag == 1 << 3:
+            kind = value
+        elif tag == 2 << 3 | 2:
+            item = _slice(body, at, value)
+            at += value
+            elements.append(_parse_item(item))
+        else:
+            raise ValueError(f"field {tag >> 3} is not known")
+    return kind, elements
+
+
+def _parse_item(item: bytes) -> bytes:
+    if not item:
+        return b""
+    tag, at = _parse_varint(item, 0)
+    length, at = _parse_varint(item, at)
+    if tag != 1 << 3 | 2 or at + length != len(item):
+        raise ValueError("an element has another form")
+    return item[at:]
+
+
+def _parse_varint(data: bytes, at: int) -> tuple[int, int]:
+    value = 0
+    for shift in range(0, 64, 7):
+        byte = data[at]
+        at += 1
+        value |= (byte & 0x7F) << shift
+        if byte < 0x80:
+            return value, at
+    raise ValueError("a number is too long")
+
+
+# ---- elements, which are encoded as on the wire
+
+
+def _slice(data: bytes, at: int, length: int) -> bytes:
+    if length < 0 or at + length > len(data):
+        raise ValueError("a length is damaged")
+    return data[at : at + length]
+
+
+def _parse_string(data: bytes, at: int) -> tuple[bytes, int]:
+    (length,) = _SHORT.unpack_from(data, at)
+    at += _SHORT.size
+    value = _slice(data, at, max(length, 0))
+    return value, at + len(value)
+
+
+def _parse_number(element: bytes) -> tuple[str, int]:
+    key, at = _parse_string(element, 0)
+    (value,) = _LONG.unpack_from(element, at)
+    return key.decode(), value
+
+
+def _parse_identity(element: bytes, at: int) -> tuple[AuthIdentity, int]:
+    scheme, at = _parse_string(element, at)
+    name, at = _parse_string(element, at)
+    return AuthIdentity(scheme.decode(), name.decode()), at
+
+
+def _parse_session(element: bytes, version: int) -> Session:
+    (number,), (timeout_ms,) = _LONG.unpack_from(element), _LONG.unpack_from(element, 8)
+    identities, at = [], 16
+    if version > 0:
+        (count,) = _SHORT.unpack_from(element, at)
+        at += _SHORT.size
+        for _ in range(count):
+            who, at = _parse_identity(element, at)
+            identities.append(who)
+    return Session(number, timeout_ms, tuple(identities))
+
+
+def _parse_acl_list(element: bytes) -> AclList:
+    (number,) = _LONG.unpack_from(element)
+    return AclList(number, _parse_entries(element, _LONG.size)[0])
+
+
+def _parse_entries(element: bytes, at: int) -> tuple[tuple[AclEntry, ...], int]:
+    (count,) = _SHORT.unpack_from(element, at)
+    at += _SHORT.size
+    entries = []
+    for _ in range(count):
+        (permissions,) = _SHORT.unpack_from(element, at)
+        who, at = _parse_identity(element, at + _SHORT.size)
+        entries.append(AclEntry(permissions, who))
+    return tuple(entries), at
+
+
+def _parse_znode(element: bytes, version: int) -> Znode:
+    """Version 0 has a list in place of the ACL's number. RaftKeeper never used it, so its znodes are open to all."""
+    path, at = _parse_string(element, 0)
+    data, at = _parse_string(element, at)
+    acl = OPEN
+    if version == 0:
+        _, at = _parse_entries(element, at)
+    else:
+        (acl,) = _LONG.unpack_from(element, at)
+        at += _LONG.size
+    at += _FLAGS_BYTES
+    if at + _STAT.size != len(element):
+        raise ValueError("a znode has another length than it should")
+    stat = _STAT.unpack_from(element, at)
+    czxid, mzxid, ctime, mtime, znode_version, creates, aversion, owner, _, _, pzxid = stat
+    return Znode(
+        path=path.decode(),
+        data=data,
+        acl=OPEN if acl in _OPEN_IDS else acl,
+        czxid=czxid,
+        mzxid=mzxid,
+        pzxid=pzxid,
+        ctime=ctime,
+        mtime=mtime,
+        version=znode_version,
+        cversion=creates,
+        aversion=aversion,
+        owner=owner,
+        creates=creates,
+    )

@@ -1,0 +1,113 @@
+"""What a conversion writes: the data of a first member, or those of a ZooKeeper."""
+
+import os
+from contextlib import suppress
+from pathlib import Path
+
+from raftkeeper._engine import Engine, EngineError, StateImport, ZookeeperSnapshot
+from raftkeeper.migration.offline.content import ConversionError
+from raftkeeper.migration.offline.zookeeper_source import SNAPSHOT, VERSION_FOLDER
+from raftkeeper.raft import Member, Membership
+from raftkeeper.server.ensemble.bootstrap import FIRST_MEMBER_ID
+from raftkeeper.server.ensemble.feature_level import LOWEST_LEVEL
+from raftkeeper.server.state.forced_recovery import begin_in
+from raftkeeper.storage import Identity, StorageError
+from raftkeeper.storage.directory_swap import is_swapping
+from raftkeeper.storage.files import RealFiles
+from raftkeeper.storage.layout import (
+    HARD_STATE,
+    LOCK,
+    LOG,
+    SNAPSHOTS,
+    SUCCESSOR,
+    SUPERUSER_TOKEN,
+    SWAP,
+    UNFINISHED,
+    is_unfinished,
+    segment_sequence,
+    snapshot_position,
+)
+
+FIRST_TERM = 1
+
+JUTE_MAXBUFFER_DEFAULT = 0xFFFFF
+JUTE_HEADROOM_BYTES = 1024
+"""For the headers of a request or response that carries the znode."""
+
+REMAINS = (LOCK, SUPERUSER_TOKEN, LOG, SNAPSHOTS, SUCCESSOR, SWAP, SWAP + UNFINISHED)
+"""What a conversion or a restore leaves that was cut short. The next one begins anew."""
+
+LOST_FOUND = "lost+found"
+"""Every new volume has it."""
+
+
+def check_empty(folder: Path, *besides: str) -> None:
+    """Before the source is read, because that may take minutes."""
+    try:
+        names = {path.name for path in folder.iterdir()} - {LOST_FOUND, *besides}
+        if is_swapping(folder):  # it was cut short while the new data were moved in
+            names.discard(HARD_STATE)
+        for inner in {LOG, SNAPSHOTS}.intersection(besides):
+            # ClickHouse Keeper calls its folders the same, and its data must not be mixed with ours.
+            names |= {
+                f"{inner}/{path.name}"
+                for path in folder.glob(f"{inner}/*")
+                if not _is_ours(path.name)
+            }
+    except FileNotFoundError:
+        return
+    except OSError as error:
+        raise ConversionError(f"{folder} cannot be used: {error.strerror}") from error
+    if names:
+        raise ConversionError(f"{folder} is not empty, there is {min(names)}: name an empty folder")
+
+
+def _is_ours(name: str) -> bool:
+    is_known = segment_sequence(name) is not None or snapshot_position(name) is not None
+    return is_known or name == LOST_FOUND or is_unfinished(name)
+
+
+def write_first_member(state: StateImport, folder: Path, address: str) -> tuple[Identity, Path]:
+    """Who the member is, and its snapshot. Durable on return.
+
+    The identity comes last, so no node starts on half of it, and a next try begins anew.
+
+    `address`: host:port at which members will reach it; '' for a node that will be alone.
+    """
+    identity = Identity(os.urandom(16), FIRST_MEMBER_ID, os.urandom(16))
+    me = Member(identity.member_id, identity.incarnation, address)
+    try:
+        begin_in(folder, state, identity, Membership.initial([me], LOWEST_LEVEL), FIRST_TERM)
+    except (StorageError, EngineError) as error:
+        raise ConversionError(str(error)) from error
+    return identity, next((folder / SNAPSHOTS).glob("*.snap"))
+
+
+def write_zookeeper(engine: Engine, folder: Path) -> tuple[Path, int]:
+    """Write a ZooKeeper snapshot, which gets its name when it is durable.
+
+    Returns:
+        Its path, and the jute.maxbuffer in bytes that its largest znode needs; 0 if the default is enough.
+    """
+    snapshot = ZookeeperSnapshot(engine)
+    files = RealFiles()
+    path = folder / VERSION_FOLDER / f"{SNAPSHOT}{engine.last_zxid:x}"
+    unfinished = folder / "unfinished"
+    try:
+        files.make_directory(folder)
+        with unfinished.open("wb") as file:
+            for piece in snapshot:
+                file.write(piece)
+            file.flush()
+            os.fsync(file.fileno())
+        files.make_directory(path.parent)
+        files.rename(unfinished, path)
+        for changed in (path.parent, folder):
+            files.sync_directory(changed)
+    except OSError as error:
+        raise ConversionError(f"{folder} cannot be written: {error.strerror}") from error
+    finally:
+        with suppress(OSError):
+            unfinished.unlink()
+    needed = snapshot.largest_znode_bytes + JUTE_HEADROOM_BYTES
+    return path, needed if needed > JUTE_MAXBUFFER_DEFAULT else 0

@@ -1,0 +1,296 @@
+"""Which files of a ZooKeeper count: the newest snapshot that is whole, and the logs behind it.
+
+    dataDir/version-2/snapshot.<hex zxid>[.gz|.snappy]
+    dataLogDir/version-2/log.<hex zxid of its first transaction>
+
+As ZooKeeper does at its start. A server that is killed while it writes a snapshot leaves one that is not whole. Then
+the one before counts, if the logs reach from there to where the unfinished one began.
+"""
+
+import os
+import re
+import struct
+import zlib
+from collections.abc import Callable, Iterable, Iterator
+from functools import cached_property
+from pathlib import Path
+
+from raftkeeper._engine import EngineError, uncompress_snappy
+from raftkeeper.migration.offline.content import (
+    PIECE_BYTES,
+    ConversionError,
+    Damaged,
+    Progress,
+    read_pieces,
+)
+from raftkeeper.migration.offline.source import (
+    Loaded,
+    Position,
+    Unchanged,
+    new_state,
+    reject_reserved,
+    take_file,
+)
+from raftkeeper.server.system_paths import VIRTUAL
+
+VERSION_FOLDER = "version-2"
+SNAPSHOT, LOG = "snapshot.", "log."
+
+FIRST_ZXIDS = (0x1, 0x1_0000_0001)
+"""The first transaction of a server that was always alone, and of an ensemble."""
+
+ZXIDS_PER_EPOCH = 1 << 32
+
+FIRST_SYNC_S_MAX = 600
+"""From a new member's empty snapshot to the one that it receives from the leader. Far above a usual initLimit."""
+
+SESSIONS_MAX = 1 << 30
+"""All of them."""
+
+LOG_HEADER_BYTES, ENTRY_HEADER_BYTES = 16, 12
+_ENTRY = struct.Struct(">8xi12xq")
+"""Of an entry of the log: the length of its transaction, and the zxid in there."""
+
+GZIP = 16 + zlib.MAX_WBITS
+_SNAPPY_MAGIC = b"\x82SNAPPY\0"
+_SNAPPY_HEADER_BYTES = 16
+SNAPPY_BLOCK_BYTES_MAX = 1 << 26
+"""ZooKeeper's writer makes blocks of 32 KiB. A longer one is damage."""
+
+
+class ZookeeperSource:
+    """The data of ZooKeeper 3.4 to 3.9."""
+
+    server = "ZooKeeper"
+
+    def __init__(self, folder: Path, log_folder: Path) -> None:
+        self.folders = (folder, log_folder)
+        self._unchanged = Unchanged(self.folders)
+        self._snapshots = _numbered(folder, SNAPSHOT)
+        self._logs = _numbered(log_folder, LOG)
+        self._epoch_file = folder / "currentEpoch"
+
+    @classmethod
+    def find(cls, folder: Path, log_folder: Path | None = None) -> "ZookeeperSource | None":
+        """None where there are no such files."""
+        own, logs = _version_folder(folder), _version_folder(log_folder or folder)
+        if _numbered(own, SNAPSHOT) or _numbered(logs, LOG):
+            return cls(own, logs)
+        return None
+
+    @property
+    def size(self) -> int:
+        newest = self._snapshots[-1:]
+        first = newest[0][0] if newest else 0
+        return sum(path.stat().st_size for _, path in [*newest, *self._logs_from(first)])
+
+    @property
+    def has_log(self) -> bool:
+        """Whether the log reaches the newest snapshot, or a synchronization explains why it does not."""
+        return self._log_reaches_snapshot or self._ends_with_synchronization()
+
+    def _ends_with_synchronization(self) -> bool:
+        """Return whether the files are those of a member that logged nothing after synchronizing with a leader.
+
+        A new leader consumes a zxid without logging it, and a snapshot sent by the leader comes without a log.
+        A dataDir whose dataLogDir was not given can look the same, so any sign of one counts against this.
+        """
+        if not self._snapshots or self._has_log_nearby():
+            return False
+        zxid, path = self._snapshots[-1]
+        if zxid <= ZXIDS_PER_EPOCH:  # standalone, or the empty tree of the first election
+            return False
+        if not self._logs and not self._is_new_member():
+            return False
+        if zxid % ZXIDS_PER_EPOCH == 0 or zxid // ZXIDS_PER_EPOCH < self._read_epoch():
+            return True
+        # A follower rewrites currentEpoch after it has stored the leader's snapshot.
+        epoch_file = self._epoch_file
+        return epoch_file.exists() and epoch_file.stat().st_mtime_ns > path.stat().st_mtime_ns
+
+    def _is_new_member(self) -> bool:
+        """Return whether all snapshots can be from the member's first start. An older member has a log somewhere."""
+        oldest, newest = (self._snapshots[at][1].stat().st_mtime for at in (0, -1))
+        after_writes = sum(bool(zxid % ZXIDS_PER_EPOCH) for zxid, _ in self._snapshots)
+        return after_writes <= 1 and newest - oldest <= FIRST_SYNC_S_MAX
+
+    def _has_log_nearby(self) -> bool:
+        """Return whether a directory in or next to dataDir has logs but no snapshots, as a dataLogDir does."""
+        own, logs = (folder.resolve() for folder in self.folders)
+        nearby = {
+            path.parent
+            for base in own.parents[:2]
+            for path in base.glob(f"*/{VERSION_FOLDER}/{LOG}*")
+        }
+        return any(not _numbered(other, SNAPSHOT) for other in nearby - {logs})
+
+    def _read_epoch(self) -> int:
+        """Return the epoch of the last leader that this member synchronized with; 0 for a standalone server."""
+        try:
+            return int(self._epoch_file.read_bytes())
+        except FileNotFoundError:
+            return 0
+        except ValueError:
+            raise Damaged(
+                f"{self._epoch_file} is corrupt: expected a number. Convert another member"
+            ) from None
+
+    @cached_property
+    def _log_reaches_snapshot(self) -> bool:
+        """Whether it reaches the newest snapshot. Old logs may be left where the log was before."""
+        if not self._logs or not self._snapshots:
+            return bool(self._logs)
+        (first, path), newest = self._logs[-1], self._snapshots[-1][0]
+        return first >= newest or _find_last_zxid(path) >= newest
+
+    def load(self, progress: Progress, *, checks_digest: bool) -> Loaded:
+        """Raises Damaged with file and offset where they do not make a whole state."""
+        loaded = self._load_snapshot(progress, checks_digest=checks_digest)
+        state = loaded.state
+        for _, path in self._logs_from(state.zxid):
+            remark = take_file(state, "zookeeper log", path, read_pieces(path, progress))
+            loaded.files.append(path)
+            if remark:
+                loaded.remarks.append(f"{path}: {remark}")
+        reject_reserved(state, VIRTUAL)
+        try:
+            state.finish()
+        except EngineError as error:
+            raise Damaged(f"{loaded.files[-1]}: {error}") from error
+        self._unchanged.check()
+        epoch = max(self._read_epoch(), state.zxid // ZXIDS_PER_EPOCH)
+        loaded.position = Position((epoch, state.zxid), f"epoch {epoch}, zxid 0x{state.zxid:x}")
+        if not self._log_reaches_snapshot:
+            loaded.remarks.append(
+                f"WARNING: no transaction log in {self.folders[1]} reaches the newest snapshot. This is normal if"
+                " nothing was written after the member last synchronized with a leader. If zoo.cfg sets a different"
+                " dataLogDir, later writes are MISSING: convert again with --log-dir"
+            )
+        ending = sum(session < 0 for session, _, _ in state.owners(SESSIONS_MAX))
+        if ending:
+            loaded.remarks.append(
+                f"{ending} sessions with ephemeral znodes end, because a server with a myid above 127 opened them"
+            )
+        return loaded
+
+    def _load_snapshot(self, progress: Progress, *, checks_digest: bool) -> Loaded:
+        remarks: list[str] = []
+        for zxid, path in reversed(self._snapshots):
+            state = new_state("zookeeper", checks_digest=checks_digest)
+            state.zxid = zxid
+            state.need(self._snapshots[-1][0])
+            try:
+                take_file(state, "zookeeper snapshot", path, _content(path, progress))
+            except Damaged as error:
+                remarks.append(f"{error}; the snapshot before it and the logs are used")
+                continue
+            return Loaded(state, [path], remarks)
+        if remarks:
+            raise Damaged("no snapshot is whole: " + "; ".join(remarks))
+        if self._logs[0][0] not in FIRST_ZXIDS:
+            raise ConversionError(
+                f"{self._logs[0][1].parent}: there is no snapshot, and the logs do not reach back to the first"
+                " transaction; if snapshots are in another folder, name that one, and this one with --log-dir"
+            )
+        state = new_state("zookeeper", checks_digest=checks_digest)
+        state.begin_empty()
+        return Loaded(state)
+
+    def _logs_from(self, zxid: int) -> list[tuple[int, Path]]:
+        """The log that this transaction is in, and all behind it."""
+        before = [first for first, _ in self._logs if first <= zxid]
+        start = before[-1] if before else 0
+        return [(first, path) for first, path in self._logs if first >= start]
+
+
+def _find_last_zxid(log: Path) -> int:
+    """From the heads of its entries. Whether they are whole is found out when the log is read."""
+    last = 0
+    with log.open("rb") as file:
+        file.seek(LOG_HEADER_BYTES)
+        while len(head := file.read(_ENTRY.size)) == _ENTRY.size:
+            length, zxid = _ENTRY.unpack(head)
+            if length < _ENTRY.size:
+                break
+            last = max(last, zxid)
+            file.seek(ENTRY_HEADER_BYTES + length + 1 - _ENTRY.size, os.SEEK_CUR)
+    return last
+
+
+def _version_folder(folder: Path) -> Path:
+    inner = folder / VERSION_FOLDER
+    return inner if inner.is_dir() else folder
+
+
+def _numbered(folder: Path, prefix: str) -> list[tuple[int, Path]]:
+    """Files with a zxid in their name, in its order."""
+    name = re.compile(rf"{re.escape(prefix)}([0-7]?[0-9a-f]{{1,15}})(\.gz|\.snappy)?")
+    return sorted(
+        (int(match[1], 16), path)
+        for path in folder.iterdir()
+        if (match := name.fullmatch(path.name))
+    )
+
+
+def _content(path: Path, progress: Progress) -> Iterable[bytes]:
+    pieces = read_pieces(path, progress)
+    unpack: Callable[[Iterable[bytes]], Iterator[bytes]] | None
+    unpack = {".gz": _gunzip, ".snappy": _unsnappy}.get(path.suffix)
+    if unpack is None:
+        return pieces
+    return _located(path, unpack(pieces))
+
+
+def _located(path: Path, pieces: Iterator[bytes]) -> Iterator[bytes]:
+    try:
+        yield from pieces
+    except ValueError as error:
+        raise Damaged(f"{path} does not decompress: {error}") from error
+
+
+def _gunzip(pieces: Iterable[bytes]) -> Iterator[bytes]:
+    decompressor, offset = zlib.decompressobj(GZIP), 0
+    for piece in pieces:
+        rest, is_full = piece, False
+        while (rest or is_full) and not decompressor.eof:
+            try:
+                plain = decompressor.decompress(rest, PIECE_BYTES)
+            except zlib.error as error:
+                raise ValueError(f"at byte {offset} or behind it: {error}") from error
+            yield plain
+            rest, is_full = decompressor.unconsumed_tail, len(plain) == PIECE_BYTES
+        offset += len(piece)
+        if decompressor.unused_data:
+            raise ValueError(f"before byte {offset}: there are bytes behind its end")
+    if not decompressor.eof:
+        raise ValueError(f"at byte {offset}: it is cut off")
+
+
+def _unsnappy(pieces: Iterable[bytes]) -> Iterator[bytes]:
+    """A header, which may come again, and blocks with their length in front."""
+    pending, offset = b"", 0
+    for piece in pieces:
+        pending += piece
+        at = 0
+        while True:
+            start = pending[at : at + _SNAPPY_HEADER_BYTES]
+            if start.startswith(_SNAPPY_MAGIC):
+                if len(start) < _SNAPPY_HEADER_BYTES:
+                    break
+                at += _SNAPPY_HEADER_BYTES
+                continue
+            if len(start) < len(_SNAPPY_MAGIC):
+                break
+            (length,) = struct.unpack_from(">I", start)
+            if length > SNAPPY_BLOCK_BYTES_MAX or (offset + at == 0):
+                raise ValueError(f"at byte {offset + at}: this is no block")
+            if len(pending) < at + 4 + length:
+                break
+            try:
+                yield uncompress_snappy(pending[at + 4 : at + 4 + length])
+            except ValueError as error:
+                raise ValueError(f"at byte {offset + at}: {error}") from error
+            at += 4 + length
+        pending, offset = pending[at:], offset + at
+    if pending:
+        raise ValueError(f"at byte {offset}: it is cut off")

@@ -1,0 +1,134 @@
+"""Claims about parts of backups, with engines in this process instead of an ensemble."""
+
+import socket
+import struct
+from pathlib import Path
+from threading import Thread
+
+import pytest
+from tests.unit.migration.live.old_server import SESSION, begun, create_typed, dump, superuser
+
+from raftkeeper._engine import Engine
+from raftkeeper.backup.operations import read_snapshot
+from raftkeeper.backup.repository import BackupError
+from raftkeeper.backup.subtree import copy_into, keep_only
+from raftkeeper.backup.tree_walk import EngineClient
+from raftkeeper.client import wire
+from raftkeeper.client.session import MigrationError, Server
+from raftkeeper.client.wire import OPEN_ACL, Stat, Znode
+from raftkeeper.migration.live.preparation import copy_once
+from raftkeeper.storage import SnapshotMeta
+
+
+def create(client: EngineClient, *paths: str, data: bytes = b"1") -> None:
+    for path in paths:
+        assert client.call(wire.create_request(path, Znode(data, OPEN_ACL))).error == wire.OK
+
+
+def names(client: EngineClient, path: str) -> list[str]:
+    reply = client.call(wire.read_request(wire.GET_CHILDREN, path))
+    return sorted(wire.parse_names(reply.body))
+
+
+def stat(client: EngineClient, path: str) -> Stat:
+    return wire.parse_stat(client.call(wire.path_request(wire.GET_ACL, path)).body)
+
+
+@pytest.fixture
+def furnished() -> Engine:
+    """Five children were created below /app/queue, and the last one is left."""
+    engine = begun()
+    client = EngineClient(engine)
+    create(client, "/app", "/app/queue", "/app-two", "/app-two/below", "/other")
+    for number in range(5):
+        create(client, f"/app/queue/{number}")
+    for number in range(4):
+        client.call(wire.delete_request(f"/app/queue/{number}"))
+    return engine
+
+
+def test_a_part_keeps_every_field(furnished: Engine, tmp_path: Path) -> None:
+    """Znodes beside it are gone, and its file is a snapshot like any other."""
+    before = stat(EngineClient(furnished), "/app/queue")
+    user_data = wire.create_request("/zookeeper/db", wire.Znode(b"", wire.OPEN_ACL))
+    assert EngineClient(furnished).call(user_data).error == wire.OK
+    meta = SnapshotMeta(furnished.applied_index, 1, furnished.last_zxid, b"{}", bytes(16))
+    part = EngineClient(read_snapshot(keep_only(furnished, meta, "/app", tmp_path / "part")).engine)
+    assert names(part, "/") == ["app", "zookeeper"]
+    assert names(part, "/zookeeper") == ["config", "quota"]
+    assert names(part, "/app/queue") == ["4"]
+    assert stat(part, "/app/queue") == before
+
+
+@pytest.mark.parametrize("path", ["/none", "/zookeeper/quota", "app", "/app/"])
+def test_what_is_no_part_is_refused(furnished: Engine, tmp_path: Path, path: str) -> None:
+    """Before anything is written."""
+    meta = SnapshotMeta(furnished.applied_index, 1, furnished.last_zxid, b"{}", bytes(16))
+    with pytest.raises(BackupError, match=path):
+        keep_only(furnished, meta, path, tmp_path / "part")
+    assert not list(tmp_path.iterdir())
+
+
+async def test_a_copy_replaces_no_data_unasked(furnished: Engine) -> None:
+    """Those of the path itself neither. One without data may be there."""
+    source, target = EngineClient(furnished), superuser(begun())
+    create(target, "/other", data=b"2")
+    create(target, "/app-two", data=b"")
+    with pytest.raises(MigrationError, match="has /other already, with other data"):
+        await copy_once(source, target, "/other", "--replace")
+    assert (await copy_once(source, target, "/other", "")).changed == 1
+    assert (await copy_once(source, target, "/other", "--replace")).changed == 0
+    assert (await copy_once(source, target, "/app-two", "--replace")).changed == 1
+
+
+def test_a_lost_connection_is_no_reason_to_replace(furnished: Engine) -> None:
+    """The target may not even have been looked at."""
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+
+        def give_a_session_only() -> None:
+            with listener.accept()[0] as connection:
+                connection.recv(1000)
+                connection.sendall(SESSION)
+                while not connection.recv(1000).endswith(wire.request(wire.IMPORT_STATUS, b"")):
+                    pass
+                status = struct.pack(">iqi??ii", 1, 0, wire.OK, True, True, 1 << 20, 0)
+                connection.sendall(wire.buffer(status))
+                connection.recv(1000)
+
+        thread = Thread(target=give_a_session_only)
+        thread.start()
+        server = Server(f"127.0.0.1:{listener.getsockname()[1]}")
+        with pytest.raises(BackupError, match="connection was lost; begin again") as raised:
+            copy_into(furnished, server, "/app", replaces=False)
+        thread.join()
+    assert "--replace" not in str(raised.value)
+
+
+async def test_restore_preserves_types_and_never_lowers_a_counter(furnished: Engine) -> None:
+    """The parent of the restored path is updated as by an ordinary create."""
+    source, target = EngineClient(furnished), superuser(begun())
+    create_typed(source, "/app/container")
+    create_typed(source, "/app/ttl", ttl_ms=5000)
+    root = stat(target, "/")
+    await copy_once(source, target, "/app", "--replace")
+    assert dump(target, "/app") == dump(source, "/app")
+    assert stat(target, "/").children_version == root.children_version + 1
+    create(target, "/app/queue/5")
+    findings = await copy_once(source, target, "/app", "")
+    assert (findings.deleted, len(findings.unwritten)) == (1, 0)
+    queue = stat(target, "/app/queue")
+    assert wire.count_creations(queue.children_version, queue.children) == 6
+
+
+async def test_a_copy_makes_the_target_the_same(furnished: Engine) -> None:
+    """Other data are changed and other znodes deleted, but only where that was allowed, and only below the path."""
+    source, target = EngineClient(furnished), superuser(begun())
+    create(target, "/own", "/app", "/app/other", "/app/other/below", data=b"2")
+    with pytest.raises(MigrationError, match=r"To go on .* add --replace"):
+        await copy_once(source, target, "/app", "--replace")
+    findings = await copy_once(source, target, "/app", "")
+    assert (findings.created, findings.changed, findings.deleted) == (2, 1, 2)
+    assert names(target, "/") == ["app", "own", "zookeeper"]
+    assert names(target, "/app") == ["queue"]
+    assert dump(target, "/app/queue") == dump(source, "/app/queue")
+    assert (await copy_once(source, target, "/app", "")).created == 0

@@ -1,0 +1,141 @@
+"""Claims about what a migration decides, without a server."""
+
+import asyncio
+import gc
+import struct
+from contextlib import suppress
+from itertools import chain
+
+from raftkeeper.client import wire
+from raftkeeper.client.wire import OPEN_ACL, Head, Stat, cut
+from raftkeeper.migration.live.findings import NAMED_MAX, Findings, Named, Outcome, Verdict
+from raftkeeper.migration.live.ledger import Ledger
+from raftkeeper.migration.live.reading import PIECE_BYTES, pick_copied
+from raftkeeper.migration.live.walk import CHUNK_ZNODES, Visit, Walk, visit_all
+
+
+def stat(**fields: int) -> Stat:
+    return Stat(**{**dict.fromkeys(Stat._fields, 0), **fields})
+
+
+def acl_of(scheme: bytes, identity: bytes) -> bytes:
+    entry = struct.pack(">i", 31) + wire.buffer(scheme) + wire.buffer(identity)
+    return struct.pack(">i", 1) + entry
+
+
+def test_the_counter_is_the_number_of_creations() -> None:
+    """Of five children two are left, which ZooKeeper shows as eight changes. The cversion overflows first."""
+    assert wire.count_creations(8, 2) == 5
+    assert wire.count_creations(-1, 1) == 0
+    assert wire.count_creations(-(1 << 31), 2) == (1 << 30) + 1
+
+
+def test_ephemerals_and_hidden_znodes_are_not_copied() -> None:
+    """An ACL without its digests would lock its owners out, so it counts as hidden."""
+    findings = Findings()
+    heads: dict[str, Head | int] = {
+        "/plain": Head(OPEN_ACL, stat()),
+        "/ephemeral": Head(OPEN_ACL, stat(owner=7)),
+        "/session-of-server-255": Head(OPEN_ACL, stat(owner=-(1 << 56) + (1 << 41))),
+        "/container": Head(OPEN_ACL, stat(owner=-(1 << 63))),
+        "/ttl": Head(OPEN_ACL, stat(owner=-(1 << 56) + 5)),
+        "/gone": wire.NO_NODE,
+        "/closed": wire.NO_AUTH,
+        "/masked": Head(acl_of(b"digest", b"owner:x"), stat()),
+        "/owned": Head(acl_of(b"digest", b"owner:qy7="), stat()),
+    }
+    copied = pick_copied(list(heads), list(heads.values()), findings)
+    ephemerals = ["/ephemeral", "/session-of-server-255"]
+    assert [path for path in copied if copied[path]] == ["/plain", "/container", "/ttl", "/owned"]
+    assert [path for path in copied if not copied[path]] == [*ephemerals, "/gone"]
+    assert list(findings.unreadable.paths) == ["/closed", "/masked"]
+    assert list(findings.ephemerals.paths) == ephemerals
+
+
+def test_data_are_held_in_pieces() -> None:
+    """A znode that is longer than a piece has one to itself."""
+    lengths = [PIECE_BYTES // 2, PIECE_BYTES // 2, 1, PIECE_BYTES + 1, 0]
+    expected = [lengths[:2], [1], [PIECE_BYTES + 1], [0]]
+    assert [lengths[piece] for piece in cut(lengths, PIECE_BYTES)] == expected
+    assert list(cut([], PIECE_BYTES)) == []
+
+
+def test_a_walk_visits_parents_first_and_leaves_out_what_servers_keep() -> None:
+    """A chunk never has a znode and its parent at once."""
+    walk = Walk("/")
+    assert walk.take() == [Visit("/", is_new=False)]
+    assert walk.take() == []
+    walk.enter("/zookeeper", ["config", "quota", "a", "quotas"], is_new=False)
+    walk.enter("/b", [str(number) for number in range(CHUNK_ZNODES)], is_new=True)
+    first, second = walk.take(), walk.take()
+    assert len(first) == CHUNK_ZNODES
+    assert sorted(second) == [
+        Visit("/zookeeper/a", is_new=False),
+        Visit("/zookeeper/quotas", is_new=False),
+    ]
+
+
+def test_digests_follow_every_change() -> None:
+    """The sum is that of the znodes that are there, in whatever order they came and went."""
+    ledger = Ledger()
+    for number in range(50):
+        digest = (number + 1) << 58
+        ledger.note(f"/{number}", digest, digest, is_first=True)
+    new = 7 << 32
+    ledger.note("/1", new, new)
+    ledger.note("/2", 0, 0)
+    ledger.note("/3", new, 0)
+    kept = chain([new], ((n + 1) << 58 for n in range(50) if not 1 <= n < 4))
+    same = sum(kept)
+    assert ledger.digests() == ((same + new) % (1 << 64), same % (1 << 64))
+    assert len(ledger) == 48
+    assert ledger.find(["/1", "/2"]) == {"/1": new, "/2": 0}
+    assert sum(ledger.buckets()) == same >> 32
+
+
+async def test_a_walk_leaves_no_exception_for_asyncio_to_print() -> None:
+    """A lost connection fails all chunks at once."""
+    unhandled: list[object] = []
+    asyncio.get_running_loop().set_exception_handler(lambda _, error: unhandled.append(error))
+    walk = Walk("/")
+    walk.take()
+    walk.enter("/", ["a"] * 3 * CHUNK_ZNODES, is_new=True)
+
+    async def fail(_visits: object) -> None:
+        raise ConnectionError
+
+    with suppress(ConnectionError):
+        await visit_all(walk, fail)
+    await asyncio.sleep(0)
+    gc.collect()
+    assert unhandled == []
+
+
+def test_only_the_first_of_many_are_named() -> None:
+    """All are counted, each once."""
+    named = Named()
+    for _ in range(2):
+        for number in range(NAMED_MAX + 5):
+            named.add(f"/{number}")
+    assert (len(named), len(named.paths)) == (NAMED_MAX + 5, NAMED_MAX)
+    assert named.lines()[-1] == "  and 5 more"
+
+
+def test_an_end_is_good_only_when_nothing_is_missing() -> None:
+    """Equal digests do not help where a znode could not be read."""
+    outcome = Outcome("a:1", "b:1", "/", Findings(), verdict=Verdict(1, 5, 5, 10))
+    assert not outcome.is_done
+    assert outcome.verdict is not None
+    outcome.verdict.is_confirmed = True
+    assert outcome.is_done
+    assert outcome.as_text().endswith("THE SAME")
+    outcome.findings.unreadable.add("/closed", "why")
+    assert not outcome.is_done
+    assert "/closed: why" in outcome.as_text()
+
+
+def test_a_dry_run_claims_no_copies() -> None:
+    """Its report counts what there is to copy."""
+    text = Outcome("a:1", "b:1", "/", Findings(created=3, data_bytes=70), is_dry=True).as_text()
+    assert "3 znodes to copy" in text
+    assert "copied" not in text

@@ -1,0 +1,192 @@
+"""Tests that a migration preserves and verifies metadata, and can be resumed after any request."""
+
+import struct
+from contextlib import suppress
+
+import pytest
+from tests.unit.migration.live.old_server import (
+    OldServer,
+    alter_imports,
+    begun,
+    create,
+    create_typed,
+    dump,
+    read,
+    superuser,
+    write,
+)
+from tests.unit.migration.live.test_other_servers import migrate
+from tests.unit.migration.live.test_source import record_requests
+
+from raftkeeper.backup.tree_walk import EngineClient
+from raftkeeper.client import wire
+from raftkeeper.client.session import MigrationError, Reply
+from raftkeeper.migration.live import import_format
+from raftkeeper.migration.live.findings import Findings
+from raftkeeper.migration.live.importer import Importer
+from raftkeeper.migration.live.ledger import Ledger
+from raftkeeper.migration.live.migration import Migration, Plan
+from raftkeeper.migration.live.reading import TreeReader
+from raftkeeper.migration.live.tree_copy import TreeCopy
+
+READ_ONLY = wire.OPEN_ACL.replace((31).to_bytes(4), (1).to_bytes(4))
+READS = {
+    wire.EXISTS,
+    wire.GET_DATA,
+    wire.GET_ACL,
+    wire.GET_CHILDREN,
+    wire.MULTI_READ,
+    wire.GET_ACL_AND_TYPE,
+    wire.IMPORT_STATUS,
+}
+
+
+def set_acl(client: EngineClient, path: str, acl: bytes) -> None:
+    request = wire.path_request(7, path) + acl + struct.pack(">i", -1)
+    assert client.call(request).error == wire.OK
+
+
+def furnish(client: EngineClient) -> None:
+    """Create versions, a counter, null and large values, and a read-only parent."""
+    for path in ("/a/empty", "/a/gone", "/a/null", "/a/null/below", "/zookeeper/db"):
+        create(client, path, b"")
+    create(client, "/large", bytes(300_000))
+    client.call(wire.delete_request("/a/gone"))
+    client.call(wire.path_request(wire.SET_DATA, "/a/null") + struct.pack(">ii", -1, -1))
+    write(client, "/a", b"2")
+    set_acl(client, "/a", READ_ONLY)
+
+
+@pytest.mark.parametrize("is_raftkeeper", [False, True])
+async def test_every_field_is_preserved_and_the_source_is_only_read(
+    source: OldServer, target: OldServer, *, is_raftkeeper: bool
+) -> None:
+    """With single reads, and with multiRead and types."""
+    furnish(source.client)
+    source.is_raftkeeper, source.watches = is_raftkeeper, lambda: is_raftkeeper
+    source.zxids_ahead = 5 << 32
+    if is_raftkeeper:
+        create_typed(source.client, "/container")
+        create_typed(source.client, "/ttl", ttl_ms=7)
+    requests = record_requests(source)
+    assert (await migrate(source, target)).is_done
+    assert dump(target.client) == dump(source.client)
+    assert target.engine.last_zxid > source.engine.last_zxid + source.zxids_ahead
+    operations = {int.from_bytes(request[:4]) for request in requests}
+    assert operations <= READS
+    assert (wire.MULTI_READ in operations) == is_raftkeeper
+
+
+@pytest.mark.parametrize("path", ["/a/empty", "/large"])
+async def test_acl_change_without_an_event_is_found(
+    source: OldServer, target: OldServer, path: str
+) -> None:
+    """The last pass reads no ACLs of small znodes, only their versions."""
+    furnish(source.client)
+    source.is_raftkeeper, source.watches = True, lambda: True
+    outcome = await migrate(source, target, lambda: set_acl(source.client, path, READ_ONLY))
+    assert outcome.is_done
+    assert dump(target.client) == dump(source.client)
+
+
+@pytest.mark.parametrize("offset", [7, 15, 23, 31, 35, 39, 51, 59, 64, 72])
+async def test_verification_covers_every_field(
+    source: OldServer, target: OldServer, offset: int
+) -> None:
+    """One bit of each Stat field, of the data and of the ACL is flipped on the way."""
+
+    def corrupt(body: bytes) -> bytes:
+        before, path, rest = body.partition(wire.buffer(b"/a"))
+        return before + path + bytes(byte ^ (at == offset) for at, byte in enumerate(rest))
+
+    alter_imports(target, corrupt)
+    outcome = await migrate(source, target)
+    assert not outcome.is_done
+    assert outcome.findings.unwritten.paths == {
+        "/a": "the target stored other values than were sent"
+    }
+
+
+async def test_migration_resumes_after_any_request(source: OldServer) -> None:
+    """The target applies one request without reporting success, and the source changes before the next run."""
+    furnish(source.client)
+    source.watches = lambda: True
+    for last in range(1, 100):
+        async with OldServer(begun()).serving() as target:
+            target.watches = lambda: True
+            left = last
+
+            def call(request: bytes, client: EngineClient = target.client) -> Reply:
+                nonlocal left
+                reply = client.call(request)
+                if request.startswith(wire.request(wire.IMPORT, b"")):
+                    left -= 1
+                    return reply if left > 0 else Reply(wire.SYSTEM_ERROR, b"")
+                return reply
+
+            target.call = call
+            create(source.client, "/doomed", b"")
+            plan = Plan(source.server, target.server, is_resumed=True, cuts_over=True)
+            with suppress(MigrationError):
+                await Migration(plan, print).run()
+            source.client.call(wire.delete_request("/doomed"))
+            write(source.client, "/a/empty", b"%d" % last)
+            target.call = target.client.call
+            assert (await Migration(plan, print).run()).is_done
+            assert dump(target.client) == dump(source.client)
+            if left > 0:
+                assert last > 5
+                return
+    pytest.fail("the migration never ran without interruption")
+
+
+async def test_delayed_import_of_an_earlier_connection_is_rejected(
+    source: OldServer, target: OldServer
+) -> None:
+    """It may have waited at a partitioned follower."""
+    requests = record_requests(target)
+    assert (await migrate(source, target)).is_done
+    delayed = [request for request in requests if wire.buffer(b"/a") in request]
+    write(source.client, "/a", b"newer")
+    plan = Plan(source.server, target.server, is_resumed=True, cuts_over=True)
+    assert (await Migration(plan, print).run()).is_done
+    assert {target.client.call(request).error for request in delayed} == {wire.BAD_VERSION}
+    assert read(target.client, "/a") == b"newer"
+
+
+async def test_concurrent_migrations_do_not_block_each_other() -> None:
+    """Each of them may copy another path."""
+    target = superuser(begun())
+    create(target, "/a", b"")
+    first = await Importer.begin(target, 0)
+    await Importer.begin(target, 9 << 32)
+    deletion = (
+        import_format.encode_options(import_format.DELETE),
+        import_format.encode_deletion("/a"),
+    )
+    assert await first.write([deletion]) == [(wire.OK, import_format.DELETED, 0, 0)]
+
+
+async def test_value_that_fills_a_request_is_copied() -> None:
+    """A record is longer than the setData that wrote the value."""
+    source, target = EngineClient(begun()), superuser(begun())
+    limit = 1000
+    for length in range(limit - 130, limit):
+        create(source, f"/{length}", (bytes(range(250)) * 4)[:length])
+    sizes, call = [], target.call
+
+    def measure(request: bytes) -> Reply:
+        sizes.append(4 + len(request))
+        return call(request)
+
+    target.call = measure  # type: ignore[method-assign]
+    findings = Findings()
+    copy = TreeCopy(
+        TreeReader(source), Importer(target, limit, 1), "/", ledger=Ledger(), findings=findings
+    )
+    await copy.copy_all(0)
+    assert (findings.created, dump(target)) == (130, dump(source))
+    assert max(sizes) <= limit
+    create(source, "/too-long", bytes(3 * limit))
+    with pytest.raises(MigrationError, match=r"/too-long needs .* client\.frame_bytes_max"):
+        await copy.copy(["/too-long"])

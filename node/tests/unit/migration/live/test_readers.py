@@ -1,0 +1,49 @@
+"""Claims about reading over several connections at once."""
+
+import asyncio
+from collections.abc import Sequence
+
+import pytest
+
+from raftkeeper.client import wire
+from raftkeeper.client.session import SHARE_MIN, ConnectionLost, Readers, Reply
+
+SYNC = wire.path_request(wire.SYNC, "/")
+
+
+class Echo:
+    """Answers each request with itself; those that come later are answered earlier."""
+
+    def __init__(self, delay_s: float, *, is_lost: bool = False) -> None:
+        self.asked: list[bytes] = []
+        self._delay_s = delay_s
+        self._is_lost = is_lost
+
+    def ask(self, requests: Sequence[bytes]) -> "asyncio.Future[list[Reply]]":
+        self.asked += requests
+        future: asyncio.Future[list[Reply]] = asyncio.get_running_loop().create_future()
+        if self._is_lost:
+            future.set_exception(ConnectionLost())
+        else:
+            replies = [Reply(wire.OK, request) for request in requests]
+            asyncio.get_running_loop().call_later(self._delay_s, future.set_result, replies)
+        return future
+
+
+@pytest.mark.parametrize("count", [0, 1, SHARE_MIN, SHARE_MIN + 1, 100])
+async def test_answers_come_in_the_order_of_the_requests(count: int) -> None:
+    """However they were shared out. Each connection is at the newest state before it reads."""
+    sessions = [Echo(0.003), Echo(0.002), Echo(0.001)]
+    requests = [b"%d" % number for number in range(count)]
+    replies = await Readers(sessions).ask(requests)
+    assert [reply.body for reply in replies] == requests
+    busy = [session for session in sessions if session.asked]
+    assert len(busy) == min(3, -(-count // SHARE_MIN))
+    assert all(session.asked[0] == SYNC for session in busy)
+
+
+async def test_one_lost_connection_is_enough() -> None:
+    """Whoever asked begins anew, as with a session alone."""
+    readers = Readers([Echo(0), Echo(0, is_lost=True)])
+    with pytest.raises(ConnectionLost):
+        await readers.ask([b""] * 2 * SHARE_MIN)

@@ -1,0 +1,202 @@
+"""Tests that a migration accounts for every source znode, and reads the source no more than is safe and necessary."""
+
+import asyncio
+import socket
+
+import pytest
+from tests.unit.migration.live.old_server import OldServer, alter_imports, create, read, write
+from tests.unit.migration.live.test_other_servers import migrate
+
+from raftkeeper.client import wire
+from raftkeeper.client.session import MigrationError, Reply, Server
+from raftkeeper.migration.live.migration import Changes, Migration, Plan
+
+
+def record_requests(server: OldServer) -> list[bytes]:
+    requests = []
+
+    def call(request: bytes) -> Reply:
+        requests.append(request)
+        return server.client.call(request)
+
+    server.call = call
+    return requests
+
+
+def imitate_raftkeeper(server: OldServer, mode: str, clients: int) -> None:
+    server.ignores_watches = True
+    shown = "standalone" if mode == "learner" else mode
+    server.commands = {
+        b"srvr": mode
+        and f"RaftKeeper version: v2.3.0\nConnections: {clients + 1}\nMode: {shown}\n",
+        b"mntr": f"zk_is_leader\t{int(mode in {'leader', 'standalone'})}\n",
+    }
+
+
+async def test_user_data_in_system_subtrees_is_copied(source: OldServer, target: OldServer) -> None:
+    """The report accounts for the server's own znodes and for quotas."""
+    paths = ["/zookeeper/db", "/zookeeper/db/t", "/keeper", "/keeper/config"]
+    for path in (*paths, "/zookeeper/gone"):
+        create(source.client, path, b"mine")
+    create(source.client, "/zookeeper/quota/a", b"")
+    outcome = await migrate(
+        source, target, lambda: source.client.call(wire.delete_request("/zookeeper/gone"))
+    )
+    assert outcome.is_done
+    assert {read(target.client, path) for path in paths} == {b"mine"}
+    assert not read(target.client, "/zookeeper/gone")
+    assert source.engine.metrics()["znode_count"] == 10
+    assert "10 znodes in the source = 7 copied + 3 skipped" in outcome.as_text()
+
+
+async def test_watch_events_in_system_subtrees_are_followed() -> None:
+    """Only reserved paths are ignored."""
+    changes = Changes()
+    for path in ("/zookeeper/config", "/zookeeper/quota/a", "/zookeeper/db", "/keeper/mine"):
+        changes.hear(1, path)
+    assert changes.take() == ["/keeper/mine", "/zookeeper/db"]
+
+
+@pytest.mark.parametrize("path", ["/keeper/api_version", "/zookeeper/quota/mine"])
+async def test_user_data_at_a_reserved_path_fails_the_migration(
+    source: OldServer, target: OldServer, path: str
+) -> None:
+    """The report lists it."""
+    create(source.client, "/keeper", b"")
+    create(source.client, path, b"mine")
+    outcome = await migrate(source, target)
+    assert not outcome.is_done
+    assert f"  {path}\n" in outcome.as_text()
+
+
+async def test_report_counts_descendants_of_a_rejected_znode(
+    source: OldServer, target: OldServer
+) -> None:
+    """The copy itself never visits them."""
+    create(source.client, "/a/b", b"")
+    alter_imports(target, lambda body: body.replace(wire.buffer(b"/a"), wire.buffer(b"/.")))
+    assert (
+        "6 znodes in the source = 2 copied + 4 skipped" in (await migrate(source, target)).as_text()
+    )
+
+
+async def test_source_without_the_zookeeper_znode_is_migrated(
+    source: OldServer, target: OldServer
+) -> None:
+    """ClickHouse Keeper has none. User data below the target's is deleted only with --resume."""
+    listing, names = wire.read_request(wire.GET_CHILDREN, "/"), (1).to_bytes(4) + wire.buffer(b"a")
+    source.call = lambda request: (
+        Reply(wire.OK, names) if request == listing else source.client.call(request)
+    )
+    create(target.client, "/zookeeper/old", b"old")
+    with pytest.raises(MigrationError, match="such as zookeeper/old"):
+        await migrate(source, target)
+    plan = Plan(source.server, target.server, is_resumed=True, cuts_over=True)
+    assert (await Migration(plan, print).run()).is_done
+    assert not read(target.client, "/zookeeper/old")
+
+
+@pytest.mark.parametrize("is_dry", [False, True])
+@pytest.mark.parametrize(
+    ("mode", "clients", "addresses"),
+    [("follower", 1, 1), ("learner", 1, 1), ("leader", 0, 2), ("", 0, 1)],
+)
+async def test_raftkeeper_member_that_may_have_clients_is_not_read(
+    source: OldServer, target: OldServer, *, mode: str, clients: int, addresses: int, is_dry: bool
+) -> None:
+    """A single getACL would put its zxid ahead of the other members."""
+    imitate_raftkeeper(source, mode, clients)
+    requests = record_requests(source)
+    plan = Plan(
+        Server(",".join([source.server.addresses] * addresses)),
+        target.server,
+        is_dry=is_dry,
+        cuts_over=True,
+    )
+    with pytest.raises(MigrationError, match="could no longer fail over"):
+        await Migration(plan, print).run()
+    assert {int.from_bytes(request[:4]) for request in requests} <= {wire.EXISTS}
+
+
+@pytest.mark.parametrize(("second", "is_one_host"), [("127.0.0.2", False), ("::1", True)])
+async def test_raftkeeper_name_must_resolve_to_one_member(
+    source: OldServer,
+    target: OldServer,
+    monkeypatch: pytest.MonkeyPatch,
+    *,
+    second: str,
+    is_one_host: bool,
+) -> None:
+    """Further sessions could otherwise reach members that have clients."""
+    imitate_raftkeeper(source, "follower", 0)
+    ((host, port),), resolve = source.server.endpoints(), socket.getaddrinfo
+    monkeypatch.setattr(
+        socket,
+        "getaddrinfo",
+        lambda _, *rest: resolve(host, *rest) + resolve(second, *rest),
+    )
+    migration = Migration(Plan(Server(f"keepers:{port}"), target.server, cuts_over=True), print)
+    if is_one_host:
+        assert (await migration.run()).is_done
+    else:
+        with pytest.raises(MigrationError, match="expected the address of one member"):
+            await migration.run()
+
+
+@pytest.mark.parametrize(
+    ("mode", "clients", "checks"),
+    [("follower", 0, True), ("standalone", 5, True), ("leader", 5, False)],
+)
+async def test_raftkeeper_member_is_read_if_harmless_or_forced(
+    source: OldServer, target: OldServer, *, mode: str, clients: int, checks: bool
+) -> None:
+    """The clients of a standalone server have no other member to fail over to."""
+    imitate_raftkeeper(source, mode, clients)
+    plan = Plan(source.server, target.server, cuts_over=True, checks_source=checks)
+    assert (await Migration(plan, print).run()).is_done
+
+
+@pytest.mark.parametrize("moment", ["start", "idle", "scanning"])
+async def test_cut_over_scans_the_source_once(
+    source: OldServer, target: OldServer, monkeypatch: pytest.MonkeyPatch, moment: str
+) -> None:
+    """A scan in progress is abandoned, and the last write before the cut-over is still copied."""
+    monkeypatch.setattr(
+        "raftkeeper.migration.live.migration.LOOK_S", 0 if moment == "scanning" else 60
+    )
+    create(source.client, "/a/leaf", b"")
+    messages: list[str] = []
+    scans = 0
+
+    def stop_writers() -> None:
+        write(source.client, "/a", b"last")
+        migration.changes.cut_over()
+
+    def call(request: bytes) -> Reply:
+        nonlocal scans
+        reply = source.client.call(request)
+        if migration.changes.writers_stopped:
+            scans += not migration.outcome.verdict and request == wire.path_request(
+                wire.GET_ACL, "/a/leaf"
+            )
+        elif (
+            messages
+            and "press Enter" in messages[-1]
+            and request == wire.path_request(wire.GET_ACL, "/a")
+        ):
+            stop_writers()
+        return reply
+
+    def tell(line: str) -> None:
+        messages.append(line)
+        if moment == "idle" and "press Enter" in line:
+            asyncio.get_running_loop().call_soon(stop_writers)
+
+    source.call = call
+    migration = Migration(Plan(source.server, target.server), tell)
+    if moment == "start":
+        stop_writers()
+    assert (await migration.run()).is_done
+    assert migration.outcome.verdict is not None
+    assert (scans, migration.outcome.verdict.amended, read(target.client, "/a")) == (1, 0, b"last")
+    assert any("expected write pause" in line for line in messages) == (moment != "start")

@@ -1,0 +1,181 @@
+"""Claims about what the logs of ClickHouse Keeper and RaftKeeper 2.x (C++) mean."""
+
+import struct
+from collections.abc import Sequence
+
+import pytest
+
+from raftkeeper.migration.offline.content import ConversionError
+from raftkeeper.migration.offline.keeper_replay import PlainZnode, Replay
+from raftkeeper.migration.offline.records import (
+    AclEntry,
+    AclList,
+    AuthIdentity,
+    LogRequest,
+    Record,
+    Session,
+    SnapshotHeader,
+    Znode,
+)
+
+USER = AuthIdentity("digest", "user:smGaoVKd/cQkjm7b88GyorAUz20=")
+"""Of user:pass, as ZooKeeper computes it."""
+
+
+class RecordingState:
+    """Notes what it is told."""
+
+    def __init__(self) -> None:
+        self.zxid = 0
+        self.znodes: list[PlainZnode] = []
+        self.acls: list[bytes] = []
+        self.sessions: dict[int, int] = {}
+        self.requests: list[tuple[int, int, Sequence[tuple[str, str]], int, int]] = []
+
+    def put_acl(self, encoded: bytes) -> int:
+        self.acls.append(encoded)
+        return 10 + len(self.acls)
+
+    def put_znodes(self, znodes: Sequence[PlainZnode]) -> None:
+        self.znodes += znodes
+
+    def put_session(self, session: int, timeout_ms: int) -> None:
+        self.sessions[session] = timeout_ms
+
+    def request(  # noqa: PLR0917  as the engine has it
+        self,
+        session: int,
+        op: int,
+        body: bytes,
+        auth: Sequence[tuple[str, str]],
+        zxid: int,
+        time_ms: int,
+    ) -> int:
+        self.requests.append((session, op, auth, zxid, time_ms))
+        return 0
+
+
+def text(value: bytes) -> bytes:
+    return struct.pack(">i", len(value)) + value
+
+
+def request(op: int, body: bytes = b"", session: int = 5, zxid: int | None = None) -> LogRequest:
+    return LogRequest(1, 1, zxid, 9_000, session, 3, op, body)
+
+
+def replayed(*requests: LogRequest, records: Sequence[Record] = ()) -> RecordingState:
+    """Behind a snapshot with session 5, whose last transaction is 100."""
+    state = RecordingState()
+    replay = Replay(state)
+    replay.take_snapshot([SnapshotHeader(7, 1, 100, 6), Session(5, 1000, ()), *records])
+    replay.take_log(requests)
+    return state
+
+
+def zxids(*requests: LogRequest) -> list[int]:
+    return [zxid for _, _, _, zxid, _ in replayed(*requests).requests]
+
+
+DELETE = text(b"/a") + struct.pack(">i", -1)
+
+
+def test_snapshot_is_taken_without_the_znodes_of_the_server_itself() -> None:
+    """A znode that is only called alike stays."""
+    acl = AclList(1, (AclEntry(31, USER),))
+    nodes = [
+        Znode(
+            path,
+            b"" if path == "/keeper" else b"x",
+            1,
+            int(path in {"/", "/keepers"}),
+            2,
+            3,
+            4,
+            5,
+            6,
+            7,
+            8,
+            0,
+            9,
+        )
+        for path in ("/", "/keeper", "/keeper/api_version", "/zookeeper/config", "/keepers")
+    ]
+    state = replayed(records=[acl, *nodes])
+    stat = (1, 2, 3, 4, 5, 6, 9, 8, 0, 11)
+    assert state.znodes == [("/", b"x", stat), ("/keepers", b"x", stat)]
+    assert state.acls == [struct.pack(">ii", 1, 31) + text(b"digest") + text(USER.name.encode())]
+    assert (state.zxid, state.sessions) == (100, {5: 1000})
+
+
+def test_znode_with_an_unknown_acl_is_refused() -> None:
+    """It would come out open to everybody."""
+    with pytest.raises(ConversionError, match="/a has an ACL that the snapshot does not hold"):
+        replayed(records=[Znode("/a", b"", 2, 1, 1, 1, 1, 1, 0, 0, 0, 0, 0)])
+
+
+def test_zxids_of_the_log_count_where_it_has_them() -> None:
+    """ClickHouse Keeper writes them down."""
+    assert zxids(request(2, DELETE, zxid=205), request(2, DELETE, zxid=300)) == [205, 300]
+
+
+def test_zxids_are_counted_where_the_log_has_none() -> None:
+    """As RaftKeeper does: reads and requests of unknown sessions take none, but a new session does."""
+    new_session = struct.pack(">qii", 1, 4000, 1)
+    found = zxids(
+        request(2, DELETE),
+        request(4),
+        request(2, DELETE, session=77),
+        request(997, new_session),
+        request(998),
+        request(2, DELETE, session=6),
+        request(-11, session=6),
+        request(2, DELETE, session=6),
+    )
+    assert found == [101, 104, 105]
+
+
+@pytest.mark.parametrize("layout", [">qqi", ">qii"])
+def test_new_sessions_are_numbered_from_that_of_the_snapshot(layout: str) -> None:
+    """The log has their timeouts only."""
+    body = struct.pack(layout, 1, 4000, 1)
+    state = replayed(request(997, body), request(-10, body))
+    assert state.sessions == {5: 1000, 6: 4000, 7: 4000}
+
+
+def test_requests_carry_who_their_session_has_proved_to_be() -> None:
+    """What was authenticated in the log counts from then on."""
+    credentials = struct.pack(">i", 0) + text(b"digest") + text(b"user:pass")
+    state = replayed(request(100, credentials), request(2, DELETE))
+    assert state.requests == [(5, 2, (USER,), 101, 9_000)]
+
+
+def test_requests_without_a_time_get_that_of_the_newest_znode() -> None:
+    """Old releases of ClickHouse Keeper write none, and a znode of 1970 would be a surprise."""
+    znode = Znode("/a", b"", 0, 1, 1, 1, 5_000, 7_000, 0, 0, 0, 0, 0)
+    state = replayed(request(2, DELETE)._replace(time_ms=0), records=[znode])
+    assert state.requests == [(5, 2, (), 101, 7_000)]
+
+
+def test_operations_that_we_do_not_know_are_refused() -> None:
+    """Also inside a multi. To leave them out would make another tree."""
+    create = text(b"/a") + text(b"data") + struct.pack(">ii", 1, 31)
+    create += text(b"world") + text(b"anyone") + struct.pack(">i", 0)
+    end = struct.pack(">i?i", -1, True, -1)
+    known = struct.pack(">i?i", 1, False, -1) + create + struct.pack(">i?i", 2, False, -1) + DELETE
+    ttl = struct.pack(">i?i", 21, False, -1) + create + struct.pack(">q", 60_000)
+    assert zxids(request(14, known + ttl + end)) == [101]
+    recursive = struct.pack(">i?i", 503, False, -1) + DELETE
+    for op, unknown in ((508, request(508, DELETE)), (503, request(14, known + recursive + end))):
+        with pytest.raises(ConversionError, match=f"operation {op}, which cannot be carried out"):
+            replayed(unknown)
+
+
+def test_operations_of_clickhouse_are_carried_out() -> None:
+    """Alone, and those in a multi that mean the same in each of its releases."""
+    create = text(b"/a") + text(b"data") + struct.pack(">ii", 1, 31)
+    create += text(b"world") + text(b"anyone") + struct.pack(">i", 0)
+    parts = ((501, DELETE), (502, create), (505, DELETE))
+    multi = b"".join(struct.pack(">i?i", op, False, -1) + body for op, body in parts)
+    end = struct.pack(">i?i", -1, True, -1)
+    assert zxids(*(request(op, body) for op, body in parts)) == [102, 103]
+    assert zxids(request(503, DELETE), request(14, multi + end)) == [101, 102]

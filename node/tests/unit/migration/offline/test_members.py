@@ -1,0 +1,154 @@
+"""Tests for selecting the member to convert, and for members whose log ends before their snapshot."""
+
+import json
+import os
+from pathlib import Path
+
+import pytest
+from tests.unit.migration.offline import clickhouse_writer
+from tests.unit.migration.offline.test_keeper_source import (
+    INDEX,
+    TERM,
+    ZXID,
+    append,
+    creation,
+    write_clickhouse,
+    write_raftkeeper,
+)
+from tests.unit.migration.offline.test_zookeeper_source import content, load
+from tests.unit.migration.offline.zookeeper_files import Server, log, snapshot
+
+from raftkeeper.cli.main import main
+from raftkeeper.migration.offline.content import ConversionError
+
+EPOCH = 1 << 32
+
+
+@pytest.fixture
+def members(tmp_path: Path) -> tuple[Path, Path]:
+    """Empty directories for a stale and a recent member."""
+    for name in ("stale", "recent"):
+        (tmp_path / name).mkdir()
+    return tmp_path / "stale", tmp_path / "recent"
+
+
+def check_selection(
+    members: tuple[Path, Path], capsys: pytest.CaptureFixture[str], position: str
+) -> None:
+    for order in (members, members[::-1]):
+        assert main(["convert", *map(str, order), "--dry-run", "--json"]) == 0
+        report = json.loads(capsys.readouterr().out)
+        assert (report["selected"], report["position"]) == (str(members[1]), position)
+
+
+def write_zookeeper(directory: Path, writes: int, epoch: int) -> Server:
+    """Write the files of a member whose writes were all in epoch 1."""
+    directory.mkdir(parents=True, exist_ok=True)
+    server = Server(zxid=EPOCH)
+    (directory / "snapshot.0").write_bytes(snapshot(server.tree.items(), {}, server.acls))
+    for number in range(writes):
+        server.begin()
+        server.note(*server.create(f"/{number}", None))
+    (directory / "log.100000001").write_bytes(log(server.transactions))
+    (directory / "currentEpoch").write_text(str(epoch))
+    return server
+
+
+def test_raftkeeper_member_is_selected_by_index_not_zxid(
+    members: tuple[Path, Path], capsys: pytest.CaptureFixture[str]
+) -> None:
+    """Reads have advanced the zxid of the stale member."""
+    stale, recent = members
+    write_raftkeeper(stale, zxid=ZXID + 500)
+    (stale / "last_committed_index.bin").write_bytes((INDEX + 1).to_bytes(8, "little"))
+    write_raftkeeper(recent)
+    check_selection(members, capsys, f"term {TERM}, log index {INDEX + 3}")
+
+
+def test_later_term_wins_over_longer_log(
+    members: tuple[Path, Path], capsys: pytest.CaptureFixture[str]
+) -> None:
+    """The new leader's configuration entry has replaced the old leader's uncommitted entries."""
+    stale, recent = members
+    write_clickhouse(stale)
+    append(stale, 6, 1, creation("/uncommitted"))
+    write_clickhouse(recent)
+    with next(recent.glob("changelog_*")).open("ab") as file:
+        file.write(clickhouse_writer.log_record(INDEX + 3, TERM + 1, b"members", kind=2))
+    check_selection(members, capsys, f"term {TERM + 1}, log index {INDEX + 3}")
+
+
+@pytest.mark.parametrize(("writes", "epoch"), [(2, 2), (4, 1)])
+def test_zookeeper_member_is_selected_by_epoch_then_zxid(
+    members: tuple[Path, Path], capsys: pytest.CaptureFixture[str], writes: int, epoch: int
+) -> None:
+    """ZooKeeper's own election uses this order."""
+    write_zookeeper(members[0], writes, epoch)
+    write_zookeeper(members[1], 3, 2)
+    check_selection(members, capsys, "epoch 2, zxid 0x100000003")
+
+
+def test_corrupt_member_is_not_ignored(
+    members: tuple[Path, Path], capsys: pytest.CaptureFixture[str]
+) -> None:
+    """It may be the most recent one."""
+    for member in members:
+        write_zookeeper(member, 3, 1)
+    (members[1] / "log.100000001").write_bytes(b"corrupt" * 9)
+    assert main(["convert", *map(str, members), "--dry-run"]) == 1
+    assert f"You can omit {members[1]}" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(
+    ("zxid", "epoch", "has_log"),
+    [(2 * EPOCH, 2, True), (2 * EPOCH, 3, False), (EPOCH + 3, 2, False), (EPOCH + 3, 1, False)],
+)
+def test_member_without_writes_since_synchronization_converts(
+    tmp_path: Path, zxid: int, epoch: int, *, has_log: bool
+) -> None:
+    """Neither an election nor a snapshot from the leader is logged."""
+    directory = tmp_path / "data/version-2"
+    server = write_zookeeper(directory, 3, epoch)
+    file = directory / f"snapshot.{zxid:x}"
+    file.write_bytes(snapshot(server.tree.items(), {}, server.acls))
+    os.utime(file, (1, 1))
+    if not has_log:
+        (directory / "log.100000001").unlink()
+    loaded = load(directory.parent)
+    assert content(loaded)[0] == server.tree
+    assert "dataLogDir" in loaded.remarks[0]
+
+
+@pytest.mark.parametrize(
+    ("zxids", "epoch", "logs"),
+    [
+        ([EPOCH], 1, "far/away"),
+        ([EPOCH + 2], 1, "far/away"),
+        ([EPOCH + 1, EPOCH + 2], 2, "far/away"),
+        ([EPOCH + 2], 2, "datalog"),
+    ],
+)
+def test_omitted_log_directory_is_an_error(
+    tmp_path: Path, zxids: list[int], epoch: int, logs: str
+) -> None:
+    """The snapshots alone lack the latest writes."""
+    directory = tmp_path / "data/version-2"
+    server = write_zookeeper(directory, 3, epoch)
+    os.renames(directory / "log.100000001", tmp_path / logs / "version-2/log.100000001")
+    for zxid in zxids:
+        (directory / f"snapshot.{zxid:x}").write_bytes(
+            snapshot(server.tree.items(), {}, server.acls)
+        )
+    with pytest.raises(ConversionError, match="--log-dir"):
+        load(directory.parent)
+
+
+def test_old_member_without_a_log_is_an_error(tmp_path: Path) -> None:
+    """Only the age of its first snapshot tells a restarted member with a dataLogDir from a new one."""
+    directory = tmp_path / "data/version-2"
+    server = write_zookeeper(directory, 3, 2)
+    (directory / "log.100000001").unlink()
+    (directory / "snapshot.100000003").write_bytes(snapshot(server.tree.items(), {}, server.acls))
+    os.utime(directory / "snapshot.0", (1, 1))
+    with pytest.raises(ConversionError, match="--log-dir"):
+        load(directory.parent)

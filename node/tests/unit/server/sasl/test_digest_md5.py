@@ -1,0 +1,107 @@
+"""The server's half of DIGEST-MD5."""
+
+import re
+from pathlib import Path
+
+import pytest
+
+from raftkeeper.server.sasl.digest_md5 import PasswordExchange, parse_fields, prove, read_users
+from raftkeeper.server.sasl.mechanism import LoginRefused
+
+USERS = {"chris": "secret", "zoë": "œuf"}
+
+
+def answer(exchange: PasswordExchange, user: str, password: str, **changed: str) -> bytes:
+    """What an honest client sends, except for `changed`."""
+    nonce = re.search(rb'nonce="([^"]+)"', exchange.step(b"").token)
+    assert nonce
+    fields = {
+        "charset": "utf-8",
+        "username": user.encode().decode("latin-1"),
+        "realm": "zk-sasl-md5",
+        "nonce": nonce[1].decode(),
+        "nc": "00000001",
+        "cnonce": "mine",
+        "digest-uri": "zookeeper/zk-sasl-md5",
+        "qop": "auth",
+        **{name.replace("_", "-"): value for name, value in changed.items()},
+    }
+    fields.setdefault(
+        "response", prove(user, password, fields, f"AUTHENTICATE:{fields['digest-uri']}")
+    )
+    return ",".join(f'{name}="{value}"' for name, value in fields.items()).encode("latin-1")
+
+
+def exchange() -> PasswordExchange:
+    """Of a client that has sent nothing yet."""
+    return PasswordExchange(USERS.get, "once")
+
+
+def test_proofs_are_those_of_the_standard() -> None:
+    """The example of RFC 2831."""
+    fields = {
+        "realm": "elwood.innosoft.com",
+        "nonce": "OA6MG9tEQGm2hh",
+        "nc": "00000001",
+        "cnonce": "OA6MHXh6VqTrRk",
+    }
+    uri = "imap/elwood.innosoft.com"
+    proof = prove("chris", "secret", fields, f"AUTHENTICATE:{uri}")
+    assert proof == "d388dad90d4bbd760a152321f2143af7"
+    assert prove("chris", "secret", fields, f":{uri}") == "ea40f60335c427b5527b84dbabcdfffd"
+
+
+@pytest.mark.parametrize("user", USERS)
+def test_user_with_the_password_is_known(user: str) -> None:
+    """And is shown that the server has the password, too."""
+    login = exchange()
+    judged = login.step(answer(login, user, USERS[user]))
+    assert judged.name == user
+    assert judged.token.startswith(b"rspauth=")
+
+
+@pytest.mark.parametrize(
+    ("user", "password", "changed"),
+    [
+        ("chris", "guess", {}),
+        ("nobody", "", {}),
+        ("nobody", "secret", {}),
+        ("chris", "secret", {"response": ""}),
+        ("chris", "secret", {"nonce": "of another login"}),
+        ("chris", "secret", {"nc": "00000002"}),
+        ("chris", "secret", {"qop": "auth-conf"}),
+        ("chris", "secret", {"digest_uri": "imap/zk-sasl-md5"}),
+        ("chris", "secret", {"username": "\xff"}),
+    ],
+)
+def test_others_are_refused(user: str, password: str, changed: dict[str, str]) -> None:
+    """A proof that was made for another login, or for another service, too."""
+    login = exchange()
+    sent = answer(login, user, password, **changed)
+    with pytest.raises(LoginRefused):
+        login.step(sent)
+
+
+def test_fields_are_read_with_and_without_quotes() -> None:
+    """Commas and quotes may be in a name; a field that stands twice is nobody's."""
+    assert parse_fields(b'a="x, \\"y\\"", b=1,c=""') == {"a": 'x, "y"', "b": "1", "c": ""}
+    for wrong in (b"a=1,a=2", b"a", b'a="x', b"=1", b"a=1;b=2 c"):
+        with pytest.raises(LoginRefused):
+            parse_fields(wrong)
+
+
+def test_line_without_a_password_is_named(tmp_path: Path) -> None:
+    """Passwords may have colons."""
+    file = tmp_path / "users"
+    file.write_text("a:b:c\n\nzoë:œuf\n")
+    assert read_users(file) == {"a": "b:c", "zoë": "œuf"}
+    file.write_text("a:b\nc\n")
+    with pytest.raises(ValueError, match="line 2"):
+        read_users(file)
+
+
+def test_oversized_response_is_rejected_before_parsing() -> None:
+    """The error reports the length, not the content."""
+    assert parse_fields(b"a=" + b"x" * 4094)
+    with pytest.raises(LoginRefused, match=r"^DIGEST-MD5 response of 4097 bytes .* 4096$"):
+        parse_fields(b"a=" + b"x" * 4095)

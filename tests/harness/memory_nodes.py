@@ -1,0 +1,349 @@
+"""Whole nodes in one thread and without system calls, to see what a write costs and through which functions it goes.
+
+Engine, core, writer, driver and links are the real ones. The disk has finished each job at once, a socket is a list,
+and a loop is a queue. So what is measured here is the work of the nodes, and nothing else.
+"""
+
+import sys
+import tempfile
+from collections import deque
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from types import FrameType
+from typing import Any, ClassVar, cast
+
+from harness import client_wire as wire
+from harness.faulty_files import InlineExecutor
+from raftkeeper._engine import Engine
+from raftkeeper.raft import Membership, RaftConfig, RaftCore
+from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
+from raftkeeper.server.ensemble.peer_message_handler import PeerMessageHandler
+from raftkeeper.server.peers.handshake import Hello, LocalMember, Purpose
+from raftkeeper.server.peers.link import Link, LinkContext
+from raftkeeper.server.peers.peer_metrics import PeerMetrics
+from raftkeeper.server.peers.transport import PeerTransport
+from raftkeeper.server.state.recovered_state import initial_state_from
+from raftkeeper.server.write_path.driver import Driver
+from raftkeeper.server.write_path.ticker import Ticker
+from raftkeeper.storage import DataDirectory, Identity, StorageOptions
+
+CLUSTER_ID = b"in one thread...".ljust(16, b".")
+FRAME_BYTES_MAX = 1 << 20
+TICK_US = 100_000
+TICKS_MAX = 100
+"""So many are surely enough for an election and for a barrier."""
+
+
+class FakeClock:
+    """Time stands still until it is moved, so that the same calls are made each time."""
+
+    def __init__(self) -> None:
+        self.us = 1_000_000
+
+    def now_us(self) -> int:
+        return self.us
+
+    def wall_ms(self) -> int:
+        return 1_700_000_000_000 + self.us // 1000
+
+
+class Loop:
+    """Calls that are due in the next turn, and those that are due later. Time passes only by `pass_time`."""
+
+    def __init__(self) -> None:
+        self.soon: deque[tuple[Callable[..., object], tuple[object, ...]]] = deque()
+        self.later: list[tuple[Callable[..., object], tuple[object, ...]]] = []
+
+    def call_soon(self, callback: Callable[..., object], *args: object) -> None:
+        self.soon.append((callback, args))
+
+    def call_later(self, delay: float, callback: Callable[..., object], *args: object) -> None:
+        self.later.append((callback, args))
+
+    def turn(self) -> None:
+        """Does what is due, and not what that adds."""
+        for _ in range(len(self.soon)):
+            callback, arguments = self.soon.popleft()
+            callback(*arguments)
+
+    def pass_time(self) -> None:
+        """Everything that was due later is due."""
+        self.soon += self.later
+        self.later.clear()
+
+
+class Disk:
+    """The log's thread. Each job is done when the loop looks next."""
+
+    def __init__(self) -> None:
+        self.jobs = 0
+        self.is_due = False
+
+    def write_sync(self, fd: int, offset: int, data: bytes, note: object = None) -> int:
+        self.jobs += 1
+        self.is_due = True
+        return self.jobs
+
+    def done(self) -> tuple[int, str, int]:
+        return self.jobs, "", 0
+
+    def fsync_us(self) -> list[int]:
+        return []
+
+    def close(self) -> None:
+        """There is no thread."""
+
+
+class Wakeup:
+    """The eventfd of the files thread."""
+
+    def __init__(self, disk: Disk) -> None:
+        self._disk = disk
+
+    def notify(self) -> None:
+        self._disk.is_due = True
+
+    def drain(self) -> None:
+        """Nothing is counted."""
+
+
+class PeerSocket:
+    """What one member writes, another finds in its inbox."""
+
+    def __init__(self, sender: int, inbox: deque[tuple[int, bytes]]) -> None:
+        self._sender = sender
+        self._inbox = inbox
+
+    def write(self, data: bytes) -> None:
+        self._inbox.append((self._sender, data))
+
+    def get_write_buffer_size(self) -> int:
+        return 0
+
+
+class PeerLinks:
+    """The real links between members, over sockets in memory."""
+
+    def __init__(self) -> None:
+        self.links: dict[int, Link] = {}
+        self._link_table = self
+
+    def is_up(self, member: int) -> bool:
+        return member in self.links
+
+    def level_of(self, member: int) -> int:
+        return FEATURE_LEVEL if member in self.links else 0
+
+    def client_address_of(self, member: int) -> str:
+        return ""
+
+    # The real ones, so that a trace counts them.
+    send = PeerTransport.send
+    send_batch = PeerTransport.send_batch
+    send_touches = PeerTransport.send_touches
+    send_lease_grant = PeerTransport.send_lease_grant
+    send_capacity = PeerTransport.send_capacity
+
+    def __getattr__(self, name: str) -> Callable[..., None]:
+        """What a write has no part in is lost: digests, eligibility, snapshots."""
+        return lambda *_arguments, **_named: None
+
+
+class Node:
+    """One member."""
+
+    awake: ClassVar[int] = 1
+    """The member that works now."""
+
+    def __init__(self, member: int, members: int, directory: Path) -> None:
+        self.member = member
+        self.loop = Loop()
+        self.clock = FakeClock()
+        self.disk = Disk()
+        self.links = PeerLinks()
+        self.inbox: deque[tuple[int, bytes]] = deque()
+        self.answers: list[bytes] = []
+        self.connected = 0
+        self._data = DataDirectory.open(
+            directory, StorageOptions(segment_bytes=64 << 20, record_bytes_max=FRAME_BYTES_MAX)
+        )
+        self._data.create(Identity(CLUSTER_ID, member, bytes([member]) * 16))
+        self.engine = Engine(
+            origin=member,
+            min_session_timeout_ms=4_000,
+            max_session_timeout_ms=40_000,
+            frame_bytes_max=FRAME_BYTES_MAX,
+            batch_bytes_max=FRAME_BYTES_MAX,
+            connection_outstanding_max=1_000,
+            outstanding_max=100_000,
+        )
+        self.engine.set_member(member)
+        recovered = self._data.recover()
+        self.writer = self._data.start_writer(
+            wakeup=Wakeup(self.disk), disk=self.disk, executor=InlineExecutor()
+        )
+        self.core = RaftCore(
+            RaftConfig(member_id=member, nonce=member), initial_state_from(recovered)
+        )
+        self.core.bootstrap(Membership.of(list(range(1, members + 1))))
+        self.driver = Driver(
+            engine=self.engine,
+            core=self.core,
+            writer=self.writer,
+            clients=self,
+            clock=self.clock,
+            loop=self.loop,
+            record_bytes_max=FRAME_BYTES_MAX,
+            first_entry=self._make_first_entry,
+            on_fatal=_raise,
+            links=cast("Any", self.links) if members > 1 else None,
+        )
+
+    # -- for the driver: its clients
+
+    def deliver(self) -> None:
+        """Takes the answers."""
+        self.answers += [data for _, data in self.engine.take_replies()]
+        self.engine.take_actions()
+
+    def admit(self) -> None:
+        """Whoever connects is let in."""
+
+    def cut_off(self) -> None:
+        """Nothing here does that to a node."""
+
+    # -- for the client
+
+    def connect(self) -> int:
+        """Opens a session; the number of its connection."""
+        conn = self.engine.connect("127.0.0.1", self.clock.now_us())
+        self.feed(conn, wire.connect(30_000))
+        return conn
+
+    def feed(self, conn: int, request: bytes) -> None:
+        """Bytes of a client have come, as its thread tells the loop."""
+        Node.awake = self.member
+        answer = self.engine.feed(conn, request, self.clock.now_us())
+        if answer:
+            self.answers.append(answer)
+        if self.engine.wants:
+            self.disk.is_due = True  # the same eventfd
+
+    # -- its process
+
+    def wake(self) -> bool:
+        """What one waking of the process does: the sockets, the disk, the loop. Whether there was anything."""
+        Node.awake = self.member
+        had_work = bool(self.inbox or self.disk.is_due or self.loop.soon)
+        while self.inbox:
+            sender, data = self.inbox.popleft()
+            self.links.links[sender].data_received(data)
+        if self.disk.is_due:
+            self.disk.is_due = False
+            self.driver.guarded(self.driver.on_wake)
+        self.loop.turn()
+        return had_work
+
+    def close(self) -> None:
+        self.driver.stop()
+        self.writer.close()
+        self._data.close()
+
+    def _make_first_entry(self) -> bytes:
+        return self.engine.bootstrap_entry(
+            cluster_id=CLUSTER_ID,
+            secret=b"s" * 32,
+            first_session=(self.member << 56) + 1,
+            now_ms=self.clock.wall_ms(),
+        )
+
+
+class Nodes:
+    """An ensemble that serves; its first member leads."""
+
+    def __init__(self, members: int, directory: Path) -> None:
+        self.all = [
+            Node(member, members, directory / str(member)) for member in range(1, members + 1)
+        ]
+        self.leader = self.all[0]
+        for node in self.all:
+            for peer in self.all:
+                if peer is not node:
+                    node.links.links[peer.member] = _link(node, peer)
+            Ticker(node.driver, node.loop, node.clock).start()
+        if members > 1:
+            self.leader.core.campaign()
+            self.leader.driver.schedule()
+        for _ in range(TICKS_MAX):
+            self.settle()
+            if all(node.driver.serving.is_set() for node in self.all):
+                return
+            for node in self.all:
+                node.clock.us += TICK_US
+                node.loop.pass_time()
+        raise RuntimeError("the nodes do not serve")
+
+    def settle(self) -> None:
+        """Until nobody has anything left to do."""
+        while any(node.wake() for node in self.all):
+            pass
+
+    def trace(self, step: Callable[[], object]) -> dict[int, list[str]]:
+        """Runs a step, and returns for each member the functions that it has called, as `file:Class.function`.
+
+        What is here and in the rest of `testing` stands for the machine, so it does not count.
+        """
+        calls: dict[int, list[str]] = {node.member: [] for node in self.all}
+
+        def note(frame: FrameType, event: str, _argument: object) -> None:
+            _, found, path = frame.f_code.co_filename.rpartition("/raftkeeper/")
+            if event != "call" or not found or path.startswith("testing/"):
+                return
+            calls[Node.awake].append(f"{path}:{frame.f_code.co_qualname}")
+
+        sys.setprofile(note)
+        try:
+            step()
+        finally:
+            sys.setprofile(None)
+        return calls
+
+
+@contextmanager
+def running_nodes(members: int) -> Iterator[Nodes]:
+    """So many members on a folder of their own, in memory where the system has one."""
+    memory = Path("/dev/shm")
+    with tempfile.TemporaryDirectory(dir=memory if memory.is_dir() else None) as directory:
+        nodes = Nodes(members, Path(directory))
+        try:
+            yield nodes
+        finally:
+            for node in nodes.all:
+                node.close()
+
+
+def _link(node: Node, peer: Node) -> Link:
+    who = LocalMember(
+        cluster_id=CLUSTER_ID,
+        member_id=peer.member,
+        incarnation=bytes([peer.member]) * 16,
+        run=1,
+        address="",
+        software="",
+        frame_bytes_max=FRAME_BYTES_MAX * 2,
+    )
+    context = LinkContext(
+        own_id=node.member,
+        frame_bytes_max=FRAME_BYTES_MAX * 2,
+        handler=PeerMessageHandler(node.driver),
+        metrics=PeerMetrics(),
+        now_us=node.clock.now_us,
+        on_lost=lambda _link, _loss: None,
+    )
+    hello = Hello.of(who, Purpose.MESSAGES)
+    return Link(context, cast("Any", PeerSocket(node.member, peer.inbox)), hello, dialed_by_us=True)
+
+
+def _raise(error: BaseException) -> None:
+    raise error

@@ -1,0 +1,33 @@
+"""One leader a term (Raft, figure 3: election safety)."""
+
+from typing import TYPE_CHECKING, Any
+
+from harness.sim.checkers.watch import Checker
+from raftkeeper.raft import PreVoteRequest, RaftCore
+
+if TYPE_CHECKING:
+    from harness.sim.machine import Machine
+
+
+class OneLeader(Checker):
+    """Not two members, and not one member in two lives: the second does not know the first's log."""
+
+    def __init__(self) -> None:
+        self._leaders: dict[int, tuple[int, int]] = {}
+        self._counted_as_voters: set[int] = set()
+
+    def sent(self, machine: "Machine", message: Any) -> None:
+        if isinstance(message, PreVoteRequest) and message.last_index > 0:
+            self._counted_as_voters.add(message.to)
+
+    def leads(self, machine: "Machine", core: RaftCore) -> None:
+        me = (core.config.member_id, machine.lives)
+        leader = self._leaders.setdefault(core.term, me)
+        if leader != me:
+            self.broken(
+                f"members {leader[0]} (life {leader[1]}) and {me[0]} (life {me[1]})"
+                f" both lead term {core.term}"
+            )
+        # See `Elections.may_campaign` for the one case in which a learner has to lead.
+        if me[0] in core.membership.learners - self._counted_as_voters:
+            self.broken(f"member {me[0]}, a learner, leads term {core.term}")

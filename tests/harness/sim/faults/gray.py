@@ -1,0 +1,69 @@
+"""Gray failures: one-way stalls, size-dependent loss and hung disks.
+
+Unlike a crash or a partition, they leave a member looking healthy to some of the others, or to itself.
+"""
+
+from collections.abc import Callable
+from typing import TYPE_CHECKING
+
+from harness.sim.sessions import SessionClients
+
+if TYPE_CHECKING:
+    from harness.sim.machine import Machine
+    from harness.sim.world import World
+
+DURATION_MAX_US = 2_000_000
+"""Longer than a lock holder's session, and than a simulated log may stall."""
+SIZE_LIMITS = (20, 100, 300)
+"""Payload bytes. Heartbeats have none, and a report of one active session has 24."""
+
+
+class GrayFaults:
+    """Injects the faults, at random or as a test directs."""
+
+    def __init__(self, world: "World") -> None:
+        self._world = world
+        self.rng = world.rng.stream("gray faults")
+
+    def enabled(self) -> list[tuple[int, Callable[[], None]]]:
+        """Return the random faults of this seed, each with its mean pause in milliseconds."""
+        pauses = self._world.options.pauses
+        kinds: list[tuple[int, Callable[[], None]]] = [
+            (pauses.one_way_stall, lambda: self._restrict_any(0)),
+            (pauses.size_loss, lambda: self._restrict_any(self.rng.pick(SIZE_LIMITS))),
+            (pauses.hung_disk, self._hang_any),
+        ]
+        return [(pause_ms, fault) for pause_ms, fault in kinds if pause_ms]
+
+    def restrict(self, machine: "Machine", limit: int, duration_us: int, *, outbound: bool) -> None:
+        """Block messages of `limit` payload bytes or more in one direction. A limit of 0 stalls all of them."""
+        world, me = self._world, machine.number
+        fault = "size loss" if limit else "one-way stall"
+        machine.trace(fault, f"{outbound=} {limit=} for {duration_us // 1000} ms")
+        for other in world.machines:
+            pair = (me, other.number) if outbound else (other.number, me)
+            world.network.size_limits[pair] = limit
+            world.loop.after(duration_us, world.network.size_limits.pop, pair, None)
+
+    def hang_disk(self, machine: "Machine", duration_us: int) -> None:
+        """Let no fsync of the machine's current process finish for this long."""
+        if machine.loop is not None:
+            machine.trace("disk hangs", f"for {duration_us // 1000} ms")
+            machine.loop.disk_hung_until_us = self._world.loop.now_us + duration_us
+
+    def _restrict_any(self, limit: int) -> None:
+        machine = self.rng.pick(self._world.machines)
+        duration_us = self.rng.between(DURATION_MAX_US // 2, DURATION_MAX_US)
+        clients = self._world.clients
+        if isinstance(clients, SessionClients):
+            # Leases matter only at a member that has sessions.
+            machine = self.rng.pick(
+                [c.machine for c in clients.lock_clients if c.session] or [machine]
+            )
+        self.restrict(machine, limit, duration_us, outbound=self.rng.happens(600))
+
+    def _hang_any(self) -> None:
+        machines, duration_us = self._world.machines, self.rng.below(DURATION_MAX_US)
+        is_shared = self.rng.happens(150)
+        for machine in machines if is_shared else [self.rng.pick(machines)]:
+            self.hang_disk(machine, duration_us)

@@ -1,0 +1,89 @@
+"""Components that work, but slowly: disks, links and CPUs.
+
+Ending every fault before checking for progress would hide a livelock. So these faults outlast all others, and are
+lifted only after the ensemble has committed a new entry under them.
+"""
+
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from harness.sim.machine import Machine
+    from harness.sim.world import World
+
+SYNC_DELAYS_US = (30_000, 150_000, 400_000)
+BYTES_PER_S = (4_000, 20_000)
+"""Simulated entries are small. At the lower rate a full batch takes two election timeouts."""
+CPU_PERIODS_US = (100_000, 400_000)
+"""The kernel's default cgroup period, and one whose pauses exceed the election timeout."""
+CPU_QUOTA_PERCENT = 25
+
+
+class SlowFaults:
+    """Slows down one machine, or all of them. Each fault replaces the previous one."""
+
+    def __init__(self, world: "World") -> None:
+        self._world = world
+        self.rng = world.rng.stream("slow faults")
+        self._active = ""
+        self._generation = 0
+        self._goals: dict[int, int] = {}
+        """By term: the index that its leader must commit to prove progress."""
+
+    def inject(self) -> None:
+        """Replace the current fault with a random one."""
+        self.lift()
+        world, rng = self._world, self.rng
+        one = rng.pick(world.machines)
+        machines = rng.pick([world.machines, [one], [world.leader() or one]])
+        kind = rng.below(3 if world.level == "node" else 2)  # the core level has no links
+        if kind == 0:
+            self.slow_disks(machines, rng.pick(SYNC_DELAYS_US))
+        elif kind == 1:
+            self.throttle(machines, rng.pick(CPU_PERIODS_US))
+        else:
+            self.limit_bandwidth(machines, rng.pick(BYTES_PER_S))
+
+    def slow_disks(self, machines: list["Machine"], delay_us: int) -> None:
+        """Add `delay_us` to every fsync of the log."""
+        self._begin("slow disk", machines, f"{delay_us} us per fsync")
+        for machine in machines:
+            machine.sync_delay_us = delay_us
+
+    def limit_bandwidth(self, machines: list["Machine"], bytes_per_s: int) -> None:
+        """Limit each link of these machines, in both directions."""
+        self._begin("limited bandwidth", machines, f"{bytes_per_s} bytes/s")
+        for machine in machines:
+            machine.link_bytes_per_s = bytes_per_s
+
+    def throttle(self, machines: list["Machine"], period_us: int) -> None:
+        """Run these machines like busy processes under a cgroup quota: only for a part of each period."""
+        self._begin("CPU throttling", machines, f"a period of {period_us} us")
+        for machine in machines:
+            phase_us = self.rng.below(period_us)
+            self._world.loop.after(phase_us, self._pause, machine, period_us, self._generation)
+
+    def lift(self) -> None:
+        """Restore the normal speed of every machine."""
+        self._active = ""
+        self._generation += 1
+        for machine in self._world.machines:
+            machine.sync_delay_us = machine.link_bytes_per_s = 0
+
+    def waits_for(self) -> str:
+        """Return what is missing to prove progress under the current fault, or '' if nothing is."""
+        leader = self._world.leader()
+        if leader is not None and leader.node is not None:
+            core = leader.node.core
+            if core.commit_index >= self._goals.setdefault(core.term, core.last_index + 1):
+                return ""
+        return self._active and f"no new entry is committed under {self._active}"
+
+    def _begin(self, kind: str, machines: list["Machine"], amount: str) -> None:
+        details = f"on {', '.join(machine.name for machine in machines)}: {amount}"
+        self._active = f"{kind} {details}"
+        self._world.say(kind, details)
+
+    def _pause(self, machine: "Machine", period_us: int, generation: int) -> None:
+        if generation == self._generation:
+            machine.stall(period_us * (100 - CPU_QUOTA_PERCENT) // 100)
+            self._world.loop.after(period_us, self._pause, machine, period_us, generation)

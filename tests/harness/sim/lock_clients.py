@@ -1,0 +1,81 @@
+"""Clients that compete for one ephemeral lock, for the `SessionLease` checker.
+
+A holder only pings, and never times out. A client that also writes would notice a broken member by itself, and hide a
+missing lease.
+"""
+
+from collections import deque
+from typing import TYPE_CHECKING
+
+from harness import client_wire as wire
+from harness.sim.full_node import SESSION_MIN_MS, FullNode
+from harness.sim.sockets import SimConnection
+
+if TYPE_CHECKING:
+    from harness.sim.machine import Machine
+    from harness.sim.world import World
+
+LOCK = "/lock"
+
+
+class LockClient:
+    """Tries to create the lock, and then keeps it. After a disconnect it starts over with a new session."""
+
+    def __init__(self, world: "World", name: str, *, competes: bool = True) -> None:
+        """A client that does not compete only pings."""
+        self._competes = competes
+        self._world = world
+        self._name = name
+        self._rng = world.rng.stream(f"lock client {name}")
+        self.machines: list[Machine] = world.machines
+        """Where it may connect."""
+        self.machine = world.machines[0]
+        """Where it connected last."""
+        self.timeout_ms = SESSION_MIN_MS * (self._rng.between(1, 2) if competes else 1)
+        self.session = 0
+        self.acquired_zxid = 0
+        """0 while it does not hold the lock."""
+        self.disconnects = 0
+        self._connection: SimConnection | None = None
+        self._received = bytearray()
+        self._sent_us: deque[int] = deque()
+
+    def start(self) -> None:
+        """Send a request now and after every third of the session timeout, until the faults end."""
+        if self._world.calming:
+            return
+        self._world.loop.after(self.timeout_ms * 1000 // 3, self.start)
+        if self._connection is None:
+            self.machine = self._rng.pick(self.machines)
+            node = self.machine.node
+            if isinstance(node, FullNode) and hasattr(node, "sockets"):
+                self._connection = node.sockets.accept(self)
+                self._connection.send(wire.connect(self.timeout_ms))
+        elif self.session:
+            if self.acquired_zxid or self._sent_us or not self._competes:
+                request = wire.request(wire.XID_PING, wire.PING)
+            else:
+                request = wire.request(1, wire.CREATE2, wire.create_body(LOCK, b"", wire.EPHEMERAL))
+            self._sent_us.append(self._world.loop.now_us)
+            self._connection.send(request)
+
+    def received(self, connection: SimConnection, data: bytes) -> None:
+        self._received += data
+        for frame in wire.take_frames(self._received):
+            if not self.session:
+                self.session = wire.parse_connected(frame).session
+            elif self._sent_us:
+                self._on_response(wire.parse_reply(frame), self._sent_us.popleft())
+
+    def lost(self, connection: SimConnection, reason: str) -> None:
+        self._world.say(f"{self._name} lost", reason)
+        self.disconnects += 1
+        self._connection, self.session, self.acquired_zxid = None, 0, 0
+        self._received.clear()
+        self._sent_us.clear()
+
+    def _on_response(self, reply: wire.Reply, sent_us: int) -> None:
+        if reply.xid != wire.XID_PING and not reply.error:
+            self.acquired_zxid = reply.zxid
+            self._world.say(f"{self._name} locks", f"session {self.session:x} zxid {reply.zxid}")
+        self._world.watch.responded(self.session, self.acquired_zxid, sent_us)

@@ -1,0 +1,1 @@
+"""Injected bugs that the checkers must detect."""

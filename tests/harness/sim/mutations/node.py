@@ -1,0 +1,243 @@
+"""Deliberate bugs of whole nodes: in the driver, or as the engine would behave with one.
+
+The engine is not patched: what it gives and takes is changed on its way. To be used in tests only.
+"""
+
+import struct
+
+from harness.sim.mutations.core import Replace, mutation
+from harness.sim.observers import WatchedCore, WatchedEngine
+from raftkeeper.raft import BASE_LEVEL, Membership, Ready, leader
+from raftkeeper.raft import membership as raft_membership
+from raftkeeper.server.ensemble import level_in_use
+from raftkeeper.server.ensemble.digests import Digests
+from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
+from raftkeeper.server.ensemble.leases import Leases
+from raftkeeper.server.peers.authentication import Role, Transcript
+from raftkeeper.server.peers.codec import unpack
+from raftkeeper.server.state.snapshot_installer import SnapshotInstaller
+from raftkeeper.server.write_path.barriers import Barriers
+from raftkeeper.storage import DataDirectory
+
+_ENTRY_HEADER_BYTES = 9
+_GROUP = struct.Struct(">IIQQ")
+"""How a batch begins: member, run, origin, sequence; a length follows."""
+_GROUP_LENGTH = struct.Struct(">I")
+_FRAME = struct.Struct(">ii")
+"""How an answer begins: length, xid."""
+_XID_EVENT = -1
+
+
+@mutation("a leader takes a batch that was sent again for a new one", level="node")
+def dedupe_table_dropped(replace: Replace) -> None:
+    proposed: dict[tuple[int, int, int], int] = {}
+    """(member, run, origin) to the last sequence that any leader has proposed."""
+
+    def renumber(batch: bytes) -> bytes:
+        member, run, origin, sequence = _GROUP.unpack_from(batch)
+        if sequence == 0 or sequence > proposed.get((member, run, origin), 0):
+            proposed[member, run, origin] = sequence
+            return batch
+        # As the first batch of a new run it is taken, whatever was taken before.
+        return _GROUP.pack(member, run + 1, origin, 1) + batch[_GROUP.size :]
+
+    def propose(self: WatchedEngine, now_ms: int, bytes_max: int) -> tuple[bytes, list[int]] | None:
+        entry = self._engine.next_entry(now_ms, bytes_max)
+        if entry is None:
+            return None
+        payload, followers = entry
+        return payload[:_ENTRY_HEADER_BYTES] + b"".join(
+            map(renumber, _cut_groups(payload))
+        ), followers
+
+    replace(WatchedEngine, "next_entry", propose)
+
+
+@mutation("a sync is served by a node that asks nobody whether it is up to date", level="node")
+def stale_node_serves_sync(replace: Replace) -> None:
+    def pass_at_once(self: Barriers, token: int) -> None:
+        if token > 0:
+            self._engine.pass_barrier(token, self._engine.applied_index)
+        else:
+            self._core.read_index(token)
+
+    replace(Barriers, "_ask", pass_at_once)
+
+
+@mutation("a whole node answers before the disk has what the answer rests on", level="node")
+def node_answers_before_the_fsync(replace: Replace) -> None:
+    ready = WatchedCore.ready
+
+    def hasty(self: WatchedCore) -> Ready:
+        taken = ready(self)
+        taken.messages += taken.messages_after_persist
+        taken.messages_after_persist = ()
+        return taken
+
+    replace(WatchedCore, "ready", hasty)
+
+
+@mutation("every node takes itself for the one that decides which sessions expire", level="node")
+def everybody_expires_sessions(replace: Replace) -> None:
+    replace(WatchedEngine, "lead", lambda _self, _leading, _now_us: None)
+
+
+@mutation("a snapshot leaves out which batches of each member were applied", level="node")
+def sequences_left_out_of_snapshots(replace: Replace) -> None:
+    restore_end = WatchedEngine.restore_end
+
+    def forget(self: WatchedEngine) -> None:
+        restore_end(self)
+        self.__dict__["_runs"] = set()
+
+    def take(self: WatchedEngine, index: int, payload: bytes, now_us: int) -> bool:
+        """What goes on from a batch that is not known of is a gap, and is not applied."""
+        entry = payload
+        runs: set[tuple[int, int, int]] | None = self.__dict__.get("_runs")
+        if runs is not None and payload:
+            kept = [payload[:_ENTRY_HEADER_BYTES]]
+            for batch in _cut_groups(payload):
+                *run, sequence = _GROUP.unpack_from(batch)
+                if sequence <= 1:
+                    runs.add(tuple(run))
+                if tuple(run) in runs or sequence == 0:
+                    kept.append(batch)
+            payload = b"".join(kept)
+        finished = self._engine.apply(index, payload, now_us)
+        if finished:
+            self.tell_applied(index, entry)
+        return finished
+
+    replace(WatchedEngine, "restore_end", forget)
+    replace(WatchedEngine, "apply", take)
+
+
+@mutation("answers that are ready at the same moment leave in another order", level="node")
+def answers_out_of_order(replace: Replace) -> None:
+    def take_replies(self: WatchedEngine) -> list[tuple[int, bytes]]:
+        return [
+            (conn, b"".join(reversed(_cut_frames(data))))
+            for conn, data in self._engine.take_replies()
+        ]
+
+    replace(WatchedEngine, "take_replies", take_replies)
+
+
+@mutation("what watches say leaves behind the answers of the same moment", level="node")
+def events_behind_answers(replace: Replace) -> None:
+    def take_replies(self: WatchedEngine) -> list[tuple[int, bytes]]:
+        return [(conn, _put_events_last(data)) for conn, data in self._engine.take_replies()]
+
+    replace(WatchedEngine, "take_replies", take_replies)
+
+
+@mutation(
+    "the newer form of a membership is written before all members are known to read it",
+    level="node",
+)
+def newer_form_before_its_level(replace: Replace) -> None:
+    replace(raft_membership, "CLIENT_ADDRESSES_LEVEL", BASE_LEVEL)
+
+
+@mutation(
+    "the newer form of an entry is written before all members are known to read it", level="node"
+)
+def newer_entry_before_its_level(replace: Replace) -> None:
+    follow = level_in_use.LevelInUse.follow
+
+    def write_at_once(self: level_in_use.LevelInUse, membership: Membership) -> None:
+        follow(self, membership)
+        self._engine.follow_level(FEATURE_LEVEL, enforce_quotas=True)
+
+    replace(level_in_use.LevelInUse, "follow", write_at_once)
+
+
+@mutation("the feature level is raised without those who are away", level="node")
+def level_raised_without_the_absent(replace: Replace) -> None:
+    replace(level_in_use, "level_of_all", lambda own, others: min([own, *filter(None, others)]))
+
+
+@mutation("the end of a joint change forgets the feature level in use", level="node")
+def level_forgotten_by_a_change(replace: Replace) -> None:
+    def forget(joint: Membership) -> Membership:
+        return Membership.of(joint.voters, joint.learners, (), joint.members, joint.next_id)
+
+    replace(leader, "leave_joint", forget)
+
+
+@mutation(
+    "a member renews its leases when it sends a report, without waiting for the grant", level="node"
+)
+def lease_renewed_without_a_grant(replace: Replace) -> None:
+    def tick(self: Leases, now_us: int) -> None:
+        core, touches = self._core, self._engine.take_touches(now_us)
+        self._links.send_touches(core.leader_id, core.term, touches)
+        self._engine.renew_leases(self._engine.merge_touches(touches, now_us), now_us)
+
+    replace(Leases, "tick", tick)
+
+
+def _cut_groups(payload: bytes) -> list[bytes]:
+    batches = []
+    at = _ENTRY_HEADER_BYTES
+    while at < len(payload):
+        (length,) = _GROUP_LENGTH.unpack_from(payload, at + _GROUP.size)
+        end = at + _GROUP.size + _GROUP_LENGTH.size + length
+        batches.append(payload[at:end])
+        at = end
+    return batches
+
+
+def _put_events_last(data: bytes) -> bytes:
+    frames = _cut_frames(data)
+    events = [frame for frame in frames if _FRAME.unpack_from(frame)[1] == _XID_EVENT]
+    return b"".join([frame for frame in frames if frame not in events] + events)
+
+
+def _cut_frames(data: bytes) -> list[bytes]:
+    frames = []
+    at = 0
+    while at < len(data):
+        end = at + 4 + _FRAME.unpack_from(data, at)[0]
+        frames.append(data[at:end])
+        at = end
+    return frames
+
+
+@mutation(
+    "that its state is wrong a member knows in memory only: after a start it serves", level="node"
+)
+def wrong_state_forgotten(replace: Replace) -> None:
+    replace(DataDirectory, "mark_diverged", lambda *_: None)
+
+
+@mutation(
+    "a snapshot that heals is loaded although it is ahead of what the core hands over", level="node"
+)
+def healed_ahead_of_the_log(replace: Replace) -> None:
+    def restore_at_once(self: SnapshotInstaller) -> None:
+        if self._snapshot is not None:
+            self._restore(self._snapshot)
+
+    replace(SnapshotInstaller, "_advance", restore_at_once)
+
+
+@mutation("nobody compares what it hears of other states with its own", level="node")
+def states_not_compared(replace: Replace) -> None:
+    replace(Digests, "_judge", lambda *_: frozenset())
+
+
+@mutation("who gives no proof at all has given no wrong one, and is let in", level="node")
+def nothing_proves_the_secret(replace: Replace) -> None:
+    is_proven = Transcript.is_proven
+
+    def trust(self: Transcript, body: bytes, role: Role) -> bool:
+        value = unpack(body)
+        return is_proven(self, body, role) or (isinstance(value, dict) and not value["proofs"])
+
+    replace(Transcript, "is_proven", trust)
+
+
+@mutation("a proof says nothing of the connection that it was given on", level="node")
+def proof_good_for_every_connection(replace: Replace) -> None:
+    replace(Transcript, "add", lambda _self, body: body)

@@ -1,0 +1,66 @@
+"""Which release each machine runs: in some simulations a few begin with the one before, and are updated.
+
+The releases differ in the feature level that they speak and in nothing else. An update is a restart, with
+another address for clients; when the faults are over all of them are done, and then the level in use must go
+up, and /zookeeper/config name the new addresses.
+"""
+
+from typing import TYPE_CHECKING
+
+from harness.faulty_files import Survival
+from raftkeeper.raft import CLIENT_ADDRESSES_LEVEL
+from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL, LOWEST_LEVEL
+
+if TYPE_CHECKING:
+    from harness.sim.machine import Machine
+    from harness.sim.world import World
+
+DOWN_MAX_US = 300_000
+"""How long an update takes."""
+
+
+class Releases:
+    """Draws them, and plans the updates."""
+
+    def __init__(self, world: "World") -> None:
+        self._world = world
+        self._rng = world.rng.stream("releases")
+        self._old: list[Machine] = []
+        mixed = world.options.mixed_releases and world.level == "node"
+        self.newest = FEATURE_LEVEL if mixed else LOWEST_LEVEL
+        for machine in world.machines:
+            machine.feature_level = self.newest
+        if mixed:
+            count = self._rng.below(len(world.machines) + 1)
+            self._old = self._rng.sample(world.machines, count)
+        for machine in self._old:
+            machine.feature_level = LOWEST_LEVEL
+
+    def start(self) -> None:
+        """Each is updated at some time before the faults end."""
+        for machine in self._old:
+            delay_us = self._rng.below(self._world.options.faults_ms * 1000)
+            self._world.loop.after(delay_us, self._update, machine)
+
+    def waits_for(self) -> str:
+        """What an update still waits for: the newest level in use, or an address in /zookeeper/config."""
+        leader = self._world.leader()
+        core = leader.node.core if leader is not None and leader.node is not None else None
+        if core is None:
+            return ""
+        membership = core.membership_at(core.commit_index)
+        if membership.level < self.newest:
+            return f"everybody speaks feature level {self.newest}, and it is not in use"
+        for member in membership.members if membership.level >= CLIENT_ADDRESSES_LEVEL else ():
+            machine = self._world.by_member.get(member.id)
+            if machine is not None and machine.client_address != member.client_address:
+                return f"{machine.name} is at {machine.client_address}, not {member.client_address}"
+        return ""
+
+    def _update(self, machine: "Machine") -> None:
+        machine.feature_level = self.newest
+        machine.client_address = f"{machine.name}-updated:2181"
+        machine.trace("updated", f"to feature level {self.newest}")
+        if machine.node is not None:
+            machine.crash(self._rng.pick(list(Survival)), "stopped to be updated")
+            self._world.loop.after(self._rng.below(DOWN_MAX_US), machine.start)
