@@ -212,7 +212,7 @@ need-java:
 .PHONY: test-unit
 test-unit: $(NEEDS) $(ENGINE_READY) $(OPERATOR_READY) ## Python unit tests, for the edit loop
 	cd node && $(PYTEST) --quiet -n auto --dist worksteal $(SELECT) tests/unit tests/scenarios
-	cd operator && $(PYTEST) --quiet $(SELECT_OPERATOR) tests/{api,build,decide,observe,report}
+	cd operator && $(PYTEST) --quiet $(SELECT_OPERATOR) tests/{api,manifests,decide,observe,report}
 
 .PHONY: test
 test: $(NEEDS) test-engine test-node test-operator test-harness contracts tidy ## Test every component (a few minutes)

@@ -22,9 +22,9 @@ from raftkeeper_operator.app.logs import set_up_logging
 from raftkeeper_operator.app.metrics import Metrics
 from raftkeeper_operator.app.settings import Settings, read_settings
 from raftkeeper_operator.app.supervisor import Supervisor
-from raftkeeper_operator.build.cluster_context import OperatorContext
 from raftkeeper_operator.clients.errors import KubeError
 from raftkeeper_operator.clients.kube_access import KubeAccess
+from raftkeeper_operator.manifests.cluster_context import OperatorContext
 
 log = structlog.get_logger(__name__)
 

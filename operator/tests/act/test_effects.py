@@ -15,12 +15,12 @@ from raftkeeper_operator.act.action_context import Clients
 from raftkeeper_operator.act.executor import EFFECTS, Executor, Report, Result
 from raftkeeper_operator.api import labels
 from raftkeeper_operator.app.failpoints import Failpoints
-from raftkeeper_operator.build.cluster_context import OperatorContext
 from raftkeeper_operator.clients.keeper import KeeperClient, open_session
 from raftkeeper_operator.clients.kube import Kube
 from raftkeeper_operator.decide import plan as plans
 from raftkeeper_operator.decide.plan import Action
 from raftkeeper_operator.decide.rules import decide
+from raftkeeper_operator.manifests.cluster_context import OperatorContext
 from raftkeeper_operator.observe.drift import Applied
 from raftkeeper_operator.observe.infrastructure import Infrastructure
 from raftkeeper_operator.observe.observer import Observation, Observer

@@ -5,17 +5,17 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
-from tests.build.clusters import make_cluster
 from tests.decide.states import leaderless, well
 from tests.fake_api.server import FakeApi
+from tests.manifests.clusters import make_cluster
 
 from raftkeeper_operator.api.cluster import ClusterSpec
 from raftkeeper_operator.app.backup_reconciler import explain_orphans, reconcile_backups
-from raftkeeper_operator.build.bootstrap_config import build_closed_bootstrap_config
-from raftkeeper_operator.build.cluster_context import ClusterContext
-from raftkeeper_operator.build.pod_template import build_pod_template
 from raftkeeper_operator.clients.kube import Kube
 from raftkeeper_operator.clients.resources import BACKUPS, JOBS, SCHEDULES
+from raftkeeper_operator.manifests.bootstrap_config import build_closed_bootstrap_config
+from raftkeeper_operator.manifests.cluster_context import ClusterContext
+from raftkeeper_operator.manifests.pod_template import build_pod_template
 from raftkeeper_operator.observe.objects import Objects
 from raftkeeper_operator.observe.observed_state import ObservedState
 from raftkeeper_operator.observe.observer import Observation

@@ -10,8 +10,8 @@ from raftkeeper_operator.app.health import WITHOUT_TASK_S, Progress
 from raftkeeper_operator.app.metrics import Metrics
 from raftkeeper_operator.app.settings import read_settings
 from raftkeeper_operator.app.supervisor import Supervisor
-from raftkeeper_operator.build.cluster_context import OperatorContext
 from raftkeeper_operator.clients.kube import Kube
+from raftkeeper_operator.manifests.cluster_context import OperatorContext
 
 
 def put_cluster(api: FakeApi, name: str, **meta: Any) -> Object:

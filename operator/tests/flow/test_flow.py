@@ -22,9 +22,9 @@ from raftkeeper_operator.api import labels
 from raftkeeper_operator.app.failpoints import ANNOTATION, Failpoints
 from raftkeeper_operator.app.metrics import Metrics
 from raftkeeper_operator.app.reconciler import ClusterReconciler
-from raftkeeper_operator.build.cluster_context import OperatorContext
 from raftkeeper_operator.clients.keeper import KeeperClient, open_session
 from raftkeeper_operator.clients.kube import Kube
+from raftkeeper_operator.manifests.cluster_context import OperatorContext
 from raftkeeper_operator.observe.drift import Applied
 from raftkeeper_operator.observe.infrastructure import Infrastructure
 from raftkeeper_operator.observe.observer import Observer

@@ -5,8 +5,8 @@ from typing import Any
 from tests.fake_api.server import FakeApi
 
 from raftkeeper_operator.api import labels
-from raftkeeper_operator.build.cluster_context import OperatorContext
 from raftkeeper_operator.clients.kube import Kube
+from raftkeeper_operator.manifests.cluster_context import OperatorContext
 from raftkeeper_operator.observe.drift import Applied
 from raftkeeper_operator.observe.infrastructure import Infrastructure
 from raftkeeper_operator.observe.observer import Observer

@@ -1,9 +1,9 @@
 """The objects of a cluster: kinds that somebody else installs may be missing or broken."""
 
 import pytest
-from tests.build.clusters import make_cluster
 from tests.fake_api.objects import Refusal
 from tests.fake_api.server import FakeApi
+from tests.manifests.clusters import make_cluster
 
 from raftkeeper_operator.clients.errors import KubeError
 from raftkeeper_operator.clients.kube import Kube

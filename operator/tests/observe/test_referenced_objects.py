@@ -3,8 +3,8 @@
 import base64
 from typing import Any
 
-from tests.build.clusters import EVERYTHING, make_cluster
 from tests.fake_api.server import FakeApi
+from tests.manifests.clusters import EVERYTHING, make_cluster
 
 from raftkeeper_operator.clients.kube import Kube
 from raftkeeper_operator.observe.referenced_objects import (

@@ -3,10 +3,10 @@
 import json
 from typing import Any
 
-from tests.build.clusters import make_cluster
+from tests.manifests.clusters import make_cluster
 
-from raftkeeper_operator.build.pod_template import PodTemplate, build_pod_template
-from raftkeeper_operator.build.supporting_objects import build_client_service
+from raftkeeper_operator.manifests.pod_template import PodTemplate, build_pod_template
+from raftkeeper_operator.manifests.supporting_objects import build_client_service
 from raftkeeper_operator.observe.stored_state import (
     client_ports_of,
     proven_template,

@@ -13,15 +13,15 @@ from typing import Any
 
 import pytest
 import yaml
-from tests.build.clusters import OPERATOR, make_cluster
 from tests.fake_api.rights import granted
+from tests.manifests.clusters import OPERATOR, make_cluster
 
 import raftkeeper_operator
 from raftkeeper_operator.api.conditions import Reason, runbook_page
 from raftkeeper_operator.api.crd import RESOURCES, build_crd
 from raftkeeper_operator.app.metrics import Metrics
-from raftkeeper_operator.build.monitoring import build_prometheus_rule
 from raftkeeper_operator.clients import resources
+from raftkeeper_operator.manifests.monitoring import build_prometheus_rule
 
 ROOT = Path(__file__).parents[3]
 CHARTS = ROOT / "charts"

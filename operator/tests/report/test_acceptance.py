@@ -4,11 +4,11 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
-from tests.build.clusters import make_cluster
 from tests.decide.states import well
+from tests.manifests.clusters import make_cluster
 
 from raftkeeper_operator.act.executor import Report, Result
-from raftkeeper_operator.build.pod_template import build_pod_template
+from raftkeeper_operator.manifests.pod_template import build_pod_template
 from raftkeeper_operator.observe.objects import Objects
 from raftkeeper_operator.observe.observed_state import BackOff
 from raftkeeper_operator.observe.observer import Observation

@@ -2,11 +2,11 @@
 
 from dataclasses import replace
 
-from tests.build.clusters import make_cluster
 from tests.decide.states import NOW, break_pod, change_member, change_node, want, well
+from tests.manifests.clusters import make_cluster
 
-from raftkeeper_operator.build.pod_template import build_pod_template
 from raftkeeper_operator.decide.rules import decide
+from raftkeeper_operator.manifests.pod_template import build_pod_template
 from raftkeeper_operator.observe.fields import Object
 from raftkeeper_operator.observe.objects import Objects
 from raftkeeper_operator.observe.observed_state import BackOff, ObservedState

@@ -3,16 +3,16 @@
 from dataclasses import replace
 from typing import Any
 
-from tests.build.clusters import make_cluster
 from tests.decide.states import leaderless, want, well
 from tests.fake_api.objects import Object
 from tests.fake_api.server import FakeApi
+from tests.manifests.clusters import make_cluster
 
 from raftkeeper_operator.api.conditions import ConditionType
 from raftkeeper_operator.app.metrics import Metrics
-from raftkeeper_operator.build.pod_template import build_pod_template
 from raftkeeper_operator.clients.kube import Kube
 from raftkeeper_operator.decide.rules import decide
+from raftkeeper_operator.manifests.pod_template import build_pod_template
 from raftkeeper_operator.observe.objects import Objects
 from raftkeeper_operator.observe.observed_state import ObservedState
 from raftkeeper_operator.observe.observer import Observation

@@ -4,12 +4,6 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from raftkeeper_operator.api import labels
-from raftkeeper_operator.build.backup_job import (
-    build_backup_job,
-    build_removal_job,
-    file_name,
-    job_name,
-)
 from raftkeeper_operator.clients.errors import Conflict
 from raftkeeper_operator.clients.kube import Kube
 from raftkeeper_operator.clients.resources import BACKUPS, Resource
@@ -20,6 +14,12 @@ from raftkeeper_operator.decide.backup_plan import (
     DeleteBackupFile,
     FinishBackup,
     StartBackup,
+)
+from raftkeeper_operator.manifests.backup_job import (
+    build_backup_job,
+    build_removal_job,
+    file_name,
+    job_name,
 )
 from raftkeeper_operator.observe.backup_reader import Bodies
 from raftkeeper_operator.observe.fields import Object, name_of, part, uid_of

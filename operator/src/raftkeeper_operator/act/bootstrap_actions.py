@@ -7,11 +7,6 @@ from dataclasses import replace
 from raftkeeper_operator.act.action_context import ActionContext, PreconditionFailed, create_owned
 from raftkeeper_operator.api import labels
 from raftkeeper_operator.api.names import MEMBER_COMPONENT
-from raftkeeper_operator.build.bootstrap_config import (
-    build_bootstrap_config,
-    build_closed_bootstrap_config,
-    build_recovery_config,
-)
 from raftkeeper_operator.clients.resources import PODS, VOLUME_CLAIMS
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import (
@@ -21,6 +16,11 @@ from raftkeeper_operator.decide.plan import (
     StartRecovery,
 )
 from raftkeeper_operator.decide.quorum import majority_is_lost
+from raftkeeper_operator.manifests.bootstrap_config import (
+    build_bootstrap_config,
+    build_closed_bootstrap_config,
+    build_recovery_config,
+)
 from raftkeeper_operator.observe.fields import Object, label, name_of, uid_of
 from raftkeeper_operator.observe.members import ask_members
 from raftkeeper_operator.observe.observed_state import RecoveryOrder

@@ -3,14 +3,14 @@
 import secrets as randomness
 
 from raftkeeper_operator.act.action_context import ActionContext, PreconditionFailed, get_owned
-from raftkeeper_operator.build.credentials import (
+from raftkeeper_operator.clients.resources import BUDGETS, SECRETS, Resource, resource_of
+from raftkeeper_operator.decide.plan import ApplyObject, RenewCertificate, SetDisruptionBudget
+from raftkeeper_operator.manifests.credentials import (
     build_admin_secret,
     build_authority_secret,
     build_certificate_secret,
 )
-from raftkeeper_operator.build.supporting_objects import build_disruption_budget
-from raftkeeper_operator.clients.resources import BUDGETS, SECRETS, Resource, resource_of
-from raftkeeper_operator.decide.plan import ApplyObject, RenewCertificate, SetDisruptionBudget
+from raftkeeper_operator.manifests.supporting_objects import build_disruption_budget
 from raftkeeper_operator.observe.drift import find_wanted, with_digest
 from raftkeeper_operator.observe.fields import Object, is_owned, name_of, uid_of, version_of
 from raftkeeper_operator.observe.secret_data import decode, missing_secrets

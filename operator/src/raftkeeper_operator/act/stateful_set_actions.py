@@ -15,8 +15,6 @@ from raftkeeper_operator.act.action_context import (
 )
 from raftkeeper_operator.api import labels
 from raftkeeper_operator.api.names import zone_of_label
-from raftkeeper_operator.build.pod_template import build_revisions, for_stateful_set
-from raftkeeper_operator.build.stateful_set import build_stateful_set
 from raftkeeper_operator.clients.resources import CONFIG_MAPS, STATEFUL_SETS
 from raftkeeper_operator.decide.plan import (
     CreateStatefulSet,
@@ -29,6 +27,8 @@ from raftkeeper_operator.decide.plan import (
     SetPodTemplate,
     UpdateStatefulSet,
 )
+from raftkeeper_operator.manifests.pod_template import build_revisions, for_stateful_set
+from raftkeeper_operator.manifests.stateful_set import build_stateful_set
 from raftkeeper_operator.observe.fields import Object, label, part, version_of
 from raftkeeper_operator.observe.stored_state import (
     GOOD,

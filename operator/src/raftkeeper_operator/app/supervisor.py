@@ -21,12 +21,12 @@ from raftkeeper_operator.app.reconcile_loop import ReconcileLoops
 from raftkeeper_operator.app.reconciler import ClusterReconciler
 from raftkeeper_operator.app.settings import Settings
 from raftkeeper_operator.app.wakeups import Wakeups, Watches
-from raftkeeper_operator.build.cluster_context import OperatorContext
 from raftkeeper_operator.clients.errors import KubeError, NotFound
 from raftkeeper_operator.clients.keeper import KeeperClient, open_session
 from raftkeeper_operator.clients.kube import Kube
 from raftkeeper_operator.clients.kube_access import KubeAccess
 from raftkeeper_operator.clients.resources import CLUSTERS
+from raftkeeper_operator.manifests.cluster_context import OperatorContext
 from raftkeeper_operator.observe.drift import Applied
 from raftkeeper_operator.observe.fields import Object, is_deleting, name_of, part
 from raftkeeper_operator.observe.infrastructure import Infrastructure

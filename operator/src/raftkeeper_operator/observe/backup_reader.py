@@ -7,9 +7,9 @@ import structlog
 
 from raftkeeper_operator.api import labels
 from raftkeeper_operator.api.backup import BackupScheduleSpec, BackupSpec
-from raftkeeper_operator.build.backup_job import CONTAINER, job_name, removal_name
 from raftkeeper_operator.clients.kube import Kube
 from raftkeeper_operator.clients.resources import BACKUPS, JOBS, PODS, SCHEDULES
+from raftkeeper_operator.manifests.backup_job import CONTAINER, job_name, removal_name
 from raftkeeper_operator.observe.fields import (
     Object,
     is_deleting,

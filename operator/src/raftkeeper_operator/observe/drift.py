@@ -12,11 +12,6 @@ from typing import Any
 
 from raftkeeper_operator.api import labels
 from raftkeeper_operator.api.names import zone_of_label
-from raftkeeper_operator.build.cluster_context import ClusterContext
-from raftkeeper_operator.build.credentials import build_authority_bundle
-from raftkeeper_operator.build.node_config import node_config_name
-from raftkeeper_operator.build.stateful_set import build_stateful_set
-from raftkeeper_operator.build.supporting_objects import unwanted_objects, wanted_objects
 from raftkeeper_operator.clients.resources import (
     CONFIG_MAPS,
     PODS,
@@ -24,6 +19,11 @@ from raftkeeper_operator.clients.resources import (
     STATEFUL_SETS,
     resource_of,
 )
+from raftkeeper_operator.manifests.cluster_context import ClusterContext
+from raftkeeper_operator.manifests.credentials import build_authority_bundle
+from raftkeeper_operator.manifests.node_config import node_config_name
+from raftkeeper_operator.manifests.stateful_set import build_stateful_set
+from raftkeeper_operator.manifests.supporting_objects import unwanted_objects, wanted_objects
 from raftkeeper_operator.observe.fields import Object, annotation, label, name_of, part, version_of
 from raftkeeper_operator.observe.objects import Objects
 from raftkeeper_operator.observe.observed_state import DriftedObject

@@ -14,8 +14,6 @@ import pydantic
 from raftkeeper_operator.api import labels
 from raftkeeper_operator.api.cluster import ClusterSpec
 from raftkeeper_operator.api.names import ADMIN_PORT, MEMBER_COMPONENT
-from raftkeeper_operator.build.cluster_context import ClusterContext, OperatorContext
-from raftkeeper_operator.build.pod_template import PodTemplate, build_pod_template
 from raftkeeper_operator.clients.keeper import KeeperAccess, KeeperClient
 from raftkeeper_operator.clients.kube import Kube
 from raftkeeper_operator.clients.resources import (
@@ -28,6 +26,8 @@ from raftkeeper_operator.clients.resources import (
     STATEFUL_SETS,
     VOLUME_CLAIMS,
 )
+from raftkeeper_operator.manifests.cluster_context import ClusterContext, OperatorContext
+from raftkeeper_operator.manifests.pod_template import PodTemplate, build_pod_template
 from raftkeeper_operator.observe.drift import Applied, find_resources, is_current
 from raftkeeper_operator.observe.fields import (
     Object,

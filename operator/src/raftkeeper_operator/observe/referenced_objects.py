@@ -9,10 +9,10 @@ from dataclasses import dataclass
 from typing import Any
 
 from raftkeeper_operator.api.backup import BackupSource, BackupSpec
-from raftkeeper_operator.build.bootstrap_config import CLUSTER_ID
-from raftkeeper_operator.build.cluster_context import ClusterContext
 from raftkeeper_operator.clients.kube import Kube
 from raftkeeper_operator.clients.resources import BACKUPS, CONFIG_MAPS, SECRETS
+from raftkeeper_operator.manifests.bootstrap_config import CLUSTER_ID
+from raftkeeper_operator.manifests.cluster_context import ClusterContext
 from raftkeeper_operator.observe.fields import part
 from raftkeeper_operator.observe.objects import Objects
 from raftkeeper_operator.observe.secret_data import decode

@@ -11,10 +11,10 @@ from typing import Any
 
 import structlog
 
-from raftkeeper_operator.build.cluster_context import ClusterContext
-from raftkeeper_operator.build.node_config import MEMBERS_SECRET_FILE, TOKEN_FILE
 from raftkeeper_operator.clients.keeper import KeeperAccess, trust
 from raftkeeper_operator.clients.resources import SECRETS
+from raftkeeper_operator.manifests.cluster_context import ClusterContext
+from raftkeeper_operator.manifests.node_config import MEMBERS_SECRET_FILE, TOKEN_FILE
 from raftkeeper_operator.observe.fields import part
 from raftkeeper_operator.observe.objects import Objects
 from raftkeeper_operator.observe.observed_state import Certificate

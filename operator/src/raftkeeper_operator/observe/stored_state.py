@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from raftkeeper_operator.api.names import CLIENT_PORT, CLIENT_TLS_PORT
-from raftkeeper_operator.build.bootstrap_config import (
+from raftkeeper_operator.manifests.bootstrap_config import (
     BOOTSTRAP,
     CLUSTER_ID,
     MEMBERS,
@@ -18,8 +18,8 @@ from raftkeeper_operator.build.bootstrap_config import (
     OUTDATED_PODS,
     RECOVERY,
 )
-from raftkeeper_operator.build.pod_template import PodTemplate, node_container
-from raftkeeper_operator.build.scheduling_requirements import requirements_of
+from raftkeeper_operator.manifests.pod_template import PodTemplate, node_container
+from raftkeeper_operator.manifests.scheduling_requirements import requirements_of
 from raftkeeper_operator.observe.fields import Object, part, version_of
 from raftkeeper_operator.observe.observed_state import BootstrapConfig, RecoveryOrder, Revisions
 

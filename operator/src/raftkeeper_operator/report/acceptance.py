@@ -8,9 +8,9 @@ from collections.abc import Iterator, Sequence
 from raftkeeper_operator.act.executor import Report
 from raftkeeper_operator.api.conditions import ConditionType, Reason
 from raftkeeper_operator.api.placement import DEFAULT_TOPOLOGY_KEY
-from raftkeeper_operator.build.cluster_context import ClusterContext
-from raftkeeper_operator.build.node_config import outranked_settings
-from raftkeeper_operator.build.supporting_objects import wanted_objects
+from raftkeeper_operator.manifests.cluster_context import ClusterContext
+from raftkeeper_operator.manifests.node_config import outranked_settings
+from raftkeeper_operator.manifests.supporting_objects import wanted_objects
 from raftkeeper_operator.observe.fields import part
 from raftkeeper_operator.observe.observer import Observation
 from raftkeeper_operator.report.verdict import Verdict

@@ -8,11 +8,11 @@ import copy
 from typing import Final
 
 from raftkeeper_operator.api.backup import BackupSource
-from raftkeeper_operator.build.backup_storage import backup_storage_of
-from raftkeeper_operator.build.cluster_context import ClusterContext, Object
-from raftkeeper_operator.build.data_volumes import DATA_FOLDER, data_mounts
-from raftkeeper_operator.build.overlay import NODE_CONTAINER
-from raftkeeper_operator.build.pod_security import container_security
+from raftkeeper_operator.manifests.backup_storage import backup_storage_of
+from raftkeeper_operator.manifests.cluster_context import ClusterContext, Object
+from raftkeeper_operator.manifests.data_volumes import DATA_FOLDER, data_mounts
+from raftkeeper_operator.manifests.overlay import NODE_CONTAINER
+from raftkeeper_operator.manifests.pod_security import container_security
 
 RESTORE_CONTAINER: Final = "restore"
 

@@ -7,9 +7,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.build.clusters import EVERYTHING, make_cluster
+from tests.manifests.clusters import EVERYTHING, make_cluster
 
-from raftkeeper_operator.build.node_config import (
+from raftkeeper_operator.manifests.node_config import (
     build_node_config,
     node_config_name,
     node_settings,

@@ -3,7 +3,7 @@
 from typing import Any
 
 from raftkeeper_operator.api.cluster import ClusterSpec
-from raftkeeper_operator.build.cluster_context import ClusterContext, OperatorContext
+from raftkeeper_operator.manifests.cluster_context import ClusterContext, OperatorContext
 
 OPERATOR = OperatorContext(namespace="raftkeeper-system", version="0.1.0")
 

@@ -5,7 +5,7 @@ from typing import Final
 
 from raftkeeper_operator.api import labels
 from raftkeeper_operator.api.scalars import format_duration
-from raftkeeper_operator.build.cluster_context import ClusterContext, Object
+from raftkeeper_operator.manifests.cluster_context import ClusterContext, Object
 
 API_VERSION: Final = "monitoring.coreos.com/v1"
 CLUSTER_LABEL: Final = "raftkeeper_cluster"

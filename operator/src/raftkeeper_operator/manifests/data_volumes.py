@@ -10,7 +10,7 @@ from typing import Final
 from raftkeeper_operator.api import labels
 from raftkeeper_operator.api.names import DATA_CLAIM, LOG_CLAIM
 from raftkeeper_operator.api.storage import DataVolume, LogVolume
-from raftkeeper_operator.build.cluster_context import ClusterContext, Object
+from raftkeeper_operator.manifests.cluster_context import ClusterContext, Object
 
 DATA_MOUNT: Final = "/var/lib/raftkeeper"
 FOLDER_NAME: Final = "data"

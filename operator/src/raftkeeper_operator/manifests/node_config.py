@@ -18,8 +18,8 @@ from raftkeeper_operator.api.names import (
     PEER_PORT,
 )
 from raftkeeper_operator.api.scalars import parse_quantity
-from raftkeeper_operator.build.cluster_context import ClusterContext, Object
-from raftkeeper_operator.build.data_volumes import DATA_FOLDER
+from raftkeeper_operator.manifests.cluster_context import ClusterContext, Object
+from raftkeeper_operator.manifests.data_volumes import DATA_FOLDER
 
 CONFIG_FOLDER: Final = "/etc/raftkeeper/config"
 CONFIG_FILE: Final = "raftkeeper.toml"

@@ -9,7 +9,7 @@ from raftkeeper_operator.api.backup import (
     BackupSource,
     BackupVolume,
 )
-from raftkeeper_operator.build.cluster_context import Object
+from raftkeeper_operator.manifests.cluster_context import Object
 
 MOUNT: Final = "/backups"
 VOLUME: Final = "backups"

@@ -6,7 +6,7 @@ second ensemble, whatever is on its disk.
 
 from typing import Final
 
-from raftkeeper_operator.build.cluster_context import ClusterContext, Object
+from raftkeeper_operator.manifests.cluster_context import ClusterContext, Object
 
 MEMBERS: Final = "members"
 BOOTSTRAP: Final = "bootstrap"

@@ -2,9 +2,9 @@
 
 from typing import Any
 
-from tests.build.clusters import make_cluster
+from tests.manifests.clusters import make_cluster
 
-from raftkeeper_operator.build.pod_template import PodTemplate, build_pod_template
+from raftkeeper_operator.manifests.pod_template import PodTemplate, build_pod_template
 
 
 def overlaid(overlay: dict[str, Any]) -> PodTemplate:

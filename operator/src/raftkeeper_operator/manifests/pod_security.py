@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from raftkeeper_operator.build.cluster_context import Object
+from raftkeeper_operator.manifests.cluster_context import Object
 
 USER: Final = 10_001
 """The image's user. No process runs as root."""

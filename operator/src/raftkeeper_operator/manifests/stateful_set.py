@@ -2,10 +2,10 @@
 
 from raftkeeper_operator.api import labels
 from raftkeeper_operator.api.names import selector, zone_label
-from raftkeeper_operator.build.cluster_context import ClusterContext, Object
-from raftkeeper_operator.build.data_volumes import claim_templates
-from raftkeeper_operator.build.node_config import digest
-from raftkeeper_operator.build.pod_template import for_stateful_set
+from raftkeeper_operator.manifests.cluster_context import ClusterContext, Object
+from raftkeeper_operator.manifests.data_volumes import claim_templates
+from raftkeeper_operator.manifests.node_config import digest
+from raftkeeper_operator.manifests.pod_template import for_stateful_set
 
 
 def build_stateful_set(

@@ -10,17 +10,17 @@ from typing import Final
 
 from raftkeeper_operator.api import labels
 from raftkeeper_operator.api.names import ADMIN_PORT, HTTP_PORT, PEER_PORT, selector
-from raftkeeper_operator.build.backup_job import BACKUP_COMPONENT
-from raftkeeper_operator.build.cluster_context import ClusterContext, Object
-from raftkeeper_operator.build.credentials import (
+from raftkeeper_operator.manifests.backup_job import BACKUP_COMPONENT
+from raftkeeper_operator.manifests.cluster_context import ClusterContext, Object
+from raftkeeper_operator.manifests.credentials import (
     build_client_certificate,
     build_peer_certificate,
     has_client_certificate,
     has_peer_certificate,
 )
-from raftkeeper_operator.build.monitoring import build_prometheus_rule, build_service_monitor
-from raftkeeper_operator.build.node_config import build_node_config
-from raftkeeper_operator.build.pod_template import CLIENT_PORT_NAMES
+from raftkeeper_operator.manifests.monitoring import build_prometheus_rule, build_service_monitor
+from raftkeeper_operator.manifests.node_config import build_node_config
+from raftkeeper_operator.manifests.pod_template import CLIENT_PORT_NAMES
 
 OPERATOR_SELECTOR = {labels.NAME: labels.MANAGER}
 """Labels of the operator's own pods, as its chart sets them."""

@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from raftkeeper_operator.api.security import IssuerReference
-from raftkeeper_operator.build.cluster_context import ClusterContext, Object
+from raftkeeper_operator.manifests.cluster_context import ClusterContext, Object
 
 API_VERSION: Final = "cert-manager.io/v1"
 

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from raftkeeper_operator.api.labels import GROUP
 from raftkeeper_operator.api.serving import FORBIDDEN_POD_FIELDS, PodTemplateSpec
-from raftkeeper_operator.build.cluster_context import Object
+from raftkeeper_operator.manifests.cluster_context import Object
 
 NODE_CONTAINER: Final = "raftkeeper"
 

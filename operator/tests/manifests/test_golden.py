@@ -8,18 +8,18 @@ from pathlib import Path
 
 import pytest
 import yaml
-from tests.build.clusters import EVERYTHING, make_cluster
+from tests.manifests.clusters import EVERYTHING, make_cluster
 
 from raftkeeper_operator.api.backup import BackupSource, BackupSpec
-from raftkeeper_operator.build.backup_job import build_backup_job
-from raftkeeper_operator.build.bootstrap_config import (
+from raftkeeper_operator.manifests.backup_job import build_backup_job
+from raftkeeper_operator.manifests.bootstrap_config import (
     build_bootstrap_config,
     build_closed_bootstrap_config,
 )
-from raftkeeper_operator.build.cluster_context import ClusterContext, Object
-from raftkeeper_operator.build.pod_template import build_pod_template
-from raftkeeper_operator.build.stateful_set import build_stateful_set
-from raftkeeper_operator.build.supporting_objects import build_disruption_budget, wanted_objects
+from raftkeeper_operator.manifests.cluster_context import ClusterContext, Object
+from raftkeeper_operator.manifests.pod_template import build_pod_template
+from raftkeeper_operator.manifests.stateful_set import build_stateful_set
+from raftkeeper_operator.manifests.supporting_objects import build_disruption_budget, wanted_objects
 
 FOLDER = Path(__file__).parent / "golden"
 S3 = {"bucket": "backups", "prefix": "zoo/", "endpoint": "https://s3.test", "region": "eu-1"}
@@ -44,7 +44,7 @@ def everything() -> dict[str, tuple[Object, ...]]:
     template = build_pod_template(small).template
     host = "zoo-0.zoo-members.default.svc.cluster.local:2888"
     return {
-        "minimal.yaml": (*wanted_objects(small), stateful_set(small, None)),
+        "raftkeepercluster.yaml": (*wanted_objects(small), stateful_set(small, None)),
         "everything.yaml": (*wanted_objects(large), stateful_set(large, "b")),
         "restore.yaml": (stateful_set(make_cluster(restore=restore), None),),
         "backup-job.yaml": (

@@ -6,8 +6,8 @@ the nodes have changed, and not the template.
 
 from typing import Any, Final
 
-from raftkeeper_operator.build.cluster_context import Object
-from raftkeeper_operator.build.node_config import digest
+from raftkeeper_operator.manifests.cluster_context import Object
+from raftkeeper_operator.manifests.node_config import digest
 
 OF_THE_POD: Final = (
     "affinity",

@@ -5,10 +5,10 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
-from tests.build.clusters import make_cluster
+from tests.manifests.clusters import make_cluster
 
-from raftkeeper_operator.build.pod_template import build_pod_template
-from raftkeeper_operator.build.scheduling_requirements import requirements_of
+from raftkeeper_operator.manifests.pod_template import build_pod_template
+from raftkeeper_operator.manifests.scheduling_requirements import requirements_of
 
 TEMPLATE = build_pod_template(make_cluster()).template
 Change = Callable[[dict[str, Any]], Any]

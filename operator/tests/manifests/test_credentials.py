@@ -2,11 +2,11 @@
 
 from typing import Any
 
-from tests.build.clusters import make_cluster
+from tests.manifests.clusters import make_cluster
 
-from raftkeeper_operator.build.cluster_context import Object
-from raftkeeper_operator.build.pod_template import build_pod_template
-from raftkeeper_operator.build.supporting_objects import unwanted_objects, wanted_objects
+from raftkeeper_operator.manifests.cluster_context import Object
+from raftkeeper_operator.manifests.pod_template import build_pod_template
+from raftkeeper_operator.manifests.supporting_objects import unwanted_objects, wanted_objects
 
 PEER: dict[str, Any] = {"tls": {"peer": {"issuerRef": {"name": "ours"}}}}
 BOTH: dict[str, Any] = {

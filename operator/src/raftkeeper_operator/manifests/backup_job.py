@@ -6,11 +6,11 @@ from typing import Final
 from raftkeeper_operator.api import labels
 from raftkeeper_operator.api.backup import BackupSpec
 from raftkeeper_operator.api.names import ADMIN_PORT
-from raftkeeper_operator.build.backup_storage import BackupStorage, backup_storage_of
-from raftkeeper_operator.build.cluster_context import ClusterContext, Object
-from raftkeeper_operator.build.node_config import PEER_TLS_FOLDER, TOKEN_FILE, TOKEN_FOLDER
-from raftkeeper_operator.build.pod_security import container_security, pod_security
-from raftkeeper_operator.build.pod_template import node_container
+from raftkeeper_operator.manifests.backup_storage import BackupStorage, backup_storage_of
+from raftkeeper_operator.manifests.cluster_context import ClusterContext, Object
+from raftkeeper_operator.manifests.node_config import PEER_TLS_FOLDER, TOKEN_FILE, TOKEN_FOLDER
+from raftkeeper_operator.manifests.pod_security import container_security, pod_security
+from raftkeeper_operator.manifests.pod_template import node_container
 
 BACKUP_COMPONENT: Final = "backup"
 CONTAINER: Final = "backup"

@@ -19,10 +19,10 @@ from raftkeeper_operator.api.names import (
     selector,
     zone_label,
 )
-from raftkeeper_operator.build.bootstrap_config import OPTIONAL, VARIABLES
-from raftkeeper_operator.build.cluster_context import ClusterContext, Object
-from raftkeeper_operator.build.data_volumes import DATA_FOLDER, data_mounts
-from raftkeeper_operator.build.node_config import (
+from raftkeeper_operator.manifests.bootstrap_config import OPTIONAL, VARIABLES
+from raftkeeper_operator.manifests.cluster_context import ClusterContext, Object
+from raftkeeper_operator.manifests.data_volumes import DATA_FOLDER, data_mounts
+from raftkeeper_operator.manifests.node_config import (
     CLIENT_TLS_FOLDER,
     CONFIG_FILE,
     CONFIG_FOLDER,
@@ -32,9 +32,9 @@ from raftkeeper_operator.build.node_config import (
     digest,
     node_config_name,
 )
-from raftkeeper_operator.build.overlay import NODE_CONTAINER, lay_over
-from raftkeeper_operator.build.pod_security import container_security, pod_security
-from raftkeeper_operator.build.restore_container import add_restore
+from raftkeeper_operator.manifests.overlay import NODE_CONTAINER, lay_over
+from raftkeeper_operator.manifests.pod_security import container_security, pod_security
+from raftkeeper_operator.manifests.restore_container import add_restore
 
 SECRET_MODE: Final = 0o440
 TERMINATION_SECONDS: Final = 60

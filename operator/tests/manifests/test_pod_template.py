@@ -4,13 +4,13 @@ import copy
 from typing import Any
 
 import pytest
-from tests.build.clusters import EVERYTHING, make_cluster
+from tests.manifests.clusters import EVERYTHING, make_cluster
 
 from raftkeeper_operator.api import labels
 from raftkeeper_operator.api.backup import BackupSource
-from raftkeeper_operator.build.cluster_context import Object
-from raftkeeper_operator.build.pod_template import build_pod_template, for_stateful_set
-from raftkeeper_operator.build.stateful_set import build_stateful_set
+from raftkeeper_operator.manifests.cluster_context import Object
+from raftkeeper_operator.manifests.pod_template import build_pod_template, for_stateful_set
+from raftkeeper_operator.manifests.stateful_set import build_stateful_set
 
 RESTORE = BackupSource.model_validate({"volume": {"claimName": "backups"}, "file": "nightly"})
 
