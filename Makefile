@@ -319,14 +319,14 @@ soak: $(NEEDS) $(ENGINE_READY) ## Check three members limited to 256 MiB for lea
 
 .PHONY: failover
 failover: $(NEEDS) need-java $(ENGINE_READY) ## How long writes stand still when the leader goes, beside ZooKeeper 3.9 (minutes; cut-off leaders as root)
-	cd node && $(CURDIR)/$(BIN)/python -m tests.faults.failover --docs ../docs $(ARGS)
+	cd node && $(CURDIR)/$(BIN)/python -m tests.faults.failover --docs ../docs/internals $(ARGS)
 
 .PHONY: bench
 bench: $(NEEDS) need-java $(ENGINE_READY) ## RaftKeeper and ZooKeeper 3.9 side by side, one each and three each (half an hour)
 	$(BIN)/python bench/run.py $(BENCH)
 
 .PHONY: compat
-compat: $(NEEDS) need-java $(ENGINE_READY) ## Software of others, and docs/compatibility.md of it: kazoo, Curator, HBase, ClickHouse … (half an hour)
+compat: $(NEEDS) need-java $(ENGINE_READY) ## Software of others, and docs/reference/compatibility.md of it: kazoo, Curator, HBase, ClickHouse … (half an hour)
 	cd node && $(PYTEST) -m compat tests/compat --write-page $(if $(shell command -v go),tests/faults) $(T)
 
 # A machine that cannot run it is told what is missing, and what brings that.

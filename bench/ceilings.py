@@ -1,7 +1,7 @@
 """What bounds a node that has more processors than this machine: `python bench/ceilings.py`.
 
 Measures what stays serial, and works out how many requests a second it leaves room for. `--write` puts the table into
-docs/performance.md, which explains it. It takes five minutes. Leave the machine alone meanwhile.
+docs/internals/performance.md, which explains it. It takes five minutes. Leave the machine alone meanwhile.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ import processes
 from plan import Cell
 from servers import REPOSITORY, Ensemble, Peer, PeerSettings, RaftKeeper
 
-PAGE = REPOSITORY / "docs" / "performance.md"
+PAGE = REPOSITORY / "docs" / "internals" / "performance.md"
 TABLE = re.compile(r"(?<=<!-- ceilings:begin -->\n).*?(?=<!-- ceilings:end -->)", re.DOTALL)
 
 CONNECTIONS = 300

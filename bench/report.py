@@ -1,4 +1,4 @@
-"""Writes what was measured: docs/benchmarks.md for people, docs/benchmarks.json for programs.
+"""Writes what was measured: docs/internals/benchmarks.md for people, docs/internals/benchmarks.json for programs.
 
 It writes the figures as they are; an aim that is missed is listed with its figure, never left out. A
 run of some parts only takes the others from the last report, each with the date it was measured.
@@ -24,7 +24,7 @@ from summary import write_summary
 from throughput import CellResult
 
 MIB = 1 << 20
-DOCUMENTS = REPOSITORY / "docs"
+DOCUMENTS = REPOSITORY / "docs" / "internals"
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,6 +1,6 @@
 """`make bench`: RaftKeeper and ZooKeeper side by side on this machine, one server each and three each.
 
-Prints what it measures as it goes, and writes docs/benchmarks.md and docs/benchmarks.json (not with
+Prints what it measures as it goes, and writes docs/internals/benchmarks.md and docs/internals/benchmarks.json (not with
 --quick: two minutes are for finding out whether anything is far off, not for figures to quote).
 """
 
@@ -93,13 +93,13 @@ def _arguments() -> argparse.Namespace:
     parser.add_argument(
         "--output",
         type=Path,
-        help="where the report goes (docs/; none with --quick or --only), other parts kept as they are",
+        help="where the report goes (docs/internals; none with --quick or --only), other parts kept as they are",
     )
     arguments = parser.parse_args()
     arguments.directory = arguments.directory.resolve()
     whole = not arguments.quick and not arguments.only
     if arguments.output is None and whole:
-        arguments.output = REPOSITORY / "docs"
+        arguments.output = REPOSITORY / "docs" / "internals"
     return arguments
 
 

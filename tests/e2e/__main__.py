@@ -9,8 +9,8 @@ load FILE…    give images, as archives of `docker save`, to every node
 stop-zone Z   cut the power of a zone; start-zone Z brings it back
 images        build the images of node and operator and load them
 operator      install the operator from this checkout's charts, or anew
-life          record apply, scale and upgrade under load, and draw docs/operator/life.svg
-operator-cost measure the operator with one and with fifty clusters, for docs/operator/cost.md
+life          record apply, scale and upgrade under load, and draw docs/internals/life.svg
+operator-cost measure the operator with one and with fifty clusters, for docs/internals/operator-cost.md
 """
 
 import argparse

@@ -6,7 +6,7 @@
     severity: warning
   annotations:
     summary: no operator holds the Lease, so nothing is scaled, upgraded or repaired; clusters keep running
-    runbook: docs/operator/day-2.md
+    runbook: docs/operating/kubernetes.md
 - alert: RaftKeeperClusterNotReady
   # A hibernated cluster has no quorum on purpose.
   expr: >-
@@ -40,4 +40,4 @@
     severity: warning
   annotations:
     summary: "the operator's action {{ $labels.action }} fails again and again"
-    runbook: docs/operator/day-2.md
+    runbook: docs/operating/kubernetes.md

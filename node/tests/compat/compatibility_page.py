@@ -1,4 +1,4 @@
-"""docs/compatibility.md, made of software.toml and of how its tests ended."""
+"""docs/reference/compatibility.md, made of software.toml and of how its tests ended."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
-PAGE = HERE.parents[2] / "docs" / "compatibility.md"
+PAGE = HERE.parents[2] / "docs" / "reference" / "compatibility.md"
 
 HEAD = """# What works with RaftKeeper
 

@@ -1,4 +1,4 @@
-"""Writes docs/compatibility.md when it is asked to: the tests that ran say what works (`make compat`)."""
+"""Writes docs/reference/compatibility.md when it is asked to: the tests that ran say what works (`make compat`)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The way over from a live ZooKeeper, as docs/migrating-live.md tells it, with many znodes and clients that write.
+"""The way over from a live ZooKeeper, as docs/migrating/live.md tells it, with many znodes and clients that write.
 
     python -m tests.compat.live_migration --znodes 1000000
 

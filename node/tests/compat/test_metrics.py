@@ -16,7 +16,7 @@ from harness.cluster import Ensemble, Peer, PeerSettings, RaftKeeper, ZooKeeper
 
 pytestmark = pytest.mark.compat
 
-MONITORING = Path(__file__).parents[3] / "docs" / "reference" / "monitoring.md"
+MONITORING = Path(__file__).parents[3] / "docs" / "operating" / "monitoring.md"
 
 
 class Page:

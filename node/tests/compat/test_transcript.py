@@ -23,7 +23,7 @@ from harness.cluster import Ensemble, Peer, RaftKeeper, ZooKeeper
 
 REQUESTS_MIN = 400
 
-DOCUMENT = Path(__file__).parents[3] / "docs" / "divergence.md"
+DOCUMENT = Path(__file__).parents[3] / "docs" / "reference" / "divergence.md"
 
 UNREACHABLE = {
     -1: "of a server that fails",
@@ -118,7 +118,7 @@ def test_every_listed_divergence_belongs_to_a_step() -> None:
 
 
 def test_document_and_list_name_the_same_divergences() -> None:
-    """Each heading of docs/divergence.md has steps in the list, and each entry has its heading."""
+    """Each heading of docs/reference/divergence.md has steps in the list, and each entry has its heading."""
     headings = {
         line.removeprefix("### ").partition(".")[0]
         for line in DOCUMENT.read_text().splitlines()

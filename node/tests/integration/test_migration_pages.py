@@ -153,7 +153,7 @@ SOURCES: dict[str, Callable[[Machines, int], str]] = {
 
 def steps(source: str) -> Iterator[str]:
     """Yield the guide's commands, with the new data directory that its table gives for the source."""
-    guide = (DOCUMENTS / "migrating.md").read_text()
+    guide = (DOCUMENTS / "migrating/README.md").read_text()
     row = next(line for line in guide.splitlines() if f"| [{source}](" in line)
     new_data = re.findall("`(.*?)`", row)[-1]
     text = guide.partition("## Offline migration")[2].partition("\n## ")[0]
@@ -227,7 +227,7 @@ def client_config(machines: Machines) -> str:
 
 def test_mntr_table_names_existing_keys(tmp_path: Path) -> None:
     """Every key that the RaftKeeper 2.x guide recommends is in our mntr output."""
-    table = (DOCUMENTS / "migrating-from-raftkeeper-2.md").read_text().partition("## Monitoring")[2]
+    table = (DOCUMENTS / "migrating/from-raftkeeper-2.md").read_text().partition("## Monitoring")[2]
     rows = re.findall(
         r"^\| (`[^|]*) \| ([^|]*) \|(?! only on the leader)[^|]*\|$", table, re.MULTILINE
     )

@@ -221,7 +221,7 @@ def test_images_are_built_under_the_names_that_are_installed() -> None:
     variables = {each["name"]: each.get("value") for each in container["env"]}
     node = f"{variables['RAFTKEEPER_OPERATOR_NODE_IMAGE']}:{raftkeeper_operator.__version__}"
     assert built == {container["image"], node}
-    page = (ROOT / "docs/operator/install.md").read_text(encoding="utf-8")
+    page = (ROOT / "docs/getting-started/kubernetes.md").read_text(encoding="utf-8")
     assert all(f" {name}" in page for name in built)
 
 

@@ -1,7 +1,7 @@
 """`python -m e2e operator-cost`: memory and CPU of the operator with one cluster and with fifty.
 
 One cluster has three members. The others are hibernated and have no pods, so they cost only the operator and
-the API server. The values come from the operator's process in its pod, and the result is docs/operator/cost.md.
+the API server. The values come from the operator's process in its pod, and the result is docs/internals/operator-cost.md.
 No other clusters may exist.
 """
 
@@ -24,7 +24,7 @@ from e2e.shell import run
 from e2e.shows.ground import fresh_namespace
 
 NAMESPACE = "operator-cost"
-PAGE = REPOSITORY / "docs" / "operator" / "cost.md"
+PAGE = REPOSITORY / "docs" / "internals" / "operator-cost.md"
 CLUSTERS = 50
 # Long enough for several steps that start without an event (every half minute, or every minute).
 MEASURED_S = 120

@@ -16,7 +16,7 @@ from e2e.shows.life import Look, Recording
 WIDTH, LEFT, RIGHT = 980, 74, 16
 CHART_TOP, CHART_HEIGHT = 76, 110
 LANE_HEIGHT, LANE_GAP = 20, 7
-PICTURE = REPOSITORY / "docs" / "operator" / "life.svg"
+PICTURE = REPOSITORY / "docs" / "internals" / "life.svg"
 NEXT = "next"
 # The smallest width of a state in pixels, so that short ones are visible too.
 STRIP_PIXELS_MIN = 2.0

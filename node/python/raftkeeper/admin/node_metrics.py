@@ -4,7 +4,7 @@ ZooKeeper's have its names and types, so that dashboards and alerts made for it 
 
 ZooKeeper times a request at several stages, where this node has one: all those metrics then show the same values.
 Metrics of something that does not exist here are always 0. A few metrics cannot be given a meaning and are left out;
-docs/reference/monitoring.md lists them with the reasons.
+docs/operating/monitoring.md lists them with the reasons.
 """
 
 import resource

@@ -1,7 +1,7 @@
 """Compares two transcripts step by step, against the list of intended differences.
 
 A difference that is not on the list is a failure. So is an entry of the list that no longer differs,
-or that differs otherwise than it says: the list in docs/divergence.md stays true, or the run fails.
+or that differs otherwise than it says: the list in docs/reference/divergence.md stays true, or the run fails.
 """
 
 from __future__ import annotations
@@ -55,7 +55,7 @@ class Difference:
 
 
 def load_divergences(path: Path = LIST) -> list[Divergence]:
-    """The machine-read half of docs/divergence.md."""
+    """The machine-read half of docs/reference/divergence.md."""
     entries = tomllib.loads(path.read_text()).get("divergence", [])
     return [
         Divergence(

@@ -12,7 +12,7 @@ from .board import Board
 from .run import Happened, Outcome
 
 BEGIN, END = "<!-- run -->", "<!-- /run -->"
-"""Between these lines of docs/faults.md stands the last run that was written down."""
+"""Between these lines of docs/internals/faults.md stands the last run that was written down."""
 
 
 def summary(outcome: Outcome) -> str:

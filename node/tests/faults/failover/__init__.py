@@ -1,4 +1,4 @@
 """How long writes stand still when the leader goes: RaftKeeper and ZooKeeper, three nodes each.
 
-`make failover` measures it and writes docs/failover.md.
+`make failover` measures it and writes docs/internals/failover.md.
 """

@@ -1,4 +1,4 @@
-"""Command line of the failover figures: `cd node && python -m tests.faults.failover --docs ../docs`.
+"""Command line of the failover figures: `cd node && python -m tests.faults.failover --docs ../docs/internals`.
 
 Needs Java and Maven for ZooKeeper, as the benchmarks do; --only raftkeeper goes without. Leaders are cut
 off only as root, as in the fault runs; elsewhere that row is left out.

@@ -1,4 +1,4 @@
-"""docs/failover.md: what the measurements come to. Measures nothing itself."""
+"""docs/internals/failover.md: what the measurements come to. Measures nothing itself."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def render(
     transfers: Transfers,
     command: str,
 ) -> str:
-    """docs/failover.md."""
+    """docs/internals/failover.md."""
     date = time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime())
     lines = [
         "# Failover: how long writes stand still",

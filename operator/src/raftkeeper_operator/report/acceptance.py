@@ -61,7 +61,7 @@ def _about_storage(seen: Observation) -> Iterator[str]:
         if others:
             yield (
                 f"storage.{name}.storageClassName: applies to new volumes; {', '.join(others)} keep "
-                "their class until their members are replaced (docs/operator/day-2.md, Volumes)"
+                "their class until their members are replaced (docs/operating/kubernetes.md, Volumes)"
             )
 
 

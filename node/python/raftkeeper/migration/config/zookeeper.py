@@ -117,7 +117,7 @@ def _put_tls(translation: Translation, reader: SettingReader, section: str, pref
         translation.put(f"{section}.{key}", pem, name)
         made_of = f"from {location}" if location else f"as {name} is not set"
         translation.tasks.append(
-            f"make {pem} {made_of}; docs/migrating-from-zookeeper.md, Certificates, has the commands"
+            f"make {pem} {made_of}; docs/migrating/from-zookeeper.md, Certificates, has the commands"
         )
 
 
@@ -214,7 +214,7 @@ def _put_http(translation: Translation, reader: SettingReader) -> None:
     if has_admin and has_metrics:
         translation.tasks.append(
             f"Prometheus finds the metrics at port {admin_port}, no longer at {metrics_port}; "
-            "their names are in docs/reference/monitoring.md"
+            "their names are in docs/operating/monitoring.md"
         )
 
 

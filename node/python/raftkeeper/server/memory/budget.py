@@ -1,7 +1,7 @@
 """Divides the memory limit among the large consumers of a node. Every share is defined here.
 
 Replay and snapshot installation need no share: both stream from disk, and the old tree is freed before the new one
-is loaded. docs/reference/memory.md shows the result for common limits.
+is loaded. docs/operating/memory.md shows the result for common limits.
 """
 
 from dataclasses import dataclass

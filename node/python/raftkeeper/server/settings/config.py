@@ -79,7 +79,7 @@ class Snapshot(Section):
 
 
 class Memory(Section):
-    """The memory budget. See docs/reference/memory.md."""
+    """The memory budget. See docs/operating/memory.md."""
 
     limit_bytes: int = Field(
         0,

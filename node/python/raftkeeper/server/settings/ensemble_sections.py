@@ -162,7 +162,7 @@ class Peer(Section):
         "all of them; `raftkeeper make-secret` makes one. A node of an ensemble that listens beyond "
         "loopback needs it, or TLS, or Kerberos. Without any of them members on one machine use "
         "`~/.raftkeeper/peer.secret`, which they make themselves. The file is read again when it "
-        "changes; docs/reference/tls.md says how to replace the secret.",
+        "changes; docs/operating/tls.md says how to replace the secret.",
     )
     catch_up_bytes_per_s: int = Field(
         16 * MIB,

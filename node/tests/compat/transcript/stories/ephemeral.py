@@ -57,7 +57,7 @@ def _expiry(run: Run) -> None:
     patient.drop()
     run.reconnect("patient no more", patient, timeout_ms=SHORT_TIMEOUT_MS)
     b.exists("/ephemeral/z", watch=True)
-    # An ensemble first waits for the former connection's lease to end (docs/divergence.md).
+    # An ensemble first waits for the former connection's lease to end (docs/reference/divergence.md).
     b.await_event(EXPIRY_DEADLINE_S * (2 if run.is_ensemble else 1))
     dropped = run.client("dropped", timeout_ms=SHORT_TIMEOUT_MS)
     dropped.create("/ephemeral/y", b"", flags=EPHEMERAL)
