@@ -25,7 +25,7 @@
   annotations:
     summary: "{{ $labels.namespace }}/{{ $labels.cluster }} has been waiting for 30 minutes: {{ $labels.reason }}"
     runbook: docs/runbook/blocked.md
-- alert: RaftKeeperSizeDiffers
+- alert: RaftKeeperSizeMismatch
   expr: raftkeeper_operator_cluster_voters != raftkeeper_operator_cluster_voters_desired
   for: 30m
   labels:

@@ -59,7 +59,7 @@ def main() -> None:
     log.info("operator.started", version=__version__, identity=settings.identity, port=health.port)
     _lead(parts, access, lease_access, failpoints)
     health.stop()
-    log.info("operator.ended")
+    log.info("operator.stopped")
 
 
 def _lead(

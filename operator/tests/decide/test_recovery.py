@@ -110,7 +110,7 @@ def test_nobody_is_proposed_while_a_majority_may_come_back() -> None:
 def test_force_is_refused_while_a_majority_may_come_back() -> None:
     """The recovery would throw away data that still exist."""
     plan = decide(asked(leaderless(well())))
-    assert (plan.action, plan.reason) == (None, "RecoveryRefused")
+    assert (plan.action, plan.reason) == (None, "RecoveryRejected")
 
 
 def test_force_is_refused_while_a_membership_in_a_log_may_have_a_majority() -> None:
@@ -118,7 +118,7 @@ def test_force_is_refused_while_a_membership_in_a_log_may_have_a_majority() -> N
     members = (make_member(4, "x-3"), make_member(5, "x-4"), make_member(6, "x-5"))
     state = asked(change_node(lost(), "x-3", config=members, config_index=60))
     plan = decide(state)
-    assert (plan.action, plan.reason) == (None, "RecoveryRefused")
+    assert (plan.action, plan.reason) == (None, "RecoveryRejected")
     known = {"config": lost().previous.members, "config_index": 61, "last_term": 8}
     longer = change_node(state, "x-4", **known)
     assert isinstance(decide(longer).action, StartRecovery)
@@ -136,7 +136,7 @@ def test_membership_that_every_log_has_replaced_counts_no_more() -> None:
 def test_force_is_refused_without_the_acknowledgement() -> None:
     """The API server checks this too, but an object may be older than the rule."""
     plan = decide(asked(lost(), acknowledged=False))
-    assert (plan.action, plan.reason) == (None, "RecoveryRefused")
+    assert (plan.action, plan.reason) == (None, "RecoveryRejected")
     assert "acknowledgeDataLoss" in plan.message
 
 
@@ -144,7 +144,7 @@ def test_force_is_refused_for_one_that_cannot_be_asked() -> None:
     """The survivor must be a voter that answers with its own data."""
     for survivor in ("x-0", "x-1", "y-0"):
         plan = decide(asked(lost(), survivor))
-        assert (plan.action, plan.reason) == (None, "RecoveryRefused")
+        assert (plan.action, plan.reason) == (None, "RecoveryRejected")
         assert survivor in plan.message
 
 
@@ -154,7 +154,7 @@ def test_force_is_refused_where_nobody_has_a_disk_left() -> None:
     for name in ("x-3", "x-4"):
         state = change_pod(state, name, node=make_waiting(f"new-{name}"), ready=False)
     plan = decide(asked(state))
-    assert (plan.action, plan.reason) == (None, "RecoveryRefused")
+    assert (plan.action, plan.reason) == (None, "RecoveryRejected")
     assert "restore a backup" in plan.message
 
 

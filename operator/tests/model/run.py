@@ -349,7 +349,7 @@ class Run:
             elif stuck and steps % 50 == 49:  # then use the leader's version
                 want(world, revision=fitting(self.leaders_level(), steps + 10))
             if (
-                plan.reason in {"PermanentQuorumLoss", "RecoveryRefused"}
+                plan.reason in {"PermanentQuorumLoss", "RecoveryRejected"}
                 and world.majority_is_gone()
             ):
                 self.force()

@@ -267,7 +267,7 @@ def test_restart_is_an_annotation() -> None:
             ["--to-bucket", "b", "--region", "r", "--credentials-secret", "s"],
             {"s3": {"bucket": "b", "prefix": "", "region": "r", "credentialsSecret": "s"}},
         ),
-        (["--like", "nightly"], {"s3": {"bucket": "b"}}),
+        (["--from-schedule", "nightly"], {"s3": {"bucket": "b"}}),
     ],
 )
 def test_backup_is_a_resource(flags: list[str], destination: dict[str, Any]) -> None:

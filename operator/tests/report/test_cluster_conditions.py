@@ -184,7 +184,12 @@ CASES: list[tuple[str, ObservedState, str, str]] = [
     ),
     ("StorageHealthy", change_volume(well(), "data-x-1", lost=True), "False", "VolumeLost"),
     ("StorageHealthy", change_node(well(), "x-1", diverged="at 7"), "False", "StateDiverged"),
-    ("StorageHealthy", change_node(well(), "x-1", writes_refused="full"), "False", "WritesRefused"),
+    (
+        "StorageHealthy",
+        change_node(well(), "x-1", writes_refused="full"),
+        "False",
+        "WritesRejected",
+    ),
     ("StorageHealthy", change_node(well(), "x-1", free_bytes=1), "False", "VolumeNearlyFull"),
     ("StorageHealthy", drop_volume(well(), "data-x-1"), "False", "VolumeLost"),
     ("StorageHealthy", drop_volume(leaderless(well()), "data-x-1"), "False", "VolumeLost"),

@@ -19,7 +19,7 @@ from raftkeeper.server.settings.sources import ConfigError, flag_name, load_conf
 from raftkeeper.server.startup import build_engine, open_directory
 from raftkeeper.server.state.forced_recovery import (
     Outcome,
-    RecoveryRefused,
+    RecoveryRejected,
     Survivor,
     is_due,
     recover_alone,
@@ -75,13 +75,13 @@ def recover(
             raise ConfigError([f"--epoch and --address: {error}"]) from error
         return _recover(settings, survivor)
 
-    tell(work, result, RecoveryRefused, NodeError)
+    tell(work, result, RecoveryRejected, NodeError)
 
 
 def _recover(settings: Config, survivor: Survivor) -> dict[str, Any]:
     path: Path = settings.storage.data_dir
     if not (path / LOCK).exists():
-        raise RecoveryRefused(f"{path} is no node's data folder: there is no lock file in it")
+        raise RecoveryRejected(f"{path} is no node's data folder: there is no lock file in it")
     directory = open_directory(settings)
     try:
         if not is_due(directory.identity, survivor.epoch):

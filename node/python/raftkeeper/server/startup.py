@@ -23,7 +23,7 @@ from raftkeeper.server.node_error import DamagedData, NodeError
 from raftkeeper.server.settings.recovery_setting import parse_recovery
 from raftkeeper.server.state.forced_recovery import (
     SECRET_BYTES,
-    RecoveryRefused,
+    RecoveryRejected,
     Survivor,
     recover_alone,
 )
@@ -216,7 +216,7 @@ def _follow_recovery_setting(config: "Config", directory: DataDirectory) -> None
     survivor = Survivor(order.epoch, config.peer_address, config.ensemble.zone)
     try:
         outcome = recover_alone(directory, build_engine(config), survivor)
-    except RecoveryRefused as error:
+    except RecoveryRejected as error:
         raise DamagedData(str(error)) from error
     log.warning(
         "ensemble.recovered",

@@ -134,7 +134,7 @@ class Executor:
         report = await self._try(seen, action)
         self._failpoints.check("after", name, failpoint)
         log.info(
-            "reconcile.acted",
+            "reconcile.action_executed",
             namespace=seen.cluster.namespace,
             cluster=seen.cluster.name,
             action=repr(action),

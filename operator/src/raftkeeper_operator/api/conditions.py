@@ -118,7 +118,7 @@ class Reason(StrEnum):
     """A volume cannot be expanded."""
     VOLUME_NEARLY_FULL = "VolumeNearlyFull"
     """A volume is nearly full."""
-    WRITES_REFUSED = "WritesRefused"
+    WRITES_REJECTED = "WritesRejected"
     """A member refuses writes because its volume is full."""
     STATE_DIVERGED = "StateDiverged"
     """A member's state was different from the others'. It serves again after it has loaded a snapshot."""
@@ -219,7 +219,7 @@ REASONS: Final[dict[ConditionType, tuple[Reason, ...]]] = {
         R.VOLUME_RESIZING,
         R.VOLUME_RESIZE_FAILED,
         R.VOLUME_NEARLY_FULL,
-        R.WRITES_REFUSED,
+        R.WRITES_REJECTED,
         R.STATE_DIVERGED,
     ),
     C.MEMORY_HEALTHY: (R.MEMORY_SUFFICIENT, R.MEMORY_NEARLY_FULL, R.MEMORY_ALARM),

@@ -53,7 +53,9 @@ async def _act(context: BackupContext) -> bool:
         except (Conflict, NotFound) as error:
             log.info("backups.stale", action=repr(action), error=str(error))
         else:
-            log.info("backups.acted", cluster=context.seen.cluster.name, action=repr(action))
+            log.info(
+                "backups.action_executed", cluster=context.seen.cluster.name, action=repr(action)
+            )
     if actions:
         await _report_schedules(context)
     return bool(actions)
@@ -105,4 +107,4 @@ async def explain_orphans(kube: Kube, namespaces: tuple[str, ...], clusters: set
                 try:
                     await put_status(kube, resource, body, dict(status), verdict, now_ms=now_ms)
                 except (Conflict, NotFound):
-                    log.info("backups.orphan_gone", name=name_of(body))
+                    log.info("backups.orphan_not_found", name=name_of(body))

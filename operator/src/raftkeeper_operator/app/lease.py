@@ -105,7 +105,7 @@ class Lease:
             log.info("lease.released", lease=self._wanted.name)
         except KubeError as error:
             # No harm is done: the Lease expires by itself.
-            log.info("lease.not_released", lease=self._wanted.name, error=str(error))
+            log.info("lease.release_failed", lease=self._wanted.name, error=str(error))
 
     def _renew(self) -> None:
         """The renewing thread. If it ends for any reason but `release`, the Lease counts as lost."""

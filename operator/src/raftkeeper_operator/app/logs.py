@@ -1,6 +1,6 @@
 """Log lines of the operator: one event a line, JSON or console, on standard error.
 
-Event names are stable (`reconcile.acted`, `lease.lost`). Lines of kopf and of the standard library's loggers
+Event names are stable (`reconcile.action_executed`, `lease.lost`). Lines of kopf and of the standard library's loggers
 come out in the same form.
 """
 

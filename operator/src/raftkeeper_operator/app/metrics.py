@@ -28,7 +28,7 @@ class Metrics:
             registry=registry,
         )
         self.reconcile_seconds = Histogram(
-            f"{prefix}reconcile_seconds",
+            f"{prefix}reconcile_duration_seconds",
             "Duration of a step.",
             buckets=STEP_BUCKETS_S,
             registry=registry,
@@ -82,7 +82,7 @@ class Metrics:
             registry=registry,
         )
         self.request_seconds = Histogram(
-            f"{prefix}api_request_seconds",
+            f"{prefix}api_request_duration_seconds",
             "Duration of requests to the API server.",
             ["method"],
             registry=registry,

@@ -78,7 +78,7 @@ class ReconcileLoops:
         try:
             await asyncio.wait_for(self._empty.wait(), patience_s)
         except TimeoutError:
-            log.warning("operator.reconciles_cut_off", clusters=len(self._running))
+            log.warning("operator.reconciles_canceled", clusters=len(self._running))
 
     async def run(self, key: Key, stopped: Callable[[], Awaitable[object]]) -> None:
         """Runs until the cluster is gone. `stopped` waits until somebody asks the task to end. Then a step

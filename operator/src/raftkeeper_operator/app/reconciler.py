@@ -77,7 +77,7 @@ class ClusterReconciler:
             # An unreadable spec must not prevent the deletion of the cluster.
             self._forget(key)
             return ReconcileResult(AT_ONCE_S, finished=True)
-        log.warning("reconcile.spec_unusable", namespace=key[0], cluster=key[1], error=str(error))
+        log.warning("reconcile.spec_invalid", namespace=key[0], cluster=key[1], error=str(error))
         await self._reporter.report_unusable(body, str(error))
         return ReconcileResult(UNUSABLE_S)
 

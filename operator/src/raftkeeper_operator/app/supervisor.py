@@ -126,7 +126,7 @@ class Supervisor:
         try:
             bodies = await self._clusters(kube)
         except KubeError as error:
-            log.warning("operator.cannot_list", error=str(error))
+            log.warning("operator.list_clusters_failed", error=str(error))
             return
         self._progress.clusters_listed({_key(body) for body in bodies if needs_attention(body)})
         await self._explain_orphans(kube, {_key(body) for body in bodies})
@@ -135,7 +135,7 @@ class Supervisor:
         try:
             await explain_orphans(kube, self._settings.namespaces, found)
         except KubeError as error:
-            log.warning("operator.cannot_list_backups", error=str(error))
+            log.warning("operator.list_backups_failed", error=str(error))
 
     async def _clusters(self, kube: Kube) -> list[Object]:
         found = []
@@ -151,7 +151,7 @@ class Supervisor:
                 return True
             except NotFound:
                 log.warning(
-                    "operator.no_crds",
+                    "operator.crds_missing",
                     next="install the CRDs (crds/ or the chart raftkeeper-crds); waiting for them",
                 )
             except KubeError as error:

@@ -116,7 +116,7 @@ class Watches:
                 # Without a version the next watch begins with all objects.
                 version = ""
                 self._metrics.watch_restarts.labels(resource.plural).inc()
-                log.warning("watch.broken", resource=resource.plural, error=str(error))
+                log.warning("watch.failed", resource=resource.plural, error=str(error))
                 self._stop.wait(pause_s)
                 pause_s = min(2 * pause_s, PAUSE_MAX_S)
 

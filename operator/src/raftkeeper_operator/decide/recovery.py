@@ -167,7 +167,7 @@ def _answer(facts: Facts) -> Plan | None:
 
 
 def _refuse(why: str) -> Plan:
-    return wait("RecoveryRefused", f"recovery.forceQuorum is refused: {why}")
+    return wait("RecoveryRejected", f"recovery.forceQuorum is refused: {why}")
 
 
 # ---- ordered ---------------------------------------------------------------------------------------

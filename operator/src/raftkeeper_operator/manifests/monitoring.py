@@ -56,12 +56,12 @@ ALERTS: Final = (
         "member-lagging",
     ),
     Alert(
-        "RaftKeeperWritesRefused",
+        "RaftKeeperWritesRejected",
         "max by (pod) (writes_refused{SERIES}) == 1",
         "1m",
         "critical",
         "the volume of {{ $labels.pod }} in {CLUSTER} is full: writes are refused",
-        "writes-refused",
+        "writes-rejected",
     ),
     Alert(
         "RaftKeeperVolumeNearlyFull",

@@ -79,7 +79,7 @@ def _backup_spec(body: Object) -> BackupSpec | None:
         return BackupSpec.model_validate(body.get("spec") or {})
     except pydantic.ValidationError as error:
         # The API server checks the same, so the object was created under another CRD.
-        log.warning("backup.spec_unusable", backup=name_of(body), error=str(error))
+        log.warning("backup.spec_invalid", backup=name_of(body), error=str(error))
         return None
 
 
@@ -149,7 +149,7 @@ def _read_schedule(body: Object) -> ObservedSchedule | None:
     try:
         spec = BackupScheduleSpec.model_validate(body.get("spec") or {})
     except pydantic.ValidationError as error:
-        log.warning("schedule.spec_unusable", schedule=name_of(body), error=str(error))
+        log.warning("schedule.spec_invalid", schedule=name_of(body), error=str(error))
         return None
     return ObservedSchedule(
         name_of(body),

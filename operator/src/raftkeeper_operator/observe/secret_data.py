@@ -80,7 +80,7 @@ def read_access(
         context = _trust(authority)
     except ssl.SSLError as error:
         log.warning(
-            "observe.bad_authority",
+            "observe.invalid_ca",
             namespace=cluster.namespace,
             cluster=cluster.name,
             secret=cluster.peer_tls_secret,

@@ -98,7 +98,9 @@ def _add_backup(backup: argparse.ArgumentParser) -> None:
     where.add_argument("--to-claim", metavar="CLAIM", help="store it in this PersistentVolumeClaim")
     where.add_argument("--to-bucket", metavar="BUCKET", help="store it in this S3 bucket")
     where.add_argument(
-        "--like", metavar="SCHEDULE", help="store it where this schedule stores its backups"
+        "--from-schedule",
+        metavar="SCHEDULE",
+        help="store it where this schedule stores its backups",
     )
     backup.add_argument("--path", default="", help="folder in the volume")
     backup.add_argument("--prefix", default="", help="prefix of the keys in the bucket")
@@ -136,8 +138,8 @@ def run(parsed: argparse.Namespace, context: CommandContext) -> None:
 
 
 def _destination(parsed: argparse.Namespace, context: CommandContext) -> Object:
-    if parsed.like:
-        return commands.destination_of_schedule(context, parsed.like)
+    if parsed.from_schedule:
+        return commands.destination_of_schedule(context, parsed.from_schedule)
     if parsed.to_claim:
         return {"volume": {"claimName": parsed.to_claim, "path": parsed.path}}
     if not parsed.credentials_secret:

@@ -41,7 +41,7 @@ WARNINGS = frozenset(
         "QuorumLost",
         "Recovered",
         "Recovering",
-        "RecoveryRefused",
+        "RecoveryRejected",
         "RecoveryStalled",
         "RollingBack",
         "RolloutRestartIgnored",
@@ -100,7 +100,7 @@ class EventRecorder:
         except Conflict:
             return
         except KubeError as error:
-            log.warning("event.not_told", cluster=name_of(cluster), error=str(error))
+            log.warning("event.write_failed", cluster=name_of(cluster), error=str(error))
 
     def _may_record(self, uid: str, about: str) -> bool:
         now = self._clock()

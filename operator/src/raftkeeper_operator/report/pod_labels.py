@@ -72,4 +72,4 @@ async def _label(
     except (Conflict, NotFound):
         return
     except KubeError as error:
-        log.warning("labels.not_written", name=meta["name"], error=str(error))
+        log.warning("labels.write_failed", name=meta["name"], error=str(error))

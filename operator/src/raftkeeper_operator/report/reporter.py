@@ -134,7 +134,7 @@ class Reporter:
         except (Conflict, NotFound):
             return False
         except KubeError as error:
-            log.warning("status.not_written", cluster=name_of(body), error=str(error))
+            log.warning("status.write_failed", cluster=name_of(body), error=str(error))
             return False
         return True
 

@@ -26,7 +26,7 @@ def judge_storage(facts: Facts) -> Verdict:
     if refused := [
         f"{pod.name}: {node.writes_refused}" for pod, node in nodes if node.writes_refused
     ]:
-        return no(KIND, R.WRITES_REFUSED, "; ".join(refused))
+        return no(KIND, R.WRITES_REJECTED, "; ".join(refused))
     if (sizes := _sizes(facts)) is not None:
         return sizes
     if full := nearly_full(facts):

@@ -344,7 +344,7 @@ spec:
       annotations:
         summary: member {{ $labels.member }} of default/zoo lacks {{ $value }} committed entries
         runbook: docs/runbook/member-lagging.md
-    - alert: RaftKeeperWritesRefused
+    - alert: RaftKeeperWritesRejected
       expr: max by (pod) (writes_refused{namespace="default",raftkeeper_cluster="zoo"}) == 1
       for: 1m
       labels:
@@ -352,7 +352,7 @@ spec:
         raftkeeper_cluster: zoo
       annotations:
         summary: 'the volume of {{ $labels.pod }} in default/zoo is full: writes are refused'
-        runbook: docs/runbook/writes-refused.md
+        runbook: docs/runbook/writes-rejected.md
     - alert: RaftKeeperVolumeNearlyFull
       expr: kubelet_volume_stats_available_bytes{namespace="default",persistentvolumeclaim=~"(data|log)-(zoo|zoo-a|zoo-b|zoo-c)-[0-9]+"}
         / kubelet_volume_stats_capacity_bytes{namespace="default",persistentvolumeclaim=~"(data|log)-(zoo|zoo-a|zoo-b|zoo-c)-[0-9]+"}

@@ -38,7 +38,7 @@ TERMS_SKIPPED = 1_000_000
 those who compare log lines: members of the two ensembles do not talk to each other."""
 
 
-class RecoveryRefused(Exception):
+class RecoveryRejected(Exception):
     """Nothing was changed. The sentence ends with what to do."""
 
 
@@ -81,14 +81,14 @@ class Outcome:
 
 
 def is_due(identity: Identity | None, epoch: int) -> bool:
-    """Whether a member's data have not passed this epoch yet. RecoveryRefused where there are none."""
+    """Whether a member's data have not passed this epoch yet. RecoveryRejected where there are none."""
     if identity is None or identity.is_waiting:
-        raise RecoveryRefused(
+        raise RecoveryRejected(
             "the data folder belongs to no ensemble, so there is nothing to recover; name the folder "
             "of a member that has its data"
         )
     if identity.recovery_epoch > epoch:
-        raise RecoveryRefused(
+        raise RecoveryRejected(
             f"these data have passed recovery {identity.recovery_epoch}; epoch {epoch} is none to "
             "come: use a greater one"
         )
@@ -98,14 +98,14 @@ def is_due(identity: Identity | None, epoch: int) -> bool:
 def recover_alone(directory: DataDirectory, engine: Engine, survivor: Survivor) -> Outcome:
     """Durable on return; killed before, the data are those of before, or a next start finishes it.
 
-    The engine is an empty one of the caller's thread and of no use afterwards. Raises RecoveryRefused
+    The engine is an empty one of the caller's thread and of no use afterwards. Raises RecoveryRejected
     where the data cannot be read whole.
     """
     old = directory.identity
     if old is None or not is_due(old, survivor.epoch):
-        raise RecoveryRefused(f"recovery {survivor.epoch} is done already")
+        raise RecoveryRejected(f"recovery {survivor.epoch} is done already")
     if directory.diverged is not None:
-        raise RecoveryRefused(
+        raise RecoveryRejected(
             f"the state made of these data is known to be wrong: {directory.diverged.reason}. Recover "
             "one of the members that are right; where none of them is left, remove the file "
             f"{directory.path / DIVERGED} to take this state all the same"
@@ -117,7 +117,7 @@ def recover_alone(directory: DataDirectory, engine: Engine, survivor: Survivor) 
         finally:
             directory.release_recovered()
     except (StorageError, EngineError, ValueError) as error:
-        raise RecoveryRefused(
+        raise RecoveryRejected(
             f"{error}. Nothing was changed. These data cannot be the survivor's: recover the member "
             "that knows most of the others, or restore a backup into a new ensemble"
         ) from error

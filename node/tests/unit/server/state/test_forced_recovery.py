@@ -17,7 +17,7 @@ from raftkeeper.raft import EntryKind, Member, Membership
 from raftkeeper.server.state.forced_recovery import (
     TERMS_SKIPPED,
     Outcome,
-    RecoveryRefused,
+    RecoveryRejected,
     Survivor,
     is_due,
     recover_alone,
@@ -115,7 +115,7 @@ def test_survivor_with_a_wrong_state_is_refused_until_a_person_says_otherwise(
 ) -> None:
     """What the others would have healed would be the only state there is."""
     directory.mark_diverged(DataFault("it differs from that of members 1 and 3", (1, 3)))
-    with pytest.raises(RecoveryRefused, match=r"known to be wrong: it differs.*/data/diverged"):
+    with pytest.raises(RecoveryRejected, match=r"known to be wrong: it differs.*/data/diverged"):
         recover(directory)
     directory.mark_healed()
     assert recover(directory).index == 4
@@ -164,10 +164,10 @@ def test_what_has_passed_the_epoch_is_left_alone() -> None:
     assert is_due(OLD, 1)
     passed = Identity(OLD.cluster_id, 2, OLD.incarnation, recovery_epoch=2)
     assert not is_due(passed, 2)
-    with pytest.raises(RecoveryRefused, match="epoch 1 is none to come"):
+    with pytest.raises(RecoveryRejected, match="epoch 1 is none to come"):
         is_due(passed, 1)
     for nobody in (None, Identity.waiting(b"w" * 16)):
-        with pytest.raises(RecoveryRefused, match="nothing to recover"):
+        with pytest.raises(RecoveryRejected, match="nothing to recover"):
             is_due(nobody, 1)
 
 
@@ -176,7 +176,7 @@ def test_damaged_log_is_refused_and_stays_as_it_is(files: FaultyFiles) -> None:
     (path,) = (path for path in files.paths() if path.name.endswith("1.log"))
     files.rot(path, 512 + 40, 2)
     directory = DataDirectory.open(ROOT, OPTIONS, files=files)
-    with pytest.raises(RecoveryRefused, match="Nothing was changed"):
+    with pytest.raises(RecoveryRejected, match="Nothing was changed"):
         recover(directory)
     directory.close()
     files = files.copy()
@@ -190,7 +190,7 @@ def test_log_that_bootstraps_nothing_has_no_successor() -> None:
     files = FaultyFiles()
     write(files, OLD, entries()[:1])
     directory = DataDirectory.open(ROOT, OPTIONS, files=files)
-    with pytest.raises(RecoveryRefused, match="no cluster in this state"):
+    with pytest.raises(RecoveryRejected, match="no cluster in this state"):
         recover(directory)
     assert directory.identity == OLD
     directory.close()
