@@ -17,7 +17,7 @@ from tests.fake_api.rights import granted
 from tests.manifests.clusters import OPERATOR, make_cluster
 
 import raftkeeper_operator
-from raftkeeper_operator.api.conditions import Reason, runbook_page
+from raftkeeper_operator.api.conditions import NORMAL_REASONS, Reason, runbook_page
 from raftkeeper_operator.api.crd import RESOURCES, build_crd
 from raftkeeper_operator.app.metrics import Metrics
 from raftkeeper_operator.clients import resources
@@ -263,10 +263,17 @@ def test_alerts_of_a_clusters_volumes_are_of_no_other_cluster() -> None:
             assert not any(re.fullmatch(pattern, name) for name in others)
 
 
-def test_every_reason_has_its_page() -> None:
-    """Each reason of a condition has a page in the runbook, and each page has a reason."""
-    pages = {path.name for path in (ROOT / "docs/runbook").glob("*.md")} - {"README.md"}
-    assert pages == {runbook_page(reason) for reason in Reason}
+def test_every_problem_reason_has_a_runbook_page() -> None:
+    pages = {path.name for path in (ROOT / "docs/runbook").glob("*.md")}
+    assert {runbook_page(reason) for reason in set(Reason) - NORMAL_REASONS} <= pages
+
+
+def test_normal_reasons_are_listed_in_the_runbook_index_and_have_no_page() -> None:
+    index = (ROOT / "docs/runbook/README.md").read_text(encoding="utf-8")
+    pages = {path.stem.replace("-", "") for path in (ROOT / "docs/runbook").glob("*.md")}
+    for reason in NORMAL_REASONS:
+        assert reason.value in index
+        assert reason.lower() not in pages
 
 
 @needs_helm

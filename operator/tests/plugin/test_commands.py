@@ -176,8 +176,18 @@ def test_what_is_wrong_comes_first() -> None:
     """Conditions with a bad value are at the top."""
     text = shown(Resources(STATUS), "status", "zoo")
     assert text.index("RollingOut") < text.index("QuorumAvailable")
-    assert "docs/runbook/rolling-out.md" in text
-    assert "quorum-available.md" not in text, "what is well needs no page"
+    assert "docs/runbook" not in text, "normal states have no runbook page"
+
+
+def test_problem_condition_links_to_its_runbook_page() -> None:
+    stalled = {
+        "type": "Upgraded",
+        "status": "False",
+        "reason": "UpgradeStalled",
+        "lastTransitionTime": "2026-01-01T00:00:00Z",
+    }
+    text = shown(Resources(STATUS | {"conditions": [stalled]}), "status", "zoo")
+    assert "docs/runbook/upgrade-stalled.md" in text
 
 
 def test_status_of_a_cluster_that_nobody_saw() -> None:

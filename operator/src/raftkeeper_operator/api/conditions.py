@@ -175,8 +175,40 @@ class Reason(StrEnum):
     """The schedule cannot be read."""
 
 
-def runbook_page(reason: str) -> str:
-    """The file in docs/runbook that says what a reason means and what to do."""
+NORMAL_REASONS: Final = frozenset(
+    {
+        Reason.QUORUM_AVAILABLE,
+        Reason.RECONCILED,
+        Reason.RECONCILING,
+        Reason.ALL_VOTERS_CAUGHT_UP,
+        Reason.SIZE_REACHED,
+        Reason.SCALING_DOWN,
+        Reason.UP_TO_DATE,
+        Reason.ROLLING_OUT,
+        Reason.ALL_VOTERS_HEALTHY,
+        Reason.CHANGE_IN_PROGRESS,
+        Reason.ZONES_BALANCED,
+        Reason.VOLUMES_HEALTHY,
+        Reason.VOLUME_RESIZING,
+        Reason.MEMORY_SUFFICIENT,
+        Reason.CERTIFICATES_CURRENT,
+        Reason.SPEC_VALID,
+        Reason.LAST_BACKUP_SUCCEEDED,
+        Reason.NO_RECOVERY_NEEDED,
+        Reason.BACKUP_RUNNING,
+        Reason.BACKUP_SUCCEEDED,
+        Reason.ON_SCHEDULE,
+        Reason.HIBERNATED,
+        Reason.SUSPENDED,
+    }
+)
+"""Reasons for healthy, transient or requested states. They need no action and have no runbook page."""
+
+
+def runbook_page(reason: str) -> str | None:
+    """Return the name of a reason's page in docs/runbook, or None if the reason needs no action."""
+    if reason in NORMAL_REASONS:
+        return None
     return re.sub(r"(?<!^)(?=[A-Z])", "-", reason).lower() + ".md"
 
 

@@ -155,12 +155,13 @@ def show_conditions(conditions: Iterable[Condition]) -> RenderableType:
     table = _table("CONDITION", "STATUS", "REASON", "MESSAGE", "RUNBOOK")
     for condition in sorted(conditions, key=lambda item: (_is_good(item), item.type)):
         good = _is_good(condition)
+        page = None if good else runbook_page(condition.reason)
         table.add_row(
             condition.type,
             Text(condition.status, GOOD if good else WARNING),
             condition.reason,
             condition.message,
-            Text("" if good else f"docs/runbook/{runbook_page(condition.reason)}", DIM),
+            Text(f"docs/runbook/{page}" if page else "", DIM),
         )
     return table
 
