@@ -852,7 +852,7 @@ spec:
                   fieldPath: .minSessionTimeout
                 - rule: self.extra.all(k, !k.startsWith('admin.') && !k.startsWith('ensemble.') && !k.startsWith('http.')
                     && !k.startsWith('peer.') && !k.startsWith('client.tls_') && k != 'auth.super_digest'
-                    && k != 'client.listen' && k != 'client.plain' && k != 'client.port' && k != 'storage.data_dir'
+                    && k != 'client.listen' && k != 'client.plaintext' && k != 'client.port' && k != 'storage.data_dir'
                     && k != 'storage.log_dir')
                   message: 'contains a setting that belongs to the operator: addresses, ports, TLS, paths
                     and membership follow from other fields of the spec'

@@ -271,7 +271,9 @@ def test_members_have_the_zone_and_priority_of_their_configuration(tmp_path: Pat
         admin.change("PATCH", "/v1/members/2", {"priority": 9}, None)
         ensemble.nodes[2].terminate()
         ensemble.nodes[2].launch()
-        wait_until(lambda: bool(ensemble.nodes[2].events("ensemble.details_differ")), "it says so")
+        wait_until(
+            lambda: bool(ensemble.nodes[2].events("ensemble.member_config_mismatch")), "it says so"
+        )
         assert [row["priority"] for row in ensemble.status(2)["config"]] == [1, 9, 3, 4]
 
 

@@ -169,7 +169,7 @@ def test_old_certificate_without_extensions_is_believed(
 
 def test_plain_port_can_be_left_closed(tmp_path: Path, connect: Connect) -> None:
     """TLS is then the only way in."""
-    with TlsNode(tmp_path, client_plain="false") as node:
+    with TlsNode(tmp_path, client_plaintext="false") as node:
         connect(node).create("/in")
         with pytest.raises(ConnectionRefusedError):
             socket.create_connection(("127.0.0.1", node.port), 5)

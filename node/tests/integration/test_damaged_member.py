@@ -100,7 +100,7 @@ def test_damaged_member_stays_and_says_so_while_the_others_go_on(
     assert callable(hurt)
     hurt(node.directory / "data")
     node.launch()
-    wait_until(lambda: bool(node.events("node.damaged")), "it finds the damage")
+    wait_until(lambda: bool(node.events("node.data_corrupt")), "it finds the damage")
     status = ensemble.status(number)
     assert (status["role"], status["ready"]) == ("damaged", False)
     assert status["damage"] == status["reason"]
@@ -137,7 +137,7 @@ def test_member_that_has_lost_the_end_of_its_log_gets_it_from_the_others(
     assert "the other members bring back" in inspect_folder(node.directory / "data").stdout
     node.launch()
     wait_until(lambda: node.ready()[0] == 200, "it serves again")
-    (said,) = node.events("data.lost_end")
+    (said,) = node.events("log.tail_lost")
     assert "was durable up to byte" in said["reason"]
     client = KazooClient(ensemble.hosts(number), timeout=10)
     client.start(timeout=20)
@@ -166,7 +166,7 @@ def test_member_that_lost_what_it_acknowledged_says_so_from_the_next_start_on(
     assert "had acknowledged entry" in failed["reason"]
     assert "let it join anew" in failed["reason"]
     node.launch()
-    wait_until(lambda: bool(node.events("node.damaged")), "it stays and says so")
+    wait_until(lambda: bool(node.events("node.data_corrupt")), "it stays and says so")
     status = ensemble.status(number)
     assert status["role"] == "damaged"
     assert "had acknowledged entry" in status["damage"]
@@ -188,7 +188,7 @@ def test_majority_that_takes_its_disks_for_damaged_comes_back_with_everything(
         write_fault(RealFiles(), mark, identity.incarnation, DataFault("somebody said so"))
         node.launch()
     for node, mark in zip(ensemble.nodes.values(), marks, strict=True):
-        wait_until(lambda node=node: bool(node.events("node.damaged")), "it votes no more")
+        wait_until(lambda node=node: bool(node.events("node.data_corrupt")), "it votes no more")
         node.kill()
         mark.unlink()
         node.launch()

@@ -93,8 +93,8 @@ def test_member_whose_state_differs_says_so_and_heals(ensemble: EnsembleProcess)
     node.kill()
     forget_a_write(node.directory / "data")
     node.launch()
-    wait_until(lambda: bool(node.events("digest.wrong")), "it notices")
-    wait_until(lambda: bool(node.events("digest.healed")), "it heals")
+    wait_until(lambda: bool(node.events("digest.diverged")), "it notices")
+    wait_until(lambda: bool(node.events("digest.repaired")), "it heals")
     wait_until(lambda: node.ready()[0] == 200, "it serves again")
     assert ensemble_has(ensemble, wrong, "/forgotten")
     assert not (node.directory / "data" / "diverged").exists()
@@ -120,8 +120,8 @@ def test_member_that_knew_its_state_to_be_wrong_knows_it_after_a_start(
     assert "the state of this member differs" in inspected.stdout
     assert "good" not in inspected.stdout
     node.launch()
-    wait_until(lambda: bool(node.events("digest.healed")), "it heals")
-    (known,) = node.events("digest.wrong")
+    wait_until(lambda: bool(node.events("digest.repaired")), "it heals")
+    (known,) = node.events("digest.diverged")
     assert known["effect"] == "known from before the start"
     wait_until(node.serves, "it serves again")
     assert not (directory / "diverged").exists()

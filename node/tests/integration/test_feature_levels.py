@@ -50,7 +50,7 @@ class MixedEnsemble(AdminEnsemble):
 
     def refusals(self, number: int) -> list[dict[str, Any]]:
         """What a member logged of one who is of another release, or was told by it."""
-        events = ("peer.refused", "peer.refused_us")
+        events = ("peer.rejected", "peer.rejected_by_peer")
         lines = [line for event in events for line in self.nodes[number].events(event)]
         return [line for line in lines if "feature level" in line["reason"]]
 

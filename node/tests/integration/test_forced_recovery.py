@@ -178,7 +178,7 @@ def test_survivor_is_recovered_and_the_old_disks_are_fenced(ensemble: AdminEnsem
         kept[back].rename(data(ensemble, back))
         node.launch()
         wait_until(lambda: ensemble.waits(back), "the old disk waits")
-        assert node.events("data.given_up")
+        assert node.events("data.set_aside")
         assert (data(ensemble, back) / "given-up-1/identity").exists()
         assert identity(ensemble, back)["recovery_epoch"] == 1
         load.wait_for(len(load.acknowledged) + 20)

@@ -60,7 +60,7 @@ def test_full_disk_refuses_writes_and_heals(tmp_path: Path, mount_namespace: int
             assert node.events("storage.full")
             ballast.unlink()
             wait_until(lambda: client.set("/a", b"after").error == 0)
-            assert node.events("storage.room_again")
+            assert node.events("storage.space_available")
         node.kill()
         node.start()
         with Wire(node.port) as client:

@@ -117,7 +117,7 @@ def test_connections_above_the_bound_are_refused(tmp_path: Path) -> None:
         first, second = Wire(node.port).handshake(), Wire(node.port).handshake()
         with Wire(node.port) as third:
             assert third.at_end()
-        wait_until(lambda: bool(node.events("client.refused")))
+        wait_until(lambda: bool(node.events("client.rejected")))
         second.sock.close()
         wait_until(lambda: session_of(node.port) != 0)
         first.sock.close()

@@ -43,7 +43,7 @@ class RaftKeeper(Peer):
             "auth-ensemble-names": settings.ensemble_names,
             "features-ttl-nodes": "true",
             "features-enforce-quotas": str(settings.enforce_quotas).lower(),
-            "features-collect-interval-ms": settings.collect_interval_ms,
+            "features-container-check-interval-ms": settings.collect_interval_ms,
             "log-level": "warning",
         }
         if settings.read_only_mode:

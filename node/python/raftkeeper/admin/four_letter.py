@@ -331,7 +331,7 @@ def _yield_leadership(parts: NodeParts) -> bool:
     try:
         parts.core.transfer()
     except (NotLeader, TransferRefused) as error:
-        log.info("leadership.kept", reason=str(error))
+        log.info("leadership.transfer_skipped", reason=str(error))
         return False
     parts.driver.schedule()
     return True

@@ -107,10 +107,10 @@ def _family(name: str, kind: str, samples: Mapping[str, float]) -> str:
 OWN = {
     "apply_seconds": "Loop time to apply committed entries and answer",
     "audit_lines_dropped": "Lines that the audit log lacks: its disk was full or too slow",
-    "client_memory_waits": "Large requests that had to wait for memory: client.held_bytes_max",
+    "client_memory_waits": "Large requests that had to wait for memory: client.memory_bytes_max",
     "clients_ahead_count": "Clients that had seen a zxid which is not reached here: the data were set back",
     "connection_slots_evicted": "Connections that lost their connection or TLS handshake slot to another client",
-    "connections_shed": "Connections closed for client.held_bytes_max, or because one write caused too many events",
+    "connections_shed": "Connections closed for client.memory_bytes_max, or because one write caused too many events",
     "engine_lock_wait_seconds_total": "Time that the loop has waited for threads that serve clients",
     "ensemble_feature_level": "Feature level in use in the ensemble",
     "feature_level": "Highest feature level that this member speaks",

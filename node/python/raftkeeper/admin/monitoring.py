@@ -118,7 +118,7 @@ def configuration(view: NodeView) -> dict[str, Value]:
     config = view.config
     data = config.storage.data_dir.absolute()
     return {
-        "clientPort": config.client.port if config.client.plain else -1,
+        "clientPort": config.client.port if config.client.plaintext else -1,
         "secureClientPort": config.client.tls_port or -1,
         "dataDir": str(data / "snapshots"),
         "dataDirSize": directory_bytes(data / "snapshots"),

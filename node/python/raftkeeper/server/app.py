@@ -298,11 +298,11 @@ class Node:
 
     def _issue_token(self, engine: Engine) -> None:
         client = self._config.client
-        ports = filter(None, (client.port if client.plain else 0, client.tls_port))
+        ports = filter(None, (client.port if client.plaintext else 0, client.tls_port))
         try:
             issue_token(engine, self._config.storage.data_dir, ports)
         except OSError as error:  # a full disk must not keep the node from serving reads
-            log.warning("node.no_superuser_token", reason=str(error))
+            log.warning("node.superuser_token_failed", reason=str(error))
 
     async def _serve(self, parts: NodeParts, connections_max: int, stop: StopRequest) -> bool:
         """Replays the log, then lets clients in; False when it was stopped before."""
@@ -357,7 +357,9 @@ class Node:
         try:
             for surface, sock in surfaces:
                 await surface.start(sock)
-            log.error("node.damaged", reason=str(damage), effect="it serves nothing until stopped")
+            log.error(
+                "node.data_corrupt", reason=str(damage), effect="it serves nothing until stopped"
+            )
             await stop.wait_for_ever()
         finally:
             for surface, _ in surfaces:
@@ -368,7 +370,7 @@ class Node:
 
     async def _work(self, parts: NodeParts, stop: StopRequest) -> None:
         """Slow periodic work, until the node is told to stop."""
-        collect_us = self._config.features.collect_interval_ms * 1000
+        collect_us = self._config.features.container_check_interval_ms * 1000
         collect_at_us = self._clock.now_us() + collect_us
         wait_s = min(limits.HOUSEKEEPING_EVERY_S, collect_us / 1_000_000)
         while not await stop.wait(wait_s):

@@ -96,7 +96,7 @@ class AuditLog:
                         return
             if is_failing:
                 is_failing = False
-                log.warning("audit.goes_on")
+                log.warning("audit.resumed")
 
     def _begin_new_file(self) -> None:
         """If this one is long. What /dev/stdout leads to is not ours to rename."""

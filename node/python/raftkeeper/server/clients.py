@@ -216,7 +216,7 @@ class Clients:
                 return
             yield from cut_answer((answer,) if isinstance(answer, str) else answer)
         except Exception as error:  # ending the response closes the connection
-            log.critical("command.broken", word=word, exc_info=error)
+            log.critical("command.internal_error", command=word, exc_info=error)
 
     def _queue_part(self, number: int) -> None:
         command = self._in_progress.get(number)
@@ -242,7 +242,7 @@ class Clients:
         if kind == "closed":
             log.info("client.closed", peer=who, reason=reason)
         elif kind == "refused":
-            log.warning("client.refused", address=who, reason=reason)
+            log.warning("client.rejected", address=who, reason=reason)
         else:
             log.error("accept.failed", port="client", reason=reason)
 

@@ -48,14 +48,14 @@ class FollowedFiles(Generic[T]):
                 self._failed = marks
                 log.error(
                     "files.reload_failed",
-                    of=self._name,
+                    setting=self._name,
                     reason=describe_unusable(error, self._paths),
                     effect="what was read before stays in use",
                 )
             return self._newest
         self._marks, self._failed = marks, None
         self.reloads += 1
-        log.info("files.reloaded", of=self._name, file=str(self._paths[0]))
+        log.info("files.reloaded", setting=self._name, file=str(self._paths[0]))
         return self._newest
 
     def _look(self) -> Marks:

@@ -88,7 +88,7 @@ async def drain(parts: NodeParts, *, snapshot: bool) -> None:
     except TimeoutError:
         pass
     if not driver.is_idle:
-        log.warning("node.not_drained", effect="unfinished writes were not acknowledged")
+        log.warning("node.drain_timeout", effect="unfinished writes were not acknowledged")
     await parts.clients.close_all()
     if snapshot and not await parts.snapshotter.take(limits.SHUTDOWN_SNAPSHOT_TIMEOUT_S):
         log.warning("snapshot.skipped", effect="the next start replays the log")

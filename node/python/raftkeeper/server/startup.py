@@ -104,7 +104,7 @@ def lock_data(config: "Config") -> DataDirectory:
             raise _as_node_error(error) from error
         if aside is not None:
             log.warning(
-                "data.given_up",
+                "data.set_aside",
                 reason=f"recovery {order.epoch} has made another ensemble of the data of "
                 f"{order.survivor}",
                 old_data=str(aside),
@@ -185,7 +185,7 @@ async def open_data(
 def _say_loss(recovered: Recovered) -> None:
     if recovered.lost is not None:
         log.error(
-            "data.lost_end",
+            "log.tail_lost",
             reason=recovered.lost.finding,
             effect="the other members bring it back; until then this one votes as if it had it",
         )
@@ -258,7 +258,9 @@ def mark_data_damaged(directory: DataDirectory, lost: AcknowledgedEntryLost) -> 
         directory.mark_damaged(reason)
     except StorageError as error:
         log.error(
-            "node.damage_not_noted", reason=str(error), effect="the next start finds out anew"
+            "node.corruption_marker_failed",
+            reason=str(error),
+            effect="the next start finds out anew",
         )
     return DamagedData(f"{directory.path}: {reason}. {DAMAGE_WAY_OUT}")
 

@@ -215,35 +215,35 @@ def warn_of_dates(file: Path, of: str, now_ms: int | None = None) -> None:
     try:
         since, until = _dates_in(file)
     except (OSError, ValueError) as error:
-        log.warning("certificate.dates_unknown", of=of, file=str(file), reason=str(error))
+        log.warning("certificate.dates_unknown", setting=of, file=str(file), reason=str(error))
         return
     wall_ms = SystemClock.wall_ms() if now_ms is None else now_ms
     now = datetime.fromtimestamp(wall_ms / 1000, UTC)
     if until < now:
         log.warning(
             "certificate.expired",
-            of=of,
+            setting=of,
             file=str(file),
             expired=until.isoformat(),
             effect=_SHOWN,
-            advice=_RENEWED,
+            hint=_RENEWED,
         )
     elif since > now:
         log.warning(
             "certificate.not_yet_valid",
-            of=of,
+            setting=of,
             file=str(file),
             valid_from=since.isoformat(),
             effect=_SHOWN,
-            advice=f"if the clock of this machine is right, {_RENEWED}",
+            hint=f"if the clock of this machine is right, {_RENEWED}",
         )
     elif until - now < timedelta(days=limits.CERTIFICATE_EXPIRY_WARNING_DAYS):
         log.warning(
             "certificate.expires_soon",
-            of=of,
+            setting=of,
             file=str(file),
             expires=until.isoformat(),
-            advice=_RENEWED,
+            hint=_RENEWED,
         )
 
 

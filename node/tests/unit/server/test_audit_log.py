@@ -70,7 +70,7 @@ def test_lines_wait_until_they_can_be_written(
         obstacle.rmdir()
         _wait_for(said, 2)
         assert LINE.findall(file.read_text()) == [("INFO", "serverStart", "success")]
-    assert [line["event"] for line in said] == ["audit.failed", "audit.goes_on"]
+    assert [line["event"] for line in said] == ["audit.failed", "audit.resumed"]
 
 
 def test_file_that_cannot_be_opened_is_named(tmp_path: Path) -> None:

@@ -98,8 +98,8 @@ def test_wrong_value_is_told_with_line_and_range(tmp_path: Path) -> None:
         ("client", "port = []", "= []: must be a whole number (allowed: 1 to 65535)"),
         ("log", 'level = "loud"', '= "loud": must be one of debug, info, warning, error'),
         ("log", "level = 3", "= 3: must be one of debug, info, warning, error"),
-        ("client", 'plain = "maybe"', '= "maybe": must be true or false'),
-        ("client", "plain = []", "= []: must be true or false"),
+        ("client", 'plaintext = "maybe"', '= "maybe": must be true or false'),
+        ("client", "plaintext = []", "= []: must be true or false"),
         ("client", "listen = 5", "= 5: must be text in quotes"),
         ("auth", "super_subject = 1979-05-27", "= 1979-05-27: must be text in quotes"),
         (
@@ -248,7 +248,7 @@ def test_super_digest_is_as_long_as_its_algorithm_makes_it() -> None:
 
 def test_empty_container_stays_as_long_as_with_zookeeper() -> None:
     """Curator's elections meet in one, and come back to it."""
-    assert Config().features.collect_interval_ms == 60_000
+    assert Config().features.container_check_interval_ms == 60_000
 
 
 def test_required_schemes_leave_a_way_in() -> None:
@@ -296,7 +296,7 @@ def test_number_outranks_the_address() -> None:
         ({"client_listen": "::"}, "b:2181"),
         ({"client_listen": "0.0.0.0", "client_port": "21"}, "b:21"),
         ({"client_listen": "::", "client_tls_port": "2281"}, "b:2181"),
-        ({"client_listen": "::", "client_tls_port": "2281", "client_plain": "false"}, "b:2281"),
+        ({"client_listen": "::", "client_tls_port": "2281", "client_plaintext": "false"}, "b:2281"),
         ({"client_listen": "::", "client_address": "outside:31000"}, "outside:31000"),
     ],
 )
@@ -364,7 +364,9 @@ def test_two_parts_on_one_port_are_refused() -> None:
 
 def test_open_addresses_are_those_that_will_be_open() -> None:
     """What the line says that announces a serving node."""
-    config = load_config(None, {}, {"--client-plain": "false", "--client-tls-port": "2281"} | TLS)
+    config = load_config(
+        None, {}, {"--client-plaintext": "false", "--client-tls-port": "2281"} | TLS
+    )
     assert config.open_addresses == {"client_tls": "127.0.0.1:2281", "http": "127.0.0.1:8080"}
     assert load_config(None, {}, {"--http-enabled": "false"}).open_addresses == {
         "client": "127.0.0.1:2181"

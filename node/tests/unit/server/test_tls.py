@@ -144,9 +144,9 @@ def test_expired_certificate_is_told_with_file_and_date(certificate: Path) -> No
     """And what to do, and that nothing has to be restarted."""
     (line,) = said(certificate, 3)
     assert (line["event"], line["log_level"]) == ("certificate.expired", "warning")
-    assert (line["of"], line["file"]) == ("client.tls", str(certificate))
+    assert (line["setting"], line["file"]) == ("client.tls", str(certificate))
     assert line["expired"][:10] == str((datetime.now(UTC) + timedelta(days=2)).date())
-    assert "no restart" in line["advice"]
+    assert "no restart" in line["hint"]
 
 
 def test_certificate_of_the_future_is_told(certificate: Path) -> None:
@@ -154,7 +154,7 @@ def test_certificate_of_the_future_is_told(certificate: Path) -> None:
     (line,) = said(certificate, -1)
     assert line["event"] == "certificate.not_yet_valid"
     assert line["valid_from"][:10] == str(datetime.now(UTC).date())
-    assert "clock" in line["advice"]
+    assert "clock" in line["hint"]
 
 
 def test_certificate_that_expires_soon_is_told(certificate: Path) -> None:
@@ -198,7 +198,7 @@ def test_dates_are_told_at_start_and_at_each_reload(
     with capture_logs() as lines:
         look = port(of, authority, certificate)
         look()
-        first = [(line["event"], line["of"]) for line in lines]
+        first = [(line["event"], line["setting"]) for line in lines]
         authority.sign("/CN=node", certificate)
         look()
         look()

@@ -16,7 +16,7 @@ OWNED_SECTIONS = ("admin", "ensemble", "http", "peer")
 OWNED_KEYS = (
     "auth.super_digest",
     "client.listen",
-    "client.plain",
+    "client.plaintext",
     "client.port",
     "storage.data_dir",
     "storage.log_dir",

@@ -131,7 +131,7 @@ def _client(cluster: ClusterContext) -> Section:
     }
     if cluster.serves_tls:
         section |= {
-            "plain": cluster.serves_plain,
+            "plaintext": cluster.serves_plain,
             "tls_port": CLIENT_TLS_PORT,
             "tls_certificate": f"{CLIENT_TLS_FOLDER}/tls.crt",
             "tls_key": f"{CLIENT_TLS_FOLDER}/tls.key",

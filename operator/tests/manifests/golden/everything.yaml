@@ -52,7 +52,7 @@ data:
     connections_per_address_max = 16000
     linearizable_reads = true
     read_only_mode = false
-    plain = false
+    plaintext = false
     tls_port = 2281
     tls_certificate = "/etc/raftkeeper/client-tls/tls.crt"
     tls_key = "/etc/raftkeeper/client-tls/tls.key"

@@ -129,7 +129,7 @@ class Translation:
         if plain[1]:
             self.put("client.port", plain[1], plain[0])
         elif secure[1]:
-            self.put("client.plain", False, f"there is no {plain[0]}")
+            self.put("client.plaintext", False, f"there is no {plain[0]}")
         if secure[1]:
             self.put("client.tls_port", secure[1], secure[0])
 

@@ -282,7 +282,7 @@ def _put_features(translation: Translation, reader: SettingReader) -> None:
         if name in reader:
             translation.put(place, reader.flag(name, default=False), name)
     for name, place in (
-        ("znode.container.checkIntervalMs", "features.collect_interval_ms"),
+        ("znode.container.checkIntervalMs", "features.container_check_interval_ms"),
         ("znode.container.maxNeverUsedIntervalMs", "features.container_unused_ms"),
     ):
         if name in reader:

@@ -83,7 +83,7 @@ UNUSED: UnusedTable = (
             "requestThrottle* request_throttle_* requestStale* request_stale_* throttledOpWaitTime "
             "throttled_op_wait_time largeRequest*"
         ),
-        "requests are held back by client.outstanding_max and client.held_bytes_max",
+        "requests are held back by client.outstanding_max and client.memory_bytes_max",
     ),
     ("znode.container.maxPerMinute", "no bound; containers are deleted in small batches"),
     ("emulate353TTLNodes", "TTL nodes that ZooKeeper 3.5.3 made are not read as such"),

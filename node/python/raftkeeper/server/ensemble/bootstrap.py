@@ -90,7 +90,7 @@ async def find_identity(
         "node.waiting",
         incarnation=incarnation.hex(),
         address=config.peer_address,
-        listed_as=me,
+        member=me,
         reason="to bootstrap an ensemble with all of ensemble.members"
         if bootstraps
         else "to be taken in",
@@ -185,10 +185,10 @@ def say_other_details(config: "Config", member: Member | None) -> None:
     is_other_priority = settings.priority not in {NO_PRIORITY, member.priority}
     if is_other_zone or is_other_priority:
         log.warning(
-            "ensemble.details_differ",
+            "ensemble.member_config_mismatch",
             configured=f"zone {settings.zone!r}, priority {settings.priority}",
-            counts=f"zone {member.zone!r}, priority {member.priority}, of the membership",
-            advice=f"change it by `raftkeeper admin update {member.id} --zone … --priority …`, or "
+            effective=f"zone {member.zone!r}, priority {member.priority}, of the membership",
+            hint=f"change it by `raftkeeper admin update {member.id} --zone … --priority …`, or "
             "correct the configuration",
         )
 
@@ -257,16 +257,16 @@ class _Missing:
         """At each look; `now_s` is the loop's."""
         names = ", ".join(missing)
         if missing != self._told:
-            log.info("ensemble.gathering", missing=names)
+            log.info("ensemble.waiting_for_members", missing=names)
             self._told, self._told_at_s, self._since_s = missing, now_s, now_s
         elif now_s - self._told_at_s >= limits.GATHERING_SAID_EVERY_S:
             log.warning(
-                "ensemble.gathering",
+                "ensemble.waiting_for_members",
                 missing=names,
-                for_s=round(now_s - self._since_s),
+                waited_s=round(now_s - self._since_s),
                 effect="the ensemble is bootstrapped when all of ensemble.members are there; until then this "
                 "node serves nobody",
-                advice="start those that are missing, see that their addresses can be reached from here, and"
+                hint="start those that are missing, see that their addresses can be reached from here, and"
                 " that all members have the same peer.secret_file, or good certificates or keytabs",
             )
             self._told_at_s = now_s

@@ -104,7 +104,7 @@ class Digests:
             return
         self._disputed.add(index)
         log.critical(
-            "digest.differs",
+            "digest.mismatch",
             index=index,
             digests={str(m): f"{state.digest:016x}" for m, state in sorted(states.items())},
             effect="the one that a majority contradicts stops serving and fetches a snapshot; "

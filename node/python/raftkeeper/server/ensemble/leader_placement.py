@@ -72,7 +72,7 @@ class LeaderPlacement:
         try:
             self._core.transfer(to)
         except (NotLeader, TransferRefused) as error:
-            log.debug("leadership.kept", reason=str(error))
+            log.debug("leadership.transfer_skipped", reason=str(error))
         else:
             log.info("leadership.transfer", to=self._core.transferee, reason=reason)
 

@@ -46,7 +46,7 @@ class LevelInUse:
         log.info(
             "ensemble.feature_level",
             in_use=level,
-            spoken=self._core.config.level_max,
+            supported=self._core.config.level_max,
             quotas=describe_quotas(wanted=self._enforce_quotas, in_use=level),
         )
 

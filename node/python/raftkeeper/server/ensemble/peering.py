@@ -197,7 +197,7 @@ class Peering:
         try:
             self._engine.queue_batch(sender, batch.number, batch.data, batch.is_prompt)
         except ValueError as error:
-            log.error("batch.refused", member=sender, number=batch.number, reason=str(error))
+            log.error("batch.rejected", member=sender, number=batch.number, reason=str(error))
             self.links.drop(sender, str(error))
             return False
         return True

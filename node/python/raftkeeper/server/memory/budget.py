@@ -18,7 +18,7 @@ RUNTIME_BYTES: Final = 56 * MIB
 """The interpreter, libraries and buffers of fixed size, such as the list cache and snapshot compression."""
 
 CLIENTS_BYTES_MAX: Final = 512 * MIB
-"""Largest default for client.held_bytes_max: enough for a million watches."""
+"""Largest default for client.memory_bytes_max: enough for a million watches."""
 
 WINDOW_BYTES_MIN: Final = 1 * MIB
 WINDOW_BYTES_MAX: Final = 4 * MIB
@@ -89,4 +89,4 @@ class MemoryBudget:
 def read_budget(config: "Config") -> MemoryBudget:
     """Return the budget for this configuration and the current limit of this process."""
     limit = read_limit(config.memory.limit_bytes, find_cgroup_limit_files())
-    return MemoryBudget.divide(limit.limit_bytes, config.client.held_bytes_max)
+    return MemoryBudget.divide(limit.limit_bytes, config.client.memory_bytes_max)

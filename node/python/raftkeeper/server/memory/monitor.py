@@ -66,7 +66,7 @@ class MemoryMonitor:
                 "memory.overcommitted",
                 reason=f"a limit of {budget.limit_bytes // MIB} MiB is too small for the node and "
                 f"{budget.clients_bytes // MIB} MiB of client buffers",
-                hint="raise the memory limit or lower client.held_bytes_max",
+                hint="raise the memory limit or lower client.memory_bytes_max",
             )
 
     async def run(
@@ -107,7 +107,9 @@ class MemoryMonitor:
             cgroup_bytes = system.read_cgroup_bytes(limit.cgroup) if limit.cgroup else 0
             self.record(limit, cgroup_bytes or system.read_process_bytes())
         except OSError as error:
-            log.warning("memory.not_measured", reason=str(error), effect="using the last value")
+            log.warning(
+                "memory.measurement_failed", reason=str(error), effect="using the last value"
+            )
 
     def _is_release_due(self, tree_bytes: int) -> bool:
         now_us = self._clock.now_us()

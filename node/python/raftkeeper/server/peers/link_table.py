@@ -231,7 +231,7 @@ class LinkTable:
         self._metrics.links_made += 1
         self._refusals.over(_name(member_id, connection))
         log.info(
-            "peer.linked",
+            "peer.connected",
             member=member_id,
             peer=connection.peer,
             dialed=dialed_by_us,
@@ -299,7 +299,7 @@ class LinkTable:
             entry.dialer.lost(lived_s)
         elif link.member_id not in self._members:
             del self._by_id[link.member_id]
-        log.info("peer.lost", member=link.member_id, reset=loss.reset, reason=loss.reason)
+        log.info("peer.disconnected", member=link.member_id, reset=loss.reset, reason=loss.reason)
         self._tell_lost(entry, reset=loss.reset)
 
     def _tell_lost(self, entry: LinkEntry, *, reset: bool) -> None:

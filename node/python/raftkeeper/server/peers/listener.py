@@ -45,7 +45,7 @@ class RefusalLog:
         if len(self._said) >= link_limits.CAUSES_KEPT:
             self._said.clear()
         self._said.add(key)
-        event = "peer.refused" if by_us else "peer.refused_us"
+        event = "peer.rejected" if by_us else "peer.rejected_by_peer"
         log.warning(event, peer=who, cause=refusal.cause.value, reason=refusal.reason)
 
     def over(self, who: str) -> None:
@@ -131,7 +131,7 @@ class Listener:
             _abort(connection, sock)
             raise
         except Exception as error:  # the top frame of a task: a bug must not close the port
-            log.critical("peer.listener_broken", exc_info=error)
+            log.critical("peer.listener_error", exc_info=error)
             _abort(connection, sock)
 
     async def _open(self, sock: socket.socket, connection: PeerConnection) -> None:

@@ -288,4 +288,4 @@ class Dialer:
         try:
             await self._try(attempt)
         except Exception as error:  # the top frame of a task: a bug must not end the trying
-            log.critical("peer.dialer_broken", exc_info=error)
+            log.critical("peer.dialer_error", exc_info=error)

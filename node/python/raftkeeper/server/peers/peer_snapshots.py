@@ -174,7 +174,7 @@ class SnapshotServer:
             connection.abort()
             raise
         except Exception as error:  # the top frame of a task: the node goes on
-            log.critical("peer.snapshot_server_broken", exc_info=error)
+            log.critical("peer.snapshot_server_error", exc_info=error)
             connection.abort()
         finally:
             if file is not None:
@@ -304,12 +304,12 @@ class SnapshotFetcher:
             log.info("peer.snapshot_fetched", member=sender, index=meta.index)
         except SnapshotNotYet as error:
             if self._is_news(str(error), sender):
-                log.info("peer.snapshot_not_yet", member=sender, reason=str(error))
+                log.info("peer.snapshot_unavailable", member=sender, reason=str(error))
         except (FetchRefused, StorageError, OSError) as error:
             if self._is_news(str(error), sender):
-                log.error("peer.snapshot_given_up", member=sender, reason=str(error))
+                log.error("peer.snapshot_fetch_aborted", member=sender, reason=str(error))
         except Exception as error:  # the top frame of a task: the core must hear of its end
-            log.critical("peer.snapshot_fetch_broken", exc_info=error)
+            log.critical("peer.snapshot_fetch_error", exc_info=error)
         if meta is None:
             self._metrics.snapshots_given_up += 1
             self._failures += 1

@@ -156,7 +156,7 @@ class ClientLogins:
         else:
             self._engine.refuse_login(conn, now_us)
             if not isinstance(error, LoginRefused):
-                log.critical("login.broken", exc_info=error)
+                log.critical("sasl.internal_error", exc_info=error)
             else:
-                log.warning("login.refused", reason=str(error))
+                log.warning("sasl.auth_failed", reason=str(error))
         self._on_work()

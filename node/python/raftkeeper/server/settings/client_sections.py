@@ -27,10 +27,10 @@ class Client(Section):
         "",
         description="host:port at which clients reach this node. They find it in /zookeeper/config; Curator reads "
         "that at each start. Empty: the host is `listen`, or that of peer.address where `listen` is "
-        "all addresses; the port is `port`, or `tls_port` where `plain` is off. Clients are told none where "
+        "all addresses; the port is `port`, or `tls_port` where `plaintext` is off. Clients are told none where "
         "`listen` is all addresses and peer.address is a loopback address.",
     )
-    plain: bool = Field(
+    plaintext: bool = Field(
         True, description="Whether `port` is opened. Off leaves `tls_port` as the only way in."
     )
     tls_port: int = Field(
@@ -73,7 +73,7 @@ class Client(Section):
         le=256 * MIB,
         description="Longest request, ZooKeeper's jute.maxbuffer and its default. Clients must "
         "agree with it, or they fail to read what others wrote. ClickHouse clients may send longer "
-        "multiReads and writes, within limits that follow from `held_bytes_max` and storage.segment_bytes.",
+        "multiReads and writes, within limits that follow from `memory_bytes_max` and storage.segment_bytes.",
     )
     connection_outstanding_max: int = Field(
         1_000,
@@ -96,7 +96,7 @@ class Client(Section):
         "value or list of names in a response. The names of a million children are about 20 MiB. A whole "
         "multiRead may be longer, because it is streamed.",
     )
-    held_bytes_max: int = Field(
+    memory_bytes_max: int = Field(
         0,
         ge=0,
         le=1024 * 1024 * MIB,
@@ -124,9 +124,9 @@ class Client(Section):
         description="How long a client may take nothing of what waits for it before it is closed.",
     )
 
-    @field_validator("held_bytes_max")
+    @field_validator("memory_bytes_max")
     @classmethod
-    def check_held_bytes(cls, value: int) -> int:
+    def check_memory_bytes(cls, value: int) -> int:
         """Reject a client budget that is too small for a few large requests."""
         if 0 < value < 4 * MIB:
             raise ValueError(f"must be at least {4 * MIB}, or 0 to derive it from the memory limit")
@@ -143,13 +143,13 @@ class Client(Section):
     @model_validator(mode="after")
     def check_ports(self) -> Self:
         """There is a way in, and TLS has what it needs."""
-        if not self.plain and not self.tls_port:
+        if not self.plaintext and not self.tls_port:
             raise ValueError("plain is off and tls_port is 0: no client could come in")
         if self.tls_port and not self.tls_certificate:
             raise ValueError("tls_port needs tls_certificate")
         if self.tls_client_auth != "none" and not self.tls_ca:
             raise ValueError(f"tls_client_auth = {self.tls_client_auth} needs tls_ca")
-        if self.plain and self.tls_port == self.port:
+        if self.plaintext and self.tls_port == self.port:
             raise ValueError("port and tls_port must be different")
         return self
 
@@ -340,7 +340,7 @@ class Features(Section):
         description="Refuse writes beyond the hard limits of quotas. ZooKeeper's enforceQuota. The "
         "leader's setting counts, and not before all members run a release that knows of it.",
     )
-    collect_interval_ms: int = Field(
+    container_check_interval_ms: int = Field(
         60_000,
         ge=100,
         le=86_400_000,

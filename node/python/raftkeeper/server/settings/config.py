@@ -253,7 +253,7 @@ class Config(Section):
             if is_loopback(host.strip("[]")):
                 # On another machine a loopback address is that machine itself, and Curator would connect to it.
                 return client.address
-        return client.address or f"{host}:{client.port if client.plain else client.tls_port}"
+        return client.address or f"{host}:{client.port if client.plaintext else client.tls_port}"
 
     def _listed(self) -> list[tuple[int, str]]:
         pairs = (item.split("=", 1) for item in self.ensemble.members)
@@ -317,7 +317,7 @@ class Config(Section):
         """(part, setting, port) of those that will be opened; a port of 0 is any, or none."""
         client = self.client
         ports = [
-            ("client", "client.port", client.port if client.plain else 0),
+            ("client", "client.port", client.port if client.plaintext else 0),
             ("client_tls", "client.tls_port", client.tls_port),
         ]
         if self.http.enabled:

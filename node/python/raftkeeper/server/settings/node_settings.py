@@ -110,5 +110,5 @@ def raise_open_files(connections_max: int) -> int:
             "those of its clients: raise it to 1024 or more"
         )
     if fitting < connections_max:
-        log.warning("client.connections_max_lowered", wanted=connections_max, allowed=fitting)
+        log.warning("client.connections_max_lowered", configured=connections_max, effective=fitting)
     return fitting

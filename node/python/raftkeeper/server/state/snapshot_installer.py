@@ -107,7 +107,9 @@ class SnapshotInstaller:
             self.diverged = faults.diverged.reason
             self._right = frozenset(faults.diverged.members)
             self._is_noted = True
-            log.critical("digest.wrong", reason=self.diverged, effect="known from before the start")
+            log.critical(
+                "digest.diverged", reason=self.diverged, effect="known from before the start"
+            )
 
     def tick(self) -> None:
         """By each slow tick: goes on with what waits, and tries again what has failed."""
@@ -185,7 +187,9 @@ class SnapshotInstaller:
         )
         self._suspend(self.diverged)
         self._note()
-        log.critical("digest.wrong", reason=self.diverged, applied_index=self._core.applied_index)
+        log.critical(
+            "digest.diverged", reason=self.diverged, applied_index=self._core.applied_index
+        )
         self._fetch_to_heal()
 
     def _note(self) -> None:
@@ -196,7 +200,9 @@ class SnapshotInstaller:
             self._faults.mark_diverged(DataFault(self.diverged, tuple(sorted(self._right))))
             self._is_noted = True
         except StorageFull as error:
-            log.error("digest.not_noted", reason=str(error), effect="tried again with each tick")
+            log.error(
+                "digest.marker_failed", reason=str(error), effect="tried again with each tick"
+            )
 
     def _fetch_to_heal(self) -> None:
         """Fetches from one that is right, the leader first. None of those may be a member any more:
@@ -232,7 +238,7 @@ class SnapshotInstaller:
             return
         if meta.index < self._log_begins_behind:
             log.error(
-                "digest.not_healed",
+                "digest.repair_failed",
                 reason=f"the snapshot ends at {meta.index}, and the own log begins behind it",
                 retry_s=limits.HEAL_RETRY_S,
             )
@@ -305,7 +311,7 @@ class SnapshotInstaller:
         if self.diverged:
             if self._faults is not None:
                 self._faults.mark_healed()
-            log.warning("digest.healed", applied_index=self._core.applied_index)
+            log.warning("digest.repaired", applied_index=self._core.applied_index)
         self.diverged, self._is_noted, self._right = "", False, frozenset()
         applier, applied_index = self._host.applier, self._core.applied_index
         if meta.index < applied_index:

@@ -134,7 +134,7 @@ class Snapshotter:
         except (StorageError, OSError) as error:
             return self._give_up(str(error))
         except Exception as error:  # the top frame of a task: the node goes on without
-            log.critical("snapshot.broken", exc_info=error)
+            log.critical("snapshot.internal_error", exc_info=error)
             return self._give_up(repr(error))
         return True
 

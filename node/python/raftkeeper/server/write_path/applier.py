@@ -151,7 +151,7 @@ class Applier:
                     break
                 self._waiting.popleft()
             except StorageFull as error:
-                log.error("log.not_read", reason=str(error), retry_s=limits.READ_RETRY_S)
+                log.error("log.read_failed", reason=str(error), retry_s=limits.READ_RETRY_S)
                 stretch.records = None
                 self._due = True
                 self._loop.call_later(limits.READ_RETRY_S, self._guarded, self._work)

@@ -373,7 +373,7 @@ class Driver:
             if full:
                 log.error("storage.full", reason=full, effect="writes are refused, reads go on")
             else:
-                log.warning("storage.room_again", effect="writes are taken again")
+                log.warning("storage.space_available", effect="writes are taken again")
             self.schedule()
 
     def guarded(self, step: Callable[..., object], *arguments: object) -> None:

@@ -90,7 +90,7 @@ def test_clickhouse_server_with_keeper_inside_keeps_its_own_part(
         "<caConfig>/ca.pem</caConfig><verificationMode>strict</verificationMode></server></openSSL></yandex>"
     )
     ours = translate(file, capsys)
-    assert (ours["client.plain"], ours["client.tls_port"]) == (False, 9281)
+    assert (ours["client.plaintext"], ours["client.tls_port"]) == (False, 9281)
     assert (ours["client.tls_client_auth"], ours["peer.tls_ca"]) == ("need", "/ca.pem")
     assert ours["http.port"] == 9182
     assert "peer.secret_file" not in ours.values

@@ -124,7 +124,7 @@ def test_keystores_become_pem_files(server: Ensemble) -> None:
         "server.1=a:2888:3888\nserver.2=b:2888:3888\n",
         1,
     )
-    assert (ours["client.plain"], ours["client.tls_port"]) == (False, 2281)
+    assert (ours["client.plaintext"], ours["client.tls_port"]) == (False, 2281)
     assert ours["client.tls_certificate"] == "/tls/server.pem"
     assert (ours["client.tls_ca"], ours["client.tls_client_auth"]) == ("/tls/ca.pem", "need")
     assert (ours["peer.tls_certificate"], ours["peer.tls_ca"]) == (

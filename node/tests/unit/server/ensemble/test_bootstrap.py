@@ -109,7 +109,7 @@ async def test_founder_says_again_who_is_missing(
     with capture_logs() as lines:
 
         def said() -> list[Any]:
-            return [line for line in lines if line["event"] == "ensemble.gathering"]
+            return [line for line in lines if line["event"] == "ensemble.waiting_for_members"]
 
         bootstrap = asyncio.ensure_future(find_identity(config_of(1), directory, network))
         async with asyncio.timeout(5):
@@ -118,7 +118,7 @@ async def test_founder_says_again_who_is_missing(
         bootstrap.cancel()
     assert [line["missing"] for line in said()[:3]] == ["c:1"] * 3
     assert [line["log_level"] for line in said()[:3]] == ["info", "warning", "warning"]
-    assert "can be reached" in said()[1]["advice"]
+    assert "can be reached" in said()[1]["hint"]
 
 
 async def test_founder_does_not_repeat_itself_at_each_look(directory: DataDirectory) -> None:
@@ -130,7 +130,7 @@ async def test_founder_does_not_repeat_itself_at_each_look(directory: DataDirect
             while len(network.asked) < 20:
                 await network.round()
         bootstrap.cancel()
-    assert [line["event"] for line in lines].count("ensemble.gathering") == 1
+    assert [line["event"] for line in lines].count("ensemble.waiting_for_members") == 1
 
 
 async def test_founder_knows_the_zone_and_priority_of_each(directory: DataDirectory) -> None:
@@ -154,7 +154,7 @@ def test_member_says_when_it_is_configured_other_than_it_is_known(
     """The membership counts, and a setting without effect must not go unnoticed."""
     with capture_logs() as lines:
         say_other_details(config_of(2), Member(2, b"", "b:1", zone, priority))
-    assert [line["event"] for line in lines] == ["ensemble.details_differ"] * is_said
+    assert [line["event"] for line in lines] == ["ensemble.member_config_mismatch"] * is_said
 
 
 def test_member_that_is_not_configured_takes_what_the_membership_says() -> None:

@@ -55,8 +55,8 @@ async def test_sender_that_has_none_yet_is_asked_again_and_mentioned_once(
         fetcher.start(1, 7)
         assert await told.get() is None
     said = [(line["event"], line["log_level"]) for line in lines]
-    assert said.count(("peer.snapshot_not_yet", "info")) == 1
-    assert said.count(("peer.snapshot_given_up", "error")) == 1
+    assert said.count(("peer.snapshot_unavailable", "info")) == 1
+    assert said.count(("peer.snapshot_fetch_aborted", "error")) == 1
     assert metrics.snapshots_given_up == 6
     await fetcher.stop()
 
