@@ -13,7 +13,7 @@ use std::time::Instant;
 
 use pyo3::exceptions::PyOSError;
 use pyo3::prelude::*;
-use raftkeeper_engine::log_writer::{Job, Write};
+use raftkeeper_engine::wal::writer::{Job, Write};
 
 /// Durations kept between two readings; older ones are dropped, as a histogram needs no more.
 const DURATIONS_MAX: usize = 4096;

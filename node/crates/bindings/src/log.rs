@@ -2,8 +2,8 @@
 
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
-use raftkeeper_engine::log_frame;
-use raftkeeper_engine::log_mark::Mark;
+use raftkeeper_engine::wal::frame;
+use raftkeeper_engine::wal::mark::Mark;
 
 /// (index, term, kind, payload offset, payload length)
 type Place = (u64, u64, u8, usize, usize);
@@ -11,7 +11,7 @@ type Place = (u64, u64, u8, usize, usize);
 #[pyfunction]
 #[pyo3(signature = (data, seed = 0))]
 pub fn crc32c(data: &[u8], seed: u32) -> u32 {
-    log_frame::crc32c(data, seed)
+    frame::crc32c(data, seed)
 }
 
 /// (end, last, lost end, closed), as `Mark` has them.
@@ -33,7 +33,7 @@ pub fn decode_mark(data: &[u8]) -> Option<MarkFields> {
 
 #[pyfunction]
 pub fn scan_block(data: &[u8], offset: usize, salt: u64) -> Option<(Vec<Place>, usize, u32, u32)> {
-    let block = log_frame::scan(data, offset, salt)?;
+    let block = frame::scan(data, offset, salt)?;
     let places = block
         .records
         .iter()

@@ -7,7 +7,7 @@ use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedBytes;
 use pyo3::types::PyBytes;
 use pyo3::{PyTraverseError, PyVisit, intern};
-use raftkeeper_engine::log_writer::{self, Entry, Job, Limits, Place, RESTART, Segment, Write};
+use raftkeeper_engine::wal::writer::{self, Entry, Job, Limits, Place, RESTART, Segment, Write};
 
 use crate::disk::DiskThread;
 use crate::log::{MarkFields, from_fields};
@@ -30,7 +30,7 @@ impl From<SegmentFields> for Segment {
 
 #[pyclass(subclass, module = "raftkeeper._engine")]
 pub struct LogWriter {
-    log: log_writer::LogWriter<PyBackedBytes>,
+    log: writer::LogWriter<PyBackedBytes>,
     disk: Py<PyAny>,
     wakeup: Py<PyAny>,
     hard_state: Py<PyAny>,
@@ -60,7 +60,7 @@ impl LogWriter {
         let limits = Limits { segment: segment_bytes, block: block_bytes_max };
         let (fd, offset, mark) = mark;
         Self {
-            log: log_writer::LogWriter::new(
+            log: writer::LogWriter::new(
                 limits,
                 previous,
                 from_fields(mark),

@@ -16,7 +16,7 @@ use std::io::{self, Write};
 use pyo3::exceptions::{PyTypeError, PyValueError};
 use pyo3::prelude::*;
 use pyo3::types::{PyBool, PyBytes, PyInt, PyString, PyTuple, PyType};
-use raftkeeper_engine::log_frame::crc32c;
+use raftkeeper_engine::wal::frame::crc32c;
 use rmp::{decode, encode};
 
 const HEAD_BYTES: usize = 8;

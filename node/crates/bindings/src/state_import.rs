@@ -6,9 +6,9 @@ use pyo3::pybacked::PyBackedBytes;
 use pyo3::types::{PyBytes, PyDict};
 use raftkeeper_engine::auth::AuthId;
 use raftkeeper_engine::entry::Request;
-use raftkeeper_engine::foreign::{self, FileReader, ZookeeperExport, format_named};
 use raftkeeper_engine::machine::{ClusterIdentity, StateImport as State};
 use raftkeeper_engine::store::Meta;
+use raftkeeper_engine::zookeeper_format::{self, FileReader, ZookeeperExport, format_named};
 
 use crate::engine::Engine;
 use crate::errors::EngineError;
@@ -25,7 +25,7 @@ impl StateImport {
     #[new]
     #[pyo3(signature = (server, *, seed, checks_digest = true))]
     fn new(server: &str, seed: u64, checks_digest: bool) -> Self {
-        let state = State::new(seed, foreign::hash_of_server(server), checks_digest);
+        let state = State::new(seed, zookeeper_format::hash_of_server(server), checks_digest);
         Self { state, file: None }
     }
 
@@ -186,7 +186,7 @@ impl ZookeeperSnapshot {
 
 #[pyfunction]
 pub fn uncompress_snappy<'py>(py: Python<'py>, block: &[u8]) -> PyResult<Bound<'py, PyBytes>> {
-    let plain = foreign::uncompress_snappy(block);
+    let plain = zookeeper_format::uncompress_snappy(block);
     plain
         .map(|plain| PyBytes::new(py, &plain))
         .map_err(|_| PyValueError::new_err("a block does not decompress"))
@@ -204,6 +204,6 @@ fn no_file() -> PyErr {
     PyValueError::new_err("no file is open")
 }
 
-fn refused(damaged: foreign::Damaged) -> PyErr {
+fn refused(damaged: zookeeper_format::Damaged) -> PyErr {
     EngineError::new_err(damaged.to_string())
 }

@@ -7,7 +7,7 @@
 //! | [`entry`] | the payload of a log entry: a batch of requests |
 //! | [`store`] | znodes in memory: blocks, slots, the index, the walk of a snapshot |
 //! | [`machine`] | the replicated state: tree, ACLs, sessions; the order of checks; no clock |
-//! | [`foreign`] | files of other servers: read into a machine, and written from one |
+//! | [`zookeeper_format`] | files of other servers: read into a machine, and written from one |
 //! | [`front`] | what is local to a node: connections, order within a session, watches, replies |
 //!
 //! The engine promises: the same entries give the same state on every node; a request is answered
@@ -19,13 +19,11 @@ pub mod entry;
 pub mod error;
 pub mod fairness;
 mod folded_multiply;
-pub mod foreign;
 pub mod front;
 pub mod jute;
-pub mod log_frame;
-pub mod log_mark;
-pub mod log_writer;
 pub mod machine;
 pub mod meter;
 pub mod ops;
 pub mod store;
+pub mod wal;
+pub mod zookeeper_format;

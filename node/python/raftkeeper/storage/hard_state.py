@@ -1,7 +1,7 @@
 """What a member must not forget: term and vote, and how far the log was durable.
 
     slot = magic "RKHS", version u32, sequence u64, term u64, vote u64, zeros, crc32c u32    (a sector)
-    mark = `crates/engine/src/log_mark.rs`                                                          (a sector)
+    mark = `crates/engine/src/wal/mark.rs`                                                          (a sector)
 
 Term and vote stand in two equal slots, and count once both are durable. If a crash tears the write of one slot, or a
 sector rots, the other slot is whole. With a single slot, or with two that are used in turn, a start could go back to an

@@ -1,6 +1,6 @@
 """Turns what the core wants persisted into jobs of the disk thread, and tells what is durable.
 
-What every write passes is in the engine (`crates/engine/src/log_writer.rs`): it gathers records, gives them their place in the
+What every write passes is in the engine (`crates/engine/src/wal/writer.rs`): it gathers records, gives them their place in the
 log, and hands them to the disk's thread. `write` and `poll` are in its binding, `node/crates/bindings/src/log_writer.rs`.
 
 Here is what comes once for many of them: segments are made and removed, and

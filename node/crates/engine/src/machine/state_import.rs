@@ -1,6 +1,6 @@
 //! A state that is made of the files of another server: first the znodes of its snapshot, then what its log says.
 //!
-//! The readers of `crate::foreign` know the formats, and the rules of the server that wrote them. Here a znode is
+//! The readers of `crate::zookeeper_format` know the formats, and the rules of the server that wrote them. Here a znode is
 //! put, changed or removed, and everything beside the tree follows. Our own digest is computed once at the end.
 
 use std::collections::BTreeSet;

@@ -9,7 +9,7 @@ more than one each, so Python reads them: that takes some microseconds for each 
 | part | what it does |
 |---|---|
 | `crates/engine/src/machine/state_import.rs` | `StateImport`: a state under construction. Every format puts its znodes here |
-| `crates/engine/src/foreign/` | a reader for each format; `mod.rs` cuts pieces into records and counts offsets |
+| `crates/engine/src/zookeeper_format/` | a reader for each format; `mod.rs` cuts pieces into records and counts offsets |
 | `zookeeper_source.py` | which of ZooKeeper's files count, and in which order |
 | `keeper_source.py` | the same for ClickHouse Keeper and RaftKeeper 2.x (C++) |
 | `clickhouse_….py`, `raftkeeper_cpp_….py` | read the files of these two: they yield `records.py` |
@@ -19,13 +19,13 @@ more than one each, so Python reads them: that takes some microseconds for each 
 
 A further format needs:
 
-1. In Rust, a type with the trait `foreign::Format`. `next` takes one record from the front of the bytes and returns
+1. In Rust, a type with the trait `zookeeper_format::Format`. `next` takes one record from the front of the bytes and returns
    how long it was; `Stop::Short` asks for more bytes; `end` is told what was left at the end of the file. It gets
    the `StateImport` and calls, for a snapshot, `acl` (a list in jute becomes an id), `put` (a znode; parents may
    come after their children) and `put_session`. For a log that holds results (ZooKeeper) it calls `create`,
    `set_data`, `set_meta`, `delete`, `end_session`. For a log that holds requests (ClickHouse Keeper, RaftKeeper in
    C++) it calls `request`, which carries one out by our own machine, with the zxid and time of the log.
-2. Its name in `foreign::format_named`.
+2. Its name in `zookeeper_format::format_named`.
 
    Or a reader in Python, where it is fast enough: it calls `StateImport.put_acl`, `put_znodes` with some thousands at
    once, `put_session`, and `request` for what the log holds. At the end it sets `zxid`.

@@ -8,8 +8,8 @@
 use std::collections::VecDeque;
 
 use crate::jute::Malformed;
-use crate::log_frame::{self, BLOCK_ALIGN, Record};
-use crate::log_mark::Mark;
+use crate::wal::frame::{self, BLOCK_ALIGN, Record};
+use crate::wal::mark::Mark;
 
 /// The kind of a record behind which the log begins anew.
 pub const RESTART: u8 = 0;
@@ -85,7 +85,7 @@ impl<P> Waiting<P> {
 }
 
 fn length_of<P: AsRef<[u8]>>(record: &Entry<P>) -> u64 {
-    (log_frame::RECORD_HEADER_BYTES + record.3.as_ref().len()) as u64
+    (frame::RECORD_HEADER_BYTES + record.3.as_ref().len()) as u64
 }
 
 /// `P` holds the bytes of a payload.
@@ -170,8 +170,7 @@ impl<P: AsRef<[u8]>> LogWriter<P> {
         hard_state: Vec<Write>,
         mut records: Vec<Entry<P>>,
     ) -> Result<(), Entry<P>> {
-        let length_max =
-            self.limits.segment - SEGMENT_HEADER_BYTES - log_frame::HEADER_BYTES as u64;
+        let length_max = self.limits.segment - SEGMENT_HEADER_BYTES - frame::HEADER_BYTES as u64;
         if let Some(at) = records.iter().position(|record| length_of(record) > length_max) {
             return Err(records.swap_remove(at));
         }
@@ -193,7 +192,7 @@ impl<P: AsRef<[u8]>> LogWriter<P> {
                 block = Waiting::new(self.last_number, Vec::new());
             }
             if block.records.is_empty() {
-                block.length = log_frame::HEADER_BYTES as u64;
+                block.length = frame::HEADER_BYTES as u64;
                 self.waiting_bytes += block.length;
             }
             block.records.push(record);
@@ -283,7 +282,7 @@ impl<P: AsRef<[u8]>> LogWriter<P> {
                 payload: payload.as_ref(),
             })
             .collect();
-        let data = log_frame::frame(&views, segment.salt, &mut self.previous)?;
+        let data = frame::frame(&views, segment.salt, &mut self.previous)?;
         let start = segment.end;
         segment.end += data.len() as u64;
         let (fd, place) = (segment.fd, (segment.sequence, segment.end));
@@ -300,7 +299,7 @@ impl<P: AsRef<[u8]>> LogWriter<P> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::log_frame::scan;
+    use crate::wal::frame::scan;
 
     const SECTOR: u64 = SEGMENT_HEADER_BYTES;
 

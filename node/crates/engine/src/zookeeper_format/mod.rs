@@ -11,21 +11,21 @@
 //! | `checksums`, `snappy` | what such files are guarded and compressed with |
 
 mod checksums;
+mod export;
+mod log;
 mod snappy;
+mod snapshot;
 #[cfg(test)]
 mod tests;
-mod zookeeper_export;
-mod zookeeper_log;
-mod zookeeper_snapshot;
-mod zookeeper_transaction;
+mod transaction;
 
 use core::fmt;
 
 use crate::jute::Malformed;
 use crate::machine::{StateImport, ZnodeHash, no_hash};
 
+pub use export::ZookeeperExport;
 pub use snappy::uncompress as uncompress_snappy;
-pub use zookeeper_export::ZookeeperExport;
 
 /// No server writes longer records: ZooKeeper takes a megabyte from a client unless it is told to take more. A damaged
 /// length is noticed when so much was read in vain.
@@ -81,8 +81,8 @@ pub trait Format: Send {
 /// The reader for a kind of file, and the hash of the znodes of its server.
 pub fn format_named(name: &str) -> Option<Box<dyn Format>> {
     Some(match name {
-        "zookeeper snapshot" => Box::new(zookeeper_snapshot::SnapshotFormat::default()),
-        "zookeeper log" => Box::new(zookeeper_log::LogFormat::default()),
+        "zookeeper snapshot" => Box::new(snapshot::SnapshotFormat::default()),
+        "zookeeper log" => Box::new(log::LogFormat::default()),
         _ => return None,
     })
 }

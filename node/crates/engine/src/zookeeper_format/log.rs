@@ -12,7 +12,7 @@
 //! had is not written: only a digest, which ZooKeeper writes from 3.6 on, shows that its last ones are missing.
 
 use super::checksums::Adler32;
-use super::zookeeper_transaction::{self as transaction, Header};
+use super::transaction::{self as transaction, Header};
 use super::{Format, RECORD_BYTES_MAX, Stop};
 use crate::jute::Reader;
 use crate::machine::StateImport;

@@ -3,7 +3,7 @@
 //! It ends with the first checksum: what newer releases write behind it is optional for all of them.
 
 use super::checksums::Adler32;
-use super::zookeeper_snapshot::{MAGIC, OPEN, VERSION};
+use super::snapshot::{MAGIC, OPEN, VERSION};
 use crate::jute::{Writer, patch_i32};
 use crate::machine::{Machine, OPEN_ACL};
 use crate::store::{NodeId, ROOT, Store};

@@ -7,7 +7,7 @@
 //!
 //! All numbers are little-endian. Why there is a mark is told in `storage/hard_state.py`.
 
-use crate::log_frame::{BLOCK_ALIGN, crc32c};
+use crate::wal::frame::{BLOCK_ALIGN, crc32c};
 
 const MAGIC: &[u8; 4] = b"RKLM";
 const VERSION: u32 = 1;

@@ -9,7 +9,7 @@
 
 use super::Stop;
 use super::checksums::DIGEST_VERSION;
-use super::zookeeper_snapshot::read_list;
+use super::snapshot::read_list;
 use crate::jute::{Malformed, Reader};
 use crate::machine::{Kind, StateImport};
 use crate::ops;
