@@ -130,7 +130,7 @@ ROWS: dict[str, tuple[Panel, ...]] = {
         Panel("Snapshots, 99 %", ((quantile(0.99, "snapshot_seconds"), "{{pod}}"),), "s"),
         Panel(
             "Writes refused",
-            ((f"writes_refused{NODE}", "{{pod}}"),),
+            ((f"writes_rejected{NODE}", "{{pod}}"),),
             "bool",
             "1 while a member's volume is full.",
         ),

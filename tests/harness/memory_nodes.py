@@ -210,7 +210,7 @@ class Node:
     def admit(self) -> None:
         """Whoever connects is let in."""
 
-    def cut_off(self) -> None:
+    def disconnect_all(self) -> None:
         """Nothing here does that to a node."""
 
     # -- for the client
@@ -227,7 +227,7 @@ class Node:
         answer = self.engine.feed(conn, request, self.clock.now_us())
         if answer:
             self.answers.append(answer)
-        if self.engine.wants:
+        if self.engine.pending_work:
             self.disk.is_due = True  # the same eventfd
 
     # -- its process

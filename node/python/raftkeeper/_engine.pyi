@@ -81,7 +81,7 @@ class Engine:
 
         Reads that wait for nothing are answered here; writes are gathered for `next_batch`; reads
         behind a write of the same connection wait for it. `now_us` is a monotonic clock.
-        Look at `wants` afterwards. A malformed frame closes its connection, through `take_actions`.
+        Look at `pending_work` afterwards. A malformed frame closes its connection, through `take_actions`.
 
         When the answers are more than a megabyte, or took more than a millisecond, the rest is kept
         back and the driver is told to stop reading, once: the next call goes on, with b"" if nothing
@@ -101,12 +101,12 @@ class Engine:
     def disconnect(self, conn: int) -> None:
         """The socket is gone. Watches go with it; the session stays until its deadline."""
 
-    wants: Final[int]
+    pending_work: Final[int]
     """What the driver should do, as bits.
 
     1: there is something for the log; 2: there are actions, or replies to be written; 4: a barrier can be
     taken; 8: a client asks for a change of the membership (`take_reconfigs`); 16: a client sent a token of a
-    login (`take_login_events`); 32: there is something for the log, and no prompt client is missing in it;
+    login (`take_sasl_events`); 32: there is something for the log, and no prompt client is missing in it;
     64: there is something for the log, and its clients are prompt: they ask again at once when they are answered.
     On a leader the batches and clients of followers count too.
     """
@@ -148,7 +148,7 @@ class Engine:
 
     applied_index: Final[int]
     """The last entry that is finished."""
-    amid_entry: Final[bool]
+    entry_in_progress: Final[bool]
     """An entry is applied in part: the state belongs to no index, so `snapshot_begin` is refused."""
     last_zxid: Final[int]
 
@@ -182,7 +182,7 @@ class Engine:
     def allow_large_writes(self, bytes_max: int) -> None:
         """Let ClickHouse clients exceed `frame_bytes_max` with writes of up to `bytes_max`. Disabled by default."""
 
-    def waits_for_snapshot(self) -> bool:
+    def is_blocked_by_snapshot(self) -> bool:
         """Return whether `apply` is paused until `snapshot_next` has drained some copy-on-write records."""
 
     def collect(self, now_ms: int) -> bool:
@@ -192,7 +192,7 @@ class Engine:
         The state machine checks each again when the entry is applied.
         """
 
-    def refuse_writes(self, reason: str) -> None:
+    def reject_writes(self, reason: str) -> None:
         """Answers writes with SYSTEMERROR until told otherwise ('' allows them again).
 
         Reads and pings go on; new sessions are closed. What was gathered and not taken is
@@ -203,7 +203,7 @@ class Engine:
     def set_member(self, member: int) -> None:
         """For a node that learns only later which member it is; before its first client."""
 
-    def next_batch(self, unsettled_bytes_max: int) -> tuple[int, bytes] | None:
+    def next_batch(self, pending_bytes_max: int) -> tuple[int, bytes] | None:
         """The oldest batch of writes of this node's clients: (number, bytes). None while so many bytes are unsettled.
 
         Numbers count 1, 2, 3 … and never repeat in a process. The engine keeps a batch until it is settled: applied,
@@ -211,14 +211,14 @@ class Engine:
         so that no later write of a session is carried out without an earlier one.
         """
 
-    batches_unsettled: Final[int]
+    pending_batch_count: Final[int]
     has_own_writes: Final[bool]  # gathered, or in an unsettled batch
-    def unsettled_batches(self) -> list[tuple[int, bytes]]:
+    def pending_batches(self) -> list[tuple[int, bytes]]:
         """All of them, in order, to be sent again to every new leader and over every new connection to it. A batch that
         comes twice is applied once, on every node alike. A leader proposes its own ones again when it is elected.
         """
 
-    def abandon_batches(self) -> None:
+    def discard_batches(self) -> None:
         """Drop the unsettled batches, which may still commit, and close the connections that wait for a write."""
 
     def queue_batch(self, member: int, number: int, data: bytes, is_prompt: bool) -> None:
@@ -227,10 +227,10 @@ class Engine:
         Raises ValueError when it is malformed, or when one before it is missing: drop the link that it came by.
         """
 
-    def forget_link(self, member: int) -> None:
+    def discard_queued_batches(self, member: int) -> None:
         """Drops the follower's batches that wait. Over a new link it sends all unsettled ones again."""
 
-    def next_entry(self, now_ms: int, unsettled_bytes_max: int) -> tuple[bytes, list[int]] | None:
+    def next_entry(self, now_ms: int, pending_bytes_max: int) -> tuple[bytes, list[int]] | None:
         """For the leader: the payload of one entry, and the followers whose clients wait for it. None without any.
 
         The own `next_batch` joins the batches that wait. The entry has as many of them as fit into `batch_bytes_max`,
@@ -239,14 +239,14 @@ class Engine:
         """
 
     # -- leadership and session leases
-    def lead(self, leading: bool, now_us: int) -> None:
+    def set_leader(self, leading: bool, now_us: int) -> None:
         """This node decides what a leader decides (as a new engine does), or stops to.
 
         On becoming the leader every session gets its full timeout. Its own unsettled batches wait
         for the next entry then. What is in no entry yet is dropped when it ceases to be the leader.
         """
 
-    def follow_level(self, level: int, *, enforce_quotas: bool) -> None:
+    def set_feature_level(self, level: int, *, enforce_quotas: bool) -> None:
         """The feature level in use: this node builds entries as members of that level read them. With
         `enforce_quotas` these are refused, by every member alike, where they exceed the hard limit of a quota.
         """
@@ -293,11 +293,11 @@ class Engine:
         When the core lost it, ask again with the same token.
         """
 
-    def pass_barrier(self, token: int, index: int) -> None:
+    def complete_barrier(self, token: int, index: int) -> None:
         """What was committed when the token was asked for ends at `index`.
 
         What waits for this token or an earlier one is answered once that is applied; look at
-        `wants` afterwards.
+        `pending_work` afterwards.
         """
 
     # -- comparing, and moving clients away
@@ -329,20 +329,20 @@ class Engine:
         State changes between two calls do not show.
         """
 
-    def snapshot_abandon(self) -> None: ...
+    def snapshot_abort(self) -> None: ...
     def restore_begin(self) -> None:
         """Forgets all state, for pieces to come."""
 
-    def restore_piece(self, data: bytes) -> None:
+    def restore_chunk(self, data: bytes) -> None:
         """One stretch of a snapshot's bytes, cut anywhere. Raises EngineError where it is damaged."""
 
-    def become_successor(self, *, cluster_id: bytes, secret: bytes, now_ms: int) -> None:
+    def fork_cluster(self, *, cluster_id: bytes, secret: bytes, now_ms: int) -> None:
         """Makes the state the beginning of another cluster: zxids and session ids go on far above the
         last, and clients of before are told that their sessions have expired. Before any client
         connects. Raises EngineError where there is no state, or no further epoch.
         """
 
-    def restore_more(self, znodes: int) -> bool:
+    def restore_step(self, znodes: int) -> bool:
         """After the last piece, where nobody may wait for long: goes on by about so many znodes with
         what `restore_end` does at once; whether something is left. Raises EngineError like it.
         """
@@ -393,13 +393,13 @@ class Engine:
         """(conn, body) of the reconfig requests since the last call, whose senders may make them.
 
         The body is three strings and an i64: joining, leaving, new members, version. The connection
-        takes nothing more until `answer_reconfig`.
+        takes nothing more until `complete_reconfig`.
         """
 
-    def answer_reconfig(self, conn: int, error: int, now_us: int) -> None:
+    def complete_reconfig(self, conn: int, error: int, now_us: int) -> None:
         """How it ended. 0 is answered with /zookeeper/config as `set_config` has it by now.
 
-        Look at `wants` and `take_replies` afterwards.
+        Look at `pending_work` and `take_replies` afterwards.
         """
 
     # -- the audit log
@@ -410,13 +410,13 @@ class Engine:
         """The lines since the last call. Beyond 8 MiB they are dropped, and counted in `audit_lines_dropped`."""
 
     # -- logins of clients by SASL (with `sasl_enabled`)
-    def take_login_events(self) -> list[tuple[int, str | None]]:
+    def take_sasl_events(self) -> list[tuple[int, str | None]]:
         """Return (conn, remote address) for each new token, and (conn, None) for each abandoned exchange."""
 
-    def take_login_token(self, conn: int) -> bytes | None:
+    def take_sasl_token(self, conn: int) -> bytes | None:
         """Take a waiting token; None if the connection has closed. Later requests wait until it is answered."""
 
-    def answer_login(
+    def send_sasl_response(
         self,
         conn: int,
         token: bytes | None,
@@ -427,7 +427,7 @@ class Engine:
     ) -> None:
         """The client gets this token. With `name` the login has ended, and that is its id of scheme sasl."""
 
-    def refuse_login(self, conn: int, now_us: int) -> None:
+    def fail_sasl(self, conn: int, now_us: int) -> None:
         """The client is told that it has failed, and its connection closed."""
 
 # ---- states of other servers ---------------------------------------------------------------------------------------
@@ -440,7 +440,7 @@ class StateImport:
     in a file, and why, when it is damaged; throw the state away then.
     """
 
-    def __new__(cls, server: str, *, seed: int, checks_digest: bool = True) -> Self:
+    def __new__(cls, server: str, *, seed: int, verify_digest: bool = True) -> Self:
         """`server` chooses the hash of its digests. For the seed see `origin` of an Engine."""
 
     zxid: int
@@ -451,7 +451,7 @@ class StateImport:
     def open(self, kind: str) -> None:
         """Begins a file: "zookeeper snapshot", "zookeeper log"."""
 
-    def take(self, data: bytes) -> None: ...
+    def feed(self, data: bytes) -> None: ...
     def end(self) -> str | None:
         """The file has no more content. Returns what a person should know about it."""
 
@@ -482,20 +482,20 @@ class StateImport:
     def contains(self, path: str) -> bool:
         """Return whether the znode exists."""
 
-    def need(self, zxid: int) -> None:
+    def require_zxid(self, zxid: int) -> None:
         """`finish` refuses a state that does not reach this transaction."""
 
     def finish(self) -> None:
         """Checks that the state is whole, and makes it one of ours."""
 
     def counts(self) -> dict[str, int]: ...
-    def owners(self, most: int) -> list[tuple[int, int, int]]:
+    def ephemeral_owners(self, limit: int) -> list[tuple[int, int, int]]:
         """(session, timeout in ms, ephemeral znodes) of the first sessions that have any."""
 
     def schemes(self) -> list[str]:
         """Those in the ACLs, in order."""
 
-    def become_successor(self, *, cluster_id: bytes, secret: bytes, now_ms: int) -> None:
+    def fork_cluster(self, *, cluster_id: bytes, secret: bytes, now_ms: int) -> None:
         """This and what follows: as of an `Engine`."""
 
     def snapshot_begin(self) -> tuple[int, int]: ...
@@ -557,7 +557,7 @@ class ClientServer:
         super_subject: str,
         threads: int = 0,
     ) -> Self:
-        """Owns both sockets from now on. The eventfd `work_fd` is written to when `Engine.wants` has something new,
+        """Owns both sockets from now on. The eventfd `work_fd` is written to when `Engine.pending_work` has something new,
         `notice_fd` when there are notices or the last client is gone. `now_us` is the clock that `Engine` is told.
         One engine has one of these, once. `threads`: 0 for as many as fit the machine.
         """
@@ -568,7 +568,7 @@ class ClientServer:
     def admit(self) -> None:
         """Lets clients in. Without it only four-letter commands are answered."""
 
-    def cut_off(self) -> None:
+    def disconnect_all(self) -> None:
         """Closes all clients at once, and lets none in until `admit`."""
 
     connected: Final[int]
@@ -580,14 +580,14 @@ class ClientServer:
         """What happened since the last call: (kind, number of a command, who, what).
 
         `refused`, `closed` and `accept_failed` are for the log. `command` wants the answer to a four-letter command,
-        `command_goes_on` the next piece of it, and `command_gone` none any more.
+        `command_continue` the next piece of it, and `command_canceled` none any more.
         """
 
-    def answer_command(self, command: int, piece: bytes) -> None:
+    def send_command_output(self, command: int, piece: bytes) -> None:
         """A piece of a command's answer; an empty one is the end."""
 
     def metrics(self) -> dict[str, int]:
-        """rejected, evicted, silent_expired, handshakes, handshakes_failed, handshakes_waited;
+        """rejected, evicted, idle_timeouts, handshakes, handshakes_failed, handshakes_queued;
         and engine_lock_wait_us: how long
         the loop's thread has waited for the engine, in all.
         """
@@ -636,15 +636,15 @@ class LogWriter:
     One round is under way at a time. What comes meanwhile is the next one.
     """
 
-    under_way: Final[int | None]
+    in_flight: Final[int | None]
     """The number that the disk is working for; None when it has nothing to do."""
     idle: Final[bool]
     """Nothing is under way or waiting: the moment to propose the next batch."""
-    room_bytes: Final[int]
+    available_bytes: Final[int]
     """Bytes of payload that surely fit now in one more record."""
     full: Final[str]
     """Why writes should be refused for now; '' when they need not."""
-    shortage: str
+    allocation_error: str
     """Why the next segment cannot be made; '' when it can. While there is room in this one, the log is not full."""
     needs_segment: Final[bool]
     """There is no empty segment behind the one that is written to."""
@@ -683,7 +683,7 @@ class LogWriter:
         """Hands over what must become durable; `poll` tells when. Never waits.
 
         In this order: hard state, `restart`, (index, term, kind, payload) records. The driver keeps it bounded: it
-        looks at `room_bytes` before it proposes. `restart` is the (index, term) of another member's snapshot, which
+        looks at `available_bytes` before it proposes. `restart` is the (index, term) of another member's snapshot, which
         is durable: the log begins anew behind it. The snapshot may be of a newer term than the disk knows, and no start
         accepts a log of such a term. So the hard state goes first. ValueError for a record that fits no segment.
         """
@@ -704,7 +704,7 @@ class LogWriter:
         room, and says that nothing comes behind it.
         """
 
-    def take_places(self) -> list[tuple[int, int, int, list[tuple[int, int, int]]]]:
+    def take_block_positions(self) -> list[tuple[int, int, int, list[tuple[int, int, int]]]]:
         """Where blocks went since the last call: (sequence of the segment, start, end, (index, term, kind) records)."""
 
 def scan_block(data: bytes, offset: int, salt: int) -> tuple[list[_Place], int, int, int] | None:
@@ -788,7 +788,7 @@ class MessageCodec:
 class MessageStream:
     """Messages over one asyncio transport. What is unusual goes to methods of the subclass, which are named below."""
 
-    over: bool
+    ended: bool
     """Once this is set, nothing is sent, and the rest of a read is not handed on."""
     credit_bytes: int
     """Bytes of `bulk_types` messages that `send` may still write directly. A longer one goes to `_enqueue(frame)`."""
@@ -822,7 +822,7 @@ class MessageStream:
 
     def data_received(self, data: bytes) -> None:
         """One socket read. Whole messages are handed on in order: to `handler.on_message` if they name `route`, all
-        others to `_on_other_message`. What is no message goes to `_on_garbage(reason)`.
+        others to `_on_other_message`. What is no message goes to `_on_malformed(reason)`.
         """
 
 # ---- time -----------------------------------------------------------------------------------------------------------
@@ -847,7 +847,7 @@ class Histogram:
 
     def __new__(cls, bounds: Sequence[int]) -> Self: ...
     @staticmethod
-    def of_durations() -> Histogram:
+    def for_durations() -> Histogram:
         """For microseconds of disk and loop work: 0.1 ms to 5 s."""
 
     def add(self, value: int) -> None: ...

@@ -129,7 +129,7 @@ class Life:
     def propose(self) -> bool:
         """One entry of a random length, if there is room."""
         length = self.random.choice([0, 10, 400, 1000, OPTIONS.record_bytes_max])
-        if self.writer.room_bytes < length:
+        if self.writer.available_bytes < length:
             return False
         self.core.propose(self.random.randbytes(length))
         self.process_ready()

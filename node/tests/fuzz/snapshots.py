@@ -86,13 +86,13 @@ def run_zookeeper(data: bytes) -> None:
     with suppress(ValueError, EngineError):
         uncompress_snappy(data)
     snapshot, *transactions = data.split(SEPARATOR)
-    state = StateImport("zookeeper", seed=1, checks_digest=False)
+    state = StateImport("zookeeper", seed=1, verify_digest=False)
     for kind, content in (
         ("zookeeper snapshot", zookeeper_files.with_checksum(snapshot)),
         ("zookeeper log", zookeeper_files.log(transactions)),
     ):
         state.open(kind)
-        state.take(content)
+        state.feed(content)
         state.end()
     state.finish()
 
@@ -113,7 +113,7 @@ def zookeeper_seeds() -> Iterator[bytes]:
 
 def import_records(records: Iterator[Record]) -> None:
     """Build a state from the records, as `raftkeeper convert` does."""
-    state = StateImport("keeper", seed=1, checks_digest=False)
+    state = StateImport("keeper", seed=1, verify_digest=False)
     with _translated():
         Replay(state).take_snapshot(records)
         state.finish()

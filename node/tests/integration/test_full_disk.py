@@ -56,7 +56,7 @@ def test_full_disk_refuses_writes_and_heals(tmp_path: Path, mount_namespace: int
             assert error == -1, f"{written} writes of 0.5 MB were taken by a full disk"
             assert "full disk" in explain(error), "so a migration into this node names it"
             assert len(client.get("/a").data()) == 500_000
-            assert node.ready()[1]["writes_refused"]
+            assert node.ready()[1]["writes_rejected"]
             assert node.events("storage.full")
             ballast.unlink()
             wait_until(lambda: client.set("/a", b"after").error == 0)

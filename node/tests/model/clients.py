@@ -114,7 +114,7 @@ class Clients:
         client.waiting.append(request)
         self._answer_waiting(client)
 
-    def pass_barrier(self) -> None:
+    def complete_barrier(self) -> None:
         """What was committed when the waiting syncs were asked is here."""
         for client in list(self.open.values()):
             client.synced |= {one.xid for one in client.waiting if one.name == "sync"}

@@ -147,7 +147,7 @@ class Pair:
         self.now_ms += 7
         self.model.keeper.begin(self.now_ms)
         self._pass_barrier()
-        while self.engine.wants & (WANTS_BATCH | WANTS_BARRIER):
+        while self.engine.pending_work & (WANTS_BATCH | WANTS_BARRIER):
             payload = self.engine.take_entry(self.now_ms)
             if payload is not None:
                 self._apply(payload)
@@ -201,7 +201,7 @@ class Pair:
             index, _ = old.snapshot_begin()
             self.engine.restore_begin()
             while piece := old.snapshot_next(PIECE_BYTES):
-                self.engine.restore_piece(piece)
+                self.engine.restore_chunk(piece)
             self.engine.restore_end()
             assert self.engine.applied_index == index == len(self.entries)
         else:
@@ -263,11 +263,11 @@ class Pair:
 
     def _pass_barrier(self) -> None:
         """Everything committed is applied here, so whoever asked for a barrier gets it."""
-        self.model.pass_barrier()
-        if self.engine.wants & WANTS_BARRIER:
+        self.model.complete_barrier()
+        if self.engine.pending_work & WANTS_BARRIER:
             token = self.engine.take_barrier()
             assert token is not None
-            self.engine.pass_barrier(token, len(self.entries))
+            self.engine.complete_barrier(token, len(self.entries))
             for conn, data in self.engine.take_replies():
                 self._took(conn, data)
             self._accept()

@@ -89,10 +89,10 @@ def test_write_is_answered_after_the_log_and_read_at_once(node: Node) -> None:
     conn, session, _ = node.client()
     assert session == 0x1000
     assert node.engine.feed(conn, create(1, "/a", b"one"), 1000) == b""
-    assert node.engine.wants & WANTS_BATCH
+    assert node.engine.pending_work & WANTS_BATCH
     [(xid, zxid, error, body)] = parse_replies(node.commit()[conn])
     assert (xid, zxid, error, body) == (1, node.engine.last_zxid, 0, string("/a"))
-    assert not node.engine.wants
+    assert not node.engine.pending_work
     [(xid, _, error, body)] = parse_replies(node.engine.feed(conn, read(2, GET_DATA, "/a"), 1000))
     assert (xid, error) == (2, 0)
     assert body[:7] == struct.pack(">i3s", 3, b"one")
@@ -167,7 +167,7 @@ def test_bad_length_closes_only_its_connection(node: Node) -> None:
     conn, _, _ = node.client()
     other, _, _ = node.client()
     assert node.engine.feed(conn, b"\x7f\xff\xff\xff", 1000) == b""
-    assert node.engine.wants & WANTS_ACTIONS
+    assert node.engine.pending_work & WANTS_ACTIONS
     [(closed, action, reason)] = node.engine.take_actions()
     assert (closed, action) == (conn, CLOSE)
     assert "2147483647" in reason
@@ -189,14 +189,14 @@ def test_refused_writes_are_answered_and_reads_go_on(node: Node) -> None:
     """What was gathered gets SYSTEMERROR, in order; after '' writes are taken again."""
     conn, _, _ = node.client()
     node.engine.feed(conn, create(1, "/a", b"") + read(2, EXISTS, "/"), 1000)
-    node.engine.refuse_writes("the disk is full")
-    assert node.engine.wants == WANTS_ACTIONS
+    node.engine.reject_writes("the disk is full")
+    assert node.engine.pending_work == WANTS_ACTIONS
     [(_, data)] = node.engine.take_replies()
     assert [(xid, error) for xid, _, error, _ in parse_replies(data)] == [(1, -1), (2, 0)]
     assert node.engine.take_entry(1) is None
     [(_, _, error, _)] = parse_replies(node.engine.feed(conn, create(3, "/a", b""), 1000))
     assert error == -1
-    node.engine.refuse_writes("")
+    node.engine.reject_writes("")
     node.engine.feed(conn, create(4, "/a", b""), 1000)
     [(_, _, error, _)] = parse_replies(node.commit()[conn])
     assert error == 0
@@ -227,9 +227,9 @@ def test_snapshot_and_replay_give_the_same_state(node: Node) -> None:
     restored = Node().engine
     restored.restore_begin()
     for at in range(0, len(whole), 7):
-        restored.restore_piece(whole[at : at + 7])
+        restored.restore_chunk(whole[at : at + 7])
     slices = 1
-    while restored.restore_more(1):
+    while restored.restore_step(1):
         slices += 1
     assert slices > 3, "each znode is gone through in more than one slice"
     restored.restore_end()
@@ -244,7 +244,7 @@ def test_snapshot_and_replay_give_the_same_state(node: Node) -> None:
         again = engine.connect("10.0.0.1", 1)
         engine.feed(again, connect(TIMEOUT_MS, session, password), 1)
         assert engine.take_actions() == []
-        assert engine.wants & WANTS_BATCH
+        assert engine.pending_work & WANTS_BATCH
 
 
 def test_damage_and_gaps_raise(node: Node) -> None:
@@ -255,7 +255,7 @@ def test_damage_and_gaps_raise(node: Node) -> None:
         node.engine.apply(9, b"", 1)
     node.engine.restore_begin()
     with pytest.raises(EngineError, match="damaged"):
-        node.engine.restore_piece(b"\x00" * 64)
+        node.engine.restore_chunk(b"\x00" * 64)
     node.engine.restore_begin()
     with pytest.raises(EngineError, match="trailer"):
         node.engine.restore_end()

@@ -60,7 +60,7 @@ class Member:
             read_only_mode=read_only,
         )
         self.now_us = 0
-        self.engine.lead(leads, 0)
+        self.engine.set_leader(leads, 0)
 
     def apply(self, payload: bytes) -> dict[int, bytes]:
         self.engine.apply(self.engine.applied_index + 1, payload, self.now_us)
@@ -94,7 +94,9 @@ class Ensemble:
         """The follower's oldest batch through the leader's log."""
         taken = self.follower.engine.next_batch(BYTES_MAX)
         assert taken is not None
-        self.leader.engine.forget_link(2)  # as over a new link, where a gap cannot be seen
+        self.leader.engine.discard_queued_batches(
+            2
+        )  # as over a new link, where a gap cannot be seen
         self.leader.engine.queue_batch(2, *taken, False)
         return self.commit(self.leader.engine.take_entry(NOW_MS))
 
@@ -114,18 +116,18 @@ def test_forwarded_batch_is_answered_by_its_node_once(ensemble: Ensemble) -> Non
     """Numbers count up; a batch that is built twice is answered once, and settled."""
     conn = ensemble.client()
     engine = ensemble.follower.engine
-    assert engine.batches_unsettled == 0
+    assert engine.pending_batch_count == 0
     engine.feed(conn, create(7, "/a"), 0)
-    assert engine.wants == WANTS_BATCH | WANTS_WHOLE_BATCH
+    assert engine.pending_work == WANTS_BATCH | WANTS_WHOLE_BATCH
     taken = engine.next_batch(BYTES_MAX)
     assert taken is not None
     number, batch = taken
-    assert (number, engine.unsettled_batches(), engine.next_batch(BYTES_MAX)) == (2, [taken], None)
+    assert (number, engine.pending_batches(), engine.next_batch(BYTES_MAX)) == (2, [taken], None)
     for place in (number, number + 1):
         ensemble.leader.engine.queue_batch(2, place, batch, False)
     written = ensemble.commit(ensemble.leader.engine.take_entry(NOW_MS))
     assert outcomes(written[conn]) == [(7, OK)]
-    assert engine.batches_unsettled == 0
+    assert engine.pending_batch_count == 0
     assert engine.metrics()["batches_skipped"] == 1
 
 
@@ -140,7 +142,7 @@ def test_lost_batch_cuts_off_its_clients(ensemble: Ensemble) -> None:
     [(closed, action, reason)] = engine.take_actions()
     assert (closed, action) == (conn, ABORT)
     assert "lost" in reason
-    assert engine.unsettled_batches() == []
+    assert engine.pending_batches() == []
 
 
 def test_malformed_batch_is_a_value_error(ensemble: Ensemble) -> None:
@@ -163,12 +165,16 @@ def test_sync_takes_a_barrier_and_no_entry(ensemble: Ensemble) -> None:
     conn = ensemble.client()
     engine = ensemble.follower.engine
     assert engine.feed(conn, request(1, SYNC, string("/a")), 0) == b""
-    assert engine.wants == WANTS_BARRIER
+    assert engine.pending_work == WANTS_BARRIER
     token = engine.take_barrier()
     assert token is not None
-    assert (engine.wants, engine.take_barrier(), engine.next_batch(BYTES_MAX)) == (0, None, None)
-    engine.pass_barrier(token, engine.applied_index + 1)
-    assert engine.wants == 0
+    assert (engine.pending_work, engine.take_barrier(), engine.next_batch(BYTES_MAX)) == (
+        0,
+        None,
+        None,
+    )
+    engine.complete_barrier(token, engine.applied_index + 1)
+    assert engine.pending_work == 0
     assert outcomes(ensemble.follower.apply(b"")[conn]) == [(1, OK)]
 
 
@@ -181,8 +187,8 @@ def test_linearizable_reads_take_barriers() -> None:
     assert engine.feed(conn, read(1, GET_DATA, "/a"), 0) == b""
     token = engine.take_barrier()
     assert token is not None
-    engine.pass_barrier(token, engine.applied_index)
-    assert engine.wants == WANTS_ACTIONS
+    engine.complete_barrier(token, engine.applied_index)
+    assert engine.pending_work == WANTS_ACTIONS
     [(answered, data)] = engine.take_replies()
     assert (answered, outcomes(data)) == (conn, [(1, NO_NODE)])
 
@@ -200,9 +206,9 @@ def test_leader_expires_by_what_others_heard(ensemble: Ensemble) -> None:
         touches = follower.engine.take_touches(follower.now_us)
         grant = leader.engine.merge_touches(touches, leader.now_us)
         assert follower.engine.renew_leases(grant, follower.now_us)
-    assert not leader.engine.wants
+    assert not leader.engine.pending_work
     leader.tick(103)
-    assert leader.engine.wants == WANTS_BATCH | WANTS_WHOLE_BATCH
+    assert leader.engine.pending_work == WANTS_BATCH | WANTS_WHOLE_BATCH
     assert leader.engine.next_batch(BYTES_MAX) is None
     ensemble.commit(leader.engine.take_entry(NOW_MS))
     assert [action[:2] for action in follower.engine.take_actions()] == [(conn, CLOSE)]
@@ -262,4 +268,4 @@ def test_member_can_be_told_late() -> None:
     ensemble = Ensemble()
     ensemble.follower.engine.set_member(5)
     ensemble.client()
-    assert ensemble.follower.engine.unsettled_batches() == []
+    assert ensemble.follower.engine.pending_batches() == []

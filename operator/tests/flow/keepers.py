@@ -151,7 +151,7 @@ class Keepers:
             "config_index": self.config_index,
             "config": self._config() if row is not None else [],
             "transferring_to": 0,
-            "disk": {"writes_refused": "", "free_bytes": 1 << 30},
+            "disk": {"writes_rejected": "", "free_bytes": 1 << 30},
         }
 
     def _config(self) -> list[dict[str, Any]]:

@@ -186,7 +186,7 @@ CASES: list[tuple[str, ObservedState, str, str]] = [
     ("StorageHealthy", change_node(well(), "x-1", diverged="at 7"), "False", "StateDiverged"),
     (
         "StorageHealthy",
-        change_node(well(), "x-1", writes_refused="full"),
+        change_node(well(), "x-1", writes_rejected="full"),
         "False",
         "WritesRejected",
     ),

@@ -147,7 +147,7 @@ class CoreNode:
 
     def propose(self, payload: bytes) -> int | None:
         """The index it got, or None where it cannot be taken now."""
-        full = self.writer.full or self.writer.room_bytes < len(payload)
+        full = self.writer.full or self.writer.available_bytes < len(payload)
         if full or not self.core.may_propose:
             return None
         index = self.core.propose(payload)

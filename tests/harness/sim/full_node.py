@@ -179,7 +179,7 @@ class FullNode:
         index = engine.applied_index
         busy = (
             self._snapshot_busy
-            or engine.amid_entry
+            or engine.entry_in_progress
             or self.driver.installer.is_replacing
             or self.driver.installer.diverged
         )
@@ -251,7 +251,7 @@ class FullNode:
 
     def _abandon(self) -> None:
         self._snapshot_busy = False
-        self.engine.snapshot_abandon()
+        self.engine.snapshot_abort()
         if self._job is not None:
             self.executor.submit(self._job.abandon)
             self._job = None

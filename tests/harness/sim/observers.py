@@ -74,11 +74,11 @@ class WatchedEngine:
     def disconnect(self, conn: int) -> None:
         self._engine.disconnect(conn)
 
-    def next_entry(self, now_ms: int, unsettled_bytes_max: int) -> tuple[bytes, list[int]] | None:
-        return self._engine.next_entry(now_ms, unsettled_bytes_max)
+    def next_entry(self, now_ms: int, pending_bytes_max: int) -> tuple[bytes, list[int]] | None:
+        return self._engine.next_entry(now_ms, pending_bytes_max)
 
-    def lead(self, leading: bool, now_us: int) -> None:
-        self._engine.lead(leading, now_us)
+    def set_leader(self, leading: bool, now_us: int) -> None:
+        self._engine.set_leader(leading, now_us)
 
     def take_replies(self) -> list[tuple[int, bytes]]:
         return self._engine.take_replies()

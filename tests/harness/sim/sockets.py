@@ -102,7 +102,7 @@ class SimConnection:
         replies = driver.engine.feed(self.conn, data, self._node.loop.now_us())
         if replies:
             self.write(replies)
-        if driver.engine.wants:
+        if driver.engine.pending_work:
             self._node.wakeup.notify()
 
     def _end(self, reason: str) -> None:
@@ -120,7 +120,7 @@ class SimConnection:
         if self._sockets.by_conn.pop(self.conn, None) is not None:
             driver = self._node.driver
             driver.engine.disconnect(self.conn)
-            if driver.engine.wants:
+            if driver.engine.pending_work:
                 self._node.wakeup.notify()
 
     def _arrive(self, data: bytes) -> None:
@@ -154,7 +154,7 @@ class SimSockets:
     def admit(self) -> None:
         """A connection asks the driver whether clients are served."""
 
-    def cut_off(self) -> None:
+    def disconnect_all(self) -> None:
         for connection in tuple(self.by_conn.values()):
             connection.obey(ABORT, "")
 

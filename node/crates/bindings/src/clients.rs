@@ -117,7 +117,7 @@ impl ClientServer {
         self.with_served(py, |served| served.admits = true);
     }
 
-    fn cut_off(&self, py: Python<'_>) {
+    fn disconnect_all(&self, py: Python<'_>) {
         self.with_served(py, |served| served.admits = false);
         self.server.order(ForAll::Abort);
     }
@@ -137,8 +137,8 @@ impl ClientServer {
         self.server.take_notices().into_iter().map(to_row).collect()
     }
 
-    fn answer_command(&self, command: u64, piece: Vec<u8>) {
-        self.server.answer_command(CommandId::unpack(command), piece);
+    fn send_command_output(&self, command: u64, piece: Vec<u8>) {
+        self.server.send_command_output(CommandId::unpack(command), piece);
     }
 
     fn metrics<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyDict>> {
@@ -150,11 +150,11 @@ impl ClientServer {
         };
         let out = PyDict::new(py);
         out.set_item("rejected", metrics.rejected.load(Relaxed))?;
-        out.set_item("silent_expired", metrics.silent_expired.load(Relaxed))?;
+        out.set_item("idle_timeouts", metrics.idle_timeouts.load(Relaxed))?;
         out.set_item("handshakes", metrics.handshakes.load(Relaxed))?;
         out.set_item("handshakes_failed", metrics.handshakes_failed.load(Relaxed))?;
         out.set_item("evicted", metrics.evicted.load(Relaxed))?;
-        out.set_item("handshakes_waited", metrics.handshakes_waited.load(Relaxed))?;
+        out.set_item("handshakes_queued", metrics.handshakes_queued.load(Relaxed))?;
         out.set_item("engine_lock_wait_us", lock_wait_us)?;
         Ok(out)
     }
@@ -187,9 +187,9 @@ fn to_row(notice: Notice) -> NoticeRow {
             ("command", id.pack(), peer, word.iter().copied().map(char::from).collect())
         }
         Notice::CommandGoesOn { id } => {
-            ("command_goes_on", id.pack(), String::new(), String::new())
+            ("command_continue", id.pack(), String::new(), String::new())
         }
-        Notice::CommandGone { id } => ("command_gone", id.pack(), String::new(), String::new()),
+        Notice::CommandGone { id } => ("command_canceled", id.pack(), String::new(), String::new()),
     }
 }
 

@@ -137,7 +137,7 @@ impl Engine {
     }
 
     #[getter]
-    fn wants(&self) -> u8 {
+    fn pending_work(&self) -> u8 {
         self.shared.pending_work()
     }
 
@@ -188,7 +188,7 @@ impl Engine {
     }
 
     #[getter]
-    fn amid_entry(&mut self) -> bool {
+    fn entry_in_progress(&mut self) -> bool {
         self.with(|front| front.is_amid_entry())
     }
 
@@ -207,8 +207,8 @@ impl Engine {
         self.with(|front| front.collect(now_ms))
     }
 
-    fn refuse_writes(&mut self, reason: &str) {
-        self.with(|front| front.refuse_writes(reason));
+    fn reject_writes(&mut self, reason: &str) {
+        self.with(|front| front.reject_writes(reason));
     }
 
     // ---- memory
@@ -244,8 +244,8 @@ impl Engine {
         self.with(|front| front.allow_large_writes(bytes_max));
     }
 
-    fn waits_for_snapshot(&mut self) -> bool {
-        self.with(|front| front.waits_for_snapshot())
+    fn is_blocked_by_snapshot(&mut self) -> bool {
+        self.with(|front| front.is_blocked_by_snapshot())
     }
 
     // ---- the ensemble
@@ -257,9 +257,9 @@ impl Engine {
     fn next_batch<'py>(
         &mut self,
         py: Python<'py>,
-        unsettled_bytes_max: usize,
+        pending_bytes_max: usize,
     ) -> Option<(u64, Bound<'py, PyBytes>)> {
-        let (number, batch) = self.with(|front| front.next_batch(unsettled_bytes_max))?;
+        let (number, batch) = self.with(|front| front.next_batch(pending_bytes_max))?;
         Some((number, PyBytes::new(py, &batch)))
     }
 
@@ -269,12 +269,12 @@ impl Engine {
     }
 
     #[getter]
-    fn batches_unsettled(&mut self) -> usize {
-        self.with(|front| front.unsettled_batches().len())
+    fn pending_batch_count(&mut self) -> usize {
+        self.with(|front| front.pending_batches().len())
     }
 
-    fn unsettled_batches<'py>(&mut self, py: Python<'py>) -> Vec<(u64, Bound<'py, PyBytes>)> {
-        let batches = self.with(|front| front.unsettled_batches().clone());
+    fn pending_batches<'py>(&mut self, py: Python<'py>) -> Vec<(u64, Bound<'py, PyBytes>)> {
+        let batches = self.with(|front| front.pending_batches().clone());
         batches.into_iter().map(|(number, batch)| (number, PyBytes::new(py, &batch))).collect()
     }
 
@@ -293,31 +293,31 @@ impl Engine {
         })
     }
 
-    fn forget_link(&mut self, member: u32) {
-        self.with(|front| front.forget_link(member));
+    fn discard_queued_batches(&mut self, member: u32) {
+        self.with(|front| front.discard_queued_batches(member));
     }
 
     fn next_entry<'py>(
         &mut self,
         py: Python<'py>,
         now_ms: i64,
-        unsettled_bytes_max: usize,
+        pending_bytes_max: usize,
     ) -> Option<(Bound<'py, PyBytes>, Vec<u32>)> {
-        let proposal = self.with(|front| front.next_entry(now_ms, unsettled_bytes_max))?;
+        let proposal = self.with(|front| front.next_entry(now_ms, pending_bytes_max))?;
         Some((PyBytes::new(py, &proposal.payload), proposal.followers))
     }
 
-    fn abandon_batches(&mut self) {
-        self.with(Front::abandon_batches);
+    fn discard_batches(&mut self) {
+        self.with(Front::discard_batches);
     }
 
-    fn lead(&mut self, leading: bool, now_us: i64) {
+    fn set_leader(&mut self, leading: bool, now_us: i64) {
         self.with(|front| front.lead(leading, now_us));
     }
 
     #[pyo3(signature = (level, *, enforce_quotas))]
-    fn follow_level(&mut self, level: u32, enforce_quotas: bool) {
-        self.with(|front| front.follow_level(level, enforce_quotas));
+    fn set_feature_level(&mut self, level: u32, enforce_quotas: bool) {
+        self.with(|front| front.set_feature_level(level, enforce_quotas));
     }
 
     #[getter]
@@ -348,8 +348,8 @@ impl Engine {
         self.with(Front::take_barrier)
     }
 
-    fn pass_barrier(&mut self, token: u64, index: u64) {
-        self.with(|front| front.pass_barrier(token, index));
+    fn complete_barrier(&mut self, token: u64, index: u64) {
+        self.with(|front| front.complete_barrier(token, index));
     }
 
     fn require_leases(&mut self, required: bool, now_us: i64) {
@@ -396,22 +396,22 @@ impl Engine {
         reconfigs.map(|(conn, body)| (conn, PyBytes::new(py, &body))).collect()
     }
 
-    fn answer_reconfig(&mut self, conn: u64, error: i32, now_us: i64) {
-        self.with(|front| front.answer_reconfig(conn, error, now_us));
+    fn complete_reconfig(&mut self, conn: u64, error: i32, now_us: i64) {
+        self.with(|front| front.complete_reconfig(conn, error, now_us));
     }
 
     // ---- logins by SASL
 
-    fn take_login_events(&mut self) -> Vec<(u64, Option<String>)> {
-        self.with(Front::take_login_events)
+    fn take_sasl_events(&mut self) -> Vec<(u64, Option<String>)> {
+        self.with(Front::take_sasl_events)
     }
 
-    fn take_login_token<'py>(&mut self, py: Python<'py>, conn: u64) -> Option<Bound<'py, PyBytes>> {
-        self.with(|front| front.take_login_token(conn)).map(|token| PyBytes::new(py, &token))
+    fn take_sasl_token<'py>(&mut self, py: Python<'py>, conn: u64) -> Option<Bound<'py, PyBytes>> {
+        self.with(|front| front.take_sasl_token(conn)).map(|token| PyBytes::new(py, &token))
     }
 
     #[pyo3(signature = (conn, token, now_us, *, name = None, is_super = false))]
-    fn answer_login(
+    fn send_sasl_response(
         &mut self,
         conn: u64,
         token: Option<&[u8]>,
@@ -424,11 +424,11 @@ impl Engine {
             Some(name) => LoginStep::Done { name, is_super, token },
             None => LoginStep::GoesOn(token.unwrap_or_default()),
         };
-        self.with(|front| front.answer_login(conn, step, now_us));
+        self.with(|front| front.send_sasl_response(conn, step, now_us));
     }
 
-    fn refuse_login(&mut self, conn: u64, now_us: i64) {
-        self.with(|front| front.answer_login(conn, LoginStep::Failed, now_us));
+    fn fail_sasl(&mut self, conn: u64, now_us: i64) {
+        self.with(|front| front.send_sasl_response(conn, LoginStep::Failed, now_us));
     }
 
     // ---- the audit log
@@ -444,8 +444,8 @@ impl Engine {
     // ---- snapshots
 
     #[pyo3(signature = (*, cluster_id, secret, now_ms))]
-    fn become_successor(&mut self, cluster_id: &[u8], secret: &[u8], now_ms: i64) -> PyResult<()> {
-        self.with(|front| front.become_successor(cluster_id, secret, now_ms)).map_err(to_py)
+    fn fork_cluster(&mut self, cluster_id: &[u8], secret: &[u8], now_ms: i64) -> PyResult<()> {
+        self.with(|front| front.fork_cluster(cluster_id, secret, now_ms)).map_err(to_py)
     }
 
     fn snapshot_begin(&mut self) -> PyResult<(u64, i64)> {
@@ -458,20 +458,20 @@ impl Engine {
         PyBytes::new(py, &piece)
     }
 
-    fn snapshot_abandon(&mut self) {
-        self.with(Front::snapshot_abandon);
+    fn snapshot_abort(&mut self) {
+        self.with(Front::snapshot_abort);
     }
 
     fn restore_begin(&mut self) {
         self.with(Front::restore_begin);
     }
 
-    fn restore_piece(&mut self, data: &[u8]) -> PyResult<()> {
-        self.with(|front| front.restore_piece(data)).map_err(to_py)
+    fn restore_chunk(&mut self, data: &[u8]) -> PyResult<()> {
+        self.with(|front| front.restore_chunk(data)).map_err(to_py)
     }
 
-    fn restore_more(&mut self, znodes: u32) -> PyResult<bool> {
-        self.with(|front| front.restore_more(znodes)).map_err(to_py)
+    fn restore_step(&mut self, znodes: u32) -> PyResult<bool> {
+        self.with(|front| front.restore_step(znodes)).map_err(to_py)
     }
 
     fn restore_end(&mut self) -> PyResult<()> {

@@ -52,7 +52,7 @@ impl Histogram {
     }
 
     #[staticmethod]
-    fn of_durations() -> Self {
+    fn for_durations() -> Self {
         Self::new(DURATION_BOUNDS_US.to_vec())
     }
 

@@ -39,7 +39,7 @@ pub struct LogWriter {
     reserve_bytes: u64,
     /// Why there is no next segment; '' while that is not known to fail.
     #[pyo3(get, set)]
-    shortage: String,
+    allocation_error: String,
 }
 
 #[pymethods]
@@ -73,7 +73,7 @@ impl LogWriter {
             hard_state_fd: fd,
             last_job: 0,
             reserve_bytes,
-            shortage: String::new(),
+            allocation_error: String::new(),
         }
     }
 
@@ -124,7 +124,7 @@ impl LogWriter {
     #[pyo3(signature = (closed = false))]
     fn sync_mark(&mut self, py: Python<'_>, closed: bool) -> PyResult<()> {
         if closed {
-            self.log.under_way = None; // nobody asks for it any more
+            self.log.in_flight = None; // nobody asks for it any more
             self.write_waiting(py)?;
         }
         match self.log.sync_mark(closed) {
@@ -146,13 +146,13 @@ impl LogWriter {
         visit.call(&self.hard_state)
     }
 
-    fn take_places(&mut self) -> Vec<Place> {
-        self.log.take_places()
+    fn take_block_positions(&mut self) -> Vec<Place> {
+        self.log.take_block_positions()
     }
 
     #[getter]
-    const fn under_way(&self) -> Option<u64> {
-        self.log.under_way
+    const fn in_flight(&self) -> Option<u64> {
+        self.log.in_flight
     }
 
     #[getter]
@@ -171,16 +171,16 @@ impl LogWriter {
     }
 
     #[getter]
-    fn room_bytes(&self) -> u64 {
-        self.log.room_bytes()
+    fn available_bytes(&self) -> u64 {
+        self.log.available_bytes()
     }
 
     #[getter]
     fn full(&self) -> &str {
-        if self.shortage.is_empty() || self.log.room_bytes() >= self.reserve_bytes {
+        if self.allocation_error.is_empty() || self.log.available_bytes() >= self.reserve_bytes {
             ""
         } else {
-            &self.shortage
+            &self.allocation_error
         }
     }
 

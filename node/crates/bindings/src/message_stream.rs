@@ -30,7 +30,7 @@ pub struct MessageStream {
     credit_bytes: AtomicUsize,
     /// Bytes that wait in the subclass's queue.
     queued_bytes: AtomicUsize,
-    over: AtomicBool,
+    ended: AtomicBool,
     received_us: AtomicI64,
     received_bytes: AtomicUsize,
     sent_bytes: AtomicUsize,
@@ -67,7 +67,7 @@ impl MessageStream {
             bulk_types,
             credit_bytes: AtomicUsize::new(0),
             queued_bytes: AtomicUsize::new(0),
-            over: AtomicBool::new(false),
+            ended: AtomicBool::new(false),
             received_bytes: AtomicUsize::new(0),
             sent_bytes: AtomicUsize::new(0),
         })
@@ -76,7 +76,7 @@ impl MessageStream {
     #[pyo3(signature = (message, may_drop = true))]
     fn send(slf: &Bound<'_, Self>, message: &Bound<'_, PyTuple>, may_drop: bool) -> PyResult<()> {
         let (py, stream) = (slf.py(), slf.get());
-        if stream.over() {
+        if stream.ended() {
             return Ok(());
         }
         let class = message.get_type();
@@ -111,7 +111,7 @@ impl MessageStream {
         let messages = match read {
             Ok(messages) => messages,
             Err(error) if error.is_instance_of::<pyo3::exceptions::PyValueError>(py) => {
-                return slf.call_method1("_on_garbage", (error.value(py).str()?,)).map(drop);
+                return slf.call_method1("_on_malformed", (error.value(py).str()?,)).map(drop);
             }
             Err(error) => return Err(error),
         };
@@ -122,7 +122,7 @@ impl MessageStream {
             } else {
                 slf.call_method1(intern!(py, "_on_other_message"), (message,))?;
             }
-            if stream.over() {
+            if stream.ended() {
                 break;
             }
         }
@@ -131,7 +131,7 @@ impl MessageStream {
 
     #[getter]
     fn unsent_bytes(&self, py: Python<'_>) -> PyResult<usize> {
-        if self.over() {
+        if self.ended() {
             return Ok(0);
         }
         let buffered = self.transport.call_method0(py, intern!(py, "get_write_buffer_size"))?;
@@ -159,13 +159,13 @@ impl MessageStream {
     }
 
     #[getter]
-    fn over(&self) -> bool {
-        self.over.load(Relaxed)
+    fn ended(&self) -> bool {
+        self.ended.load(Relaxed)
     }
 
     #[setter]
-    fn set_over(&self, over: bool) {
-        self.over.store(over, Relaxed);
+    fn set_ended(&self, ended: bool) {
+        self.ended.store(ended, Relaxed);
     }
 
     #[getter]

@@ -23,9 +23,9 @@ pub struct StateImport {
 #[pymethods]
 impl StateImport {
     #[new]
-    #[pyo3(signature = (server, *, seed, checks_digest = true))]
-    fn new(server: &str, seed: u64, checks_digest: bool) -> Self {
-        let state = State::new(seed, zookeeper_format::hash_of_server(server), checks_digest);
+    #[pyo3(signature = (server, *, seed, verify_digest = true))]
+    fn new(server: &str, seed: u64, verify_digest: bool) -> Self {
+        let state = State::new(seed, zookeeper_format::hash_of_server(server), verify_digest);
         Self { state, file: None }
     }
 
@@ -40,7 +40,7 @@ impl StateImport {
         Ok(())
     }
 
-    fn take(&mut self, py: Python<'_>, data: &[u8]) -> PyResult<()> {
+    fn feed(&mut self, py: Python<'_>, data: &[u8]) -> PyResult<()> {
         let file = self.file.as_mut().ok_or_else(no_file)?;
         let state = &mut self.state;
         py.detach(|| file.take(data, state)).map_err(refused)
@@ -100,7 +100,7 @@ impl StateImport {
         self.state.find(path).is_some()
     }
 
-    fn need(&mut self, zxid: i64) {
+    fn require_zxid(&mut self, zxid: i64) {
         self.state.need(zxid);
     }
 
@@ -117,11 +117,11 @@ impl StateImport {
         Ok(out)
     }
 
-    fn owners(&mut self, most: usize) -> Vec<(i64, i32, usize)> {
+    fn ephemeral_owners(&mut self, limit: usize) -> Vec<(i64, i32, usize)> {
         let machine = self.state.machine();
         let rows =
             machine.sessions().map(|(id, view)| (id, view.timeout_ms, machine.ephemerals_of(id)));
-        rows.filter(|(_, _, ephemerals)| *ephemerals > 0).take(most).collect()
+        rows.filter(|(_, _, ephemerals)| *ephemerals > 0).take(limit).collect()
     }
 
     fn schemes(&mut self) -> Vec<String> {
@@ -131,12 +131,12 @@ impl StateImport {
     // ---- as of an `Engine`
 
     #[pyo3(signature = (*, cluster_id, secret, now_ms))]
-    fn become_successor(&mut self, cluster_id: &[u8], secret: &[u8], now_ms: i64) -> PyResult<()> {
+    fn fork_cluster(&mut self, cluster_id: &[u8], secret: &[u8], now_ms: i64) -> PyResult<()> {
         let identity = match (cluster_id.try_into(), secret.try_into()) {
             (Ok(cluster_id), Ok(secret)) => ClusterIdentity { cluster_id, secret },
             _ => return Err(PyValueError::new_err("an id has 16 bytes, and a secret 32")),
         };
-        let succeeded = self.state.machine().become_successor(identity, now_ms);
+        let succeeded = self.state.machine().fork_cluster(identity, now_ms);
         succeeded.map_err(|_| EngineError::new_err("the last epoch of zxids is in use"))?;
         self.state.keep_sessions();
         Ok(())

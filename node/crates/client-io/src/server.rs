@@ -38,14 +38,14 @@ pub struct Metrics {
     /// Connections over a bound.
     pub rejected: AtomicU64,
     /// Connections that were closed because they said nothing for too long.
-    pub silent_expired: AtomicU64,
+    pub idle_timeouts: AtomicU64,
     /// Connections that lost their connection slot or handshake slot to another client.
     pub evicted: AtomicU64,
     /// TLS handshakes under way.
     pub handshakes: AtomicU64,
     pub handshakes_failed: AtomicU64,
     /// Handshakes that had to wait for a slot.
-    pub handshakes_waited: AtomicU64,
+    pub handshakes_queued: AtomicU64,
 }
 
 /// What all I/O threads use.
@@ -167,7 +167,7 @@ impl Server {
     }
 
     /// The next piece of the answer to a four-letter command; an empty one is the end.
-    pub fn answer_command(&self, id: CommandId, piece: Vec<u8>) {
+    pub fn send_command_output(&self, id: CommandId, piece: Vec<u8>) {
         let CommandId { thread, socket, serial } = id;
         if usize::from(thread) < self.threads.len() {
             self.engine.send(thread.into(), Mail::CommandAnswer { socket, serial, piece });

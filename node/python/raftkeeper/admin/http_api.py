@@ -79,7 +79,7 @@ class HttpApi:
             "ready": not reason,
             "reason": reason,
             "mode": describe_mode(view),
-            "writes_refused": parts.writer.full if parts is not None else "",
+            "writes_rejected": parts.writer.full if parts is not None else "",
             "applied_index": parts.engine.applied_index if parts is not None else 0,
             **describe_readiness(view),
         }

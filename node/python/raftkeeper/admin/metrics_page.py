@@ -15,7 +15,7 @@ from raftkeeper.server.write_path.driver_metrics import Histogram
 COUNTERS = node_metrics.COUNTERS | frozenset(
     (
         "session_leases_lapsed "
-        "audit_lines_dropped batches_given_up batches_skipped clients_ahead_count connections_shed "
+        "audit_lines_dropped batches_discarded batches_skipped clients_ahead_count connections_shed "
         "reads_aborted reads_streamed reads_suspended writes_too_large "
         "log_lines_suppressed remote_work_seconds_total "
         "engine_lock_wait_seconds_total http_connections_evicted loop_stalls process_cpu_seconds_total "
@@ -114,9 +114,9 @@ OWN = {
     "engine_lock_wait_seconds_total": "Time that the loop has waited for threads that serve clients",
     "ensemble_feature_level": "Feature level in use in the ensemble",
     "feature_level": "Highest feature level that this member speaks",
-    "batches_given_up": "Batches of writes given up, with the connections that waited",
+    "batches_discarded": "Batches of writes given up, with the connections that waited",
     "batches_skipped": "Batches of writes that came twice and counted once",
-    "held_answers_bytes": "Answers that clients have not taken",
+    "held_responses_bytes": "Answers that clients have not taken",
     "held_connections_bytes": "Identities and TLS state of client connections",
     "held_input_bytes": "Requests that have come in part, or wait until their client takes answers",
     "held_requests_bytes": "Requests that wait for the log",
@@ -168,6 +168,6 @@ OWN = {
     "state_capacity_bytes": "Largest state size that this member can hold",
     "state_limit_bytes": "State size that raises the memory alarm: the smallest capacity of any member",
     "writes_too_large": "Writes that exceeded the size limit of an atomic write",
-    "writes_refused": "1 while the log cannot grow and writes are answered with an error",
+    "writes_rejected": "1 while the log cannot grow and writes are answered with an error",
 }
 """Help texts of the metrics that ZooKeeper does not have."""

@@ -199,7 +199,7 @@ def _disk(port: NodeAccess, parts: NodeParts) -> dict[str, Any]:
     config = monitoring.configuration(port.view)
     path = port.view.config.storage.data_dir
     return {
-        "writes_refused": parts.writer.full,
+        "writes_rejected": parts.writer.full,
         "log_bytes": config["dataLogSize"],
         "snapshot_bytes": config["dataDirSize"],
         "free_bytes": _free_bytes(path),

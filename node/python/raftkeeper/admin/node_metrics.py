@@ -132,7 +132,7 @@ def process_metrics(view: NodeView, parts: NodeParts) -> dict[str, int | float]:
         "max_file_descriptor_count": resource.getrlimit(resource.RLIMIT_NOFILE)[0],
         "outstanding_tls_handshake": connections["handshakes"],
         "unsuccessful_handshake": connections["handshakes_failed"],
-        "tls_handshake_exceeded": connections["handshakes_waited"],
+        "tls_handshake_exceeded": connections["handshakes_queued"],
         "connection_slots_evicted": connections["evicted"],
         "engine_lock_wait_seconds_total": connections["engine_lock_wait_us"] / 1_000_000,
         "quorum_size": len(parts.core.membership.voters),
@@ -164,7 +164,7 @@ def process_metrics(view: NodeView, parts: NodeParts) -> dict[str, int | float]:
         "raft_log_first_index": parts.core.first_index,
         "raft_log_last_index": parts.core.last_index,
         "snapshot_last_index": snapshots.last_index,
-        "writes_refused": int(bool(parts.writer.full)),
+        "writes_rejected": int(bool(parts.writer.full)),
     }
 
 
@@ -258,7 +258,7 @@ def read_zookeeper_numbers(
         "looking_count": elections.begun,
         "request_commit_queued": writes,
         "revalidate_count": engine.get("connection_revalidate_count", 0),
-        "sessionless_connections_expired": parts.clients.metrics()["silent_expired"],
+        "sessionless_connections_expired": parts.clients.metrics()["idle_timeouts"],
         "sync_processor_request_queued": writes,
     }
     numbers |= dict.fromkeys(

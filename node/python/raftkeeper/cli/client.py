@@ -238,7 +238,7 @@ def _session() -> Iterator["KazooClient"]:
     except SystemZookeeperError:
         _fail(
             "the server rejected the request (SYSTEMERROR): its memory or disk may be full. "
-            "Check memory_alarm and writes_refused in `raftkeeper status`"
+            "Check memory_alarm and writes_rejected in `raftkeeper status`"
         )
     except KazooException as error:
         _fail(_said(error))

@@ -79,7 +79,7 @@ def convert(
                 raise ConversionError("the new member needs a folder of its own: name it with --to")
             check_empty(to, *REMAINS)
         members = [(data, recognise(data, logs)) for data, logs in directories]
-        report, loaded = _read_members(members, dry_run=dry_run, checks_digest=not ignore_digest)
+        report, loaded = _read_members(members, dry_run=dry_run, verify_digest=not ignore_digest)
         answer: dict[str, Any] = {"converted": False, **report.as_json()}
         next_step = "Nothing was written."
         if to is not None and not dry_run:
@@ -137,7 +137,7 @@ def _pair_directories(sources: list[Path], logs: list[Path]) -> list[tuple[Path,
 
 
 def _read_members(
-    members: "list[tuple[Path, Source]]", *, dry_run: bool, checks_digest: bool
+    members: "list[tuple[Path, Source]]", *, dry_run: bool, verify_digest: bool
 ) -> "tuple[Report, Loaded]":
     from raftkeeper.migration.offline.recognition import check_stopped, load_most_recent
     from raftkeeper.migration.offline.report import Report
@@ -148,7 +148,7 @@ def _read_members(
             check_stopped(source)
     with _progress(sum(source.size for source in sources)) as progress:
         selected, loaded, positions = load_most_recent(
-            members, progress, checks_digest=checks_digest
+            members, progress, verify_digest=verify_digest
         )
     report = Report.of(sources[0].server, loaded)
     return replace(report, members=positions, selected=str(selected)), loaded

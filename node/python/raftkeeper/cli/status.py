@@ -50,7 +50,7 @@ GROUPS = {
         "raft_applied_index",
         "raft_log_first_index",
         "snapshot_last_index",
-        "writes_refused",
+        "writes_rejected",
     ),
 }
 

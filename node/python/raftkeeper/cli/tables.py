@@ -137,8 +137,8 @@ def _note(status: dict[str, Any]) -> str:
     if status["identity"]["state"] == "waiting":
         return f"waits to be added, incarnation {status['identity']['incarnation']}"
     disk = status.get("disk", {})
-    if disk.get("writes_refused"):
-        return str(disk["writes_refused"])
+    if disk.get("writes_rejected"):
+        return str(disk["writes_rejected"])
     quotas = str(status.get("quota_enforcement", ""))
     if status["ready"] and quotas not in {"", "off", "on"}:
         return f"quotas: {quotas}"

@@ -113,6 +113,7 @@ class Progress:
         "_round_ticks",
         "_rounds",
         "_window",
+        "available_bytes",
         "disk_read",
         "first_awaited",
         "ineligible",
@@ -123,7 +124,6 @@ class Progress:
         "pending_index",
         "probe_due",
         "probe_sent",
-        "room_bytes",
         "room_count",
         "sent_commit",
         "state",
@@ -159,7 +159,7 @@ class Progress:
         self._window: deque[tuple[Index, int]] = deque()
         """Last index and bytes of each message in flight."""
         self.room_count = window_count
-        self.room_bytes = window_bytes
+        self.available_bytes = window_bytes
         """What is left of the window. One more message may go while both are above 0, however long it is."""
         # A round of catching up ends when `match_index` is at the target: where the log ended at its start.
         self._round_target = next_index - 1
@@ -178,7 +178,7 @@ class Progress:
         self.next_index = last_index + 1
         self._window.append((last_index, size))
         self.room_count -= 1
-        self.room_bytes -= size
+        self.available_bytes -= size
         if commit_index > self.sent_commit:
             self.sent_commit = max(self.sent_commit, min(commit_index, last_index))
 
@@ -193,7 +193,7 @@ class Progress:
         window = self._window
         while window and window[0][0] <= match_index:
             self.room_count += 1
-            self.room_bytes += window.popleft()[1]
+            self.available_bytes += window.popleft()[1]
         if match_index <= self.match_index:
             return False
         self.match_index = match_index
@@ -239,5 +239,5 @@ class Progress:
         self.paused = self.probe_due = self.probe_sent = False
         self.disk_read = None
         self.room_count += len(self._window)
-        self.room_bytes += sum(size for _, size in self._window)
+        self.available_bytes += sum(size for _, size in self._window)
         self._window.clear()

@@ -226,7 +226,7 @@ class Replication:
             and not progress.paused
             and progress.disk_read is None
             and progress.room_count > 0
-            and progress.room_bytes > 0
+            and progress.available_bytes > 0
         ):
             first = progress.next_index
             if first < log.first_cached:

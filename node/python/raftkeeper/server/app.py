@@ -218,7 +218,7 @@ class Node:
                 super_user=self._config.auth.super_user,
                 on_work=driver.schedule,
             )
-            driver.take_login_events = self._logins.take_events
+            driver.take_sasl_events = self._logins.take_events
         snapshotter = self._make_snapshotter(directory, data, writer, driver)
         if transport is not None:
             transport.serve(
@@ -389,7 +389,7 @@ class Node:
         failure = self._fatal  # it may have come during the drain
         if failure is not None:
             self._view.failure = str(failure)
-            parts.clients.cut_off()
+            parts.clients.disconnect_all()
             if isinstance(failure, AcknowledgedEntryLost):
                 failure = mark_data_damaged(parts.data, failure)
         await parts.snapshotter.close()

@@ -122,11 +122,11 @@ class Clients:
         if self._server is not None:
             self._server.admit()
 
-    def cut_off(self) -> None:
+    def disconnect_all(self) -> None:
         """Closes all at once, and lets none in until `admit`."""
         self._admits = False
         if self._server is not None:
-            self._server.cut_off()
+            self._server.disconnect_all()
 
     # ---- for the node ----------------------------------------------------------------------------
 
@@ -164,7 +164,7 @@ class Clients:
                     self._woken.clear()
                     await self._woken.wait()
         except TimeoutError:
-            self.cut_off()
+            self.disconnect_all()
 
     def stop(self) -> None:
         """Ends the threads, and closes the ports."""
@@ -202,7 +202,7 @@ class Clients:
                 address = who.rpartition(":")[0]
                 self._in_progress[number] = _Command(what, address, self._respond(who, what))
                 self._queue_part(number)
-            elif kind == "command_goes_on":
+            elif kind == "command_continue":
                 self._queue_part(number)
             elif (gone := self._in_progress.pop(number, None)) and gone.cancel is not None:
                 gone.cancel()
@@ -236,7 +236,7 @@ class Clients:
             return
         if part is None:
             del self._in_progress[number]
-        self._server.answer_command(number, part or b"")
+        self._server.send_command_output(number, part or b"")
 
     def _log(self, kind: str, who: str, reason: str) -> None:
         if kind == "closed":

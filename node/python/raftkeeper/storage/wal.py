@@ -61,7 +61,7 @@ class Wal:
 
         All that reads the log begins with it. To be called now and then, too, so that it never has much to learn.
         """
-        for sequence, start, end, records in self._log.take_places():
+        for sequence, start, end, records in self._log.take_block_positions():
             while self._segments[-1].sequence < sequence:
                 self._segments.append(self._spares.popleft())
             segment = self._segments[sequence - self._segments[0].sequence]

@@ -126,7 +126,7 @@ class Writer(LogWriter):
 
     def _on_segment_needed(self) -> None:
         self._check_threads()
-        if not self.shortage:  # otherwise the next tick tries again
+        if not self.allocation_error:  # otherwise the next tick tries again
             self._make_spare()
 
     # -- housekeeping
@@ -220,16 +220,16 @@ class Writer(LogWriter):
         error = making.exception()
         if is_shortage(error):
             lacks = "file descriptor" if error.errno in NO_DESCRIPTOR else "space"
-            if not self.shortage:
+            if not self.allocation_error:
                 _log.error("%s: no %s for the next segment of the log", self._directory, lacks)
-            self.shortage = f"no {lacks} left for the log in {self._directory}"
+            self.allocation_error = f"no {lacks} left for the log in {self._directory}"
         elif error is not None:
             self._fail_on(error, "making the next segment of the log failed")
         else:
             self._wal.add_spare(making.result())
-            if self.shortage:
+            if self.allocation_error:
                 _log.warning("%s: the log can grow again", self._directory)
-            self.shortage = ""
+            self.allocation_error = ""
 
     def _fail_on(self, error: BaseException, doing: str) -> None:
         self._failure = StorageFailed(self._directory, f"{doing}: {error}", _STOP)

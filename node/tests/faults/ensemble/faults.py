@@ -230,11 +230,11 @@ async def fill_disk(stage: Stage) -> None:
 
     async def refuses() -> bool:
         status = await ensemble.status(slot)
-        return status is not None and bool(status["disk"]["writes_refused"])
+        return status is not None and bool(status["disk"]["writes_rejected"])
 
     async def takes() -> bool:
         status = await ensemble.status(slot)
-        return status is not None and not status["disk"]["writes_refused"]
+        return status is not None and not status["disk"]["writes_rejected"]
 
     ensemble.lab.fill(slot)
     try:

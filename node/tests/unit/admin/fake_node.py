@@ -124,7 +124,7 @@ def build_view(**four_letter: Any) -> NodeView:
         reconfigs=SimpleNamespace(config=b""),
         peering=SimpleNamespace(elections=ElectionMetrics()),
         consistency=SimpleNamespace(mismatches=0),
-        serving_gate=SimpleNamespace(times=Histogram.of_durations()),
+        serving_gate=SimpleNamespace(times=Histogram.for_durations()),
         leader_placement=SimpleNamespace(leader_age_ms=5_000),
     )
     snapshotter = SimpleNamespace(
@@ -134,8 +134,8 @@ def build_view(**four_letter: Any) -> NodeView:
         last_zxid=0x3,
         last_ms=1_700_000_000_000,
         running=False,
-        durations=Histogram.of_durations(),
-        slice_times=Histogram.of_durations(),
+        durations=Histogram.for_durations(),
+        slice_times=Histogram.for_durations(),
         start=lambda: 9,
     )
     clients = SimpleNamespace(connected=1, metrics=Counter)

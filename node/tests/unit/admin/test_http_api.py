@@ -64,7 +64,7 @@ async def test_node_is_not_ready_while_it_opens_no_session(served: tuple[NodeVie
     assert view.parts is not None
     view.parts.writer.full = "no space"  # type: ignore[misc]
     status, body = await fetch(f"{address}/health/ready")
-    assert (status, body["writes_refused"]) == (503, "no space")
+    assert (status, body["writes_rejected"]) == (503, "no space")
     assert "no session" in body["reason"]
 
 

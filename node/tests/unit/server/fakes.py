@@ -20,7 +20,7 @@ class FakeEngine:
         self.applied_index = 0
         self.turns: dict[int, int] = {}
         """How many calls of `apply` an entry takes, by its index; 1 for the others."""
-        self.amid_entry = False
+        self.entry_in_progress = False
         self.last_zxid = 0
         self.bootstrapped = False
         self.refusing = ""
@@ -32,7 +32,7 @@ class FakeEngine:
         self.level = 0
 
     @property
-    def wants(self) -> int:
+    def pending_work(self) -> int:
         return (1 if self.gathered else 0) | (2 if self.actions or self.replies else 0)
 
     def feed(self, conn: int, data: bytes, now_us: int) -> bytes:
@@ -46,23 +46,23 @@ class FakeEngine:
         actions, self.actions = self.actions, []
         return actions
 
-    batches_unsettled = 0
+    pending_batch_count = 0
 
     @property
     def has_own_writes(self) -> bool:
-        return bool(self.gathered or self.batches_unsettled)
+        return bool(self.gathered or self.pending_batch_count)
 
-    def next_entry(self, now_ms: int, unsettled_bytes_max: int) -> tuple[bytes, list[int]] | None:
-        if not self.gathered or not unsettled_bytes_max:
+    def next_entry(self, now_ms: int, pending_bytes_max: int) -> tuple[bytes, list[int]] | None:
+        if not self.gathered or not pending_bytes_max:
             return None
-        self.batches_unsettled += 1
+        self.pending_batch_count += 1
         gathered, self.gathered = self.gathered, []
         return b";".join(b"%d=%b" % item for item in gathered), []
 
     def apply(self, index: int, payload: bytes, now_us: int) -> bool:
         assert index == self.applied_index + 1, "entries are applied in order"
-        self.amid_entry = self.turns.get(index, 1) > 1
-        if self.amid_entry:
+        self.entry_in_progress = self.turns.get(index, 1) > 1
+        if self.entry_in_progress:
             self.turns[index] -= 1
             return False
         self.applied_index = index
@@ -70,13 +70,13 @@ class FakeEngine:
         if payload == b"bootstrap":
             self.bootstrapped = True
         elif payload:
-            self.batches_unsettled -= 1
+            self.pending_batch_count -= 1
             for item in payload.split(b";"):
                 conn, _, data = item.partition(b"=")
                 self.replies.append((int(conn), data.lower()))
         return True
 
-    def waits_for_snapshot(self) -> bool:
+    def is_blocked_by_snapshot(self) -> bool:
         return False
 
     def take_replies(self) -> list[tuple[int, bytes]]:
@@ -89,13 +89,13 @@ class FakeEngine:
     def collect(self, now_ms: int) -> bool:
         return self.collected
 
-    def refuse_writes(self, reason: str) -> None:
+    def reject_writes(self, reason: str) -> None:
         self.refusing = reason
 
-    def follow_level(self, level: int, *, enforce_quotas: bool) -> None:
+    def set_feature_level(self, level: int, *, enforce_quotas: bool) -> None:
         self.level, self.enforces = level, enforce_quotas
 
-    def lead(self, leading: bool, now_us: int) -> None:
+    def set_leader(self, leading: bool, now_us: int) -> None:
         self.leading = leading
 
     def require_leases(self, required: bool, now_us: int) -> None:
@@ -112,18 +112,18 @@ class FakeWriter:
     """A log whose fsyncs end when the test says so."""
 
     def __init__(self) -> None:
-        self.under_way: list[tuple[int, Any, Sequence[Any]]] = []
+        self.in_flight: list[tuple[int, Any, Sequence[Any]]] = []
         self.written: list[tuple[int, Any, Sequence[Any]]] = []
         self.restarts: list[tuple[int, int]] = []
         self.full = ""
-        self.room_bytes = 1 << 30
+        self.available_bytes = 1 << 30
         self.bytes_written = 0
         self.error: Exception | None = None
         self._durable = 0
 
     @property
     def idle(self) -> bool:
-        return not self.under_way
+        return not self.in_flight
 
     def write(
         self,
@@ -135,14 +135,14 @@ class FakeWriter:
     ) -> None:
         if restart is not None:
             self.restarts.append(restart)
-        self.under_way.append((number, hard_state, entries))
+        self.in_flight.append((number, hard_state, entries))
         self.written.append((number, hard_state, entries))
 
     def finish(self) -> None:
         """Everything under way is durable; the driver is told by its next poll."""
-        if self.under_way:
-            self._durable = self.under_way[-1][0]
-            self.under_way = []
+        if self.in_flight:
+            self._durable = self.in_flight[-1][0]
+            self.in_flight = []
 
     def poll(self) -> int | None:
         if self.error is not None:

@@ -36,7 +36,7 @@ class FakeClients:
     def admit(self) -> None:
         self.admits = True
 
-    def cut_off(self) -> None:
+    def disconnect_all(self) -> None:
         self.admits = False
 
 
@@ -205,13 +205,13 @@ async def test_full_disk_refuses_writes_until_there_is_room(bench: Bench) -> Non
     """No stop, no restart: it heals by itself."""
     await bench.serve()
     bench.writer.full = "no space on the disk of the log"
-    bench.writer.room_bytes = 0
+    bench.writer.available_bytes = 0
     bench.write(b"W1")
     await bench.turn()
     assert bench.engine.refusing == "no space on the disk of the log"
     assert bench.writer.idle
     bench.writer.full = ""
-    bench.writer.room_bytes = 1 << 20
+    bench.writer.available_bytes = 1 << 20
     bench.driver.schedule()
     bench.engine.gathered.append((1, b"W2"))
     await bench.turn()
@@ -276,6 +276,6 @@ def test_leader_that_stops_does_not_wait_for_writes_of_followers() -> None:
         nodes.all[2].connect()
         nodes.all[2].wake()
         nodes.leader.wake()
-        assert nodes.leader.engine.wants
+        assert nodes.leader.engine.pending_work
         assert nodes.leader.driver.is_idle
         assert not nodes.all[2].driver.is_idle

@@ -137,7 +137,7 @@ def test_longer_records_get_longer_segments_after_a_start() -> None:
         wakeup=CountingWakeup(), disk=FaultyDisk(bench.files), executor=InlineExecutor()
     )
     writer.poll()
-    assert writer.room_bytes >= 16000
+    assert writer.available_bytes >= 16000
     writer.write(1, None, [(2, 1, 2, bytes(16000))])
     assert writer.poll() == 1
     writer.close()
@@ -269,7 +269,7 @@ def test_a_record_waits_for_a_segment_that_is_still_being_made() -> None:
         bench.writer.write(index, None, [(index, 1, 2, bytes(1500))])
         bench.writer.poll()
     assert not bench.writer.idle
-    assert bench.writer.room_bytes == 0
+    assert bench.writer.available_bytes == 0
     assert bench.writer.full == ""
     executor.run()
     assert bench.wakeup.count

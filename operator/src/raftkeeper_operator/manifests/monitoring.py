@@ -57,7 +57,7 @@ ALERTS: Final = (
     ),
     Alert(
         "RaftKeeperWritesRejected",
-        "max by (pod) (writes_refused{SERIES}) == 1",
+        "max by (pod) (writes_rejected{SERIES}) == 1",
         "1m",
         "critical",
         "the volume of {{ $labels.pod }} in {CLUSTER} is full: writes are refused",

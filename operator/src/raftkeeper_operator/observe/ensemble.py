@@ -103,7 +103,7 @@ class NodeStatus:
     draining: bool = False
     damage: str = ""
     """What is damaged on its disk, if that keeps it from serving."""
-    writes_refused: str = ""
+    writes_rejected: str = ""
     """Why it accepts no writes (a full disk)."""
     diverged: str = ""
     memory_level: str = ""

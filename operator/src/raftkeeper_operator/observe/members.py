@@ -75,7 +75,7 @@ def read_status(answer: Mapping[str, Any]) -> NodeStatus:
         config_index=number("config_index"),
         draining=bool(answer.get("draining")),
         damage=text("damage"),
-        writes_refused=str(part(answer, "disk", "writes_refused") or ""),
+        writes_rejected=str(part(answer, "disk", "writes_rejected") or ""),
         diverged=text("diverged"),
         memory_level=str(part(answer, "memory", "level") or ""),
         memory_reason=str(part(answer, "memory", "reason") or ""),

@@ -24,7 +24,7 @@ def judge_storage(facts: Facts) -> Verdict:
     if diverged := [f"{pod.name}: {node.diverged}" for pod, node in nodes if node.diverged]:
         return no(KIND, R.STATE_DIVERGED, "; ".join(diverged))
     if refused := [
-        f"{pod.name}: {node.writes_refused}" for pod, node in nodes if node.writes_refused
+        f"{pod.name}: {node.writes_rejected}" for pod, node in nodes if node.writes_rejected
     ]:
         return no(KIND, R.WRITES_REJECTED, "; ".join(refused))
     if (sizes := _sizes(facts)) is not None:

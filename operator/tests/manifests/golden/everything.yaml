@@ -345,7 +345,7 @@ spec:
         summary: member {{ $labels.member }} of default/zoo lacks {{ $value }} committed entries
         runbook: docs/runbook/member-lagging.md
     - alert: RaftKeeperWritesRejected
-      expr: max by (pod) (writes_refused{namespace="default",raftkeeper_cluster="zoo"}) == 1
+      expr: max by (pod) (writes_rejected{namespace="default",raftkeeper_cluster="zoo"}) == 1
       for: 1m
       labels:
         severity: critical

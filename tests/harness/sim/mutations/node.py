@@ -57,7 +57,7 @@ def dedupe_table_dropped(replace: Replace) -> None:
 def stale_node_serves_sync(replace: Replace) -> None:
     def pass_at_once(self: Barriers, token: int) -> None:
         if token > 0:
-            self._engine.pass_barrier(token, self._engine.applied_index)
+            self._engine.complete_barrier(token, self._engine.applied_index)
         else:
             self._core.read_index(token)
 
@@ -79,7 +79,7 @@ def node_answers_before_the_fsync(replace: Replace) -> None:
 
 @mutation("every node takes itself for the one that decides which sessions expire", level="node")
 def everybody_expires_sessions(replace: Replace) -> None:
-    replace(WatchedEngine, "lead", lambda _self, _leading, _now_us: None)
+    replace(WatchedEngine, "set_leader", lambda _self, _leading, _now_us: None)
 
 
 @mutation("a snapshot leaves out which batches of each member were applied", level="node")
@@ -147,7 +147,7 @@ def newer_entry_before_its_level(replace: Replace) -> None:
 
     def write_at_once(self: level_in_use.LevelInUse, membership: Membership) -> None:
         follow(self, membership)
-        self._engine.follow_level(FEATURE_LEVEL, enforce_quotas=True)
+        self._engine.set_feature_level(FEATURE_LEVEL, enforce_quotas=True)
 
     replace(level_in_use.LevelInUse, "follow", write_at_once)
 

@@ -95,7 +95,7 @@ impl IoThread {
         {
             connection.stage = Stage::Hello { is_queued: true };
             let must_wait = self.handshakes.is_full();
-            self.common.metrics.handshakes_waited.fetch_add(must_wait.into(), Relaxed);
+            self.common.metrics.handshakes_queued.fetch_add(must_wait.into(), Relaxed);
             self.handshakes.request(connection.ticket, connection.peer.ip());
             self.start_handshakes();
         }

@@ -318,7 +318,7 @@ impl IoThread {
             let stall_us = self.common.settings.unsent_stall_us;
             if let Some(reason) = connection.overdue(self.now_us, stall_us) {
                 if reason.is_empty() {
-                    self.common.metrics.silent_expired.fetch_add(1, Relaxed);
+                    self.common.metrics.idle_timeouts.fetch_add(1, Relaxed);
                 }
                 self.remove(socket, reason.into());
                 continue;

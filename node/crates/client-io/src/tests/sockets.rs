@@ -149,7 +149,7 @@ fn unread_responses_are_charged_until_they_are_read() {
         node.with(|served| served.front.tick(1))?;
         let metrics = node.with(|served| served.front.metrics())?;
         metrics.into_iter().find_map(|metric| match metric {
-            ("held_answers_bytes", Value::Count(bytes)) => Some(bytes),
+            ("held_responses_bytes", Value::Count(bytes)) => Some(bytes),
             _ => None,
         })
     };
@@ -183,10 +183,10 @@ fn command_in_single_bytes_gets_its_answer_in_pieces() {
     let Some((id, word)) = node.wait_for(|notice| command(&notice)) else { return };
     assert_eq!(&word, b"dump");
     for piece in [b"one ", b"two "] {
-        node.server.answer_command(id, piece.to_vec());
+        node.server.send_command_output(id, piece.to_vec());
         node.wait_for(|notice| (notice == Notice::CommandGoesOn { id }).then_some(()));
     }
-    node.server.answer_command(id, Vec::new());
+    node.server.send_command_output(id, Vec::new());
     let mut answer = Vec::new();
     assert!(socket.read_to_end(&mut answer).is_ok());
     assert_eq!(answer, b"one two ");
@@ -201,7 +201,7 @@ fn next_piece_is_asked_for_when_there_is_room() {
     assert!(socket.write_all(b"dump").is_ok());
     let Some((id, _)) = node.wait_for(|notice| command(&notice)) else { return };
     let length = 30 << 20;
-    node.server.answer_command(id, vec![b'x'; length]);
+    node.server.send_command_output(id, vec![b'x'; length]);
     // The kernel's buffers do not hold as much, so this can only come after some of it was read.
     let mut part = vec![0; length / 2];
     assert!(socket.read_exact(&mut part).is_ok());
@@ -209,6 +209,6 @@ fn next_piece_is_asked_for_when_there_is_room() {
     assert!(socket.read_exact(&mut part).is_ok());
     node.wait_for(|notice| (notice == Notice::CommandGoesOn { id }).then_some(()));
     drop(socket);
-    node.server.answer_command(id, vec![b'x'; length]);
+    node.server.send_command_output(id, vec![b'x'; length]);
     node.wait_for(|notice| (notice == Notice::CommandGone { id }).then_some(()));
 }

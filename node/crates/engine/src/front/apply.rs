@@ -144,7 +144,7 @@ impl Front {
         while let Some(request) = batch.next_request()? {
             let auth = batch.auth_lists.get(request.auth as usize).ok_or(Malformed)?;
             if *left == 0
-                || self.waits_for_snapshot()
+                || self.is_blocked_by_snapshot()
                 || !self.apply_request(&request, auth, progress, left, now_us)?
             {
                 return Ok(false);

@@ -90,7 +90,7 @@ impl Front {
     }
 
     /// Everything that was committed when `token` was asked for is at `index` or before it.
-    pub fn pass_barrier(&mut self, token: u64, index: u64) {
+    pub fn complete_barrier(&mut self, token: u64, index: u64) {
         self.begin_turn();
         self.barriers.grant(token, index);
         self.run_passed(self.seen_us);

@@ -46,16 +46,16 @@ impl Front {
 
     /// Sets the rules of the entries that this node builds: those of the feature level in use, which every member
     /// can read, and whether hard limits of quotas hold.
-    pub const fn follow_level(&mut self, level: u32, enforces_quotas: bool) {
+    pub const fn set_feature_level(&mut self, level: u32, enforces_quotas: bool) {
         self.rules = Rules { enforces_quotas, level_3: level >= 3 };
         self.batches.knows_sasl = self.config.sasl_enabled && level >= 3;
     }
 
     /// The oldest gathered writes of this node's clients as a batch, and its number: 1, 2, 3 …, never
     /// the same twice. There is none while so many bytes are unsettled. Then this node soon stops reading its clients.
-    pub fn next_batch(&mut self, unsettled_bytes_max: usize) -> Option<(u64, BatchBytes)> {
+    pub fn next_batch(&mut self, pending_bytes_max: usize) -> Option<(u64, BatchBytes)> {
         self.forget_settled();
-        if self.batches.is_empty() || self.unsettled.bytes >= unsettled_bytes_max {
+        if self.batches.is_empty() || self.unsettled.bytes >= pending_bytes_max {
             return None;
         }
         self.batches.fill(&mut self.auth_sets);
@@ -69,14 +69,14 @@ impl Front {
     }
 
     /// What each new leader is to be sent again, in this order.
-    pub fn unsettled_batches(&mut self) -> &VecDeque<(u64, BatchBytes)> {
+    pub fn pending_batches(&mut self) -> &VecDeque<(u64, BatchBytes)> {
         self.forget_settled();
         &self.unsettled.batches
     }
 
     /// Whether writes of this node's clients are gathered or under way.
     pub fn has_own_writes(&mut self) -> bool {
-        !(self.batches.is_empty() && self.unsettled_batches().is_empty())
+        !(self.batches.is_empty() && self.pending_batches().is_empty())
     }
 
     pub(super) fn forget_settled(&mut self) {
@@ -118,7 +118,7 @@ impl Front {
     }
 
     /// Stops resending the unsettled batches, and closes the connections that wait for a write.
-    pub fn abandon_batches(&mut self) {
+    pub fn discard_batches(&mut self) {
         self.begin_turn();
         self.give_up_batches("its writes could not be delivered to the leader");
         self.forget_settled();
@@ -154,7 +154,7 @@ impl Front {
             connection.queue.iter().any(|pending| matches!(pending.kind, PendingKind::Write))
         });
         let lost: Vec<u64> = waits.map(|connection| connection.id).collect();
-        self.metrics.batches_given_up += 1;
+        self.metrics.batches_discarded += 1;
         for id in lost {
             self.end(id, Action::Abort, reason);
         }

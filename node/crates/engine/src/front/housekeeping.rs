@@ -124,7 +124,7 @@ impl Front {
     }
 
     /// From now on writes are answered with SYSTEMERROR, gathered ones too; '' allows them again.
-    pub fn refuse_writes(&mut self, reason: &str) {
+    pub fn reject_writes(&mut self, reason: &str) {
         self.begin_turn();
         self.refusing = (!reason.is_empty()).then(|| reason.into());
         if self.refusing.is_some() {
@@ -163,7 +163,7 @@ impl Front {
     }
 
     /// Makes the state the beginning of another cluster. Before any client.
-    pub fn become_successor(
+    pub fn fork_cluster(
         &mut self,
         cluster_id: &[u8],
         secret: &[u8],
@@ -172,7 +172,7 @@ impl Front {
         let (Ok(cluster_id), Ok(secret)) = (cluster_id.try_into(), secret.try_into()) else {
             return Err(Refusal("a cluster has an id of 16 bytes and a secret of 32".into()));
         };
-        Ok(self.machine.become_successor(ClusterIdentity { cluster_id, secret }, now_ms)?)
+        Ok(self.machine.fork_cluster(ClusterIdentity { cluster_id, secret }, now_ms)?)
     }
 
     /// Index, zxid and digest of the state, as they were after the last entry that is applied whole.
@@ -196,8 +196,8 @@ impl Front {
         self.machine.snapshot_next(bytes_max, out);
     }
 
-    pub fn snapshot_abandon(&mut self) {
-        self.machine.snapshot_abandon();
+    pub fn snapshot_abort(&mut self) {
+        self.machine.snapshot_abort();
     }
 
     /// Forgets all state. Connections cannot survive that: their watches would miss what changed.
@@ -212,14 +212,14 @@ impl Front {
         self.machine.restore_begin();
     }
 
-    pub fn restore_piece(&mut self, data: &[u8]) -> Result<(), Refusal> {
-        self.machine.restore_piece(data).map_err(Refusal::from)
+    pub fn restore_chunk(&mut self, data: &[u8]) -> Result<(), Refusal> {
+        self.machine.restore_chunk(data).map_err(Refusal::from)
     }
 
     /// After the last piece: does a part of what `restore_end` would do at once, for about so many znodes. Returns
     /// whether something is left.
-    pub fn restore_more(&mut self, znodes: u32) -> Result<bool, Refusal> {
-        self.machine.restore_more(znodes).map_err(Refusal::from)
+    pub fn restore_step(&mut self, znodes: u32) -> Result<bool, Refusal> {
+        self.machine.restore_step(znodes).map_err(Refusal::from)
     }
 
     /// Checks that all is there, and gives every session its full time.

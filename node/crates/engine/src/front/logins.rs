@@ -39,7 +39,7 @@ pub enum LoginStep {
 pub struct Logins {
     /// By connection, with the token that the driver has not taken yet.
     open: BTreeMap<u64, Option<Box<[u8]>>>,
-    /// Connections that have sent a token or closed since the last `take_login_events`.
+    /// Connections that have sent a token or closed since the last `take_sasl_events`.
     changed: BTreeSet<u64>,
 }
 
@@ -80,14 +80,14 @@ impl Front {
         self.logins.changed.insert(id);
     }
 
-    /// Returns whether `take_login_events` has any events.
+    /// Returns whether `take_sasl_events` has any events.
     pub fn wants_logins(&self) -> bool {
         !self.logins.changed.is_empty()
     }
 
     /// Returns (connection, remote address) for each new token, and (connection, `None`) for each connection that
     /// closed during its exchange.
-    pub fn take_login_events(&mut self) -> Vec<(u64, Option<String>)> {
+    pub fn take_sasl_events(&mut self) -> Vec<(u64, Option<String>)> {
         let changed = core::mem::take(&mut self.logins.changed);
         let address = |id| {
             self.logins.open.get(&id)?;
@@ -97,12 +97,12 @@ impl Front {
     }
 
     /// Takes a connection's waiting token. Returns `None` if the connection has closed.
-    pub fn take_login_token(&mut self, id: u64) -> Option<Box<[u8]>> {
+    pub fn take_sasl_token(&mut self, id: u64) -> Option<Box<[u8]>> {
         self.logins.open.get_mut(&id)?.take()
     }
 
     /// Answers the token that this connection sent last.
-    pub fn answer_login(&mut self, id: u64, step: LoginStep, now_us: i64) {
+    pub fn send_sasl_response(&mut self, id: u64, step: LoginStep, now_us: i64) {
         if !matches!(step, LoginStep::GoesOn(_)) {
             self.logins.open.remove(&id);
         }

@@ -46,7 +46,7 @@ impl Front {
     }
 
     /// Returns whether `apply` is paused until `snapshot_next` has drained some copy-on-write records.
-    pub fn waits_for_snapshot(&self) -> bool {
+    pub fn is_blocked_by_snapshot(&self) -> bool {
         self.machine.store().walk_backlog_bytes() > self.snapshot_backlog_bytes_max
     }
 }

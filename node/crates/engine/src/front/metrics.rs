@@ -83,7 +83,7 @@ pub struct Metrics {
     /// Batches of the log that were not applied: most of them were sent twice.
     pub batches_skipped: u64,
     /// Runs of this node's batches that were given up, with the connections that waited.
-    pub batches_given_up: u64,
+    pub batches_discarded: u64,
     /// Events sent for each change that somebody watched, by kind: created, deleted, data changed,
     /// children changed.
     pub events: [Summary; 4],

@@ -96,7 +96,7 @@ impl Front {
     }
 
     /// The link to a follower is gone. Over the next one it begins again with its first unsettled batch.
-    pub fn forget_link(&mut self, member: u32) {
+    pub fn discard_queued_batches(&mut self, member: u32) {
         let queue = &mut self.proposals;
         queue.expected.remove(&member);
         queue.awaited.retain(|&awaited| awaited != member);
@@ -108,7 +108,7 @@ impl Front {
         self.proposals = ProposalQueue::default();
         if self.leading {
             let member = self.config.member;
-            for (_, bytes) in self.unsettled_batches().clone() {
+            for (_, bytes) in self.pending_batches().clone() {
                 self.proposals.push(Queued { member, bytes, is_prompt: false });
             }
         }
@@ -116,9 +116,9 @@ impl Front {
 
     /// The next entry: what this node has decided as the leader, and the batches that wait. The gathered writes of its
     /// own clients join these first, unless so many bytes are unsettled.
-    pub fn next_entry(&mut self, wall_ms: i64, unsettled_bytes_max: usize) -> Option<Proposal> {
+    pub fn next_entry(&mut self, wall_ms: i64, pending_bytes_max: usize) -> Option<Proposal> {
         let (member, is_prompt) = (self.config.member, self.batches.clients.are_prompt());
-        if let Some((_, bytes)) = self.next_batch(unsettled_bytes_max) {
+        if let Some((_, bytes)) = self.next_batch(pending_bytes_max) {
             self.proposals.push(Queued { member, bytes, is_prompt });
         }
         // A stream of full batches must not delay the memory alarm or session expiry indefinitely.

@@ -42,7 +42,7 @@ impl Front {
     }
 
     /// How it ended. The answer of a success is /zookeeper/config as this node serves it by now.
-    pub fn answer_reconfig(&mut self, id: u64, error: i32, now_us: i64) {
+    pub fn complete_reconfig(&mut self, id: u64, error: i32, now_us: i64) {
         self.audit_reconfig(id, error == ErrorCode::OK.0);
         if error != ErrorCode::OK.0 {
             let kind = PendingKind::Answer(Answer::error(ErrorCode(error)));

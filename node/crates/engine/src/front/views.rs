@@ -53,7 +53,7 @@ impl Front {
             ("read_history_bytes", self.machine.history_bytes() as u64),
             ("audit_lines_dropped", self.audit.as_ref().map_or(0, |audit| audit.dropped)),
             ("batches_skipped", all.batches_skipped),
-            ("batches_given_up", all.batches_given_up),
+            ("batches_discarded", all.batches_discarded),
         ];
         out.extend(counters.map(|(name, value)| (name, count(value))));
         out.extend(WATCHES_FIRED.into_iter().zip(&all.events).map(|(name, fired)| {
@@ -92,11 +92,11 @@ impl Front {
             ("memory_rejected_writes_total", count(machine.memory_rejections())),
             ("snapshot_backlog_bytes", count(machine.store().walk_backlog_bytes() as u64)),
             ("held_watches_bytes", count(self.watches.bytes() as u64)),
-            ("held_answers_bytes", count(usage.responses as u64)),
+            ("held_responses_bytes", count(usage.responses as u64)),
             ("held_input_bytes", count((usage.partial + usage.blocked) as u64)),
             ("held_connections_bytes", count(usage.overhead as u64)),
             ("held_requests_bytes", count(self.requests_bytes() as u64)),
-            ("writes_refused", count(u64::from(self.refusing.is_some()))),
+            ("writes_rejected", count(u64::from(self.refusing.is_some()))),
             ("read_only", count(u64::from(self.read_only()))),
         ]
     }

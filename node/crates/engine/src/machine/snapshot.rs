@@ -123,7 +123,7 @@ impl Machine {
     /// Freezes the state as it is; returns the applied index and the zxid. A snapshot under way is
     /// given up for it.
     pub fn snapshot_begin(&mut self) -> (u64, i64) {
-        self.snapshot_abandon();
+        self.snapshot_abort();
         let mut head = Vec::new();
         put_frame(HEADER, &mut head, |out| self.put_header(out));
         let mut counts = Counts { znodes: self.tree.store.node_count(), ..Counts::default() };
@@ -188,7 +188,7 @@ impl Machine {
         }
     }
 
-    pub fn snapshot_abandon(&mut self) {
+    pub fn snapshot_abort(&mut self) {
         if self.writing.take().is_some() {
             self.tree.store.walk_abandon();
         }
@@ -202,7 +202,7 @@ impl Machine {
     }
 
     /// Takes a stretch of a snapshot, cut anywhere. After an error only `restore_begin` helps.
-    pub fn restore_piece(&mut self, data: &[u8]) -> Result<(), Damaged> {
+    pub fn restore_chunk(&mut self, data: &[u8]) -> Result<(), Damaged> {
         let Some(mut reading) = self.reading.take() else {
             return Err(Damaged { offset: 0, what: "no restore has begun" });
         };
@@ -233,7 +233,7 @@ impl Machine {
     }
 
     /// After the last piece: goes on with the checks, for about so many znodes. Returns whether some checks are left.
-    pub fn restore_more(&mut self, znodes: u32) -> Result<bool, Damaged> {
+    pub fn restore_step(&mut self, znodes: u32) -> Result<bool, Damaged> {
         let Some(mut reading) = self.reading.take() else {
             return Err(Damaged { offset: 0, what: "no restore has begun" });
         };
@@ -248,10 +248,10 @@ impl Machine {
         result
     }
 
-    /// Checks that everything came and fits together, as far as `restore_more` has not. The machine is
+    /// Checks that everything came and fits together, as far as `restore_step` has not. The machine is
     /// usable after `Ok` only; otherwise nothing can be applied to half a state.
     pub fn restore_end(&mut self) -> Result<(), Damaged> {
-        while self.restore_more(u32::MAX)? {}
+        while self.restore_step(u32::MAX)? {}
         self.reading = None;
         Ok(())
     }
@@ -265,7 +265,7 @@ impl Machine {
             return Err("ACLs, sessions or members are missing");
         }
         reading.checked = match reading.checked {
-            Checked::Nothing => match self.tree.store.restore_more(told.znodes, znodes) {
+            Checked::Nothing => match self.tree.store.restore_step(told.znodes, znodes) {
                 Err(_) => return Err("the znodes do not make the whole tree"),
                 Ok(true) => Checked::Nothing,
                 Ok(false) => Checked::Store(0),

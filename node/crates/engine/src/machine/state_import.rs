@@ -66,12 +66,12 @@ pub struct StateImport {
 
 impl StateImport {
     /// For the seed see `Machine::new`.
-    pub fn new(seed: u64, hash: ZnodeHash, checks_digest: bool) -> Self {
+    pub fn new(seed: u64, hash: ZnodeHash, verify_digest: bool) -> Self {
         Self {
             machine: Machine { tree: Tree::bare(seed), ..Machine::new(seed) },
             hash,
             digest: 0,
-            check: DigestCheck { is_off: !checks_digest, ..DigestCheck::default() },
+            check: DigestCheck { is_off: !verify_digest, ..DigestCheck::default() },
             needed: 0,
             awaited: BTreeSet::from([ROOT]),
             without_acl: BTreeSet::new(),
@@ -323,7 +323,7 @@ impl StateImport {
     }
 
     /// Clients go on with the sessions that they had, unless they know more than what came along. After
-    /// `Machine::become_successor`, which ends all sessions.
+    /// `Machine::fork_cluster`, which ends all sessions.
     pub fn keep_sessions(&mut self) {
         self.machine.sessions.keep_foreign(self.zxid);
     }

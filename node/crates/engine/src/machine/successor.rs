@@ -45,7 +45,7 @@ impl Machine {
     /// Begins another epoch of zxids, in the name of another cluster. The tree stays. Sessions stay until
     /// they time out, with their ephemeral znodes, so that who held a lock has time to notice; their
     /// clients cannot take them up. Of the batches of the old members none will come again.
-    pub fn become_successor(
+    pub fn fork_cluster(
         &mut self,
         identity: ClusterIdentity,
         now_ms: i64,

@@ -80,7 +80,7 @@ impl Store {
 
     /// Checks that the records made one whole tree of `count` znodes, the root counted. Looks at about `znodes` of
     /// them, and returns whether something is left to do. If not, the store is ready.
-    pub fn restore_more(&mut self, count: u64, znodes: u32) -> Result<bool, Damaged> {
+    pub fn restore_step(&mut self, count: u64, znodes: u32) -> Result<bool, Damaged> {
         let restore = self.restoring.as_ref().ok_or(Damaged)?;
         if !restore.has_root || restore.awaited != 0 || self.node_count() != count {
             return Err(Damaged);
@@ -103,7 +103,7 @@ impl Store {
 
     /// All of it at once.
     pub fn restore_end(&mut self, count: u64) -> Result<(), Damaged> {
-        while self.restore_more(count, u32::MAX)? {}
+        while self.restore_step(count, u32::MAX)? {}
         Ok(())
     }
 

@@ -103,7 +103,7 @@ pub struct LogWriter<P> {
     pub waiting_bytes: u64,
     last_number: u64,
     /// The number that the disk is working for.
-    pub under_way: Option<u64>,
+    pub in_flight: Option<u64>,
     /// All blocks before this segment are durable.
     pub durable_segment: u64,
     places: Vec<Place>,
@@ -129,7 +129,7 @@ impl<P: AsRef<[u8]>> LogWriter<P> {
             waiting: VecDeque::new(),
             waiting_bytes: 0,
             last_number: 0,
-            under_way: None,
+            in_flight: None,
             durable_segment: segment.sequence,
             places: Vec::new(),
             blocks: 0,
@@ -148,7 +148,7 @@ impl<P: AsRef<[u8]>> LogWriter<P> {
 
     /// Whether nothing is under way or waiting.
     pub fn is_idle(&self) -> bool {
-        self.under_way.is_none() && self.waiting.is_empty()
+        self.in_flight.is_none() && self.waiting.is_empty()
     }
 
     /// The longest block that surely fits: all of the next segment, or what is left of this one.
@@ -157,7 +157,7 @@ impl<P: AsRef<[u8]>> LogWriter<P> {
     }
 
     /// Bytes of payload that surely fit now in one more record.
-    pub fn room_bytes(&self) -> u64 {
+    pub fn available_bytes(&self) -> u64 {
         let padding = BLOCK_ALIGN as u64 * (self.waiting.len() as u64 + 1);
         self.block_room().saturating_sub(self.waiting_bytes + padding)
     }
@@ -211,13 +211,13 @@ impl<P: AsRef<[u8]>> LogWriter<P> {
     /// whole segment cannot be lost unnoticed.
     pub fn take_jobs(&mut self) -> Result<Vec<Job>, Malformed> {
         let mut jobs = Vec::new();
-        if self.under_way.is_some() {
+        if self.in_flight.is_some() {
             return Ok(jobs);
         }
         while self.waiting.front().is_some_and(|block| block.length <= self.block_room()) {
             let Some(block) = self.waiting.pop_front() else { break };
             self.waiting_bytes -= block.length;
-            self.under_way = Some(block.number);
+            self.in_flight = Some(block.number);
             jobs.extend(block.hard_state.into_iter().map(|write| Job {
                 write,
                 note: None,
@@ -237,7 +237,7 @@ impl<P: AsRef<[u8]>> LogWriter<P> {
 
     /// The round that was under way is durable. Returns its number.
     pub fn end_round(&mut self) -> Option<u64> {
-        let number = self.under_way.take()?;
+        let number = self.in_flight.take()?;
         if let Some(segment) = self.segments.front() {
             self.durable_segment = segment.sequence;
         }
@@ -261,7 +261,7 @@ impl<P: AsRef<[u8]>> LogWriter<P> {
     }
 
     /// Where blocks went since this was asked last.
-    pub fn take_places(&mut self) -> Vec<Place> {
+    pub fn take_block_positions(&mut self) -> Vec<Place> {
         std::mem::take(&mut self.places)
     }
 
@@ -361,7 +361,7 @@ mod tests {
             assert!(log.add(number, Vec::new(), vec![entry(number, 1, 1400)]).is_ok());
         }
         assert_eq!(blocks(&log.take_jobs()?, 1), [[1], [2]]);
-        assert_eq!((log.end_round(), log.room_bytes(), log.is_idle()), (Some(2), 0, false));
+        assert_eq!((log.end_round(), log.available_bytes(), log.is_idle()), (Some(2), 0, false));
         assert!(log.take_jobs()?.is_empty() && log.needs_segment());
         log.add_segment(segment(2));
         assert_eq!(blocks(&log.take_jobs()?, 2), [[3]]);

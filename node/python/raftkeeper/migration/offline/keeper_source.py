@@ -179,7 +179,7 @@ class KeeperSource:
         logs, needed = self._files.logs, self._files.needed
         return bool(logs) and (not needed or _find_last_position(self._reader, logs)[1] >= needed)
 
-    def load(self, progress: Progress, *, checks_digest: bool) -> Loaded:
+    def load(self, progress: Progress, *, verify_digest: bool) -> Loaded:
         """Raises Damaged where the files do not make a whole state. Their digests are not compared."""
         remarks: list[str] = []
         state, replay, snapshot = self._load_snapshot(remarks, progress)
@@ -227,7 +227,7 @@ class KeeperSource:
     ) -> tuple[StateImport, Replay, SnapshotFiles | None]:
         """The newest that is whole. The log may reach back to the one before."""
         for snapshot in self._files.snapshots:
-            state = new_state("keeper", checks_digest=False)
+            state = new_state("keeper", verify_digest=False)
             replay = self._new_replay(state)
             try:
                 with _translated():
@@ -243,7 +243,7 @@ class KeeperSource:
                 f"{self._files.logs[0]} does not begin with the first entry, and there is no snapshot; if snapshots are"
                 " in another folder, name that one, and this one with --log-dir"
             )
-        state = new_state("keeper", checks_digest=False)
+        state = new_state("keeper", verify_digest=False)
         replay = self._new_replay(state)
         replay.take_snapshot([SnapshotHeader(0, 0, self._reader.first_zxid - 1, 1), _EMPTY_ROOT])
         return state, replay, None

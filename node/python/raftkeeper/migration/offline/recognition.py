@@ -34,7 +34,7 @@ def recognise(folder: Path, log_folder: Path | None = None) -> Source:
 
 
 def load_most_recent(
-    members: Sequence[tuple[Path, Source]], progress: Progress, *, checks_digest: bool
+    members: Sequence[tuple[Path, Source]], progress: Progress, *, verify_digest: bool
 ) -> tuple[Path, Loaded, dict[str, str]]:
     """Read every member, and select the one with the most recent data.
 
@@ -53,7 +53,7 @@ def load_most_recent(
 
     def load(directory: Path, source: Source) -> tuple[Path, Loaded]:
         try:
-            loaded = source.load(progress, checks_digest=checks_digest)
+            loaded = source.load(progress, verify_digest=verify_digest)
         except ConversionError as error:
             if len(members) == 1:
                 raise

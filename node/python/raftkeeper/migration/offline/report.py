@@ -85,7 +85,7 @@ class Report:
             counts=counts,
             files=[str(path) for path in loaded.files],
             remarks=[*loaded.remarks, *warn_of_schemes(state.schemes())],
-            sessions=state.owners(SESSIONS_NAMED_MAX),
+            sessions=state.ephemeral_owners(SESSIONS_NAMED_MAX),
             keeps_sessions=loaded.keeps_sessions,
         )
 

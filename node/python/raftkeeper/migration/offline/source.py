@@ -51,12 +51,12 @@ class Source(Protocol):
     def has_log(self) -> bool:
         """Whether there is a log that reaches the newest snapshot."""
 
-    def load(self, progress: Progress, *, checks_digest: bool) -> Loaded:
+    def load(self, progress: Progress, *, verify_digest: bool) -> Loaded:
         """Reads everything. Raises ConversionError where that does not make a whole state."""
 
 
-def new_state(server: str, *, checks_digest: bool) -> StateImport:
-    return StateImport(server, seed=secrets.randbits(64), checks_digest=checks_digest)
+def new_state(server: str, *, verify_digest: bool) -> StateImport:
+    return StateImport(server, seed=secrets.randbits(64), verify_digest=verify_digest)
 
 
 def reject_reserved(state: StateImport, paths: Iterable[str]) -> None:
@@ -73,7 +73,7 @@ def take_file(state: StateImport, format_name: str, path: Path, pieces: Iterable
     state.open(format_name)
     try:
         for piece in pieces:
-            state.take(piece)
+            state.feed(piece)
         return state.end() or ""
     except EngineError as error:
         raise Damaged(f"{path} {error}") from error

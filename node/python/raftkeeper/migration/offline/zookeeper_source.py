@@ -143,9 +143,9 @@ class ZookeeperSource:
         (first, path), newest = self._logs[-1], self._snapshots[-1][0]
         return first >= newest or _find_last_zxid(path) >= newest
 
-    def load(self, progress: Progress, *, checks_digest: bool) -> Loaded:
+    def load(self, progress: Progress, *, verify_digest: bool) -> Loaded:
         """Raises Damaged with file and offset where they do not make a whole state."""
-        loaded = self._load_snapshot(progress, checks_digest=checks_digest)
+        loaded = self._load_snapshot(progress, verify_digest=verify_digest)
         state = loaded.state
         for _, path in self._logs_from(state.zxid):
             remark = take_file(state, "zookeeper log", path, read_pieces(path, progress))
@@ -166,19 +166,19 @@ class ZookeeperSource:
                 " nothing was written after the member last synchronized with a leader. If zoo.cfg sets a different"
                 " dataLogDir, later writes are MISSING: convert again with --log-dir"
             )
-        ending = sum(session < 0 for session, _, _ in state.owners(SESSIONS_MAX))
+        ending = sum(session < 0 for session, _, _ in state.ephemeral_owners(SESSIONS_MAX))
         if ending:
             loaded.remarks.append(
                 f"{ending} sessions with ephemeral znodes end, because a server with a myid above 127 opened them"
             )
         return loaded
 
-    def _load_snapshot(self, progress: Progress, *, checks_digest: bool) -> Loaded:
+    def _load_snapshot(self, progress: Progress, *, verify_digest: bool) -> Loaded:
         remarks: list[str] = []
         for zxid, path in reversed(self._snapshots):
-            state = new_state("zookeeper", checks_digest=checks_digest)
+            state = new_state("zookeeper", verify_digest=verify_digest)
             state.zxid = zxid
-            state.need(self._snapshots[-1][0])
+            state.require_zxid(self._snapshots[-1][0])
             try:
                 take_file(state, "zookeeper snapshot", path, _content(path, progress))
             except Damaged as error:
@@ -192,7 +192,7 @@ class ZookeeperSource:
                 f"{self._logs[0][1].parent}: there is no snapshot, and the logs do not reach back to the first"
                 " transaction; if snapshots are in another folder, name that one, and this one with --log-dir"
             )
-        state = new_state("zookeeper", checks_digest=checks_digest)
+        state = new_state("zookeeper", verify_digest=verify_digest)
         state.begin_empty()
         return Loaded(state)
 

@@ -42,7 +42,7 @@ class LevelInUse:
             return
         self._followed = level
         enforces = self._enforce_quotas and level >= QUOTAS_ENFORCED
-        self._engine.follow_level(level, enforce_quotas=enforces)
+        self._engine.set_feature_level(level, enforce_quotas=enforces)
         log.info(
             "ensemble.feature_level",
             in_use=level,

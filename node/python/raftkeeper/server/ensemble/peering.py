@@ -109,7 +109,7 @@ class Peering:
         self._reset_election_timeout()
         self._follow_membership(self._core.membership)
         if not self.is_alone:
-            self._engine.lead(False, self._clock.now_us())
+            self._engine.set_leader(False, self._clock.now_us())
         self.follow_role()
 
     def allow_own_batches(self, *, allowed: bool) -> None:
@@ -117,8 +117,8 @@ class Peering:
         node does not know the number of its run.
         """
         self.may_serve = allowed
-        bytes_max = self._settings.unsettled_bytes_max if allowed else 0
-        self._leading.unsettled_bytes_max = self._following.unsettled_bytes_max = bytes_max
+        bytes_max = self._settings.pending_bytes_max if allowed else 0
+        self._leading.pending_bytes_max = self._following.pending_bytes_max = bytes_max
         self._choose_batcher()
 
     def on_ready(self, ready: Ready) -> None:
@@ -144,7 +144,7 @@ class Peering:
             self.elections.follow(core.leader_id, core.term, self._clock.now_us())
         leads = core.role is Role.LEADER
         if leads != led:
-            self._engine.lead(leads, self._clock.now_us())
+            self._engine.set_leader(leads, self._clock.now_us())
         if core.leader_id != NO_MEMBER:
             self._on_leader_known()
             if told != now[1:] and not self.is_alone:
@@ -209,7 +209,7 @@ class Peering:
 
     def link_up(self, member: MemberId) -> None:
         """A link is new. All unsettled batches must be sent over it again."""
-        self._engine.forget_link(member)
+        self._engine.discard_queued_batches(member)
         if self.batcher is not self._leading:
             self._following.count_reconnect(member)
         if member == self._core.leader_id and self.batcher is self._following:
@@ -217,7 +217,7 @@ class Peering:
 
     def link_lost(self, member: MemberId, *, reset: bool) -> None:
         """A process that is gone is no reason to wait for a timeout."""
-        self._engine.forget_link(member)
+        self._engine.discard_queued_batches(member)
         if reset:
             self._core.leader_unreachable(member)
 
@@ -262,7 +262,7 @@ class Peering:
         linked = self._choose_linked()
         until_us = self._clock.now_us() + int(limits.DEPARTED_LINK_S * 1_000_000)
         for member in self._linked.keys() - linked.keys():
-            self._engine.forget_link(member)
+            self._engine.discard_queued_batches(member)
             self._departed[member] = (self._linked[member], until_us)
         for member in linked.keys() & self._departed.keys():
             del self._departed[member]

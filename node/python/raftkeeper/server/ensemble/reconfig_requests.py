@@ -146,5 +146,5 @@ class ReconfigRequests:
         return lambda code: self._answer(conn, code)
 
     def _answer(self, conn: int, code: int) -> None:
-        self._engine.answer_reconfig(conn, code, self._clock.now_us())
+        self._engine.complete_reconfig(conn, code, self._clock.now_us())
         self._schedule()

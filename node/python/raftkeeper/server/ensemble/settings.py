@@ -17,7 +17,7 @@ class EnsembleSettings:
     """The shortest election timeout; the longest is nearly twice that. A quarter of a second: stalls of a
     loaded machine (garbage, a slow disk's neighbour) are shorter."""
 
-    unsettled_bytes_max: int = 4 * 1024 * 1024
+    pending_bytes_max: int = 4 * 1024 * 1024
     """Own batches that the ensemble has not answered yet; then clients wait."""
 
     log_bytes_max: int = 16 * 1024 * 1024

@@ -148,12 +148,12 @@ class Link(MessageStream, asyncio.Protocol):
             case ReconfigResult(number, error, config_index):
                 handler.on_reconfig_result(self.member_id, number, error, config_index)
             case _:
-                self._on_garbage(
+                self._on_malformed(
                     f"a message from {message.sender} to {message.to} on the link of"
                     f" {self.member_id} to {self._context.own_id}"
                 )
 
-    def _on_garbage(self, reason: str) -> None:
+    def _on_malformed(self, reason: str) -> None:
         self._context.metrics.links_reset_garbage += 1
         self.end(reason)
 
@@ -200,29 +200,29 @@ class Link(MessageStream, asyncio.Protocol):
 
     def _on_fragment(self, data: bytes) -> None:
         if self._transport.get_write_buffer_size() > link_limits.BATCH_QUEUE_BYTES_MAX:
-            self._on_garbage("the peer sends fragments but does not read their acknowledgements")
+            self._on_malformed("the peer sends fragments but does not read their acknowledgements")
             return
         try:
             messages = MESSAGE_CODEC.read(self._fragments, data)
         except ValueError as error:
-            self._on_garbage(str(error))
+            self._on_malformed(str(error))
             return
         self.send(FragmentAck(), may_drop=False)
         handler, route = self._context.handler, (self.member_id, self._context.own_id)
         handler.on_contact(self.member_id)
         for message in messages:
-            if self.over:
+            if self.ended:
                 return
             if isinstance(message, Append) and (message.sender, message.to) == route:
                 handler.on_message(message)
             elif isinstance(message, BULK_MESSAGES):
                 self._on_other_message(message)
             else:
-                self._on_garbage(f"unexpected {type(message).__name__} inside a fragment")
+                self._on_malformed(f"unexpected {type(message).__name__} inside a fragment")
 
     def _on_fragment_ack(self) -> None:
         if not self._window.in_flight_bytes:
-            self._on_garbage("received an acknowledgement, but no fragment is in flight")
+            self._on_malformed("received an acknowledgement, but no fragment is in flight")
             return
         self._window.on_acknowledged(self.received_us)
         self._context.handler.on_contact(self.member_id)
@@ -237,23 +237,23 @@ class Link(MessageStream, asyncio.Protocol):
 
     def end(self, reason: str) -> None:
         """Ends it at once; `on_lost` follows in a later turn."""
-        if not self.over:
-            self.over = True
+        if not self.ended:
+            self.ended = True
             self._reason = reason
             self._transport.abort()
 
     def leave(self) -> None:
         """Ends it after what was sent; `on_lost` follows."""
-        if not self.over:
+        if not self.ended:
             while self._queue:
                 self._send_fragment(link_limits.FRAGMENT_BYTES_MAX)
-            self.over = True
+            self.ended = True
             self._reason = "not needed any more"
             self._transport.close()
 
     def abort(self) -> None:
         """Ends it at once, even if it is leaving already."""
-        self.over = True
+        self.ended = True
         self._transport.abort()
 
     def eof_received(self) -> None:
@@ -262,7 +262,7 @@ class Link(MessageStream, asyncio.Protocol):
     def connection_lost(self, exc: Exception | None) -> None:
         """The socket is gone: by us when there is a reason, otherwise by them or the network."""
         by_us = bool(self._reason)
-        self.over = True
+        self.ended = True
         reason = self._reason or (str(exc) if exc else "closed by the other side")
         self._context.on_lost(self, Loss(not by_us and is_reset(exc), reason))
 

@@ -239,7 +239,7 @@ class LinkTable:
             protocol=protocol_of(hello),
         )
         self._handler.on_link_up(member_id)
-        if rest and not link.over:
+        if rest and not link.ended:
             link.data_received(rest)
 
     async def _attempt(self, entry: LinkEntry, number: int) -> None:

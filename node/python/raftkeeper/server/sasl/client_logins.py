@@ -96,7 +96,7 @@ class ClientLogins:
 
     def take_events(self) -> None:
         """Schedule new tokens for verification, and discard the exchanges of closed connections."""
-        for conn, address in self._engine.take_login_events():
+        for conn, address in self._engine.take_sasl_events():
             if address is None:
                 self._discard(conn)
             else:
@@ -129,7 +129,7 @@ class ClientLogins:
     # ---- on the loop -----------------------------------------------------------------------------
 
     def _start_step(self, conn: int, login: _Login) -> None:
-        token = self._engine.take_login_token(conn)
+        token = self._engine.take_sasl_token(conn)
         if token is not None:
             self._scheduler.pause(Lane.SASL)
             loop = asyncio.get_running_loop()
@@ -152,9 +152,9 @@ class ClientLogins:
         if error is None:
             token, name = judged.result()
             is_super = bool(name) and name == self._super_user
-            self._engine.answer_login(conn, token, now_us, name=name, is_super=is_super)
+            self._engine.send_sasl_response(conn, token, now_us, name=name, is_super=is_super)
         else:
-            self._engine.refuse_login(conn, now_us)
+            self._engine.fail_sasl(conn, now_us)
             if not isinstance(error, LoginRefused):
                 log.critical("sasl.internal_error", exc_info=error)
             else:

@@ -83,7 +83,7 @@ def build_settings(config: "Config") -> EnsembleSettings:
     return EnsembleSettings(
         state_bytes_max=budget.state_bytes,
         log_bytes_max=budget.log_bytes,
-        unsettled_bytes_max=budget.window_bytes,
+        pending_bytes_max=budget.window_bytes,
         tick_s=config.ensemble.tick_ms / 1000,
         election_ticks=config.ensemble.election_ticks,
         catch_up_bytes_per_s=config.peer.catch_up_bytes_per_s,

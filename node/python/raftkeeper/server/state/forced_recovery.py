@@ -126,7 +126,7 @@ def recover_alone(directory: DataDirectory, engine: Engine, survivor: Survivor) 
 class WholeState(Protocol):
     """An `Engine`, or a `StateImport`."""
 
-    def become_successor(self, *, cluster_id: bytes, secret: bytes, now_ms: int) -> None: ...
+    def fork_cluster(self, *, cluster_id: bytes, secret: bytes, now_ms: int) -> None: ...
     def snapshot_begin(self) -> tuple[int, int]: ...
     def snapshot_next(self, bytes_max: int) -> bytes: ...
 
@@ -143,7 +143,7 @@ def begin_successor(
     Returns where the old data are now; the directory's own path where there were none. The engine must not be
     used afterwards, except for metrics. Raises EngineError when it holds no state.
     """
-    engine.become_successor(
+    engine.fork_cluster(
         cluster_id=identity.cluster_id,
         secret=os.urandom(SECRET_BYTES),
         now_ms=SystemClock.wall_ms(),

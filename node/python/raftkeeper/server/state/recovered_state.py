@@ -65,9 +65,9 @@ def restore_in_steps(engine: Engine, pieces: Iterable[bytes]) -> Iterator[None]:
     """
     engine.restore_begin()
     for piece in pieces:
-        engine.restore_piece(piece)
+        engine.restore_chunk(piece)
         yield
-    while engine.restore_more(limits.RESTORE_CHECK_ZNODES):
+    while engine.restore_step(limits.RESTORE_CHECK_ZNODES):
         yield
     engine.restore_end()
 

@@ -47,8 +47,8 @@ class Snapshotter:
         """
         self.taken = 0
         self.failed = 0
-        self.slice_times = Histogram.of_durations()
-        self.durations = Histogram.of_durations()
+        self.slice_times = Histogram.for_durations()
+        self.durations = Histogram.for_durations()
         self.last_index = restored.index if restored else 0
         self.last_zxid = restored.zxid if restored else 0
         self.last_ms = 0
@@ -184,7 +184,7 @@ class Snapshotter:
         loop = asyncio.get_running_loop()
         engine, core = self._engine, self._core
         bytes_at_start = self._metrics.bytes_applied
-        while engine.amid_entry:  # noqa: ASYNC110  for some turns of the loop; nobody tells when it ends
+        while engine.entry_in_progress:  # noqa: ASYNC110  for some turns of the loop; nobody tells when it ends
             await asyncio.sleep(0)
         index, zxid = engine.snapshot_begin()
         finished = False
@@ -211,7 +211,7 @@ class Snapshotter:
         finally:
             self._job = None
             if not finished:
-                engine.snapshot_abandon()
+                engine.snapshot_abort()
                 if begun is not None:
                     # In the same thread, hence after what that is doing right now.
                     self._thread.submit(_abandon, begun)

@@ -133,7 +133,7 @@ class Applier:
     def _work_soon(self) -> None:
         if not self._due and not self.blocked and self._waiting:
             self._due = True
-            if self._engine.waits_for_snapshot():
+            if self._engine.is_blocked_by_snapshot():
                 self._loop.call_later(limits.SNAPSHOT_BACKLOG_WAIT_S, self._guarded, self._work)
             else:
                 self._loop.call_soon(self._guarded, self._work)

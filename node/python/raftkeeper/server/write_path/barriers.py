@@ -51,7 +51,7 @@ class Barriers:
             if token > 0:
                 if token >= self._failed:
                     self._failed = 0  # a later one answers the earlier
-                self._engine.pass_barrier(token, index)
+                self._engine.complete_barrier(token, index)
             elif token in self._asked:
                 on_passed, wait_for_apply = self._asked.pop(token)
                 if wait_for_apply:

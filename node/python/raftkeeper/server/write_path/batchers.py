@@ -101,7 +101,7 @@ class LeaderBatcher:
         log_bytes_max: int,
     ) -> None:
         self.has_followers = False
-        self.unsettled_bytes_max = 0
+        self.pending_bytes_max = 0
         """0 while the batches of this node's own clients must wait."""
         self._engine = engine
         self._core = core
@@ -116,8 +116,8 @@ class LeaderBatcher:
         self._has_notice_timer = False
 
     def propose(self) -> bool:
-        core, pace, wants = self._core, self._pace, self._engine.wants
-        if not core.may_propose or self._writer.room_bytes < self._record_bytes_max:
+        core, pace, wants = self._core, self._pace, self._engine.pending_work
+        if not core.may_propose or self._writer.available_bytes < self._record_bytes_max:
             return False
         if core.log.cached_bytes > self._log_bytes_max:
             return (
@@ -128,7 +128,7 @@ class LeaderBatcher:
             return False
         if (under_way or not wants & WANTS_WHOLE_BATCH) and pace.holds_back(under_way, wants):
             return False
-        entry = self._engine.next_entry(self._clock.wall_ms(), self.unsettled_bytes_max)
+        entry = self._engine.next_entry(self._clock.wall_ms(), self.pending_bytes_max)
         if entry is None:
             return False
         payload, awaited_by = entry
@@ -167,7 +167,7 @@ class ForwardingBatcher:
         schedule: Callable[[], None],
         metrics: DriverMetrics,
     ) -> None:
-        self.unsettled_bytes_max = 0
+        self.pending_bytes_max = 0
         """0 while the batches of this node's own clients must wait."""
         self._engine = engine
         self._core = core
@@ -181,13 +181,13 @@ class ForwardingBatcher:
         self._link_losses = 0
 
     def propose(self) -> bool:
-        core, pace, wants = self._core, self._pace, self._engine.wants
+        core, pace, wants = self._core, self._pace, self._engine.pending_work
         if self._followed != (core.leader_id, core.term):
             return False  # a new leader has to get the older batches first
-        under_way = self._engine.batches_unsettled
+        under_way = self._engine.pending_batch_count
         if (under_way or not wants & WANTS_WHOLE_BATCH) and pace.holds_back(under_way, wants):
             return False
-        batch = self._engine.next_batch(self.unsettled_bytes_max)
+        batch = self._engine.next_batch(self.pending_bytes_max)
         if batch is None:
             return False
         is_prompt = bool(wants & WANTS_PROMPT_BATCH)
@@ -200,7 +200,7 @@ class ForwardingBatcher:
         """Sends all unsettled batches: the leader is new, or the link to it is."""
         core = self._core
         self._followed = (core.leader_id, core.term)
-        for batch in self._engine.unsettled_batches():
+        for batch in self._engine.pending_batches():
             self._links.send_batch(core.leader_id, ForwardedBatch(core.term, *batch))
 
     def count_reconnect(self, member: MemberId) -> None:
@@ -209,9 +209,9 @@ class ForwardingBatcher:
         On a path that drops large packets, resending a large batch would block every new link, and with it this
         member's lease renewals, indefinitely.
         """
-        if member != self._followed[0] or not self._engine.batches_unsettled:
+        if member != self._followed[0] or not self._engine.pending_batch_count:
             return
-        oldest, _ = self._engine.unsettled_batches()[0]
+        oldest, _ = self._engine.pending_batches()[0]
         self._link_losses = self._link_losses + 1 if oldest == self._oldest_at_loss else 1
         self._oldest_at_loss = oldest
         if self._link_losses >= limits.BATCH_LINK_LOSSES_MAX:
@@ -220,7 +220,7 @@ class ForwardingBatcher:
                 reason=f"the link to member {member} broke {self._link_losses} times: check the network and its MTU",
                 effect="clients with writes in flight are disconnected",
             )
-            self._engine.abandon_batches()
+            self._engine.discard_batches()
 
 
 class NoBatcher:

@@ -86,7 +86,7 @@ class Driver:
         self.writer = writer
         self.metrics = DriverMetrics()
         self.clients = clients
-        self.take_login_events: Callable[[], None] | None = None
+        self.take_sasl_events: Callable[[], None] | None = None
         """Set where clients can log in by SASL."""
         self.stopped = False
         self.draining = False
@@ -246,7 +246,7 @@ class Driver:
         """Puts some removable containers and TTL nodes into the next batch; whether there may be more."""
         leads = self.serving.is_set() and self.core.role is Role.LEADER
         goes_on = leads and self.engine.collect(self._clock.wall_ms())
-        if self.engine.wants & WANTS_BATCH:
+        if self.engine.pending_work & WANTS_BATCH:
             self.schedule()
         return goes_on
 
@@ -284,7 +284,7 @@ class Driver:
         """
         core, engine, applier = self.core, self.engine, self.applier
         while core.may_have_ready or (
-            engine.wants & WANTS_BATCH and self.peering.batcher.propose()
+            engine.pending_work & WANTS_BATCH and self.peering.batcher.propose()
         ):
             ready = core.ready()
             for message in ready.messages:
@@ -310,20 +310,20 @@ class Driver:
             or not self.peering.may_serve
         ):
             self._tell_who_waits()
-        if engine.wants & WANTS_SERVICE:
+        if engine.pending_work & WANTS_SERVICE:
             self.schedule()
 
     def _serve_engine(self) -> None:
         """Does what the engine wants apart from writes."""
         self._due = False  # first: what is done below may schedule this again
         self.check_disk_full()
-        if self.engine.wants & WANTS_BARRIER:
+        if self.engine.pending_work & WANTS_BARRIER:
             self.barriers.gather()
-        if self.engine.wants & WANTS_RECONFIGS:
+        if self.engine.pending_work & WANTS_RECONFIGS:
             self.reconfigs.take_requests()
-        if self.engine.wants & WANTS_LOGINS and self.take_login_events is not None:
-            self.take_login_events()
-        if self.engine.wants & WANTS_ACTIONS:
+        if self.engine.pending_work & WANTS_LOGINS and self.take_sasl_events is not None:
+            self.take_sasl_events()
+        if self.engine.pending_work & WANTS_ACTIONS:
             self.clients.deliver()
         self.advance()
 
@@ -369,7 +369,7 @@ class Driver:
         full = self.writer.full
         if full != self._refusing:
             self._refusing = full
-            self.engine.refuse_writes(full)
+            self.engine.reject_writes(full)
             if full:
                 log.error("storage.full", reason=full, effect="writes are refused, reads go on")
             else:

@@ -17,7 +17,7 @@ class ElectionMetrics:
 
     def __init__(self) -> None:
         self.begun = 0
-        self.times = Histogram.of_durations()
+        self.times = Histogram.for_durations()
         self._leader = (NO_MEMBER, 0)
         self._since_us = 0
 
@@ -46,12 +46,12 @@ class DriverMetrics:
     """Entries that had to wait before they were applied, as the log that is read at a start."""
     bytes_replayed: int = 0
     late_ticks: int = 0
-    fsync: Histogram = field(default_factory=Histogram.of_durations)
-    block: Histogram = field(default_factory=Histogram.of_durations)
+    fsync: Histogram = field(default_factory=Histogram.for_durations)
+    block: Histogram = field(default_factory=Histogram.for_durations)
     """From the moment at which the writer gets a Ready until it is durable."""
-    apply: Histogram = field(default_factory=Histogram.of_durations)
+    apply: Histogram = field(default_factory=Histogram.for_durations)
     """All entries that a Ready has brought to be applied."""
-    commit: Histogram = field(default_factory=Histogram.of_durations)
+    commit: Histogram = field(default_factory=Histogram.for_durations)
     """From a leader's proposal to the moment it is committed and applied."""
     entry_bytes: Histogram = field(default_factory=lambda: Histogram(()))
     """Of each entry that was applied at once."""

@@ -10,7 +10,7 @@ from typing import NamedTuple, Protocol
 from raftkeeper.raft import Member, MemberId, Message
 from raftkeeper.storage import DataFault, SnapshotMeta
 
-# The bits of `Engine.wants`, which explains them.
+# The bits of `Engine.pending_work`, which explains them.
 WANTS_BATCH = 1
 WANTS_ACTIONS = 2
 WANTS_BARRIER = 4
@@ -76,7 +76,7 @@ class Clients(Protocol):
     def admit(self) -> None:
         """Lets clients in."""
 
-    def cut_off(self) -> None:
+    def disconnect_all(self) -> None:
         """Closes all at once, and lets none in until `admit`. Each is gone a little later."""
 
 

@@ -55,7 +55,7 @@ class ServingGate:
         self._schedule = schedule
         self._first_entry_term = 0
         self._barrier_asked = False
-        self.times = Histogram.of_durations()
+        self.times = Histogram.for_durations()
         """How long this member needed to catch up with the others, after its start or after it had stopped serving."""
         self._behind_since_us = self._clock.now_us()
         self.removed = ""
@@ -122,7 +122,7 @@ class ServingGate:
         self._behind_since_us = self._clock.now_us()
         self._peering.allow_own_batches(allowed=False)
         self._consistency.stop()
-        self._clients.cut_off()
+        self._clients.disconnect_all()
 
     def _propose_first_entry(self) -> None:
         core = self._core

@@ -62,7 +62,7 @@ class Ticker:
         driver = self._driver
         driver.writer.tick()
         driver.check_disk_full()
-        driver.storage_health.sample(driver.core, driver.writer.under_way)
+        driver.storage_health.sample(driver.core, driver.writer.in_flight)
         driver.leases.follow_storage_health(now_us)
         if driver.serving.is_set():
             driver.engine.tick(now_us)

@@ -25,7 +25,7 @@ def begun() -> Engine:
     )
     while not engine.apply(1, first, 0):
         pass
-    engine.follow_level(FEATURE_LEVEL, enforce_quotas=False)
+    engine.set_feature_level(FEATURE_LEVEL, enforce_quotas=False)
     engine.set_superuser_token(TOKEN, "")
     return engine
 

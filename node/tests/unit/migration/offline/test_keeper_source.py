@@ -94,7 +94,7 @@ def write_raftkeeper(folder: Path, *more: Znode, zxid: int = ZXID) -> None:
 
 def convert(folder: Path) -> tuple[Tree, dict[int, int]]:
     """Through our own snapshot, and out of it as a snapshot for ZooKeeper."""
-    loaded = recognise(folder, folder).load(lambda _: None, checks_digest=True)
+    loaded = recognise(folder, folder).load(lambda _: None, verify_digest=True)
     loaded.state.snapshot_begin()
     engine = empty_engine()
     load_state(engine, iter(lambda: loaded.state.snapshot_next(1000), b""))
@@ -122,7 +122,7 @@ def test_report_says_that_sessions_end(tmp_path: Path) -> None:
     """Neither server gives its clients a password, so nobody could tell whose a session is."""
     write_clickhouse(tmp_path)
     found = recognise(tmp_path)
-    report = Report.of(found.server, found.load(lambda _: None, checks_digest=True))
+    report = Report.of(found.server, found.load(lambda _: None, verify_digest=True))
     assert "are told that they have expired" in report.as_text()
     assert report.as_json()["keeps_sessions"] is False
 
@@ -190,7 +190,7 @@ def test_entries_behind_the_note_of_the_last_commit_are_named(tmp_path: Path) ->
     """Nothing guards that note, and a killed server has answered writes since it wrote it."""
     write_raftkeeper(tmp_path)
     (tmp_path / "last_committed_index.bin").write_bytes((INDEX + 1).to_bytes(8, "little"))
-    remarks = recognise(tmp_path).load(lambda _: None, checks_digest=True).remarks
+    remarks = recognise(tmp_path).load(lambda _: None, verify_digest=True).remarks
     assert any(f"entries {INDEX + 2} to {INDEX + 3} are left out" in line for line in remarks)
 
 
@@ -211,7 +211,7 @@ def test_damaged_folder_is_refused_or_right_or_says_what_is_missing(
         )
         path.write_bytes((whole[:at] + other + whole[at + len(other) :])[: len(whole)])
         with suppress(ConversionError):
-            remarks = recognise(tmp_path).load(lambda _: None, checks_digest=True).remarks
+            remarks = recognise(tmp_path).load(lambda _: None, verify_digest=True).remarks
             is_said = any("left out" in line for line in remarks)
             assert is_said or convert(tmp_path) == right, f"{path.name} at {at}"
         path.write_bytes(whole)
@@ -282,7 +282,7 @@ def test_request_that_fails_on_every_server_is_no_obstacle(tmp_path: Path) -> No
 def test_snapshot_that_does_not_count_its_objects_is_remarked_on(tmp_path: Path) -> None:
     """Its last ones may be missing, and nobody could tell."""
     write_raftkeeper(tmp_path)
-    (remark,) = recognise(tmp_path).load(lambda _: None, checks_digest=True).remarks
+    (remark,) = recognise(tmp_path).load(lambda _: None, verify_digest=True).remarks
     assert "does not say how many files" in remark
 
 
@@ -294,7 +294,7 @@ def test_user_data_in_system_subtrees_is_copied(tmp_path: Path, write: Callable[
     write(tmp_path, *(znode(path, b"mine") for path in paths), *skipped)
     tree, _ = convert(tmp_path)
     assert {tree[path].data for path in paths} == {b"mine"}
-    report = Report.of("", recognise(tmp_path).load(lambda _: None, checks_digest=True))
+    report = Report.of("", recognise(tmp_path).load(lambda _: None, verify_digest=True))
     assert "12 znodes in the source = 10 copied + 2 skipped" in report.as_text()
     assert len(tree) == 10 + report.counts["system_znodes_added"]
 

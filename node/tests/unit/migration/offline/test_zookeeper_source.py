@@ -35,13 +35,13 @@ ACLS = (OPEN_ACL, OPEN_ACL, ((31, "digest", "a:b"),), ((1, "world", "anyone"), (
 TTL = TTL_MARK << 40 | 5_000
 
 
-def load(folder: Path, *, checks_digest: bool = True) -> Loaded:
-    return recognise(folder).load(lambda _: None, checks_digest=checks_digest)
+def load(folder: Path, *, verify_digest: bool = True) -> Loaded:
+    return recognise(folder).load(lambda _: None, verify_digest=verify_digest)
 
 
 def load_snapshot(folder: Path) -> Loaded:
     """The folder has no log, and its being named twice says that there is none."""
-    return recognise(folder, folder).load(lambda _: None, checks_digest=True)
+    return recognise(folder, folder).load(lambda _: None, verify_digest=True)
 
 
 def content(loaded: Loaded) -> tuple[Tree, dict[int, int]]:
@@ -283,7 +283,7 @@ def test_digest_that_differs_is_refused_unless_ignored(tmp_path: Path) -> None:
     (tmp_path / "log.1").write_bytes(log(server.transactions))
     with pytest.raises(ConversionError, match="digests differ"):
         load(tmp_path)
-    assert set(content(load(tmp_path, checks_digest=False))[0]) == set(server.tree)
+    assert set(content(load(tmp_path, verify_digest=False))[0]) == set(server.tree)
 
 
 def test_compressed_snapshots_are_read(tmp_path: Path) -> None:

@@ -16,7 +16,7 @@ class BatchEngine:
         self.gathered: deque[bytes] = deque()
         self.unsettled: list[tuple[int, bytes]] = []
         self.applied_index = 0
-        self.amid_entry = False
+        self.entry_in_progress = False
         self.queued: list[tuple[int, bytes]] = []
         self.barriers: list[int] = []
         self.passed: list[tuple[int, int]] = []
@@ -31,21 +31,21 @@ class BatchEngine:
         self._number = 0
 
     @property
-    def wants(self) -> int:
+    def pending_work(self) -> int:
         return 1 | self.prompt_bits if self.gathered or self.queued else 0
 
-    def next_batch(self, unsettled_bytes_max: int) -> tuple[int, bytes] | None:
-        if not self.gathered or not unsettled_bytes_max:
+    def next_batch(self, pending_bytes_max: int) -> tuple[int, bytes] | None:
+        if not self.gathered or not pending_bytes_max:
             return None
         self._number += 1
         self.unsettled.append((self._number, self.gathered.popleft()))
         return self.unsettled[-1]
 
     @property
-    def batches_unsettled(self) -> int:
+    def pending_batch_count(self) -> int:
         return len(self.unsettled)
 
-    def unsettled_batches(self) -> list[tuple[int, bytes]]:
+    def pending_batches(self) -> list[tuple[int, bytes]]:
         return self.unsettled
 
     def queue_batch(self, member: int, number: int, data: bytes, is_prompt: bool) -> None:
@@ -53,25 +53,25 @@ class BatchEngine:
             raise ValueError("no batch")
         self.queued.append((member, data))
 
-    def forget_link(self, member: int) -> None:
+    def discard_queued_batches(self, member: int) -> None:
         self.queued = [queued for queued in self.queued if queued[0] != member]
 
-    def next_entry(self, now_ms: int, unsettled_bytes_max: int) -> tuple[bytes, list[int]] | None:
+    def next_entry(self, now_ms: int, pending_bytes_max: int) -> tuple[bytes, list[int]] | None:
         queued, self.queued = self.queued, []
-        own = self.next_batch(unsettled_bytes_max)
+        own = self.next_batch(pending_bytes_max)
         batches = [data for _, data in queued] + ([own[1]] if own else [])
         return (b"+".join(batches), [member for member, _ in queued]) if batches else None
 
     def take_barrier(self) -> int | None:
         return self.barriers.pop(0) if self.barriers else None
 
-    def pass_barrier(self, token: int, index: int) -> None:
+    def complete_barrier(self, token: int, index: int) -> None:
         self.passed.append((token, index))
 
-    def lead(self, leading: bool, now_us: int) -> None:
+    def set_leader(self, leading: bool, now_us: int) -> None:
         self.led.append(leading)
 
-    def follow_level(self, level: int, *, enforce_quotas: bool) -> None:
+    def set_feature_level(self, level: int, *, enforce_quotas: bool) -> None:
         self.levels.append(level)
         self.enforces.append(enforce_quotas)
 
@@ -281,7 +281,7 @@ class StandInWriter:
     """A log that is as full and as old as the test says."""
 
     def __init__(self) -> None:
-        self.room_bytes = 1 << 20
+        self.available_bytes = 1 << 20
         self.full = ""
         self.idle = True
         self.first_index = 1

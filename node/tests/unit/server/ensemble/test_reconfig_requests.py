@@ -23,7 +23,7 @@ class ReconfigEngine:
         taken, self.requests = self.requests, []
         return taken
 
-    def answer_reconfig(self, conn: int, code: int, now_us: int) -> None:
+    def complete_reconfig(self, conn: int, code: int, now_us: int) -> None:
         self.answers.append((conn, code))
 
     def set_config(self, data: bytes) -> None:

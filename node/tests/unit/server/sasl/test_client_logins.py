@@ -37,21 +37,21 @@ class Tokens:
         self.taken_count = 0
         self.answers: list[tuple[object, ...]] = []
 
-    def take_login_events(self) -> list[tuple[int, str | None]]:
+    def take_sasl_events(self) -> list[tuple[int, str | None]]:
         events, self.events = self.events, []
         return events
 
-    def take_login_token(self, conn: int) -> bytes | None:
+    def take_sasl_token(self, conn: int) -> bytes | None:
         assert self.taken_count == len(self.answers), "only one token may be outside the engine"
         self.taken_count += 1
         return self.tokens.pop(conn)
 
-    def answer_login(
+    def send_sasl_response(
         self, conn: int, token: bytes | None, _now_us: int, *, name: str | None, is_super: bool
     ) -> None:
         self.answers.append((conn, token, name, is_super))
 
-    def refuse_login(self, conn: int, _now_us: int) -> None:
+    def fail_sasl(self, conn: int, _now_us: int) -> None:
         self.answers.append((conn, "refused"))
 
 

@@ -104,7 +104,7 @@ def test_whole_log_is_kept_whether_or_not_it_was_committed(directory: DataDirect
     engine = make_engine()
     engine.restore_begin()
     for piece in directory.snapshots.read(found.snapshot):
-        engine.restore_piece(piece)
+        engine.restore_chunk(piece)
     engine.restore_end()
     assert engine.bootstrapped
     assert (engine.applied_index, engine.last_zxid) == (4, outcome.zxid_after)

@@ -117,11 +117,11 @@ class Bench:
         assert self.is_blocked, "no entry is applied to it either"
         self.said.append("begin")
 
-    def restore_piece(self, data: bytes) -> None:
+    def restore_chunk(self, data: bytes) -> None:
         self.clock.us += limits.RESTORE_SLICE_US
         self.said.append(data.decode())
 
-    def restore_more(self, znodes: int) -> bool:
+    def restore_step(self, znodes: int) -> bool:
         self.clock.us += limits.RESTORE_SLICE_US
         self.checks -= 1
         self.said.append("check")

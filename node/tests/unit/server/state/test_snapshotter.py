@@ -26,7 +26,7 @@ class Bench:
     def __init__(self) -> None:
         self.clock = FakeClock()
         self.applied_index = 7
-        self.amid_entry = False
+        self.entry_in_progress = False
         self.newest = 0
         self.held = ""
         self.fatal: list[BaseException] = []
@@ -78,7 +78,7 @@ class Bench:
     def snapshot_next(self, most: int) -> bytes:
         return self.pieces.pop() if self.pieces else b""
 
-    def snapshot_abandon(self) -> None:
+    def snapshot_abort(self) -> None:
         self.abandoned += 1
 
     # the directory of snapshots
@@ -140,12 +140,12 @@ async def test_a_snapshot_is_begun_and_written_in_its_thread() -> None:
 async def test_a_snapshot_waits_until_the_entry_under_way_is_applied() -> None:
     """Half of its changes would be in it."""
     bench = Bench()
-    bench.amid_entry = True
+    bench.entry_in_progress = True
     taken = asyncio.create_task(bench.snapshotter.take(DEADLINE_S))
     for _ in range(50):
         await asyncio.sleep(0)
     assert bench.jobs == []
-    bench.amid_entry = False
+    bench.entry_in_progress = False
     assert await taken
     assert bench.jobs[0].in_place
     await bench.snapshotter.close()

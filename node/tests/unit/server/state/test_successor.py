@@ -49,7 +49,7 @@ def check_restored(files: FaultyFiles) -> None:
     engine = empty_engine()
     engine.restore_begin()
     for piece in directory.snapshots.read(found.snapshot):
-        engine.restore_piece(piece)
+        engine.restore_chunk(piece)
     engine.restore_end()
     assert engine.last_zxid == found.snapshot.zxid > 1 << 32
     directory.release_recovered()

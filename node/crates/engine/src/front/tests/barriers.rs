@@ -21,7 +21,7 @@ fn sync_waits_until_the_granted_index_is_applied() {
     assert!(!node.front.wants_barrier());
     node.feed(writer.conn, &create(1, "/a", b"x"));
     let payload = node.front.take_entry(1).unwrap_or_default();
-    node.front.pass_barrier(token, node.index + 1);
+    node.front.complete_barrier(token, node.index + 1);
     assert_eq!(node.written(), BTreeMap::new());
     let answers = replies(&node.apply(&payload)[&client.conn]);
     assert_eq!(outline(&answers), [(1, OK), (2, OK)]);
@@ -37,7 +37,7 @@ fn empty_entry_passes_a_barrier() {
     let client = node.client();
     node.feed(client.conn, &sync(1));
     let token = node.front.take_barrier().unwrap_or_default();
-    node.front.pass_barrier(token, node.index + 1);
+    node.front.complete_barrier(token, node.index + 1);
     assert_eq!(node.apply(&[])[&client.conn].len(), 20 + text("/some").len());
 }
 
@@ -52,13 +52,13 @@ fn sync_keeps_its_place_behind_a_write() {
         let token = node.front.take_barrier().unwrap_or_default();
         let mut answers = Vec::new();
         if barrier_first {
-            node.front.pass_barrier(token, node.index);
+            node.front.complete_barrier(token, node.index);
             assert_eq!(node.written(), BTreeMap::new());
             answers.extend(node.apply(&payload).remove(&client.conn).unwrap_or_default());
         } else {
             answers.extend(node.apply(&payload).remove(&client.conn).unwrap_or_default());
             assert_eq!(outline(&replies(&answers)), [(1, OK)]);
-            node.front.pass_barrier(token, node.index);
+            node.front.complete_barrier(token, node.index);
             answers.extend(node.written().remove(&client.conn).unwrap_or_default());
         }
         let expected = [(1, OK), (2, OK), (PING_XID, OK), (3, OK)];
@@ -80,7 +80,7 @@ fn own_later_write_does_not_overtake_a_waiting_read() {
     let answers = replies(&node.apply(&payload)[&client.conn]);
     assert_eq!(outline(&answers), [(2, OK), (3, OK)]);
     assert_eq!(data_of(&answers[0]), b"other's");
-    node.front.pass_barrier(token, node.index);
+    node.front.complete_barrier(token, node.index);
     let answers = replies(&node.written()[&client.conn]);
     assert_eq!((outline(&answers), data_of(&answers[0])), (vec![(4, OK)], b"own".to_vec()));
     assert_eq!(node.front.outstanding, 0);

@@ -246,7 +246,7 @@ fn a_snapshot_encodes_large_acls_piece_by_piece() {
     }
     let front = &mut bench.node.front;
     front.restore_begin();
-    assert!(front.restore_piece(&snapshot).is_ok() && front.restore_end().is_ok());
+    assert!(front.restore_chunk(&snapshot).is_ok() && front.restore_end().is_ok());
     assert_eq!(front.digest(), digest);
 }
 

@@ -8,7 +8,7 @@ type Result = (i32, i32);
 
 fn node(level: u32) -> Node {
     let mut node = Node::with(Config { zone: "a".into(), ..config() });
-    node.front.follow_level(level, false);
+    node.front.set_feature_level(level, false);
     node
 }
 
@@ -39,7 +39,7 @@ fn the_flags_say_what_every_member_serves() {
     assert_eq!(ask_data(&mut node, client, "/keeper/feature_flags"), Ok(vec![0xff, 0xfe]));
     assert_eq!(ask_data(&mut node, client, "/keeper/max_request_size"), Ok(b"134217728".to_vec()));
     assert_eq!(ask_data(&mut node, client, "/keeper/availability_zone"), Ok(b"a".to_vec()));
-    node.front.follow_level(2, false);
+    node.front.set_feature_level(2, false);
     // Without 2, 3, 4, 6 and 9, which are writes.
     assert_eq!(ask_data(&mut node, client, "/keeper/feature_flags"), Ok(vec![0xc5, 0xbe]));
 

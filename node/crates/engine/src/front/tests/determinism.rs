@@ -112,7 +112,7 @@ fn restored(source: &mut Machine) -> Machine {
         if piece.is_empty() {
             break;
         }
-        assert_eq!(machine.restore_piece(&piece), Ok(()));
+        assert_eq!(machine.restore_chunk(&piece), Ok(()));
     }
     assert_eq!(machine.restore_end(), Ok(()));
     machine

@@ -75,7 +75,7 @@ fn reads_behind_a_barrier_come_in_portions() {
     assert_eq!(node.feed(client.conn, &gets(1..=6)), []);
     let first = node.front.take_barrier().unwrap_or_default();
     assert_eq!(node.feed(client.conn, &gets(7..=10)), []);
-    node.front.pass_barrier(first, node.index);
+    node.front.complete_barrier(first, node.index);
     let mut answers = replies(&node.written()[&client.conn]);
     assert_eq!(xids(&answers), [1, 2, 3, 4]);
     assert_eq!(node.commit(), BTreeMap::new());
@@ -334,7 +334,7 @@ fn empty_entry_lets_a_stopped_connection_be_read() {
     node.feed(client.conn, &syncs);
     assert_eq!(node.actions(), [(client.conn, Action::StopReading)]);
     let token = node.front.take_barrier().unwrap_or_default();
-    node.front.pass_barrier(token, node.index + 1);
+    node.front.complete_barrier(token, node.index + 1);
     assert_eq!(replies(&node.apply(&[])[&client.conn]).len(), 2);
     assert_eq!(node.commit()[&client.conn].len(), 1);
     assert_eq!(node.actions(), [(client.conn, Action::ReadAgain)]);

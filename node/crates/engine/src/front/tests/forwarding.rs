@@ -48,7 +48,7 @@ fn each_node_answers_its_own_clients() {
 #[test]
 fn leader_decides_whether_quotas_are_enforced() {
     let mut strict = Node::with(config());
-    strict.front.follow_level(2, true);
+    strict.front.set_feature_level(2, true);
     let mut lenient = Node::member(2);
     let client = client_of(&mut lenient, &mut strict);
     let quota = "/zookeeper/quota/a";
@@ -105,11 +105,11 @@ fn batch_is_kept_until_it_is_settled() {
     follower.feed(client.conn, &create(2, "/b", b""));
     assert_eq!(follower.front.next_batch(first.len()), None);
     let second = batch_of(&mut follower);
-    let kept = follower.front.unsettled_batches();
+    let kept = follower.front.pending_batches();
     assert_eq!(kept.iter().map(|(_, batch)| &**batch).collect::<Vec<_>>(), [&first, &second]);
     let entry = entry_of(&mut leader, &[&first]);
     follower.apply(&entry);
-    assert_eq!(follower.front.unsettled_batches().len(), 1);
+    assert_eq!(follower.front.pending_batches().len(), 1);
     follower.feed(client.conn, &create(3, "/c", b""));
     assert!(follower.front.next_batch(second.len() + 1).is_some());
 }
@@ -178,7 +178,7 @@ pub fn copy_state(from: &mut Node, to: &mut Node) {
         if piece.is_empty() {
             break;
         }
-        assert_eq!(to.front.restore_piece(&piece), Ok(()));
+        assert_eq!(to.front.restore_chunk(&piece), Ok(()));
     }
     assert_eq!(to.front.restore_end(), Ok(()));
     to.index = from.index;
@@ -332,7 +332,7 @@ fn abandoned_batch_that_commits_anyway_does_not_shadow_the_next_one() {
     let conn = node.front.connect("::1", 1);
     node.feed_raw(conn, &connect_request(0, [0; 16], 10_000));
     let abandoned = node.front.take_entry(1).unwrap_or_default();
-    node.front.abandon_batches();
+    node.front.discard_batches();
     assert_eq!(node.actions(), [(conn, Action::Abort)]);
     assert!(!node.front.has_own_writes());
     let conn = node.front.connect("::1", 1);

@@ -144,7 +144,7 @@ fn refusal_answers_in_order() {
     let taken = node.front.take_entry(1).unwrap_or_default();
     let frames = [create(2, "/b", b""), ping(), create(3, "/c", b""), get(4, "/b")];
     node.feed(client.conn, &frames.concat());
-    node.front.refuse_writes("full");
+    node.front.reject_writes("full");
     node.feed(client.conn, &request(5, ops::CLOSE_SESSION, &[]));
     assert_eq!(node.written(), BTreeMap::new());
     let refused = ErrorCode::SYSTEM_ERROR.0;
@@ -160,7 +160,7 @@ fn refusal_answers_in_order() {
     assert_eq!(outline(&answers), expected);
     assert_eq!(outline(&node.feed(client.conn, &create(6, "/d", b""))), [(6, refused)]);
     assert_eq!(node.actions(), []);
-    node.front.refuse_writes("");
+    node.front.reject_writes("");
     assert_eq!(node.ask(client, &create(7, "/d", b"")).error, OK);
 }
 
@@ -171,7 +171,7 @@ fn refusal_opens_and_expires_no_session() {
     let client = node.client();
     let opening = node.front.connect("::1", 1);
     node.feed(opening, &connect_request(0, [0; 16], 5000));
-    node.front.refuse_writes("full");
+    node.front.reject_writes("full");
     let late = node.front.connect("::1", 1);
     node.feed(late, &connect_request(0, [0; 16], 5000));
     assert_eq!(node.actions(), [(opening, Action::Close), (late, Action::Close)]);

@@ -30,8 +30,8 @@ fn requests_wait_for_the_login_before_them() {
     let mine = create_with(2, "/mine", b"x", 0, (31, "auth", ""));
     assert_eq!(node.feed(client.conn, &[sasl(1, b"hello"), mine, get(3, "/mine")].concat()), []);
     assert!(node.front.wants_logins() && !node.front.wants_batch());
-    assert_eq!(node.front.take_login_token(client.conn), Some(b"hello"[..].into()));
-    node.front.answer_login(client.conn, done("bob", false), node.now_us);
+    assert_eq!(node.front.take_sasl_token(client.conn), Some(b"hello"[..].into()));
+    node.front.send_sasl_response(client.conn, done("bob", false), node.now_us);
     let answers = replies(&node.written()[&client.conn]);
     assert_eq!(outline(&answers), [(1, OK)]);
     assert_eq!((answers[0].zxid, token(&answers[0])), (0, Some(b"end".to_vec())));
@@ -52,12 +52,12 @@ fn login_of_several_steps_ends_with_the_last() {
     for xid in 1..3 {
         assert_eq!(node.feed(client.conn, &sasl(xid, b"")), []);
         let step = LoginStep::GoesOn(b"more".as_slice().into());
-        node.front.answer_login(client.conn, step, node.now_us);
+        node.front.send_sasl_response(client.conn, step, node.now_us);
         let answers = replies(&node.written()[&client.conn]);
         assert_eq!(token(&answers[0]), Some(b"more".to_vec()));
     }
     node.feed(client.conn, &sasl(3, b""));
-    node.front.answer_login(client.conn, done("root", true), node.now_us);
+    node.front.send_sasl_response(client.conn, done("root", true), node.now_us);
     node.written();
     node.ask(client, &create_with(4, "/a", b"", 0, (31, "digest", "a:b")));
     assert_eq!(node.ask(client, &get(5, "/a")).error, OK, "it passes every ACL");
@@ -74,7 +74,7 @@ fn failed_login_ends_the_connection() {
             Node::with(Config { sasl_enabled: true, required_schemes: required, ..config() });
         let client = node.client();
         node.feed(client.conn, &[sasl(1, b"x"), get(2, "/")].concat());
-        node.front.answer_login(client.conn, LoginStep::Failed, node.now_us);
+        node.front.send_sasl_response(client.conn, LoginStep::Failed, node.now_us);
         let answers = replies(&node.written()[&client.conn]);
         let body = (-1_i32).to_be_bytes().to_vec();
         assert_eq!(answers, [Reply { xid: 1, zxid: 0, error: error.0, body }]);
@@ -89,7 +89,7 @@ fn name_that_is_too_long_fails() {
     let mut node = open();
     let client = node.client();
     node.feed(client.conn, &sasl(1, b"x"));
-    node.front.answer_login(client.conn, done(&"x".repeat(5_000), false), node.now_us);
+    node.front.send_sasl_response(client.conn, done(&"x".repeat(5_000), false), node.now_us);
     let answers = replies(&node.written()[&client.conn]);
     assert_eq!(outline(&answers), [(1, ErrorCode::AUTH_FAILED.0)]);
 }
@@ -118,9 +118,9 @@ fn answer_without_a_question_reaches_nobody() {
     });
     let client = node.client();
     node.feed(client.conn, &request(1, ops::RECONFIG, b"who joins"));
-    node.front.answer_login(client.conn, done("bob", false), node.now_us);
+    node.front.send_sasl_response(client.conn, done("bob", false), node.now_us);
     assert_eq!(node.written(), BTreeMap::new());
-    node.front.answer_reconfig(client.conn, OK, node.now_us);
+    node.front.complete_reconfig(client.conn, OK, node.now_us);
     assert_eq!(node.written().len(), 1);
 }
 
@@ -132,7 +132,7 @@ fn anybody_may_name_an_id_of_sasl_where_it_is_known() {
         [(true, 3, OK), (true, 2, ErrorCode::INVALID_ACL.0), (false, 3, ErrorCode::INVALID_ACL.0)]
     {
         let mut node = Node::with(Config { sasl_enabled, ..config() });
-        node.front.follow_level(level, false);
+        node.front.set_feature_level(level, false);
         let client = node.client();
         let theirs = create_with(1, "/theirs", b"", 0, (31, "sasl", "bob"));
         assert_eq!(node.ask(client, &theirs).error, expected);
@@ -148,7 +148,7 @@ fn oversized_token_is_never_queued() {
     let (fits, oversized) = (node.client().conn, node.client().conn);
     node.feed(fits, &sasl(1, &vec![1; SASL_TOKEN_BYTES_MAX]));
     node.feed(oversized, &sasl(1, &vec![1; SASL_TOKEN_BYTES_MAX + 1]));
-    assert!(matches!(node.front.take_login_events()[..], [(id, Some(_))] if id == fits));
+    assert!(matches!(node.front.take_sasl_events()[..], [(id, Some(_))] if id == fits));
     assert!(node.actions().contains(&(oversized, Action::Close)));
 }
 
@@ -161,11 +161,11 @@ fn closing_a_connection_frees_its_token() {
         node.feed(conn, &sasl(1, &vec![1; 50_000]));
     }
     assert!(node.front.held_bytes() >= 2 * 50_000, "waiting tokens are charged");
-    node.front.take_login_events();
+    node.front.take_sasl_events();
     node.front.disconnect(left);
     node.front.end(evicted, Action::Abort, "evicted");
-    assert_eq!(node.front.take_login_events(), [(left, None), (evicted, None)]);
-    assert_eq!([left, evicted].map(|conn| node.front.take_login_token(conn)), [None, None]);
+    assert_eq!(node.front.take_sasl_events(), [(left, None), (evicted, None)]);
+    assert_eq!([left, evicted].map(|conn| node.front.take_sasl_token(conn)), [None, None]);
     node.front.disconnect(evicted);
     assert!(node.front.held_bytes() < 50_000);
 }

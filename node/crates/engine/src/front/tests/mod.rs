@@ -164,7 +164,7 @@ impl Node {
         }
         // A node that is alone knows at once what is committed.
         while let Some(token) = self.front.take_barrier() {
-            self.front.pass_barrier(token, self.index);
+            self.front.complete_barrier(token, self.index);
             for (conn, bytes) in self.written() {
                 out.entry(conn).or_default().extend(bytes);
             }

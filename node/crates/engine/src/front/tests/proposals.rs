@@ -93,7 +93,7 @@ fn new_link_begins_anew_and_drops_what_waits() {
     let mut three = Three::new(10_000);
     three.forward(2, 7, 0, false);
     three.forward(3, 1, 0, false);
-    three.leader().forget_link(2);
+    three.leader().discard_queued_batches(2);
     three.forward(2, 5, 0, false);
     assert_eq!(three.entry(), [(3, 2), (2, 3)]);
 }

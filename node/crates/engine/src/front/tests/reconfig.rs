@@ -25,7 +25,7 @@ fn reconfig_holds_its_connection_until_it_is_answered() {
     assert_eq!(node.commit(), BTreeMap::new());
 
     node.front.set_config(b"server.1=a");
-    node.front.answer_reconfig(client.conn, OK, node.now_us);
+    node.front.complete_reconfig(client.conn, OK, node.now_us);
     let answers = replies(&node.written()[&client.conn]);
     assert_eq!(outline(&answers), [(2, OK), (3, OK)].as_slice());
     assert_eq!((data_of(&answers[0]), data_of(&answers[1])), (b"server.1=a".into(), b"x".into()));
@@ -39,7 +39,7 @@ fn reconfig_waits_for_the_writes_before_it() {
     let mut node = open();
     let client = node.client();
     node.feed(client.conn, &[create(1, "/a", b""), reconfig(2)].concat());
-    node.front.answer_reconfig(client.conn, ErrorCode::BAD_VERSION.0, node.now_us);
+    node.front.complete_reconfig(client.conn, ErrorCode::BAD_VERSION.0, node.now_us);
     assert_eq!(node.written(), BTreeMap::new());
     let answers = &node.commit()[&client.conn];
     assert_eq!(outline(answers), [(1, OK), (2, ErrorCode::BAD_VERSION.0)]);
@@ -64,8 +64,8 @@ fn answer_to_a_lost_client_reaches_nobody() {
     node.front.disconnect(client.conn);
     let other = node.client();
     node.feed(other.conn, &ping());
-    node.front.answer_reconfig(client.conn, OK, node.now_us);
-    node.front.answer_reconfig(other.conn, OK, node.now_us);
+    node.front.complete_reconfig(client.conn, OK, node.now_us);
+    node.front.complete_reconfig(other.conn, OK, node.now_us);
     assert_eq!(node.written(), BTreeMap::new());
     assert_eq!(node.front.outstanding, 0);
 }

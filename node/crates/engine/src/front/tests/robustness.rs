@@ -31,7 +31,7 @@ fn colliding_names_are_worth_nothing_elsewhere() {
         if piece.is_empty() {
             break;
         }
-        assert_eq!(to.front.restore_piece(&piece), Ok(()));
+        assert_eq!(to.front.restore_chunk(&piece), Ok(()));
     }
     assert_eq!(to.front.restore_end(), Ok(()));
     assert!(to.front.machine().longest_chain() < 10);

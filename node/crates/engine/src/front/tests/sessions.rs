@@ -238,7 +238,7 @@ fn restored_session_starts_anew() {
     }
     let mut restored = Node::new();
     restored.front.restore_begin();
-    assert_eq!(restored.front.restore_piece(&snapshot), Ok(()));
+    assert_eq!(restored.front.restore_chunk(&snapshot), Ok(()));
     assert_eq!(restored.front.restore_end(), Ok(()));
     assert_eq!(restored.front.sessions(), [(client.session, 10_000, 10_000)]);
 }

@@ -87,7 +87,7 @@ fn restored_member_has_the_same_state_size_and_alarm() {
         world.machine.snapshot_next(1000, &mut snapshot);
     }
     restored.restore_begin();
-    assert_eq!(restored.restore_piece(&snapshot).and_then(|()| restored.restore_end()), Ok(()));
+    assert_eq!(restored.restore_chunk(&snapshot).and_then(|()| restored.restore_end()), Ok(()));
     assert_eq!(restored.state_bytes(), world.machine.state_bytes());
     world.machine = restored;
     assert_eq!(world.create("/n"), FULL);

@@ -19,7 +19,7 @@ pub fn restore(bytes: &[u8], cut: usize) -> Result<Machine, Damaged> {
     let mut machine = Machine::new(1);
     machine.restore_begin();
     for piece in bytes.chunks(cut) {
-        machine.restore_piece(piece)?;
+        machine.restore_chunk(piece)?;
     }
     machine.restore_end()?;
     Ok(machine)
@@ -184,8 +184,8 @@ fn nothing_applies_to_half_a_state() {
     let mut machine = Machine::new(1);
     machine.restore_begin();
     assert_eq!(machine.begin(1, None), Err(CannotApply::Restoring));
-    assert!(machine.restore_piece(b"\x09\0\0\0\0").is_err());
-    assert!(machine.restore_piece(b"").is_err(), "the damage is remembered");
+    assert!(machine.restore_chunk(b"\x09\0\0\0\0").is_err());
+    assert!(machine.restore_chunk(b"").is_err(), "the damage is remembered");
     assert!(machine.restore_end().is_err());
     assert_eq!(machine.begin(1, None), Err(CannotApply::Restoring));
 }
@@ -198,9 +198,9 @@ fn checks_in_slices_come_to_the_same_as_all_at_once() {
     for znodes in [1, 2, 7] {
         let mut machine = Machine::new(1);
         machine.restore_begin();
-        assert_eq!(machine.restore_piece(&bytes), Ok(()));
+        assert_eq!(machine.restore_chunk(&bytes), Ok(()));
         let mut slices = 0;
-        while machine.restore_more(znodes) == Ok(true) {
+        while machine.restore_step(znodes) == Ok(true) {
             slices += 1;
             assert_eq!(machine.begin(1, None), Err(CannotApply::Restoring));
         }
@@ -221,10 +221,10 @@ fn damage_that_a_slice_finds_is_remembered() {
     machine.restore_begin();
     // The last byte of all belongs to the digest.
     let (last, before) = bytes.split_last().unwrap_or((&0, &[]));
-    assert_eq!(machine.restore_piece(before), Ok(()));
-    assert_eq!(machine.restore_piece(&[last ^ 1]), Ok(()));
-    while machine.restore_more(1) == Ok(true) {}
-    assert!(machine.restore_more(1).is_err());
+    assert_eq!(machine.restore_chunk(before), Ok(()));
+    assert_eq!(machine.restore_chunk(&[last ^ 1]), Ok(()));
+    while machine.restore_step(1) == Ok(true) {}
+    assert!(machine.restore_step(1).is_err());
     assert!(machine.restore_end().is_err());
     assert_eq!(machine.begin(1, None), Err(CannotApply::Restoring));
 }
@@ -234,7 +234,7 @@ fn an_abandoned_snapshot_leaves_room_for_the_next() {
     let mut world = furnished();
     world.machine.snapshot_begin();
     world.machine.snapshot_next(64, &mut Vec::new());
-    world.machine.snapshot_abandon();
+    world.machine.snapshot_abort();
     let mut out = Vec::new();
     world.machine.snapshot_next(64, &mut out);
     assert!(out.is_empty());

@@ -24,7 +24,7 @@ fn furnished() -> World {
 fn the_tree_stays_and_sessions_time_out() {
     let mut world = furnished();
     let password = world.machine.password(world.session);
-    assert_eq!(world.machine.become_successor(OTHER, NOW_MS), Ok(()));
+    assert_eq!(world.machine.fork_cluster(OTHER, NOW_MS), Ok(()));
     assert_eq!(world.machine.cluster_id(), Some(OTHER.cluster_id));
     assert_ne!(world.machine.password(world.session), password, "its client is told that it ended");
     assert!(
@@ -39,11 +39,11 @@ fn the_tree_stays_and_sessions_time_out() {
 fn zxids_and_session_ids_go_on_above_all_that_may_be_lost() {
     let mut world = furnished();
     let (before, session) = (world.machine.last_zxid(), world.session);
-    assert_eq!(world.machine.become_successor(OTHER, 0), Ok(()), "without a clock");
+    assert_eq!(world.machine.fork_cluster(OTHER, 0), Ok(()), "without a clock");
     assert_eq!(world.machine.last_zxid(), 1 << 32);
     assert!(world.machine.last_zxid() > before);
     assert!(world.open(2) > session + (1 << 32));
-    assert_eq!(world.machine.become_successor(OTHER, 0), Ok(()));
+    assert_eq!(world.machine.fork_cluster(OTHER, 0), Ok(()));
     assert_eq!(world.machine.last_zxid(), 2 << 32, "each has an epoch of its own");
 }
 
@@ -54,7 +54,7 @@ fn the_same_state_has_another_successor_each_time() {
         [NOW_MS + 5_000, NOW_MS + 6_000].map(|at| {
             let mut world = furnished();
             world.machine.sessions.next_id = id_at(7 << 56, NOW_MS);
-            assert_eq!(world.machine.become_successor(OTHER, at), Ok(()));
+            assert_eq!(world.machine.fork_cluster(OTHER, at), Ok(()));
             (world.machine.last_zxid(), world.open(2))
         });
     assert_eq!((first_zxid, zxid), (5 << 32, 6 << 32));
@@ -64,7 +64,7 @@ fn the_same_state_has_another_successor_each_time() {
 #[test]
 fn batches_of_the_old_members_are_forgotten() {
     let mut world = furnished();
-    assert_eq!(world.machine.become_successor(OTHER, NOW_MS), Ok(()));
+    assert_eq!(world.machine.fork_cluster(OTHER, NOW_MS), Ok(()));
     assert_eq!(world.machine.progress(1), LastApplied::default());
 }
 
@@ -72,7 +72,7 @@ fn batches_of_the_old_members_are_forgotten() {
 fn its_snapshot_restores() {
     let mut world = furnished();
     let old = world.machine.digest();
-    assert_eq!(world.machine.become_successor(OTHER, NOW_MS), Ok(()));
+    assert_eq!(world.machine.fork_cluster(OTHER, NOW_MS), Ok(()));
     assert_ne!(world.machine.digest(), old);
     let bytes = snapshot(&mut world.machine, 64).concat();
     let Ok(machine) = restore(&bytes, 7) else { unreachable!("it was just written") };
@@ -84,10 +84,10 @@ fn its_snapshot_restores() {
 #[test]
 fn what_has_not_begun_or_cannot_go_on_has_no_successor() {
     let mut machine = Machine::new(1);
-    assert_eq!(machine.become_successor(OTHER, NOW_MS), Err(NoSuccessor::NotBegun));
+    assert_eq!(machine.fork_cluster(OTHER, NOW_MS), Err(NoSuccessor::NotBegun));
     let mut world = furnished();
     world.machine.zxid = i64::MAX;
     let digest = world.machine.digest();
-    assert_eq!(world.machine.become_successor(OTHER, NOW_MS), Err(NoSuccessor::LastEpoch));
+    assert_eq!(world.machine.fork_cluster(OTHER, NOW_MS), Err(NoSuccessor::LastEpoch));
     assert_eq!(world.machine.digest(), digest, "and nothing is changed");
 }

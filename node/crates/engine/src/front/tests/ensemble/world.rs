@@ -84,7 +84,7 @@ impl World {
     pub fn forward(&mut self, at: usize) {
         let front = &mut self.nodes[at].front;
         front.next_batch(usize::MAX);
-        for (number, batch) in front.unsettled_batches() {
+        for (number, batch) in front.pending_batches() {
             if *number > self.sent[at].max(self.lost[at]) {
                 self.inbox.push_back(batch.to_vec());
                 self.sent[at] = *number;
@@ -148,7 +148,7 @@ impl World {
             self.tokens[at].pop_front();
         }
         if let Some((token, index)) = self.tokens[at].pop_front() {
-            self.nodes[at].front.pass_barrier(token, index);
+            self.nodes[at].front.complete_barrier(token, index);
             let written = self.nodes[at].written();
             self.deliver(at, written);
         }
@@ -180,7 +180,7 @@ impl World {
         let front = &mut self.nodes[to].front;
         front.restore_begin();
         for piece in bytes.chunks(777) {
-            assert_eq!(front.restore_piece(piece), Ok(()));
+            assert_eq!(front.restore_chunk(piece), Ok(()));
         }
         assert_eq!(front.restore_end(), Ok(()));
         self.nodes[to].index = self.nodes[from].index;
@@ -188,7 +188,7 @@ impl World {
 
     /// A process ends, and another one takes its place with what the log and a snapshot hold.
     pub fn begin_anew(&mut self, at: usize) {
-        self.given_up += self.nodes[at].front.metrics.batches_given_up;
+        self.given_up += self.nodes[at].front.metrics.batches_discarded;
         for link in self.links.iter_mut().filter(|link| link.at == at) {
             link.closed = true;
         }
@@ -206,7 +206,7 @@ impl World {
     /// The bytes of some batches are gone.
     pub fn lose_batches(&mut self, at: usize, numbers: &mut Numbers) {
         self.forward(at);
-        let kept = self.nodes[at].front.unsettled_batches();
+        let kept = self.nodes[at].front.pending_batches();
         if let Some((first, _)) = kept.front() {
             self.lost[at] = first - 1 + numbers.below(kept.len() as u64 + 1);
         }
@@ -243,7 +243,7 @@ impl World {
                 }
             }
         }
-        let given_up = self.nodes.iter().map(|node| node.front.metrics.batches_given_up);
+        let given_up = self.nodes.iter().map(|node| node.front.metrics.batches_discarded);
         self.given_up += given_up.sum::<u64>();
     }
 
