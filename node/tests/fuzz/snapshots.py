@@ -23,7 +23,7 @@ from raftkeeper._engine import (
     crc32c,
     uncompress_snappy,
 )
-from raftkeeper.backup.tree_walk import empty_engine
+from raftkeeper.backup.local_engine import empty_engine
 from raftkeeper.migration.offline import clickhouse_snapshot, raftkeeper_cpp_snapshot
 from raftkeeper.migration.offline.clickhouse_compression import PLAIN
 from raftkeeper.migration.offline.content import ConversionError

@@ -7,7 +7,7 @@ from tests.integration.ensemble_process import EnsembleProcess, wait_until
 from tests.integration.node_process import NodeProcess
 
 from harness.cluster.ports import free_port
-from raftkeeper.cli.admin_client import Access, AdminClient, AdminError
+from raftkeeper.client.admin import Access, AdminClient, AdminError
 
 TOKEN = "a token for tests only"
 

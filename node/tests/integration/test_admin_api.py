@@ -15,7 +15,7 @@ from tests.integration.admin_ensemble import TOKEN, AdminEnsemble
 from tests.integration.ensemble_process import four_letter, wait_until
 from tests.integration.inspecting import inspect_folder
 
-from raftkeeper.cli.admin_client import AdminError
+from raftkeeper.client.admin import AdminError
 from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
 
 pytestmark = pytest.mark.slow

@@ -22,7 +22,7 @@ from tests.unit.cli.fake_s3 import BUCKET, FakeS3
 
 from harness.client_wire import EPHEMERAL
 from harness.cluster.ports import free_port
-from raftkeeper.cli.admin_client import Access, AdminClient
+from raftkeeper.client.admin import Access, AdminClient
 from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
 
 ANSWER_DEADLINE_S = 50.0

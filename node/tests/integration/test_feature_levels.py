@@ -17,7 +17,7 @@ from tests.integration.ensemble_process import four_letter, wait_until
 from tests.integration.node_process import NodeProcess
 
 from raftkeeper.backup.inspection import Inspector
-from raftkeeper.cli.admin_client import AdminError
+from raftkeeper.client.admin import AdminError
 from raftkeeper.raft import EntryKind, Membership
 from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
 

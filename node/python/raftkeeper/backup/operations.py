@@ -20,6 +20,7 @@ from tempfile import TemporaryDirectory
 from typing import Any
 
 from raftkeeper._engine import Engine, EngineError
+from raftkeeper.backup.local_engine import empty_engine
 from raftkeeper.backup.repository import (
     BackupError,
     BackupRecord,
@@ -28,8 +29,7 @@ from raftkeeper.backup.repository import (
     read_records,
 )
 from raftkeeper.backup.subtree import copy_into, keep_only
-from raftkeeper.backup.tree_walk import empty_engine
-from raftkeeper.cli.admin_client import AdminClient, AdminError
+from raftkeeper.client.admin import AdminClient, AdminError
 from raftkeeper.client.session import Server
 from raftkeeper.migration.offline.content import ConversionError
 from raftkeeper.migration.offline.targets import REMAINS, check_empty

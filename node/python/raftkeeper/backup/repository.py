@@ -19,7 +19,7 @@ from pathlib import Path
 from typing import Any, BinaryIO, Protocol, TypeVar
 from urllib.parse import unquote, urlsplit
 
-from raftkeeper.backup.s3 import S3, S3Access, S3Error
+from raftkeeper.backup.object_store import S3, S3Access, S3Error
 
 SNAPSHOT, RECORD = ".snap", ".snap.json"
 

@@ -6,8 +6,8 @@ from pathlib import Path
 from typing import Any
 
 from raftkeeper._engine import Engine
+from raftkeeper.backup.local_engine import EngineClient
 from raftkeeper.backup.repository import BackupError
-from raftkeeper.backup.tree_walk import EngineClient
 from raftkeeper.client import wire
 from raftkeeper.client.session import ConnectionLost, MigrationError, Server
 from raftkeeper.migration.live.importer import connected_as_superuser

@@ -11,8 +11,8 @@ from typing import Annotated
 
 import typer
 
-from raftkeeper.cli import admin as admin_command
-from raftkeeper.cli import client as client_command
+from raftkeeper.cli import ensemble as admin_command
+from raftkeeper.cli import znode as client_command
 from raftkeeper.cli.backup import backup, backups_app, restore
 from raftkeeper.cli.convert import convert, export
 from raftkeeper.cli.inspect_data import inspect

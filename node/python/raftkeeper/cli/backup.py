@@ -26,7 +26,7 @@ from raftkeeper.backup.repository import (
     open_place,
     read_records,
 )
-from raftkeeper.cli.admin import (
+from raftkeeper.cli.ensemble import (
     TOKEN_VARIABLE,
     CaOption,
     CertificateOption,
@@ -34,7 +34,10 @@ from raftkeeper.cli.admin import (
     KeyOption,
     TokenFileOption,
 )
-from raftkeeper.cli.admin_client import (
+from raftkeeper.cli.migrate import identities_of
+from raftkeeper.cli.output import ResultOption, check_address, tell
+from raftkeeper.cli.znode import AUTH_VARIABLE
+from raftkeeper.client.admin import (
     DEFAULT_ENDPOINT,
     Access,
     AdminClient,
@@ -42,9 +45,6 @@ from raftkeeper.cli.admin_client import (
     build_tls,
     read_token,
 )
-from raftkeeper.cli.client import AUTH_VARIABLE
-from raftkeeper.cli.migrate import identities_of
-from raftkeeper.cli.output import ResultOption, check_address, tell
 from raftkeeper.client.session import Server
 from raftkeeper.server.settings.sources import load_config
 

@@ -18,7 +18,7 @@ from raftkeeper.backup.inspection import (
     describe_membership,
     describe_record,
 )
-from raftkeeper.backup.tree_walk import SnapshotTree
+from raftkeeper.backup.local_engine import SnapshotTree
 from raftkeeper.server.node_error import EXIT_FAILED, EXIT_USAGE
 from raftkeeper.storage import SnapshotMeta
 

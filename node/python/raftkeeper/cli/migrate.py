@@ -16,8 +16,8 @@ from typing import Annotated
 
 import typer
 
-from raftkeeper.cli.admin_client import AdminError, build_tls
-from raftkeeper.cli.client import AUTH_VARIABLE
+from raftkeeper.cli.znode import AUTH_VARIABLE
+from raftkeeper.client.admin import AdminError, build_tls
 from raftkeeper.client.session import MigrationError, Server
 from raftkeeper.migration.live.findings import Outcome
 from raftkeeper.migration.live.migration import Migration, Plan

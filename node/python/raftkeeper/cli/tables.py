@@ -6,7 +6,7 @@ from typing import Any
 from rich.console import Console
 from rich.table import Table
 
-from raftkeeper.cli.admin_client import AdminError
+from raftkeeper.client.admin import AdminError
 
 STATUS_COLUMNS = (
     "endpoint",

@@ -13,7 +13,7 @@ from tests.unit.admin.admin_node import TOKEN, AdminNode
 from tests.unit.admin.fake_ensemble import FakeEnsemble
 
 from raftkeeper.admin.admin_server import AdminServer
-from raftkeeper.cli.admin_client import Access, AdminClient, AdminError, build_tls
+from raftkeeper.client.admin import Access, AdminClient, AdminError, build_tls
 from raftkeeper.server.node_error import NodeError
 from raftkeeper.server.settings.sources import ConfigError, load_config
 

@@ -7,7 +7,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 from urllib.parse import parse_qsl, quote, unquote, urlsplit
 
-from raftkeeper.backup.s3 import PART_BYTES, S3, S3Access
+from raftkeeper.backup.object_store import PART_BYTES, S3, S3Access
 
 BUCKET = "backups"
 PAGE_KEYS = 3

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from structlog.testing import capture_logs
 
-from raftkeeper.backup.tree_walk import empty_engine
+from raftkeeper.backup.local_engine import empty_engine
 from raftkeeper.server import limits
 from raftkeeper.server.audit_log import AuditLog, open_audit_log
 from raftkeeper.server.node_error import NodeError

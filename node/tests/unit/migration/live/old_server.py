@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
 
 from raftkeeper._engine import Engine
-from raftkeeper.backup.tree_walk import EngineClient, empty_engine
+from raftkeeper.backup.local_engine import EngineClient, empty_engine
 from raftkeeper.client import wire
 from raftkeeper.client.session import Reply, Server
 from raftkeeper.client.wire import OPEN_ACL, Znode

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 import pytest
 from tests.unit.migration.live.old_server import TOKEN, OldServer, begun, create, read, write
 
-from raftkeeper.backup.tree_walk import EngineClient
+from raftkeeper.backup.local_engine import EngineClient
 from raftkeeper.client import wire
 from raftkeeper.client.session import Reply
 from raftkeeper.migration.live.findings import Findings

@@ -18,7 +18,7 @@ from tests.unit.migration.live.old_server import (
 from tests.unit.migration.live.test_other_servers import migrate
 from tests.unit.migration.live.test_source import record_requests
 
-from raftkeeper.backup.tree_walk import EngineClient
+from raftkeeper.backup.local_engine import EngineClient
 from raftkeeper.client import wire
 from raftkeeper.client.session import MigrationError, Reply
 from raftkeeper.migration.live import import_format

@@ -12,7 +12,7 @@ from tests.unit.migration.offline import clickhouse_writer, raftkeeper_cpp_write
 from tests.unit.migration.offline.zookeeper_files import Tree, read_snapshot
 
 from raftkeeper._engine import ZookeeperSnapshot
-from raftkeeper.backup.tree_walk import empty_engine
+from raftkeeper.backup.local_engine import empty_engine
 from raftkeeper.migration.offline.content import ConversionError
 from raftkeeper.migration.offline.recognition import recognise
 from raftkeeper.migration.offline.records import (

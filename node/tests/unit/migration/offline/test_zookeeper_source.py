@@ -25,7 +25,7 @@ from tests.unit.migration.offline.zookeeper_files import (
 )
 
 from raftkeeper._engine import Engine, ZookeeperSnapshot
-from raftkeeper.backup.tree_walk import empty_engine
+from raftkeeper.backup.local_engine import empty_engine
 from raftkeeper.migration.offline.content import ConversionError
 from raftkeeper.migration.offline.recognition import recognise
 from raftkeeper.migration.offline.source import Loaded

@@ -7,7 +7,7 @@ import pytest
 from tests.unit.storage.directory_lives import ROOT, DirectoryLives, settle
 
 from raftkeeper._engine import EngineError
-from raftkeeper.backup.tree_walk import empty_engine
+from raftkeeper.backup.local_engine import empty_engine
 from raftkeeper.raft import EntryKind, Membership, RaftConfig
 from raftkeeper.server.state.recovered_state import build_core, load_state
 from raftkeeper.storage import StorageError

@@ -7,7 +7,7 @@ import pytest
 
 from harness.faulty_files import Crashed, FaultyFiles, Survival
 from raftkeeper._engine import Engine
-from raftkeeper.backup.tree_walk import empty_engine
+from raftkeeper.backup.local_engine import empty_engine
 from raftkeeper.raft import Member, Membership
 from raftkeeper.server.state.forced_recovery import begin_successor
 from raftkeeper.storage import DataDirectory, Identity, StorageError, StorageOptions

@@ -9,10 +9,10 @@ import pytest
 from tests.unit.migration.live.old_server import SESSION, begun, create_typed, dump, superuser
 
 from raftkeeper._engine import Engine
+from raftkeeper.backup.local_engine import EngineClient
 from raftkeeper.backup.operations import read_snapshot
 from raftkeeper.backup.repository import BackupError
 from raftkeeper.backup.subtree import copy_into, keep_only
-from raftkeeper.backup.tree_walk import EngineClient
 from raftkeeper.client import wire
 from raftkeeper.client.session import MigrationError, Server
 from raftkeeper.client.wire import OPEN_ACL, Stat, Znode

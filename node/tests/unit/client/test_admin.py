@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from raftkeeper.cli.admin_client import Access, AdminClient, AdminError
+from raftkeeper.client.admin import Access, AdminClient, AdminError
 
 HALF_AN_ANSWER = b'HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\n{"identity"'
 

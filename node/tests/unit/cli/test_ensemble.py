@@ -15,8 +15,8 @@ from typer.main import get_command
 from typer.testing import CliRunner
 
 from raftkeeper.admin.snapshot_api import OpenSnapshot
-from raftkeeper.cli.admin import app as admin_app
 from raftkeeper.cli.app import app
+from raftkeeper.cli.ensemble import app as admin_app
 from raftkeeper.raft import Remove
 from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
 

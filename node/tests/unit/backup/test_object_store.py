@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 from tests.unit.cli.fake_s3 import FakeS3
 
-from raftkeeper.backup import s3
-from raftkeeper.backup.s3 import S3, S3Access, S3Error, sign
+from raftkeeper.backup import object_store as s3
+from raftkeeper.backup.object_store import S3, S3Access, S3Error, sign
 
 
 @pytest.fixture

@@ -13,7 +13,8 @@ from typing import Annotated, Any, TypeVar
 
 import typer
 
-from raftkeeper.cli.admin_client import (
+from raftkeeper.cli.tables import print_answer, print_members, print_statuses
+from raftkeeper.client.admin import (
     DEFAULT_ENDPOINT,
     Access,
     AdminClient,
@@ -21,7 +22,6 @@ from raftkeeper.cli.admin_client import (
     build_tls,
     read_token,
 )
-from raftkeeper.cli.tables import print_answer, print_members, print_statuses
 from raftkeeper.server.node_error import EXIT_FAILED
 
 TOKEN_VARIABLE = "RAFTKEEPER_ADMIN_TOKEN"  # noqa: S105  the name of a variable
