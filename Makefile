@@ -344,7 +344,7 @@ e2e-full: $(NEEDS) $(VENV_READY) ## All stories of the operator (an hour) (root)
 
 .PHONY: crds
 crds: $(OPERATOR_READY) ## Write CRDs and their reference anew from the operator's models (a test compares)
-	$(BIN)/python -m raftkeeper_operator.api.crd crds charts/raftkeeper-crds/templates
+	$(BIN)/python -m raftkeeper_operator.api.crd crds
 	$(BIN)/python -m raftkeeper_operator.api.reference docs/reference/resources.md
 
 # The pins carry hashes and no addresses, so that any mirror of the registry serves.

@@ -14,7 +14,6 @@ from raftkeeper_operator.api.crd import RESOURCES, CustomResource, build_crd, cr
 from raftkeeper_operator.api.reference import reference_page
 
 ROOT = Path(__file__).parents[3]
-FOLDERS = (ROOT / "crds", ROOT / "charts" / "raftkeeper-crds" / "templates")
 
 
 def schema_of(resource: CustomResource) -> dict[str, Any]:
@@ -33,11 +32,13 @@ def nodes(schema: dict[str, Any], path: str = "") -> Iterator[tuple[str, dict[st
         yield from nodes(schema["additionalProperties"], f"{path}{{}}")
 
 
-@pytest.mark.parametrize("folder", FOLDERS, ids=lambda folder: folder.name)
-def test_committed_crds_are_those_of_the_models(folder: Path) -> None:
-    """The folders contain what `make crds` would write, and nothing else."""
-    committed = {path.name: path.read_text(encoding="utf-8") for path in folder.iterdir()}
+def test_committed_crds_are_up_to_date() -> None:
+    committed = {path.name: path.read_text(encoding="utf-8") for path in (ROOT / "crds").iterdir()}
     assert committed == crd_files(), "run make crds"
+
+
+def test_crds_chart_links_to_the_crds_directory() -> None:
+    assert (ROOT / "charts/raftkeeper-crds/templates").samefile(ROOT / "crds")
 
 
 def test_reference_page_is_of_the_models() -> None:

@@ -176,13 +176,13 @@ def crd_files() -> dict[str, str]:
 
 
 def main() -> None:
-    """Write the CRDs into folders."""
-    parser = argparse.ArgumentParser(description="write the CustomResourceDefinitions")
-    parser.add_argument("folders", type=Path, nargs="+")
-    for folder in parser.parse_args().folders:
-        folder.mkdir(parents=True, exist_ok=True)
-        for name, text in crd_files().items():
-            (folder / name).write_text(text, encoding="utf-8")
+    """Write the CRDs to a directory."""
+    parser = argparse.ArgumentParser(description="Generate the CustomResourceDefinitions.")
+    parser.add_argument("directory", type=Path, help="output directory")
+    directory = parser.parse_args().directory
+    directory.mkdir(parents=True, exist_ok=True)
+    for name, text in crd_files().items():
+        (directory / name).write_text(text, encoding="utf-8")
 
 
 if __name__ == "__main__":
