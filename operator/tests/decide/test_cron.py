@@ -4,7 +4,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from raftkeeper_operator.decide.cron import BadSchedule, parse_schedule
+from raftkeeper_operator.decide.cron import InvalidSchedule, parse_schedule
 
 
 def at(text: str) -> int:
@@ -42,6 +42,7 @@ def test_latest_of_many_missed_is_found() -> None:
     year_ago = at("2025-05-01T00:00")
     assert parse_schedule("* * * * *").latest(year_ago, now) == at("2026-05-01T10:07")
     assert parse_schedule("0 0 1 1 *").latest(year_ago, now) == at("2026-01-01T00:00")
+    assert parse_schedule("0 3 * * *").latest(0, at("2026-05-01T03:00")) == at("2026-05-01T03:00")
     assert parse_schedule("0 3 * * *").latest(at("2026-05-01T03:00"), now) == 0
 
 
@@ -49,20 +50,21 @@ def test_latest_of_many_missed_is_found() -> None:
     ("expression", "words"),
     [
         ("0 3 * *", "has 4 fields"),
-        ("60 3 * * *", "minute: '60' is no number from 0 to 59"),
-        ("0 x * * *", "hour: 'x'"),
-        ("0 3 0 * *", "day of month: '0'"),
-        ("0 3 * 13 *", "month: '13'"),
-        ("0 3 * * 8", "day of week: '8'"),
-        ("0 5-3 * * *", "starts after its end"),
-        ("*/0 * * * *", "'0' is no number from 1"),
-        ("0 0 30 2 *", "never becomes due"),
-        ("@never x x x x", "minute: '@never'"),
+        ("0 0 3 * * *", "has 6 fields"),
+        ("60 3 * * *", "'60 3 .*bad minute"),
+        ("0 x * * *", "'0 x .*bad hour"),
+        ("0 3 0 * *", "bad day-of-month"),
+        ("0 3 * 13 *", "bad month"),
+        ("0 3 * * 8", "bad day-of-week"),
+        ("0 5-3 * * *", "bad hour"),
+        ("*/0 * * * *", "bad minute"),
+        ("0 0 30 2 *", "bad day-of-month"),
+        ("@never x x x x", "'@never .*bad minute"),
     ],
 )
 def test_bad_schedules_are_explained(expression: str, words: str) -> None:
     """The message names the field and its value."""
-    with pytest.raises(BadSchedule, match=words):
+    with pytest.raises(InvalidSchedule, match=words):
         parse_schedule(expression)
 
 

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any, TypeAlias
 
-from raftkeeper_operator.decide.cron import BadSchedule, parse_schedule
+from raftkeeper_operator.decide.cron import InvalidSchedule, parse_schedule
 from raftkeeper_operator.observe.observed_backups import (
     ObservedBackup,
     ObservedBackups,
@@ -91,7 +91,7 @@ def next_due_ms(schedule: ObservedSchedule, now_ms: int) -> int:
         return 0
     try:
         return parse_schedule(schedule.spec.schedule).next_after(now_ms)
-    except BadSchedule:
+    except InvalidSchedule:
         return 0
 
 
@@ -144,7 +144,7 @@ def _make_due(observed: ObservedBackups, schedule: ObservedSchedule) -> Iterator
     try:
         # If several were missed, for instance because no operator ran, only the last one is made.
         due_ms = parse_schedule(schedule.spec.schedule).latest(since_ms, observed.now_ms)
-    except BadSchedule:
+    except InvalidSchedule:
         return
     if due_ms:
         moment = datetime.fromtimestamp(due_ms // 1000, UTC)

@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from raftkeeper_operator.decide.backup_plan import next_due_ms
-from raftkeeper_operator.decide.cron import BadSchedule, parse_schedule
+from raftkeeper_operator.decide.cron import InvalidSchedule, parse_schedule
 from raftkeeper_operator.observe.observed_backups import (
     ObservedBackup,
     ObservedBackups,
@@ -51,7 +51,7 @@ def _judge(observed: ObservedBackups, schedule: ObservedSchedule) -> Verdict:
         return "Scheduled", "False", "Suspended", "spec.suspend is set"
     try:
         parse_schedule(schedule.spec.schedule)
-    except BadSchedule as error:
+    except InvalidSchedule as error:
         return "Scheduled", "False", "ScheduleInvalid", f"spec.schedule: {error}"
     made = observed.of(schedule.name)
     ended = [backup for backup in made if backup.ended]
