@@ -3,7 +3,7 @@
 from typing import Any
 
 import pytest
-from tests.api.cel import refusals
+from tests.api.cel import violations
 
 from raftkeeper_operator.api.cluster import RaftKeeperCluster
 from raftkeeper_operator.api.immutable_fields import IMMUTABLE_FIELDS
@@ -57,7 +57,7 @@ CHANGES: list[tuple[str, dict[str, Any], dict[str, Any]]] = [
 
 def refuse(before: dict[str, Any], after: dict[str, Any], **status: str) -> list[str]:
     bodies = ({"spec": spec, "status": status} for spec in (after, before))
-    return refusals(IMMUTABLE_FIELDS, RaftKeeperCluster, *bodies)
+    return violations(IMMUTABLE_FIELDS, RaftKeeperCluster, *bodies)
 
 
 @pytest.mark.parametrize(("sentence", "before", "after"), CHANGES)

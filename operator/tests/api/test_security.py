@@ -1,7 +1,7 @@
 """CEL rules about the certificates of clients."""
 
 import pytest
-from tests.api.cel import refusals
+from tests.api.cel import violations
 
 from raftkeeper_operator.api.security import ClientTls
 
@@ -12,8 +12,8 @@ BY_ISSUER = {"issuerRef": {"name": "ours"}}
 def test_clients_certificates_need_somebody_who_signs_them(wish: str) -> None:
     """The operator's own CA signs no clients, so all of them would be refused."""
     asked = {"mode": "Required", "clientAuth": wish}
-    (message,) = refusals(ClientTls.rules, ClientTls, asked, asked)
+    (message,) = violations(ClientTls.rules, ClientTls, asked, asked)
     assert "signs members only" in message
     for source in ({"secretName": "a"}, BY_ISSUER):
-        assert refusals(ClientTls.rules, ClientTls, asked | source, {}) == []
-    assert refusals(ClientTls.rules, ClientTls, {"mode": "Required"}, {}) == []
+        assert violations(ClientTls.rules, ClientTls, asked | source, {}) == []
+    assert violations(ClientTls.rules, ClientTls, {"mode": "Required"}, {}) == []
