@@ -159,15 +159,13 @@ async def test_what_is_no_json_is_shown(monkeypatch: pytest.MonkeyPatch) -> None
     await client.close()
 
 
-def test_a_watch_gives_lines_until_it_ends(api: FakeApi) -> None:
-    """Events arrive when they happen, and the end of the stream ends the loop."""
+def test_watch_streams_objects_until_the_server_closes_it(api: FakeApi) -> None:
     api.put(config_map("a"))
-    query = [("watch", "true"), ("timeoutSeconds", "0.3")]
-    lines = api.access().lines(Call("GET", CONFIG_MAPS.path(), query), 5)
-    assert b'"ADDED"' in next(lines)
+    objects = api.access().watch(Call("GET", CONFIG_MAPS.path(), [("timeoutSeconds", "1")]), 5)
+    assert next(objects)["metadata"]["name"] == "a"
     api.put(config_map("b"))
-    assert b'"b"' in next(lines)
-    assert list(lines) == []
+    assert next(objects)["metadata"]["name"] == "b"
+    assert list(objects) == []
 
 
 def test_unknown_kinds_are_errors_of_ours() -> None:

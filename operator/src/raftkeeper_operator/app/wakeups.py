@@ -6,7 +6,6 @@ has stopped costs time and nothing else. Each watch is started again after a whi
 """
 
 import asyncio
-import json
 import threading
 from collections.abc import Sequence
 
@@ -112,7 +111,7 @@ class Watches:
             try:
                 version = self._follow(resource, namespace, version)
                 pause_s = PAUSE_S
-            except (KubeError, ValueError) as error:
+            except KubeError as error:
                 # Without a version the next watch begins with all objects.
                 version = ""
                 self._metrics.watch_restarts.labels(resource.plural).inc()
@@ -123,19 +122,14 @@ class Watches:
     def _follow(self, resource: Resource, namespace: str, version: str) -> str:
         """Reads one watch to its end. Returns the version that it has reached."""
         query = [
-            ("watch", "true"),
             ("labelSelector", labels.CLUSTER),
             ("allowWatchBookmarks", "true"),
             ("timeoutSeconds", str(STREAM_S)),
         ]
         query += [("resourceVersion", version)] if version else []
-        for line in self._access.lines(Call("GET", resource.path(namespace), query), SILENCE_S):
+        for body in self._access.watch(Call("GET", resource.path(namespace), query), SILENCE_S):
             if self._stop.is_set():
                 break
-            event = json.loads(line)
-            body = event.get("object") or {}
-            if event.get("type") == "ERROR":
-                raise ValueError(str(body.get("message") or body))
             meta = body.get("metadata") or {}
             version = str(meta.get("resourceVersion") or version)
             name = (meta.get("labels") or {}).get(labels.CLUSTER)

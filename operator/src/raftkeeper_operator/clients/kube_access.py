@@ -8,11 +8,11 @@ by `clients.kube`, the Lease and the watches, each with its own deadlines.
 import json
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 import urllib3
-from kubernetes import client, config
+from kubernetes import client, config, watch
 
 from raftkeeper_operator.clients.errors import KubeError, Unreachable, from_status
 
@@ -106,22 +106,35 @@ class KubeAccess:
             raise _no_answer(call, error) from error
         return _checked(call, response.status, body)
 
-    def lines(self, call: Call, idle_s: float) -> Iterator[bytes]:
-        """The lines of a long answer, such as a watch. It is an error when none comes for `idle_s`. Blocks."""
-        response = self._send(call, idle_s)
-        raw = response.response
-        try:
+    def watch(self, call: Call, idle_s: float) -> Iterator[dict[str, Any]]:
+        """Yield the object of each watch event until the server closes the stream.
+
+        Args:
+            call: A list request. `watch=true` is added to its query.
+            idle_s: The read timeout.
+
+        Raises:
+            KubeError: The request failed or timed out, or the server sent an ERROR event.
+        """
+
+        def send(**_options: Any) -> Any:
+            response = self._send(replace(call, query=[*call.query, ("watch", "true")]), idle_s)
             if response.status != 200:
                 _checked(call, response.status, response.read())
-            rest = b""
-            for piece in raw.stream(None):
-                *whole, rest = (rest + piece).split(b"\n")
-                yield from whole
+            return response.response
+
+        watcher: Any = watch.Watch()
+        try:
+            # Passing timeout_seconds disables the library's own reconnection. The caller retries with backoff.
+            for event in watcher.stream(send, timeout_seconds=None):
+                if event is not None:
+                    yield event["raw_object"]
+        except client.ApiException as error:
+            raise from_status(
+                error.status, "WatchFailed", f"{call.path}: {error.reason}"
+            ) from error
         except (urllib3.exceptions.HTTPError, OSError) as error:
             raise _no_answer(call, error) from error
-        finally:
-            # The rest of the answer is not read, so the connection cannot be used again.
-            raw.close()
 
     def connection(self) -> Mapping[str, Any]:
         """Address and credentials for another client."""
