@@ -16,7 +16,7 @@ from pathlib import Path
 import processes
 from tests.integration.tls_nodes import TlsNode
 
-from harness import client_wire as wire
+from raftkeeper.client import wire
 
 TIMEOUT_MS = 3_600_000
 """No session expires while others are still opened."""
@@ -72,7 +72,9 @@ def open_sessions(port: int, context: ssl.SSLContext | None, count: int) -> list
         client = socket.create_connection(("127.0.0.1", port), DEADLINE_S)
         if context is not None:
             client = context.wrap_socket(client, server_hostname="localhost")
-        client.sendall(wire.connect(TIMEOUT_MS) + wire.request(wire.XID_PING, wire.PING))
+        client.sendall(
+            wire.connect_frame(TIMEOUT_MS) + wire.request_frame(wire.XID_PING, wire.PING)
+        )
         clients.append(client)
     for client in clients:
         for _ in ("connected", "pong"):

@@ -13,8 +13,8 @@ from collections import Counter
 
 import structlog
 
-from harness import client_wire as wire
 from harness.memory_nodes import Node, Nodes, running_nodes
+from raftkeeper.client import wire
 
 SAMPLES = 120
 WRITES_PER_SAMPLE = 50
@@ -32,11 +32,12 @@ class Clients:
             conn = node.connect()
             nodes.settle()
             node.feed(
-                conn, wire.request(1, wire.CREATE, wire.create_body(f"/n{number}", b"x" * 100))
+                conn,
+                wire.request_frame(1, wire.CREATE, wire.create_body(f"/n{number}", b"x" * 100)),
             )
             nodes.settle()
             body = wire.set_body(f"/n{number}", b"y" * 100)
-            self._requests.append((node, conn, wire.request(2, wire.SET_DATA, body)))
+            self._requests.append((node, conn, wire.request_frame(2, wire.SET_DATA, body)))
 
     def write(self) -> None:
         """One write of each."""

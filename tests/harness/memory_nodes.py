@@ -13,9 +13,9 @@ from pathlib import Path
 from types import FrameType
 from typing import Any, ClassVar, cast
 
-from harness import client_wire as wire
 from harness.faulty_files import InlineExecutor
 from raftkeeper._engine import Engine
+from raftkeeper.client import wire
 from raftkeeper.raft import Membership, RaftConfig, RaftCore
 from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
 from raftkeeper.server.ensemble.peer_message_handler import PeerMessageHandler
@@ -218,7 +218,7 @@ class Node:
     def connect(self) -> int:
         """Opens a session; the number of its connection."""
         conn = self.engine.connect("127.0.0.1", self.clock.now_us())
-        self.feed(conn, wire.connect(30_000))
+        self.feed(conn, wire.connect_frame(30_000))
         return conn
 
     def feed(self, conn: int, request: bytes) -> None:

@@ -25,7 +25,7 @@ from tests.integration.node_process import NodeProcess
 from tests.integration.tls_nodes import TlsEnsemble
 from tests.integration.wire import Wire, four_letter
 
-from harness import client_wire
+from raftkeeper.client import wire
 from raftkeeper.server.tls import build_client_context
 
 MIB = 1024 * 1024
@@ -97,14 +97,14 @@ class Workload:
         path = f"/sessions/{random.getrandbits(64)}"
         with self._connect() as first:
             first.handshake()
-            assert first.create(path, bytes(100), client_wire.EPHEMERAL).error == 0
+            assert first.create(path, bytes(100), wire.EPHEMERAL).error == 0
             for watched in "/data", f"{path}/never-created":
-                first.call(client_wire.EXISTS, client_wire.read_body(watched, watch=True))
+                first.call(wire.EXISTS, wire.read_body(watched, watch=True))
         with self._connect() as second:
             second.handshake(session=first.session, password=first.password)
-            second.call(client_wire.GET_CHILDREN, client_wire.read_body("/sessions", watch=True))
+            second.call(wire.GET_CHILDREN, wire.read_body("/sessions", watch=True))
             if random.getrandbits(1):
-                second.call(client_wire.CLOSE_SESSION, b"")
+                second.call(wire.CLOSE_SESSION, b"")
 
     def writes(self) -> None:
         """Write and read enough data to cause a snapshot and a log compaction every few minutes."""

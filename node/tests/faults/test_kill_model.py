@@ -13,7 +13,7 @@ from tests.faults.kill.model import (
     settle,
 )
 
-from harness.client_wire import Stat
+from raftkeeper.client.wire import Stat
 
 SESSION = 7
 A, B, EPHEMERAL = "/k/data/a", "/k/data/b", "/k/e/x"

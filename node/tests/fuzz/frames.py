@@ -10,8 +10,8 @@ from tests.unit.server.peers.test_handshake import DISKS, hello, member
 from tests.unit.server.sasl.test_digest_md5 import USERS, answer
 from tests.unit.test_engine_bindings import Node
 
-from harness import client_wire as wire
 from raftkeeper._engine import frame_body
+from raftkeeper.client import wire
 from raftkeeper.raft import Entry, EntryKind, Membership
 from raftkeeper.raft.messages import Append
 from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
@@ -37,14 +37,14 @@ def populated_node() -> Node:
     node.engine.set_feature_level(FEATURE_LEVEL, enforce_quotas=True)
     conn, _, _ = node.client()
     private = struct.pack(">ii", 1, 31) + wire.string("digest") + wire.string("a:b")
-    node.engine.feed(conn, wire.add_watch(1, "/"), NOW_US)
+    node.engine.feed(conn, wire.add_watch_frame(1, "/"), NOW_US)
     for body in (
         wire.create_body("/a", b"data"),
         wire.create_body("/a/b", b""),
         wire.create_body("/a/e", b"", wire.EPHEMERAL),
         wire.create_body("/p", b"").replace(wire.OPEN_ACL, private),
     ):
-        node.engine.feed(conn, wire.request(2, wire.CREATE, body), NOW_US)
+        node.engine.feed(conn, wire.request_frame(2, wire.CREATE, body), NOW_US)
     node.commit()
     return node
 
@@ -55,20 +55,22 @@ def run_client(data: bytes) -> None:
     engine = node.engine
     conn = engine.connect("::1", NOW_US) if flags & BEFORE_HANDSHAKE else node.client()[0]
     if flags & CLICKHOUSE:
-        engine.feed(conn, wire.read(1, wire.GET_DATA, "/keeper/feature_flags"), NOW_US)
+        engine.feed(
+            conn, wire.read_request_frame(1, wire.GET_DATA, "/keeper/feature_flags"), NOW_US
+        )
     for part in data[1:].split(SEPARATOR):
-        engine.feed(conn, part if flags & RAW else wire.frame(part), NOW_US)
+        engine.feed(conn, part if flags & RAW else wire.buffer(part), NOW_US)
         if not flags & PIPELINED:
             node.commit()
     node.commit()
     engine.disconnect(conn)
-    response = engine.feed(node.client()[0], wire.request(wire.XID_PING, wire.PING), NOW_US)
-    assert [reply.error for reply in wire.parse_replies(response)] == [wire.OK]
+    response = engine.feed(node.client()[0], wire.request_frame(wire.XID_PING, wire.PING), NOW_US)
+    assert [reply.error for reply in wire.parse_responses(response)] == [wire.OK]
 
 
 def client_seeds() -> Iterator[bytes]:
     """Yield every opcode with every common body layout, alone and in a multi and a multiRead."""
-    yield bytes([RAW | BEFORE_HANDSHAKE]) + wire.connect(10_000)
+    yield bytes([RAW | BEFORE_HANDSHAKE]) + wire.connect_frame(10_000)
     bodies = (
         wire.create_body("/a/c", b"x"),
         wire.set_body("/a", b"x"),
@@ -82,7 +84,7 @@ def client_seeds() -> Iterator[bytes]:
     for flags, op, body in product((PIPELINED, CLICKHOUSE), OPCODES, bodies):
         multi = struct.pack(">i?i", op, 0, -1) + body + struct.pack(">i?i", -1, 1, -1)
         requests = (op, body + bytes(8)), (wire.MULTI, multi), (MULTI_READ, multi)
-        yield bytes([flags]) + SEPARATOR.join(wire.request(1, *one)[4:] for one in requests)
+        yield bytes([flags]) + SEPARATOR.join(wire.request_frame(1, *one)[4:] for one in requests)
 
 
 def run_sasl(data: bytes) -> None:
@@ -135,7 +137,7 @@ def run_peer(data: bytes) -> None:
 def peer_seeds() -> Iterator[bytes]:
     follower = Node(member=2)
     conn = follower.engine.connect("::1", NOW_US)
-    follower.engine.feed(conn, wire.connect(10_000), NOW_US)
+    follower.engine.feed(conn, wire.connect_frame(10_000), NOW_US)
     batch = follower.engine.next_batch(1 << 20)
     assert batch is not None
     config = Entry(1, 1, EntryKind.CONFIG, Membership.of(voters=[1, 2]).encode())

@@ -12,7 +12,7 @@ from prometheus_client.parser import text_string_to_metric_families
 from tests.integration.node_process import NodeProcess
 from tests.integration.wire import Wire, four_letter
 
-from harness.client_wire import EPHEMERAL, GET_DATA, read_body
+from raftkeeper.client.wire import EPHEMERAL, GET_DATA, read_body
 
 
 @pytest.fixture

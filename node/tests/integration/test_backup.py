@@ -20,9 +20,9 @@ from tests.integration.node_process import NodeProcess
 from tests.integration.wire import Wire
 from tests.unit.cli.fake_s3 import BUCKET, FakeS3
 
-from harness.client_wire import EPHEMERAL
 from harness.cluster.ports import free_port
 from raftkeeper.client.admin import Access, AdminClient
+from raftkeeper.client.wire import EPHEMERAL
 from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
 
 ANSWER_DEADLINE_S = 50.0

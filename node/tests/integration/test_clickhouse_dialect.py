@@ -9,7 +9,7 @@ from tests.integration.ensemble_process import EnsembleProcess, wait_until
 from tests.integration.node_process import NodeProcess
 from tests.integration.wire import Wire, four_letter
 
-from harness import client_wire as wire
+from raftkeeper.client import wire
 
 FLAGS = "/keeper/feature_flags"
 ALL_FLAGS = bytes([0xFF, 0xFE])
@@ -119,7 +119,7 @@ def test_largest_write_is_replicated_and_survives_a_restart(tmp_path: Path) -> N
             with Wire(node.port, 60) as client:
                 client.handshake(40_000)
                 client.call(wire.SYNC, wire.string("/"))
-                data, stat = wire.parse_data(client.get("/a").body)
+                data, stat = wire.parse_data_and_stat(client.get("/a").body)
                 assert (data == value, stat.version) == (True, 2)
 
 

@@ -15,18 +15,18 @@ from tests.integration.certificates import CertificateAuthority
 from tests.integration.node_process import wait_until
 from tests.integration.tls_nodes import TlsNode
 
-from harness.client_wire import (
+from raftkeeper.client.wire import (
     CREATE,
     GET_DATA,
     PERSISTENT,
     SET_DATA,
     create_body,
-    read,
-    request,
+    read_request_frame,
+    request_frame,
     set_body,
     string,
 )
-from harness.client_wire import connect as connect_frame
+from raftkeeper.client.wire import connect as connect_frame
 
 Connect = Callable[..., KazooClient]
 
@@ -89,11 +89,16 @@ def test_each_frame_has_a_tls_record_of_its_own(tmp_path: Path) -> None:
         # The first record after the handshake may be a session ticket, so only what is read counts.
         secure.sendall(connect_frame(10_000))
         assert frame_alone(secure)
-        secure.sendall(request(1, CREATE, create_body("/a", b"one", PERSISTENT)))
+        secure.sendall(request_frame(1, CREATE, create_body("/a", b"one", PERSISTENT)))
         assert frame_alone(secure)[:4] == bytes([0, 0, 0, 1])
-        watching = request(2, GET_DATA, string("/a") + b"\1")
-        changing = request(3, SET_DATA, set_body("/a", b"two", -1))
-        secure.sendall(watching + changing + read(4, GET_DATA, "/a") + read(5, GET_DATA, "/a"))
+        watching = request_frame(2, GET_DATA, string("/a") + b"\1")
+        changing = request_frame(3, SET_DATA, set_body("/a", b"two", -1))
+        secure.sendall(
+            watching
+            + changing
+            + read_request_frame(4, GET_DATA, "/a")
+            + read_request_frame(5, GET_DATA, "/a")
+        )
         xids = [int.from_bytes(frame_alone(secure)[:4], signed=True) for _ in range(5)]
         assert xids == [2, -1, 3, 4, 5]
 

@@ -9,7 +9,7 @@ import pytest
 from tests.integration.node_process import NodeProcess, wait_until
 from tests.integration.wire import Wire
 
-from harness.client_wire import GET_DATA, frame, read
+from raftkeeper.client.wire import GET_DATA, buffer, read_request_frame
 
 
 @pytest.fixture
@@ -39,7 +39,7 @@ def witness(node: NodeProcess) -> Iterator[Wire]:
         struct.pack(">i", 2**31 - 1),
         struct.pack(">i", -1),
         struct.pack(">i", 0),
-        frame(b"\xff" * 45),
+        buffer(b"\xff" * 45),
         bytes(range(255, -1, -1)) * 64,
     ],
     ids=["http", "length of 2 GiB", "negative length", "empty", "no handshake", "noise"],
@@ -50,7 +50,7 @@ def test_garbage_in_place_of_a_handshake_closes_its_connection(
     """At once, and nothing is kept of it."""
     with Wire(node.port) as hostile:
         hostile.sock.sendall(said)
-        if said == frame(b"\xff" * 45):
+        if said == buffer(b"\xff" * 45):
             hostile.sock.shutdown(socket.SHUT_WR)
         assert hostile.at_end()
 
@@ -71,7 +71,7 @@ def test_half_a_frame_waits_without_harm(node: NodeProcess, witness: Wire) -> No
     """The rest may come later; others are served meanwhile."""
     with Wire(node.port) as slow:
         slow.handshake()
-        request = read(1, GET_DATA, "/witness")
+        request = read_request_frame(1, GET_DATA, "/witness")
         slow.sock.sendall(request[:7])
         for _ in range(3):
             assert witness.get("/witness").error == 0
@@ -85,7 +85,7 @@ def test_client_that_never_reads_is_closed_and_costs_bounded_memory(
     """It asks for gigabytes; the node holds megabytes, and closes it at its bound."""
     witness.create("/big", b"x" * 1_000_000)
     before = int(dict(read_monitor(node))["zk_resident_memory_bytes"])
-    request = read(1, GET_DATA, "/big")
+    request = read_request_frame(1, GET_DATA, "/big")
     with Wire(node.port, timeout_s=2.0) as greedy:
         greedy.handshake()
         try:
@@ -102,7 +102,7 @@ def test_client_that_never_reads_is_closed_and_costs_bounded_memory(
 @pytest.mark.usefixtures("witness")
 def test_reading_client_gets_all_it_asked_for_at_once(node: NodeProcess) -> None:
     """Backpressure delays a client that reads; it does not lose its answers."""
-    request = read(7, GET_DATA, "/big")
+    request = read_request_frame(7, GET_DATA, "/big")
     with Wire(node.port) as client:
         client.handshake()
         client.create("/big", b"x" * 100_000)

@@ -13,9 +13,9 @@ from tests.integration.inspecting import inspect_folder
 from tests.integration.node_process import NodeProcess
 from tests.integration.wire import Wire
 
-from harness.client_wire import EPHEMERAL
 from harness.cluster.ports import free_port
 from raftkeeper._engine import encode_mark
+from raftkeeper.client.wire import EPHEMERAL
 from raftkeeper.storage import SnapshotMeta, SnapshotStore, StorageOptions
 from raftkeeper.storage.files import RealFiles, opened
 from raftkeeper.storage.hard_state import MARK_OFFSET, HardStateFile, LogMark

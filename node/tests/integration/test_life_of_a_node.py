@@ -8,7 +8,7 @@ import pytest
 from tests.integration.node_process import NodeProcess, wait_until
 from tests.integration.wire import Wire
 
-from harness.client_wire import EPHEMERAL, PING
+from raftkeeper.client.wire import EPHEMERAL, PING
 
 
 @pytest.fixture

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 from tests.integration.ensemble_process import DEADLINE_S, EnsembleProcess, wait_until
 
-from harness import client_wire as wire
+from raftkeeper.client import wire
 
 pytestmark = pytest.mark.slow
 
@@ -38,11 +38,11 @@ class Session:
         self.moves = self.events = 0
         self._own = f"/own-{number}"
         self._ports = islice(cycle(ports), number, None)
-        self._connected = wire.Connected(40_000, 0, bytes(16))
+        self._connected = wire.ConnectResponse(40_000, 0, bytes(16))
         self._xid = self._zxid = 0
         self._sent = self._acknowledged = 0
         """Versions of the own znode."""
-        self._asked: deque[tuple[int, Callable[[wire.Reply], None]]] = deque()
+        self._asked: deque[tuple[int, Callable[[wire.Response], None]]] = deque()
         self._watched: dict[str, int] = {}
         """When a shared znode was changed last, of those that are watched and of which no event came since."""
         wait_until(self._connect, "a session begins")
@@ -55,17 +55,17 @@ class Session:
         shared = SHARED[number % len(SHARED)]
         self._sent = version = self._sent + 1
 
-        def written(reply: wire.Reply) -> None:
+        def written(reply: wire.Response) -> None:
             assert reply.error == wire.OK, "writes are done in order, each once"
             self._acknowledged = version
 
-        def read_back(reply: wire.Reply) -> None:
-            assert wire.parse_data(reply.body)[1].version == version, (
+        def read_back(reply: wire.Response) -> None:
+            assert wire.parse_data_and_stat(reply.body)[1].version == version, (
                 "a read shows the write before it"
             )
 
-        def watched(reply: wire.Reply) -> None:
-            changed = wire.parse_data(reply.body)[1].mzxid
+        def watched(reply: wire.Response) -> None:
+            changed = wire.parse_data_and_stat(reply.body)[1].mzxid
             assert self._watched.setdefault(shared, changed) == changed, "the event comes first"
 
         self._ask(wire.SET_DATA, wire.set_body(self._own, b"", version - 1), written)
@@ -78,7 +78,7 @@ class Session:
         """Until at most so many answers are to come."""
         while len(self._asked) > left:
             try:
-                self._check(wire.parse_reply(self._next_frame()))
+                self._check(wire.parse_response(self._next_frame()))
             except ConnectionError:
                 self._move()
                 left = 0
@@ -87,7 +87,7 @@ class Session:
         self._input.close()
         self._socket.close()
 
-    def _check(self, reply: wire.Reply) -> None:
+    def _check(self, reply: wire.Response) -> None:
         if reply.xid == wire.XID_EVENT:
             self.events += 1
             del self._watched[wire.parse_event(reply.body)[1]]
@@ -99,8 +99,8 @@ class Session:
         check(reply)
 
     def _move(self) -> None:
-        def found(reply: wire.Reply) -> None:
-            version = wire.parse_data(reply.body)[1].version
+        def found(reply: wire.Response) -> None:
+            version = wire.parse_data_and_stat(reply.body)[1].version
             assert self._acknowledged <= version <= self._sent, "no acknowledged write is lost"
             self._sent = self._acknowledged = version
 
@@ -118,19 +118,19 @@ class Session:
         self._input = self._socket.makefile("rb")
         try:
             self._socket.connect(("127.0.0.1", next(self._ports)))
-            self._socket.sendall(wire.connect(*self._connected, self._zxid))
-            self._connected = wire.parse_connected(self._next_frame())
+            self._socket.sendall(wire.connect_frame(*self._connected, self._zxid))
+            self._connected = wire.parse_connect_response(self._next_frame())
         except ConnectionError:
             self.close()
             return False
         assert self._connected.session, "a session outlives its node"
         return True
 
-    def _ask(self, op: int, body: bytes, check: Callable[[wire.Reply], None]) -> None:
+    def _ask(self, op: int, body: bytes, check: Callable[[wire.Response], None]) -> None:
         self._xid += 1
         self._asked.append((self._xid, check))
         with suppress(ConnectionError):  # the next read notices it
-            self._socket.sendall(wire.request(self._xid, op, body))
+            self._socket.sendall(wire.request_frame(self._xid, op, body))
 
     def _next_frame(self) -> bytes:
         length = int.from_bytes(self._input.read(4))

@@ -12,14 +12,14 @@ from tests.integration.test_client_tls import TlsNode
 from tests.integration.test_hostile_clients import read_monitor
 from tests.integration.wire import Wire
 
-from harness.client_wire import (
+from raftkeeper.client.wire import (
     EPHEMERAL,
     GET_DATA,
     PING,
     SET_DATA,
     XID_PING,
-    read,
-    request,
+    read_request_frame,
+    request_frame,
     set_body,
 )
 
@@ -56,7 +56,7 @@ def take(sock: socket.socket, rate: float, seconds: float) -> int:
     while (passed := time.monotonic() - begin) < seconds:
         if passed - pinged > PING_EVERY_S:
             pinged = passed
-            sock.sendall(request(XID_PING, PING))
+            sock.sendall(request_frame(XID_PING, PING))
         if (due := int(passed * rate) - taken) > 0:
             taken += len(sock.recv(min(due, 65536)))
         else:
@@ -76,7 +76,7 @@ def test_session_of_a_client_that_takes_its_answers_slowly_lives(
             stack.enter_context(slow.sock)
         slow.handshake(timeout_ms=2000)
         assert slow.create("/alive", flags=EPHEMERAL).error == 0
-        slow.sock.sendall(read(7, GET_DATA, "/big") * 200)
+        slow.sock.sendall(read_request_frame(7, GET_DATA, "/big") * 200)
         assert take(slow.sock, rate, seconds=4.0) > 0
         assert witness.exists("/alive").error == 0
 
@@ -89,8 +89,8 @@ def test_reads_behind_a_write_cost_bounded_memory(node: NodeProcess, witness: Wi
     with contextlib.ExitStack() as stack:
         for client in greedy:
             stack.enter_context(client)
-            write = request(1, SET_DATA, set_body("/big", data))
-            client.sock.sendall(write + read(2, GET_DATA, "/big") * count)
+            write = request_frame(1, SET_DATA, set_body("/big", data))
+            client.sock.sendall(write + read_request_frame(2, GET_DATA, "/big") * count)
         for client in greedy:
             assert client.read_reply().xid == 1
             assert witness.get("/witness").xid > 0

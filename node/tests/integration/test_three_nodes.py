@@ -15,7 +15,7 @@ from tests.integration.ensemble_process import EnsembleProcess, wait_until
 from tests.integration.node_process import NodeProcess
 from tests.integration.wire import Wire
 
-from harness.client_wire import GET_DATA, read
+from raftkeeper.client.wire import GET_DATA, read_request_frame
 from raftkeeper.server import limits
 
 Connect = Callable[[str], KazooClient]
@@ -175,7 +175,7 @@ def test_full_load_of_reads_costs_no_leader_its_office(
     def read_all_the_time() -> None:
         with Wire(ensemble.nodes[leader].port) as reader:
             reader.handshake(timeout_ms=30_000)
-            one = read(7, GET_DATA, "/read")
+            one = read_request_frame(7, GET_DATA, "/read")
             reader.sock.sendall(one)
             length = 4 + len(reader.read_frame())
             while not over.is_set():

@@ -6,8 +6,8 @@ Not a client library: no threads, no reconnects, one request at a time unless to
 import socket
 from typing import Self
 
-from harness import client_wire
-from harness.client_wire import Reply
+from raftkeeper.client import wire
+from raftkeeper.client.wire import Response
 
 
 class Wire:
@@ -35,39 +35,39 @@ class Wire:
         last_zxid: int = 0,
     ) -> Self:
         """Asks for a session, or for one it had; no session is granted where that has expired."""
-        self.sock.sendall(client_wire.connect(timeout_ms, session, password, last_zxid))
-        connected = client_wire.parse_connected(self.read_frame())
+        self.sock.sendall(wire.connect_frame(timeout_ms, session, password, last_zxid))
+        connected = wire.parse_connect_response(self.read_frame())
         self.timeout_ms, self.session, self.password = connected
         return self
 
     def send(self, op: int, body: bytes) -> int:
         """Sends a request and does not wait; its xid."""
         self._xid += 1
-        self.sock.sendall(client_wire.request(self._xid, op, body))
+        self.sock.sendall(wire.request_frame(self._xid, op, body))
         return self._xid
 
-    def read_reply(self) -> Reply:
+    def read_reply(self) -> Response:
         """The next reply or event."""
-        return client_wire.parse_reply(self.read_frame())
+        return wire.parse_response(self.read_frame())
 
-    def call(self, op: int, body: bytes) -> Reply:
+    def call(self, op: int, body: bytes) -> Response:
         """A request and its reply; events in between are skipped."""
         xid = self.send(op, body)
         while (reply := self.read_reply()).xid != xid:
-            assert reply.xid == client_wire.XID_EVENT, f"reply {reply.xid} before {xid}"
+            assert reply.xid == wire.XID_EVENT, f"reply {reply.xid} before {xid}"
         return reply
 
-    def create(self, path: str, data: bytes = b"", flags: int = client_wire.PERSISTENT) -> Reply:
-        return self.call(client_wire.CREATE, client_wire.create_body(path, data, flags))
+    def create(self, path: str, data: bytes = b"", flags: int = wire.PERSISTENT) -> Response:
+        return self.call(wire.CREATE, wire.create_body(path, data, flags))
 
-    def get(self, path: str) -> Reply:
-        return self.call(client_wire.GET_DATA, client_wire.read_body(path))
+    def get(self, path: str) -> Response:
+        return self.call(wire.GET_DATA, wire.read_body(path))
 
-    def set(self, path: str, data: bytes) -> Reply:
-        return self.call(client_wire.SET_DATA, client_wire.set_body(path, data))
+    def set(self, path: str, data: bytes) -> Response:
+        return self.call(wire.SET_DATA, wire.set_body(path, data))
 
-    def exists(self, path: str) -> Reply:
-        return self.call(client_wire.EXISTS, client_wire.read_body(path))
+    def exists(self, path: str) -> Response:
+        return self.call(wire.EXISTS, wire.read_body(path))
 
     def read_frame(self) -> bytes:
         """One whole frame. Raises EOFError at the end of the stream."""

@@ -4,7 +4,6 @@ from dataclasses import replace
 
 import pytest
 
-from harness import client_wire as wire
 from harness.faulty_files import Survival
 from harness.sim import full_node as sim_full_node
 from harness.sim.disk import DiskOptions
@@ -17,6 +16,7 @@ from harness.sim.mutations.core import MUTATIONS, switched_on
 from harness.sim.network import NetworkOptions
 from harness.sim.options import Pauses, draw_options
 from harness.sim.world import World
+from raftkeeper.client import wire
 from raftkeeper.server import limits
 from raftkeeper.server.write_path.driver import Driver
 
@@ -107,7 +107,7 @@ def test_undeliverable_write_does_not_block_its_member_permanently() -> None:
     contest.faults.restrict(contest.leader, 1_000, 30 * SECOND_US, outbound=False)
     driver = driver_of(contest.sick)
     (holder,) = driver.engine.connections()
-    large = wire.request(1, wire.SET_DATA, wire.set_body("/", bytes(2_000), -1))
+    large = wire.request_frame(1, wire.SET_DATA, wire.set_body("/", bytes(2_000), -1))
     driver.engine.feed(holder["conn"], large, contest.world.loop.now_us)
     contest.run(5)
     assert contest.world.leader() is contest.leader

@@ -7,7 +7,8 @@ import struct
 
 import pytest
 
-from harness.client_wire import (
+from raftkeeper._engine import Engine, EngineError
+from raftkeeper.client.wire import (
     CLOSE_SESSION,
     CREATE,
     EXISTS,
@@ -16,15 +17,14 @@ from harness.client_wire import (
     PERSISTENT,
     PING,
     SET_DATA,
-    connect,
+    connect_frame,
     create_body,
-    parse_replies,
-    read,
-    request,
+    parse_responses,
+    read_request_frame,
+    request_frame,
     set_body,
     string,
 )
-from raftkeeper._engine import Engine, EngineError
 
 WANTS_BATCH, WANTS_ACTIONS = 1, 2
 CLOSE, ABORT, STOP_READING, READ_AGAIN = 1, 2, 3, 4
@@ -32,7 +32,7 @@ TIMEOUT_MS = 10_000
 
 
 def create(xid: int, path: str, data: bytes, flags: int = PERSISTENT) -> bytes:
-    return request(xid, CREATE, create_body(path, data, flags))
+    return request_frame(xid, CREATE, create_body(path, data, flags))
 
 
 class Node:
@@ -72,7 +72,7 @@ class Node:
     def client(self) -> tuple[int, int, bytes]:
         """(connection, session, password)"""
         conn = self.engine.connect("127.0.0.1", 1000)
-        assert self.engine.feed(conn, connect(TIMEOUT_MS), 1000) == b""
+        assert self.engine.feed(conn, connect_frame(TIMEOUT_MS), 1000) == b""
         granted = self.commit()[conn]
         _, _, timeout, session, _, password, _ = struct.unpack(">iiiqi16s?", granted)
         assert timeout == 10_000
@@ -90,21 +90,25 @@ def test_write_is_answered_after_the_log_and_read_at_once(node: Node) -> None:
     assert session == 0x1000
     assert node.engine.feed(conn, create(1, "/a", b"one"), 1000) == b""
     assert node.engine.pending_work & WANTS_BATCH
-    [(xid, zxid, error, body)] = parse_replies(node.commit()[conn])
+    [(xid, zxid, error, body)] = parse_responses(node.commit()[conn])
     assert (xid, zxid, error, body) == (1, node.engine.last_zxid, 0, string("/a"))
     assert not node.engine.pending_work
-    [(xid, _, error, body)] = parse_replies(node.engine.feed(conn, read(2, GET_DATA, "/a"), 1000))
+    [(xid, _, error, body)] = parse_responses(
+        node.engine.feed(conn, read_request_frame(2, GET_DATA, "/a"), 1000)
+    )
     assert (xid, error) == (2, 0)
     assert body[:7] == struct.pack(">i3s", 3, b"one")
     assert len(body) == 7 + 68
-    [(xid, _, error, body)] = parse_replies(
-        node.engine.feed(conn, read(3, GET_CHILDREN, "/"), 1000)
+    [(xid, _, error, body)] = parse_responses(
+        node.engine.feed(conn, read_request_frame(3, GET_CHILDREN, "/"), 1000)
     )
     assert error == 0
     assert string("a") in body
-    [(xid, _, error, body)] = parse_replies(node.engine.feed(conn, read(4, EXISTS, "/none"), 1000))
+    [(xid, _, error, body)] = parse_responses(
+        node.engine.feed(conn, read_request_frame(4, EXISTS, "/none"), 1000)
+    )
     assert (xid, error, body) == (4, -101, b"")
-    [(xid, _, error, body)] = parse_replies(node.engine.feed(conn, request(-2, PING), 1000))
+    [(xid, _, error, body)] = parse_responses(node.engine.feed(conn, request_frame(-2, PING), 1000))
     assert (xid, error, body) == (-2, 0, b"")
 
 
@@ -112,10 +116,12 @@ def test_pipelined_reads_see_the_write_before_and_not_the_next(node: Node) -> No
     """W1 R1 W2 R2 in one read of the socket are answered in order, each read in its place."""
     conn, _, _ = node.client()
     piped = (
-        create(1, "/a", b"1") + read(2, GET_DATA, "/a") + request(3, SET_DATA, set_body("/a", b"2"))
+        create(1, "/a", b"1")
+        + read_request_frame(2, GET_DATA, "/a")
+        + request_frame(3, SET_DATA, set_body("/a", b"2"))
     )
-    assert node.engine.feed(conn, piped + read(4, GET_DATA, "/a"), 1000) == b""
-    answers = parse_replies(node.commit()[conn])
+    assert node.engine.feed(conn, piped + read_request_frame(4, GET_DATA, "/a"), 1000) == b""
+    answers = parse_responses(node.commit()[conn])
     assert [answer[0] for answer in answers] == [1, 2, 3, 4]
     assert [answers[1][3][4:5], answers[3][3][4:5]] == [b"1", b"2"]
 
@@ -124,10 +130,10 @@ def test_watch_reaches_another_connection(node: Node) -> None:
     """A watch left by one connection fires for the write of another."""
     watcher, _, _ = node.client()
     writer, _, _ = node.client()
-    node.engine.feed(watcher, read(1, EXISTS, "/a", watch=True), 1000)
+    node.engine.feed(watcher, read_request_frame(1, EXISTS, "/a", watch=True), 1000)
     node.engine.feed(writer, create(1, "/a", b""), 1000)
     out = node.commit()
-    [(xid, zxid, error, body)] = parse_replies(out[watcher])
+    [(xid, zxid, error, body)] = parse_responses(out[watcher])
     assert (xid, zxid, error) == (-1, node.engine.last_zxid, 0)
     assert body == struct.pack(">ii", 1, 3) + string("/a")
 
@@ -138,8 +144,8 @@ def test_close_session_answers_then_closes(node: Node) -> None:
     node.engine.feed(conn, create(1, "/e", b"", flags=1), 1000)
     node.commit()
     assert list(node.engine.ephemerals()) == [(session, ["/e"])]
-    node.engine.feed(conn, request(2, CLOSE_SESSION), 1000)
-    assert [answer[:1] + answer[2:] for answer in parse_replies(node.commit()[conn])] == [
+    node.engine.feed(conn, request_frame(2, CLOSE_SESSION), 1000)
+    assert [answer[:1] + answer[2:] for answer in parse_responses(node.commit()[conn])] == [
         (2, 0, b"")
     ]
     assert node.engine.take_actions() == [(conn, CLOSE, "")]
@@ -152,11 +158,11 @@ def test_password_decides_who_takes_a_session(node: Node) -> None:
     """The right password moves the session; a wrong one gets the answer of an expired session."""
     first, session, password = node.client()
     thief = node.engine.connect("10.9.9.9", 1000)
-    refused = node.engine.feed(thief, connect(TIMEOUT_MS, session, b"x" * 16), 1000)
+    refused = node.engine.feed(thief, connect_frame(TIMEOUT_MS, session, b"x" * 16), 1000)
     assert struct.unpack(">iiiqi16s?", refused) == (37, 0, 0, 0, 16, bytes(16), False)
     assert [action[:2] for action in node.engine.take_actions()] == [(thief, CLOSE)]
     second = node.engine.connect("10.0.0.2", 1000)
-    assert node.engine.feed(second, connect(TIMEOUT_MS, session, password), 1000) == b""
+    assert node.engine.feed(second, connect_frame(TIMEOUT_MS, session, password), 1000) == b""
     granted = struct.unpack(">iiiqi16s?", node.commit()[second])
     assert granted[2:4] + granted[5:6] == (10_000, session, password)
     assert [action[:2] for action in node.engine.take_actions()] == [(first, ABORT)]
@@ -171,7 +177,7 @@ def test_bad_length_closes_only_its_connection(node: Node) -> None:
     [(closed, action, reason)] = node.engine.take_actions()
     assert (closed, action) == (conn, CLOSE)
     assert "2147483647" in reason
-    assert node.engine.feed(other, request(-2, PING), 1000)
+    assert node.engine.feed(other, request_frame(-2, PING), 1000)
 
 
 def test_outstanding_bound_stops_and_resumes_reading() -> None:
@@ -188,17 +194,17 @@ def test_outstanding_bound_stops_and_resumes_reading() -> None:
 def test_refused_writes_are_answered_and_reads_go_on(node: Node) -> None:
     """What was gathered gets SYSTEMERROR, in order; after '' writes are taken again."""
     conn, _, _ = node.client()
-    node.engine.feed(conn, create(1, "/a", b"") + read(2, EXISTS, "/"), 1000)
+    node.engine.feed(conn, create(1, "/a", b"") + read_request_frame(2, EXISTS, "/"), 1000)
     node.engine.reject_writes("the disk is full")
     assert node.engine.pending_work == WANTS_ACTIONS
     [(_, data)] = node.engine.take_replies()
-    assert [(xid, error) for xid, _, error, _ in parse_replies(data)] == [(1, -1), (2, 0)]
+    assert [(xid, error) for xid, _, error, _ in parse_responses(data)] == [(1, -1), (2, 0)]
     assert node.engine.take_entry(1) is None
-    [(_, _, error, _)] = parse_replies(node.engine.feed(conn, create(3, "/a", b""), 1000))
+    [(_, _, error, _)] = parse_responses(node.engine.feed(conn, create(3, "/a", b""), 1000))
     assert error == -1
     node.engine.reject_writes("")
     node.engine.feed(conn, create(4, "/a", b""), 1000)
-    [(_, _, error, _)] = parse_replies(node.commit()[conn])
+    [(_, _, error, _)] = parse_responses(node.commit()[conn])
     assert error == 0
 
 
@@ -242,7 +248,7 @@ def test_snapshot_and_replay_give_the_same_state(node: Node) -> None:
         assert [entry[:2] for entry in engine.sessions()] == [(session, 10_000)]
         assert list(engine.ephemerals()) == [(session, ["/e"])]
         again = engine.connect("10.0.0.1", 1)
-        engine.feed(again, connect(TIMEOUT_MS, session, password), 1)
+        engine.feed(again, connect_frame(TIMEOUT_MS, session, password), 1)
         assert engine.take_actions() == []
         assert engine.pending_work & WANTS_BATCH
 
@@ -268,14 +274,16 @@ def test_lists_of_many_come_in_rows_and_whole(node: Node) -> None:
     for conn, session in clients[:2]:
         for xid, path in enumerate(paths[session]):
             node.engine.feed(conn, create(xid, path, b"", flags=1), 1000)
-            node.engine.feed(conn, read(xid, EXISTS, path, watch=True), 1000)
+            node.engine.feed(conn, read_request_frame(xid, EXISTS, path, watch=True), 1000)
     node.commit()
     for view in (node.engine.ephemerals, node.engine.watches):
         found: dict[int, list[str]] = {}
         for at, (session, some) in enumerate(view()):
             assert len(some) <= 100
             found.setdefault(session, []).extend(some)
-            node.engine.feed(clients[2][0], read(at, EXISTS, f"/new{at}", watch=True), 1000)
+            node.engine.feed(
+                clients[2][0], read_request_frame(at, EXISTS, f"/new{at}", watch=True), 1000
+            )
         found.pop(clients[2][1], None)
         assert {session: sorted(some) for session, some in found.items()} == {
             session: sorted(some) for session, some in paths.items()
@@ -287,8 +295,8 @@ def test_lists_of_many_come_in_rows_and_whole(node: Node) -> None:
 def test_views_show_connections_and_watches(node: Node) -> None:
     """The admin side gets plain values."""
     conn, session, _ = node.client()
-    node.engine.feed(conn, read(5, EXISTS, "/w", watch=True), 4000)
-    node.engine.feed(conn, read(6, GET_CHILDREN, "/", watch=True), 5000)
+    node.engine.feed(conn, read_request_frame(5, EXISTS, "/w", watch=True), 4000)
+    node.engine.feed(conn, read_request_frame(6, GET_CHILDREN, "/", watch=True), 5000)
     [row] = node.engine.connections()
     assert (row["conn"], row["address"], row["session"]) == (conn, "127.0.0.1", session)
     assert (row["last_op"], row["last_cxid"], row["queued"]) == ("GETC", 6, 0)

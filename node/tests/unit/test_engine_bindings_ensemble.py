@@ -7,7 +7,8 @@ import struct
 
 import pytest
 
-from harness.client_wire import (
+from raftkeeper._engine import Engine, EngineError
+from raftkeeper.client.wire import (
     CREATE,
     GET_DATA,
     NO_NODE,
@@ -15,14 +16,13 @@ from harness.client_wire import (
     OK,
     PING,
     SYNC,
-    connect,
+    connect_frame,
     create_body,
-    parse_replies,
-    read,
-    request,
+    parse_responses,
+    read_request_frame,
+    request_frame,
     string,
 )
-from raftkeeper._engine import Engine, EngineError
 
 WANTS_BATCH, WANTS_ACTIONS, WANTS_BARRIER, WANTS_WHOLE_BATCH = 1, 2, 4, 32
 CLOSE, ABORT = 1, 2
@@ -33,12 +33,12 @@ BYTES_MAX = 1 << 20
 
 
 def create(xid: int, path: str) -> bytes:
-    return request(xid, CREATE, create_body(path, b""))
+    return request_frame(xid, CREATE, create_body(path, b""))
 
 
 def outcomes(data: bytes) -> list[tuple[int, int]]:
     """(xid, error) of every reply."""
-    return [(reply.xid, reply.error) for reply in parse_replies(data)]
+    return [(reply.xid, reply.error) for reply in parse_responses(data)]
 
 
 class Member:
@@ -102,7 +102,7 @@ class Ensemble:
 
     def client(self) -> int:
         conn = self.follower.engine.connect("127.0.0.1", 0)
-        assert self.follower.engine.feed(conn, connect(TIMEOUT_MS), 0) == b""
+        assert self.follower.engine.feed(conn, connect_frame(TIMEOUT_MS), 0) == b""
         assert len(self.forward()[conn]) == 41
         return conn
 
@@ -164,7 +164,7 @@ def test_sync_takes_a_barrier_and_no_entry(ensemble: Ensemble) -> None:
     """A barrier can be taken once, and is passed when its index is applied."""
     conn = ensemble.client()
     engine = ensemble.follower.engine
-    assert engine.feed(conn, request(1, SYNC, string("/a")), 0) == b""
+    assert engine.feed(conn, request_frame(1, SYNC, string("/a")), 0) == b""
     assert engine.pending_work == WANTS_BARRIER
     token = engine.take_barrier()
     assert token is not None
@@ -183,8 +183,8 @@ def test_linearizable_reads_take_barriers() -> None:
     ensemble = Ensemble(linearizable=True)
     conn = ensemble.client()
     engine = ensemble.follower.engine
-    assert outcomes(engine.feed(conn, request(-2, PING), 0)) == [(-2, OK)]
-    assert engine.feed(conn, read(1, GET_DATA, "/a"), 0) == b""
+    assert outcomes(engine.feed(conn, request_frame(-2, PING), 0)) == [(-2, OK)]
+    assert engine.feed(conn, read_request_frame(1, GET_DATA, "/a"), 0) == b""
     token = engine.take_barrier()
     assert token is not None
     engine.complete_barrier(token, engine.applied_index)
@@ -202,7 +202,7 @@ def test_leader_expires_by_what_others_heard(ensemble: Ensemble) -> None:
     for _ in range(3):
         leader.tick(50)
         follower.tick(50)
-        follower.engine.feed(conn, request(-2, PING), follower.now_us)
+        follower.engine.feed(conn, request_frame(-2, PING), follower.now_us)
         touches = follower.engine.take_touches(follower.now_us)
         grant = leader.engine.merge_touches(touches, leader.now_us)
         assert follower.engine.renew_leases(grant, follower.now_us)
@@ -237,11 +237,13 @@ def test_without_a_leader_only_reading_is_served() -> None:
     member.tick(7)
     assert engine.read_only
     refused = engine.connect("127.0.0.1", member.now_us)
-    assert engine.feed(refused, connect(TIMEOUT_MS), member.now_us) == b""
+    assert engine.feed(refused, connect_frame(TIMEOUT_MS), member.now_us) == b""
     conn = engine.connect("127.0.0.1", member.now_us)
-    answer = engine.feed(conn, connect(TIMEOUT_MS, read_only=True), member.now_us)
+    answer = engine.feed(conn, connect_frame(TIMEOUT_MS, read_only=True), member.now_us)
     assert struct.unpack(">iiiqi16s?", answer)[6] is True
-    written = engine.feed(conn, create(1, "/a") + request(2, SYNC, string("/")), member.now_us)
+    written = engine.feed(
+        conn, create(1, "/a") + request_frame(2, SYNC, string("/")), member.now_us
+    )
     assert outcomes(written) == [(1, NOT_READ_ONLY), (2, NOT_READ_ONLY)]
     grant = ensemble.leader.engine.merge_touches(engine.take_touches(member.now_us), 0)
     engine.renew_leases(grant, member.now_us)
@@ -257,7 +259,7 @@ def test_drain_counts_down_and_refuses_new_clients(ensemble: Ensemble) -> None:
     assert [engine.drain(2), engine.drain(2)] == [1, 0]
     assert [action[:2] for action in engine.take_actions()] == [(conn, CLOSE) for conn in conns]
     late = engine.connect("127.0.0.1", 0)
-    engine.feed(late, connect(TIMEOUT_MS), 0)
+    engine.feed(late, connect_frame(TIMEOUT_MS), 0)
     assert [action[:2] for action in engine.take_actions()] == [(late, CLOSE)]
     engine.undrain()
     ensemble.client()

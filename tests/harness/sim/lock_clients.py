@@ -7,9 +7,9 @@ missing lease.
 from collections import deque
 from typing import TYPE_CHECKING
 
-from harness import client_wire as wire
 from harness.sim.full_node import SESSION_MIN_MS, FullNode
 from harness.sim.sockets import SimConnection
+from raftkeeper.client import wire
 
 if TYPE_CHECKING:
     from harness.sim.machine import Machine
@@ -50,12 +50,14 @@ class LockClient:
             node = self.machine.node
             if isinstance(node, FullNode) and hasattr(node, "sockets"):
                 self._connection = node.sockets.accept(self)
-                self._connection.send(wire.connect(self.timeout_ms))
+                self._connection.send(wire.connect_frame(self.timeout_ms))
         elif self.session:
             if self.acquired_zxid or self._sent_us or not self._competes:
-                request = wire.request(wire.XID_PING, wire.PING)
+                request = wire.request_frame(wire.XID_PING, wire.PING)
             else:
-                request = wire.request(1, wire.CREATE2, wire.create_body(LOCK, b"", wire.EPHEMERAL))
+                request = wire.request_frame(
+                    1, wire.CREATE2, wire.create_body(LOCK, b"", wire.EPHEMERAL)
+                )
             self._sent_us.append(self._world.loop.now_us)
             self._connection.send(request)
 
@@ -63,9 +65,9 @@ class LockClient:
         self._received += data
         for frame in wire.take_frames(self._received):
             if not self.session:
-                self.session = wire.parse_connected(frame).session
+                self.session = wire.parse_connect_response(frame).session
             elif self._sent_us:
-                self._on_response(wire.parse_reply(frame), self._sent_us.popleft())
+                self._on_response(wire.parse_response(frame), self._sent_us.popleft())
 
     def lost(self, connection: SimConnection, reason: str) -> None:
         self._world.say(f"{self._name} lost", reason)
@@ -74,7 +76,7 @@ class LockClient:
         self._received.clear()
         self._sent_us.clear()
 
-    def _on_response(self, reply: wire.Reply, sent_us: int) -> None:
+    def _on_response(self, reply: wire.Response, sent_us: int) -> None:
         if reply.xid != wire.XID_PING and not reply.error:
             self.acquired_zxid = reply.zxid
             self._world.say(f"{self._name} locks", f"session {self.session:x} zxid {reply.zxid}")

@@ -7,12 +7,12 @@ and tells the checkers what it asked and heard. It believes nothing: that is the
 from collections import deque
 from typing import TYPE_CHECKING
 
-from harness import client_wire as wire
 from harness.sim.failure import Kind
 from harness.sim.full_node import FullNode
 from harness.sim.history import TIMEOUT_MS, Fact, Operation, What
 from harness.sim.lock_clients import LockClient
 from harness.sim.sockets import SimConnection
+from raftkeeper.client import wire
 
 if TYPE_CHECKING:
     from harness.sim.machine import Machine
@@ -92,7 +92,9 @@ class Session:
         self._received.clear()
         self._heard_us = self._world.loop.now_us
         self._connection = node.sockets.accept(self)
-        self._connection.send(wire.connect(TIMEOUT_MS, self.id, self._password, self._last_zxid))
+        self._connection.send(
+            wire.connect_frame(TIMEOUT_MS, self.id, self._password, self._last_zxid)
+        )
 
     def _leave(self, reason: str) -> None:
         connection = self._connection
@@ -108,7 +110,7 @@ class Session:
         self._under_way.append((self._xid, operation))
         self._clients.tell(Fact(What.ASKED, self.number, operation))
         number, body = encode(operation)
-        self._connection.send(wire.request(self._xid, number, body))
+        self._connection.send(wire.request_frame(self._xid, number, body))
 
     def _draw(self) -> Operation:
         """Something to do."""
@@ -147,9 +149,9 @@ class Session:
             if connection is not self._connection:
                 return
             if self._greeted:
-                self._take(wire.parse_reply(frame))
+                self._take(wire.parse_response(frame))
             else:
-                self._greet(wire.parse_connected(frame))
+                self._greet(wire.parse_connect_response(frame))
 
     def lost(self, connection: SimConnection, reason: str) -> None:
         if connection is not self._connection:
@@ -161,7 +163,7 @@ class Session:
         self._under_way.clear()
         self._world.say(f"c{self.number} lost", reason)
 
-    def _greet(self, connected: wire.Connected) -> None:
+    def _greet(self, connected: wire.ConnectResponse) -> None:
         if not connected.session:
             self._world.say(f"c{self.number} expired", f"{self.id:x}")
             self._clients.tell(Fact(What.EXPIRED, self.number, session_id=self.id))
@@ -177,9 +179,9 @@ class Session:
         self._greeted = True
         if self._watched and self._connection is not None:
             body = wire.set_watches_body(self._last_zxid, sorted(self._watched))
-            self._connection.send(wire.request(wire.XID_SET_WATCHES, wire.SET_WATCHES, body))
+            self._connection.send(wire.request_frame(wire.XID_SET_WATCHES, wire.SET_WATCHES, body))
 
-    def _take(self, reply: wire.Reply) -> None:
+    def _take(self, reply: wire.Response) -> None:
         if reply.xid == wire.XID_EVENT:
             _, path = wire.parse_event(reply.body)
             self._world.say(f"c{self.number} event", path)
@@ -297,7 +299,7 @@ def encode(operation: Operation) -> tuple[int, bytes]:
             return wire.GET_DATA, wire.read_body(path, watch=operation.watch)
 
 
-def decode(operation: Operation, reply: wire.Reply) -> None:
+def decode(operation: Operation, reply: wire.Response) -> None:
     """Puts the answer into the operation."""
     operation.zxid, operation.error = reply.zxid, reply.error
     if reply.error:
@@ -308,7 +310,7 @@ def decode(operation: Operation, reply: wire.Reply) -> None:
         case "set":
             operation.stat = wire.parse_stat(reply.body)
         case "get":
-            operation.data, operation.stat = wire.parse_data(reply.body)
+            operation.data, operation.stat = wire.parse_data_and_stat(reply.body)
         case "children":
             operation.names = wire.parse_names(reply.body)
         case _:

@@ -8,14 +8,15 @@ from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
 CREATE, DELETE, EXISTS, GET_DATA, SET_DATA, GET_ACL = 1, 2, 3, 4, 5, 6
-GET_CHILDREN, SYNC, PING, GET_CHILDREN2, MULTI_READ = 8, 9, 11, 12, 22
-AUTH, ADD_WATCH, CLOSE_SESSION = 100, 106, -11
+GET_CHILDREN, SYNC, PING, GET_CHILDREN2, MULTI, CREATE2, MULTI_READ = 8, 9, 11, 12, 14, 15, 22
+AUTH, SET_WATCHES, ADD_WATCH, CLOSE_SESSION = 100, 101, 106, -11
 IMPORT, IMPORT_STATUS, GET_ACL_AND_TYPE = 7000, 7001, 7002
-XID_EVENT, XID_PING, XID_AUTH = -1, -2, -4
+XID_EVENT, XID_PING, XID_AUTH, XID_SET_WATCHES = -1, -2, -4, -8
+PERSISTENT, EPHEMERAL, SEQUENTIAL = 0, 1, 2
 PERSISTENT_RECURSIVE = 1
 
 OK, NO_NODE, NO_AUTH, BAD_VERSION, NODE_EXISTS, NOT_EMPTY = 0, -101, -102, -103, -110, -111
-SYSTEM_ERROR, CONNECTION_LOSS, TIMED_OUT = -1, -4, -7
+SYSTEM_ERROR, CONNECTION_LOSS, TIMED_OUT, NOT_READ_ONLY = -1, -4, -7, -119
 ERRORS: Final = {
     SYSTEM_ERROR: "the server rejected the write: check its log for a memory alarm or a full disk",
     CONNECTION_LOSS: "the connection was lost",
@@ -42,8 +43,9 @@ STAT: Final = struct.Struct(">qqqqiiiqiiq")
 STAT_BYTES: Final = 68
 _LENGTH = struct.Struct(">i")
 _OPERATION_AND_LENGTH = struct.Struct(">ii")
-_MULTI_HEADER = struct.Struct(">i?i")
-_MULTI_END: Final = _MULTI_HEADER.pack(-1, True, -1)
+_REPLY_HEADER = struct.Struct(">iqi")
+MULTI_HEADER = struct.Struct(">i?i")
+MULTI_END: Final = MULTI_HEADER.pack(-1, True, -1)
 
 _CONTAINER_OWNER: Final = -(1 << 63)
 _TTL_BITS: Final = 40
@@ -58,8 +60,8 @@ class Stat(NamedTuple):
     ctime: int
     mtime: int
     version: int
-    children_version: int
-    acl_version: int
+    cversion: int
+    aversion: int
     owner: int
     """The session of an ephemeral znode, or the type of a container or TTL znode if the server reveals it."""
     data_length: int
@@ -75,7 +77,7 @@ class Stat(NamedTuple):
     @property
     def may_have_lost_children(self) -> bool:
         """Whether a child may ever have been deleted. Each kind of server counts creations in the version."""
-        return self.children_version != self.children
+        return self.cversion != self.children
 
 
 class Head(NamedTuple):
@@ -93,13 +95,34 @@ class Znode(NamedTuple):
     acl: bytes
 
 
-def count_creations(children_version: int, children: int) -> int:
+class Response(NamedTuple):
+    """A decoded response or watch event: the header fields and the undecoded body."""
+
+    xid: int
+    zxid: int
+    error: int
+    body: bytes
+
+    def data(self) -> bytes:
+        """Return the first buffer of the body, such as a znode's data or a created path."""
+        return take_buffer(self.body, 0)[0]
+
+
+class ConnectResponse(NamedTuple):
+    """The response to a connect request. A timeout of 0 means that the session has expired."""
+
+    timeout_ms: int
+    session: int
+    password: bytes
+
+
+def count_creations(cversion: int, children: int) -> int:
     """Return the sequence counter of a znode: how many children were ever created.
 
     The cversion counts creations and deletions, and wraps at 32 bits. ClickHouse Keeper also counts other changes.
     Rounding up keeps its cversion from decreasing.
     """
-    return ((children_version + children + 1) & 0xFFFFFFFF) >> 1
+    return ((cversion + children + 1) & 0xFFFFFFFF) >> 1
 
 
 def cut(lengths: Sequence[int], bytes_max: int) -> Iterator[slice]:
@@ -119,6 +142,37 @@ def buffer(data: bytes) -> bytes:
     return _LENGTH.pack(len(data)) + data
 
 
+def string(text: str) -> bytes:
+    """Encode a string as a UTF-8 buffer."""
+    return buffer(text.encode())
+
+
+def create_body(path: str, data: bytes, flags: int = PERSISTENT, acl: bytes = OPEN_ACL) -> bytes:
+    """Encode the body of a create or create2 request."""
+    return string(path) + buffer(data) + acl + _LENGTH.pack(flags)
+
+
+def set_body(path: str, data: bytes, version: int = -1) -> bytes:
+    """Encode the body of a setData request."""
+    return string(path) + buffer(data) + _LENGTH.pack(version)
+
+
+def delete_body(path: str, version: int = -1) -> bytes:
+    """Encode the body of a delete request."""
+    return string(path) + _LENGTH.pack(version)
+
+
+def read_body(path: str, *, watch: bool = False) -> bytes:
+    """Encode the body of an exists, getData, getChildren or getChildren2 request."""
+    return string(path) + bytes([watch])
+
+
+def set_watches_body(relative_zxid: int, data_paths: Sequence[str]) -> bytes:
+    """Encode the body of a setWatches request that restores only data watches."""
+    paths = _LENGTH.pack(len(data_paths)) + b"".join(map(string, data_paths))
+    return struct.pack(">q", relative_zxid) + paths + struct.pack(">ii", 0, 0)
+
+
 def request(operation: int, body: bytes) -> bytes:
     """What `Session.ask` takes: it puts length and number in front."""
     return _LENGTH.pack(operation) + body
@@ -132,20 +186,19 @@ def path_request(operation: int, path: str) -> bytes:
 
 def read_request(operation: int, path: str) -> bytes:
     """exists, getData, getChildren, getChildren2, without a watch."""
-    return request(operation, buffer(path.encode()) + b"\0")
+    return request(operation, read_body(path))
 
 
 def create_request(path: str, znode: Znode) -> bytes:
-    body = buffer(path.encode()) + buffer(znode.data) + znode.acl + _LENGTH.pack(0)
-    return request(CREATE, body)
+    return request(CREATE, create_body(path, znode.data, acl=znode.acl))
 
 
 def set_data_request(path: str, data: bytes, version: int) -> bytes:
-    return request(SET_DATA, buffer(path.encode()) + buffer(data) + _LENGTH.pack(version))
+    return request(SET_DATA, set_body(path, data, version))
 
 
 def delete_request(path: str) -> bytes:
-    return request(DELETE, buffer(path.encode()) + _LENGTH.pack(-1))
+    return request(DELETE, delete_body(path))
 
 
 def watch_request(path: str) -> bytes:
@@ -155,9 +208,9 @@ def watch_request(path: str) -> bytes:
 
 def multi_data_request(paths: Sequence[str]) -> bytes:
     """Return a multiRead with a getData for each path."""
-    header, pack = _MULTI_HEADER.pack(GET_DATA, False, -1), _LENGTH.pack
+    header, pack = MULTI_HEADER.pack(GET_DATA, False, -1), _LENGTH.pack
     parts = [b"%b%b%b\0" % (header, pack(len(name)), name) for name in map(str.encode, paths)]
-    return request(MULTI_READ, b"".join(parts) + _MULTI_END)
+    return request(MULTI_READ, b"".join(parts) + MULTI_END)
 
 
 def auth_request(scheme: str, credential: bytes) -> bytes:
@@ -165,9 +218,32 @@ def auth_request(scheme: str, credential: bytes) -> bytes:
     return request(AUTH, _LENGTH.pack(0) + buffer(scheme.encode()) + buffer(credential))
 
 
-def connect_frame(timeout_ms: int) -> bytes:
-    """Asks for a new session."""
-    return buffer(struct.pack(">iqiq", 0, 0, timeout_ms, 0) + buffer(NO_PASSWORD) + b"\0")
+def connect_frame(
+    timeout_ms: int,
+    session: int = 0,
+    password: bytes = NO_PASSWORD,
+    last_zxid: int = 0,
+    *,
+    read_only: bool = False,
+) -> bytes:
+    """Encode a connect request for a new session, or for `session` if it is not 0."""
+    header = struct.pack(">iqiq", 0, last_zxid, timeout_ms, session)
+    return buffer(header + buffer(password) + bytes([read_only]))
+
+
+def request_frame(xid: int, operation: int, body: bytes = b"") -> bytes:
+    """Encode a request, including its length and xid."""
+    return buffer(_LENGTH.pack(xid) + request(operation, body))
+
+
+def read_request_frame(xid: int, operation: int, path: str, *, watch: bool = False) -> bytes:
+    """Encode an exists, getData or getChildren request, including its length and xid."""
+    return request_frame(xid, operation, read_body(path, watch=watch))
+
+
+def add_watch_frame(xid: int, path: str) -> bytes:
+    """Encode `watch_request`, including its length and xid."""
+    return buffer(_LENGTH.pack(xid) + watch_request(path))
 
 
 def auth_frame(scheme: str, credential: str) -> bytes:
@@ -176,6 +252,53 @@ def auth_frame(scheme: str, credential: str) -> bytes:
 
 def ping_frame() -> bytes:
     return buffer(struct.pack(">ii", XID_PING, PING))
+
+
+def take_frames(received: bytearray) -> list[bytes]:
+    """Remove all complete frames from the start of `received`, and return their payloads."""
+    frames = []
+    at = 0
+    while len(received) - at >= 4:
+        end = at + 4 + int.from_bytes(received[at : at + 4], "big")
+        if len(received) < end:
+            break
+        frames.append(bytes(received[at + 4 : end]))
+        at = end
+    del received[:at]
+    return frames
+
+
+def parse_connect_response(payload: bytes) -> ConnectResponse:
+    """Decode the first frame that a server sends on a connection."""
+    _, timeout_ms, session, length = struct.unpack_from(">iiqi", payload)
+    return ConnectResponse(timeout_ms, session, payload[20 : 20 + length])
+
+
+def parse_response(payload: bytes) -> Response:
+    """Split the payload of a frame into the response header and the body."""
+    xid, zxid, error = _REPLY_HEADER.unpack_from(payload)
+    return Response(xid, zxid, error, payload[_REPLY_HEADER.size :])
+
+
+def parse_responses(received: bytes) -> list[Response]:
+    """Decode a sequence of frames. Raises ValueError if the last one is incomplete."""
+    pending = bytearray(received)
+    responses = [parse_response(payload) for payload in take_frames(pending)]
+    if pending:
+        raise ValueError(f"{len(pending)} bytes remain after the last complete frame")
+    return responses
+
+
+def parse_created(body: bytes) -> tuple[str, Stat]:
+    """Return the path and the Stat of a create2 response."""
+    path, at = _take_string(body, 0)
+    return path, take_stat(body, at)[0]
+
+
+def parse_data_and_stat(body: bytes) -> tuple[bytes, Stat]:
+    """Return the data and the Stat of a getData response."""
+    data, at = take_buffer(body, 0)
+    return data, take_stat(body, at)[0]
 
 
 def parse_stat(body: bytes) -> Stat:
@@ -223,10 +346,10 @@ def parse_multi_data(body: bytes) -> list[bytes | int]:
     """Return, for each part of the response to `multi_data_request`, the body of a getData response or an error."""
     found: list[bytes | int] = []
     at, unpack = 0, struct.Struct(">i5xi").unpack_from
-    end = len(body) - len(_MULTI_END)
+    end = len(body) - len(MULTI_END)
     while at < end:
         operation, number = unpack(body, at)  # the length of the data, or the error
-        start = at + _MULTI_HEADER.size
+        start = at + MULTI_HEADER.size
         if operation == GET_DATA:
             at = start + 4 + STAT_BYTES + max(number, 0)
             found.append(body[start:at])
@@ -240,6 +363,18 @@ def parse_event(body: bytes) -> tuple[int, str]:
     """(1 created, 2 deleted, 3 changed; path)."""
     kind, _ = struct.unpack_from(">ii", body)
     return kind, _take_string(body, 8)[0]
+
+
+def take_buffer(body: bytes, at: int) -> tuple[bytes, int]:
+    """Return the buffer at offset `at` and the offset after it. A null buffer is returned as empty."""
+    (length,) = _LENGTH.unpack_from(body, at)
+    end = at + 4 + max(length, 0)
+    return body[at + 4 : end], end
+
+
+def take_stat(body: bytes, at: int) -> tuple[Stat, int]:
+    """Return the Stat at offset `at` and the offset after it."""
+    return Stat(*STAT.unpack_from(body, at)), at + STAT_BYTES
 
 
 def _take_string(body: bytes, at: int) -> tuple[str, int]:

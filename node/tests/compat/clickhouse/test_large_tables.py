@@ -16,7 +16,7 @@ from tests.compat.clickhouse.engine import Engine
 from tests.integration.node_process import NodeProcess
 from tests.integration.wire import Wire
 
-from harness import client_wire as wire
+from raftkeeper.client import wire
 
 pytestmark = [
     pytest.mark.compat,

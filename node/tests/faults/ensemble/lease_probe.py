@@ -10,7 +10,7 @@ import asyncio
 from collections.abc import Collection
 from contextlib import suppress
 
-from harness import client_wire
+from raftkeeper.client import wire
 
 from .board import ROOT
 from .load import CLIENT_PORT, Nodes
@@ -66,19 +66,19 @@ async def probe(checker: LeaseChecker, slot: int, nodes: Nodes) -> None:
 
 async def _hold(checker: LeaseChecker, session: WireSession) -> None:
     name = f"probe-{session.node}-{session.id:x}"
-    body = client_wire.create_body(f"{ROOT}/{name}", b"", client_wire.EPHEMERAL)
-    checker.created(name, (await _call(session, client_wire.CREATE, body)).zxid)
+    body = wire.create_body(f"{ROOT}/{name}", b"", wire.EPHEMERAL)
+    checker.created(name, (await _call(session, wire.CREATE, body)).zxid)
     while True:
         sent_us = now_us()
-        reply = await _call(session, client_wire.GET_CHILDREN, client_wire.read_body(ROOT))
-        names = client_wire.parse_names(reply.body)
+        reply = await _call(session, wire.GET_CHILDREN, wire.read_body(ROOT))
+        names = wire.parse_names(reply.body)
         checker.listed(name, names, zxid=reply.zxid, sent_us=sent_us, received_us=now_us())
         await asyncio.sleep(PAUSE_S)
 
 
-async def _call(session: WireSession, op: int, body: bytes) -> client_wire.Reply:
-    replies: list[client_wire.Reply | None] = []
-    session.send(lambda xid: client_wire.request(xid, op, body), replies.append)
+async def _call(session: WireSession, op: int, body: bytes) -> wire.Response:
+    replies: list[wire.Response | None] = []
+    session.send(lambda xid: wire.request_frame(xid, op, body), replies.append)
     await session.settled(RESPONSE_DEADLINE_S)
     (reply,) = replies
     if reply is None or reply.error:

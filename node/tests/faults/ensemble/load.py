@@ -13,7 +13,7 @@ from collections.abc import Callable, Sequence
 from tests.faults.kill import model_wire
 from tests.faults.kill.model import Create
 
-from harness import client_wire
+from raftkeeper.client import wire
 
 from .board import (
     EPHEMERALS,
@@ -170,7 +170,7 @@ async def lay_out(board: Board, address: Address) -> None:
     await session.connect(slot, host, CLIENT_PORT)
     refused: list[int] = []
 
-    def told(reply: client_wire.Reply | None) -> None:
+    def told(reply: wire.Response | None) -> None:
         if reply is None or reply.error != 0:
             refused.append(NONE if reply is None else reply.error)
 
@@ -188,13 +188,13 @@ def _lay_register(
     board: Board,
     session: WireSession,
     number: int,
-    told: Callable[[client_wire.Reply | None], None],
+    told: Callable[[wire.Response | None], None],
 ) -> None:
     value = board.next_value()
     op = Create(register_path(number), b"%d" % value + PAD)
     invoked_us = now_us()
 
-    def made(reply: client_wire.Reply | None) -> None:
+    def made(reply: wire.Response | None) -> None:
         told(reply)
         if reply is None or reply.error != 0:
             return

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from tests.faults.kill import model_wire
 from tests.faults.kill.model import Create, Delete, Multi, SetData
 
-from harness import client_wire
+from raftkeeper.client import wire
 
 from .board import PARENT, QUEUE, Board, ephemeral_path, latch_path, register_path
 from .history import FOREVER_US, NONE, OK, SYSTEM_ERROR, UNANSWERED, Kind, Record, Space
@@ -19,7 +19,7 @@ PAD = b" " + b"." * 90
 """Values have about a hundred bytes, as those of real coordination do."""
 _NO_STAT = (0, 0, 0)
 
-Told = Callable[["client_wire.Reply | None", int], None]
+Told = Callable[["wire.Response | None", int], None]
 """Gets the reply, or None, and when the request was sent."""
 
 
@@ -40,7 +40,7 @@ class Requests:
         value = self._board.next_value()
         op = SetData(register_path(number), _data(value), expected)
 
-        def told(reply: client_wire.Reply | None, invoked_us: int) -> None:
+        def told(reply: wire.Response | None, invoked_us: int) -> None:
             stat = _stat_of(op, reply)
             if stat is not None:
                 self.versions[number] = stat.version
@@ -60,7 +60,7 @@ class Requests:
             )
         )
 
-        def told(reply: client_wire.Reply | None, invoked_us: int) -> None:
+        def told(reply: wire.Response | None, invoked_us: int) -> None:
             made = None
             if reply is not None and reply.error == OK:
                 made = model_wire.parse_write(op, reply.body)
@@ -77,7 +77,7 @@ class Requests:
     def delete_latch(self, number: int) -> None:
         op = Delete(latch_path(number), -1)
 
-        def told(reply: client_wire.Reply | None, invoked_us: int) -> None:
+        def told(reply: wire.Response | None, invoked_us: int) -> None:
             self._write((Kind.DELETE, Space.LATCH, number, NONE), reply, invoked_us, None)
 
         self._send(lambda xid: model_wire.write(xid, op), told)
@@ -108,11 +108,11 @@ class Requests:
         """The last request of the session."""
         self.closing = True
 
-        def told(reply: client_wire.Reply | None, invoked_us: int) -> None:
+        def told(reply: wire.Response | None, invoked_us: int) -> None:
             self.closed = reply is not None and reply.error == OK
             self._write((Kind.CLOSE, Space.EPHEMERAL, FOLDER, NONE), reply, invoked_us, None)
 
-        self._send(lambda xid: client_wire.request(xid, client_wire.CLOSE_SESSION), told)
+        self._send(lambda xid: wire.request_frame(xid, wire.CLOSE_SESSION), told)
 
     def expired(self) -> None:
         """The server has said that the session is gone."""
@@ -127,7 +127,7 @@ class Requests:
         value = self._board.next_value()
         op = Create(op.path, _data(value), op.ephemeral, op.sequential)
 
-        def told(reply: client_wire.Reply | None, invoked_us: int) -> None:
+        def told(reply: wire.Response | None, invoked_us: int) -> None:
             which, stat = number, None
             if reply is not None and reply.error == OK:
                 made = model_wire.parse_write(op, reply.body)[0]
@@ -143,12 +143,12 @@ class Requests:
     def _get(self, space: Space, number: int, path: str, *, synced: bool) -> None:
         synced_us = self._sync(path) if synced else [NONE]
 
-        def told(reply: client_wire.Reply | None, invoked_us: int) -> None:
+        def told(reply: wire.Response | None, invoked_us: int) -> None:
             if reply is None:
                 return
             kind, value, stat = Kind.GET, NONE, None
             if reply.error == OK:
-                data, stat = client_wire.parse_data(reply.body)
+                data, stat = wire.parse_data_and_stat(reply.body)
                 if number == FOLDER:
                     kind = Kind.PARENT
                 else:
@@ -168,27 +168,25 @@ class Requests:
             )
             self._board.take(record, write=False)
 
-        self._send(lambda xid: client_wire.read(xid, client_wire.GET_DATA, path), told)
+        self._send(lambda xid: wire.read_request_frame(xid, wire.GET_DATA, path), told)
 
     def _sync(self, path: str) -> list[int]:
         """When it was asked for; NONE once it has failed."""
         asked_us = [now_us()]
 
-        def told(reply: client_wire.Reply | None) -> None:
+        def told(reply: wire.Response | None) -> None:
             if reply is None or reply.error != OK:
                 asked_us[0] = NONE
 
-        self._session.send(
-            lambda xid: client_wire.request(xid, client_wire.SYNC, client_wire.string(path)), told
-        )
+        self._session.send(lambda xid: wire.request_frame(xid, wire.SYNC, wire.string(path)), told)
         return asked_us
 
     def _write(
         self,
         what: tuple[Kind, Space, int, int],
-        reply: client_wire.Reply | None,
+        reply: wire.Response | None,
         invoked_us: int,
-        stat: client_wire.Stat | None,
+        stat: wire.Stat | None,
         *,
         partner: int = NONE,
         expected: int = NONE,
@@ -214,7 +212,7 @@ def _data(value: int) -> bytes:
     return b"%d" % value + PAD
 
 
-def _stat_of(op: SetData, reply: client_wire.Reply | None) -> client_wire.Stat | None:
+def _stat_of(op: SetData, reply: wire.Response | None) -> wire.Stat | None:
     if reply is None or reply.error != OK:
         return None
     return model_wire.parse_write(op, reply.body)[0].stat

@@ -15,7 +15,7 @@ from pathlib import Path
 
 import aiohttp
 
-from harness import client_wire
+from raftkeeper.client import wire
 
 from .board import EPHEMERALS, LATCHES, QUEUE, REGISTERS, Board
 from .ensemble import Ensemble, NotWellError
@@ -285,12 +285,12 @@ class Run:
         found: dict[str, frozenset[int]] = {}
 
         def list_names(path: str) -> None:
-            def told(reply: client_wire.Reply | None) -> None:
+            def told(reply: wire.Response | None) -> None:
                 if reply is not None and reply.error == 0:
-                    names = client_wire.parse_names(reply.body)
+                    names = wire.parse_names(reply.body)
                     found[path] = frozenset(int(name.lstrip("ei-")) for name in names)
 
-            session.send(lambda xid: client_wire.read(xid, client_wire.GET_CHILDREN, path), told)
+            session.send(lambda xid: wire.read_request_frame(xid, wire.GET_CHILDREN, path), told)
 
         list_names(QUEUE)
         list_names(EPHEMERALS)

@@ -26,7 +26,7 @@ from tests.faults.ensemble.wire_session import (
 from tests.faults.kill import model_wire
 from tests.faults.kill.model import Create, SetData
 
-from harness import client_wire
+from raftkeeper.client import wire
 
 TIMEOUT_MS = 30_000
 """Of sessions: longer than any failover that is measured."""
@@ -110,7 +110,7 @@ class RawClient:
                 await self._connect()
             sent_us = now_us()
 
-            def told(reply: client_wire.Reply | None, sent_us: int = sent_us) -> None:
+            def told(reply: wire.Response | None, sent_us: int = sent_us) -> None:
                 if reply is not None and reply.error == 0:
                     self.writes.acknowledged.append(Write(sent_us, now_us()))
                 else:
@@ -130,7 +130,7 @@ class RawClient:
                     self._session = WireSession(0, TIMEOUT_MS)
 
     @staticmethod
-    def _check_created(reply: client_wire.Reply | None) -> None:
+    def _check_created(reply: wire.Response | None) -> None:
         if reply is None or reply.error not in {0, NODE_EXISTS}:
             raise NotConnectedError("the znode to write could not be made")
 

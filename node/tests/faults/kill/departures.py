@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from harness import client_wire
+from raftkeeper.client import wire
 
 from .session import Session, WrongReplyError
 
@@ -51,8 +51,8 @@ class Departures:
         """Looks at the ephemerals of every departed session. `now_s`: before the look was asked."""
         replies = await auditor.ask_all(
             [
-                lambda xid, p=departure.directory: client_wire.read(
-                    xid, client_wire.GET_CHILDREN, p
+                lambda xid, p=departure.directory: wire.read_request_frame(
+                    xid, wire.GET_CHILDREN, p
                 )
                 for departure in self.all
             ]
@@ -60,7 +60,7 @@ class Departures:
         for departure, reply in zip(self.all, replies, strict=True):
             if reply.error != 0:
                 raise WrongReplyError(f"reading {departure.directory}: error {reply.error}")
-            names = client_wire.parse_names(reply.body)
+            names = wire.parse_names(reply.body)
             self._check_one(departure, {f"{departure.directory}/{name}" for name in names}, now_s)
 
     def _check_one(self, departure: Departure, found: set[str], now_s: float) -> None:

@@ -5,8 +5,8 @@ from __future__ import annotations
 import struct
 from typing import NamedTuple
 
-from harness import client_wire
-from harness.client_wire import Stat
+from raftkeeper.client import wire
+from raftkeeper.client.wire import Stat
 
 from .model import Create, Delete, Multi, Op, SetData
 
@@ -22,7 +22,7 @@ class Made(NamedTuple):
 
 def write(xid: int, op: Op) -> bytes:
     """The request of one of the model's operations."""
-    return client_wire.request(xid, *_write_body(op))
+    return wire.request_frame(xid, *_write_body(op))
 
 
 def parse_write(op: Op, body: bytes) -> list[Made]:
@@ -43,28 +43,28 @@ def parse_write(op: Op, body: bytes) -> list[Made]:
 def _write_body(op: Op) -> tuple[int, bytes]:
     match op:
         case Create():
-            flags = client_wire.EPHEMERAL if op.ephemeral else client_wire.PERSISTENT
+            flags = wire.EPHEMERAL if op.ephemeral else wire.PERSISTENT
             if op.sequential:
-                flags = client_wire.SEQUENTIAL
-            return client_wire.CREATE2, client_wire.create_body(op.asked, op.data, flags)
+                flags = wire.SEQUENTIAL
+            return wire.CREATE2, wire.create_body(op.asked, op.data, flags)
         case SetData():
-            return client_wire.SET_DATA, client_wire.set_body(op.path, op.data, op.version)
+            return wire.SET_DATA, wire.set_body(op.path, op.data, op.version)
         case Delete():
-            return client_wire.DELETE, client_wire.delete_body(op.path, op.version)
+            return wire.DELETE, wire.delete_body(op.path, op.version)
         case Multi():
             parts = [_write_body(part) for part in op.parts]
             framed = b"".join(_MULTI_HEADER.pack(kind, False, -1) + body for kind, body in parts)
-            return client_wire.MULTI, framed + _MULTI_HEADER.pack(-1, True, -1)
+            return wire.MULTI, framed + _MULTI_HEADER.pack(-1, True, -1)
 
 
 def _parse_part(op: Op, body: bytes, at: int) -> tuple[Made, int]:
     match op:
         case Create():
-            path, at = client_wire.take_buffer(body, at)
-            stat, at = client_wire.take_stat(body, at)
+            path, at = wire.take_buffer(body, at)
+            stat, at = wire.take_stat(body, at)
             return Made(path.decode(), stat), at
         case SetData():
-            stat, at = client_wire.take_stat(body, at)
+            stat, at = wire.take_stat(body, at)
             return Made(op.path, stat), at
         case Delete():
             return Made(op.path, None), at

@@ -10,7 +10,7 @@ import random
 from collections import deque
 from dataclasses import dataclass, field, replace
 
-from harness import client_wire
+from raftkeeper.client import wire
 
 from . import model_wire
 from .model import Create, Delete, Multi, Observed, Op, SetData, Settled, Znodes, settle
@@ -68,7 +68,7 @@ class Writer:
             [lambda xid, op=create: model_wire.write(xid, op) for create in creates]
         )
         for create, reply in zip(creates, replies, strict=True):
-            if reply.error not in {0, client_wire.NODE_EXISTS}:
+            if reply.error not in {0, wire.NODE_EXISTS}:
                 raise WrongReplyError(f"{create.path}: error {reply.error}")
 
     async def write_until_lost(self, close_after: int | None = None) -> None:
@@ -85,7 +85,7 @@ class Writer:
                 await self.session.wait_until(lambda d=depth: self.session.outstanding < d)
             self._closing = True
             self.session.send(
-                lambda xid: client_wire.request(xid, client_wire.CLOSE_SESSION), self._on_close
+                lambda xid: wire.request_frame(xid, wire.CLOSE_SESSION), self._on_close
             )
             await self.session.wait_closed()
         except (ConnectionLostError, TimeoutError):
@@ -97,23 +97,23 @@ class Writer:
         ask = self.session.ask_all
         listed = await ask(
             [
-                lambda xid, p=path: client_wire.read(xid, client_wire.GET_CHILDREN, p)
+                lambda xid, p=path: wire.read_request_frame(xid, wire.GET_CHILDREN, p)
                 for path in parents
             ]
         )
         paths = [
             f"{parent}/{name}"
             for parent, reply in zip(parents, listed, strict=True)
-            for name in client_wire.parse_names(_body(reply, parent))
+            for name in wire.parse_names(_body(reply, parent))
         ]
         replies = await ask(
             [
-                lambda xid, p=path: client_wire.read(xid, client_wire.GET_DATA, p)
+                lambda xid, p=path: wire.read_request_frame(xid, wire.GET_DATA, p)
                 for path in (*paths, f"{self.home}/seq")
             ]
         )
         found = [
-            client_wire.parse_data(_body(reply, path))
+            wire.parse_data_and_stat(_body(reply, path))
             for path, reply in zip((*paths, "seq"), replies, strict=True)
         ]
         sequential = found.pop()[1]
@@ -169,7 +169,7 @@ class Writer:
         self.session = session
         return await self.observe()
 
-    def _on_close(self, reply: client_wire.Reply) -> None:
+    def _on_close(self, reply: wire.Response) -> None:
         if reply.error != 0:
             raise WrongReplyError(f"{self.name}: error {reply.error} to close")
         self._close_acknowledged = True
@@ -196,7 +196,7 @@ class Writer:
         self._unanswered.append(op)
         self.session.send(lambda xid: model_wire.write(xid, op), self._on_reply)
 
-    def _on_reply(self, reply: client_wire.Reply) -> None:
+    def _on_reply(self, reply: wire.Response) -> None:
         op = self._unanswered[0]
         if reply.error != 0:
             raise WrongReplyError(f"{self.name}: error {reply.error} to {op}")
@@ -260,7 +260,7 @@ class Writer:
         return f"{self.name}:{self._written}:".encode() + bytes(size)
 
 
-def _body(reply: client_wire.Reply, path: str) -> bytes:
+def _body(reply: wire.Response, path: str) -> bytes:
     if reply.error != 0:
         raise WrongReplyError(f"reading {path}: error {reply.error}")
     return reply.body

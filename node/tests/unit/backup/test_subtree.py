@@ -112,12 +112,12 @@ async def test_restore_preserves_types_and_never_lowers_a_counter(furnished: Eng
     root = stat(target, "/")
     await copy_once(source, target, "/app", "--replace")
     assert dump(target, "/app") == dump(source, "/app")
-    assert stat(target, "/").children_version == root.children_version + 1
+    assert stat(target, "/").cversion == root.cversion + 1
     create(target, "/app/queue/5")
     findings = await copy_once(source, target, "/app", "")
     assert (findings.deleted, len(findings.unwritten)) == (1, 0)
     queue = stat(target, "/app/queue")
-    assert wire.count_creations(queue.children_version, queue.children) == 6
+    assert wire.count_creations(queue.cversion, queue.children) == 6
 
 
 async def test_a_copy_makes_the_target_the_same(furnished: Engine) -> None:

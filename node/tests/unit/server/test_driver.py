@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 from tests.unit.server.fakes import FakeEngine, FakeWriter
 
-from harness import client_wire as wire
 from harness.memory_nodes import FakeClock, running_nodes
+from raftkeeper.client import wire
 from raftkeeper.raft import HardState, InitialState, Membership, RaftConfig, RaftCore
 from raftkeeper.server import limits
 from raftkeeper.server.write_path.driver import Driver
@@ -240,7 +240,7 @@ async def test_quiet_means_nothing_gathered_and_nothing_under_way(bench: Bench) 
     assert bench.driver.is_idle
 
 
-WRITE = wire.request(1, wire.SET_DATA, wire.set_body("/", b""))
+WRITE = wire.request_frame(1, wire.SET_DATA, wire.set_body("/", b""))
 
 
 @pytest.mark.parametrize("member", [1, 2])

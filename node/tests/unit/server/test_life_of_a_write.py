@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from harness import client_wire as wire
 from harness.memory_nodes import running_nodes
+from raftkeeper.client import wire
 
 ARCHITECTURE = Path(__file__).resolve().parents[4] / "ARCHITECTURE.md"
 STEP = re.compile(r"^\| \d+ \| (leader|follower) \| `([\w/]+\.py)` `([\w.]+)` \|", re.MULTILINE)
@@ -23,9 +23,11 @@ def trace_create(member: int) -> dict[int, list[str]]:
 
         def create(xid: int) -> None:
             node.answers.clear()
-            node.feed(conn, wire.request(xid, wire.CREATE, wire.create_body(f"/n{xid}", b"x")))
+            node.feed(
+                conn, wire.request_frame(xid, wire.CREATE, wire.create_body(f"/n{xid}", b"x"))
+            )
             nodes.settle()
-            assert [reply.error for reply in wire.parse_replies(b"".join(node.answers))] == [0]
+            assert [reply.error for reply in wire.parse_responses(b"".join(node.answers))] == [0]
 
         for xid in (1, 2, 3):
             create(xid)

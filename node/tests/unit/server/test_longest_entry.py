@@ -4,20 +4,20 @@ import struct
 
 import pytest
 
-from harness.client_wire import (
+from raftkeeper._engine import Engine
+from raftkeeper.client.wire import (
     GET_DATA,
     OK,
     SET_DATA,
     buffer,
-    connect,
+    connect_frame,
     create_body,
-    parse_replies,
-    read,
-    request,
+    parse_responses,
+    read_request_frame,
+    request_frame,
     set_body,
     string,
 )
-from raftkeeper._engine import Engine
 from raftkeeper.server.settings.client_sections import Client
 from raftkeeper.server.settings.config import ENTRY_OVERHEAD_BYTES, Config, Storage
 from raftkeeper.server.settings.section import KIB
@@ -72,7 +72,7 @@ class Node:
 
     def client(self) -> int:
         conn = self.engine.connect("2001:db8:1234:5678:9abc:def0:1234:5678", self.now_us)
-        self.engine.feed(conn, connect(TIMEOUT_MS), self.now_us)
+        self.engine.feed(conn, connect_frame(TIMEOUT_MS), self.now_us)
         return conn
 
     def feed(self, conn: int, frame: bytes) -> bytes:
@@ -83,7 +83,7 @@ class Node:
         for number in range(count):
             credentials = f"{number:04}".ljust(ID_BYTES, "u").encode() + b":p"
             body = struct.pack(">i", 0) + string("digest") + buffer(credentials)
-            [answer] = parse_replies(self.feed(conn, request(XID_AUTH, AUTH, body)))
+            [answer] = parse_responses(self.feed(conn, request_frame(XID_AUTH, AUTH, body)))
             if answer.error != OK:
                 return number
         return count
@@ -96,12 +96,12 @@ class Node:
 
 def set_frame(frame_bytes: int) -> bytes:
     """A setData of a frame this long."""
-    overhead = len(request(1, SET_DATA, set_body("/a", b""))) - 4
-    return request(1, SET_DATA, set_body("/a", bytes(frame_bytes - overhead)))
+    overhead = len(request_frame(1, SET_DATA, set_body("/a", b""))) - 4
+    return request_frame(1, SET_DATA, set_body("/a", bytes(frame_bytes - overhead)))
 
 
 def create_ttl_frame(path: str) -> bytes:
-    return request(1, CREATE_TTL, create_body(path, b"", TTL_MODE) + struct.pack(">q", 1))
+    return request_frame(1, CREATE_TTL, create_body(path, b"", TTL_MODE) + struct.pack(">q", 1))
 
 
 @pytest.mark.parametrize("config", [Config(), SMALLEST])
@@ -135,7 +135,7 @@ def test_overfilled_batch_with_a_large_write_fits_into_a_segment() -> None:
     node.engine.allow_large_writes(config.large_write_bytes_max)
     first, last = node.client(), node.client()
     node.commit()
-    node.feed(last, read(1, GET_DATA, "/keeper/feature_flags"))
+    node.feed(last, read_request_frame(1, GET_DATA, "/keeper/feature_flags"))
     for _ in range((batch_bytes - ROOM_BYTES) // PIECE_BYTES):
         node.feed(first, set_frame(PIECE_BYTES - OWN_BYTES))
     node.feed(last, set_frame(config.large_write_bytes_max))

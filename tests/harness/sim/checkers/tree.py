@@ -6,9 +6,9 @@ Every write carries data of its own, so whatever is read names the write that ma
 from itertools import pairwise
 from typing import Any
 
-from harness.client_wire import EPHEMERAL, NO_NODE, SEQUENTIAL
 from harness.sim.checkers.watch import Checker
 from harness.sim.history import Fact, Operation, What
+from raftkeeper.client.wire import EPHEMERAL, NO_NODE, SEQUENTIAL
 
 
 class ExactlyOnce(Checker):

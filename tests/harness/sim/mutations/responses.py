@@ -8,11 +8,11 @@ import struct
 from bisect import bisect_left
 from collections.abc import Callable
 
-from harness import client_wire as wire
 from harness.sim.core_clients import CoreClients
 from harness.sim.core_node import CoreNode
 from harness.sim.mutations.core import Replace, mutation
 from harness.sim.observers import WatchedEngine
+from raftkeeper.client import wire
 from raftkeeper.raft import Entry, Ready
 
 _LENGTH = struct.Struct(">i")
@@ -110,7 +110,7 @@ def ephemerals_go_with_the_connection(replace: Replace) -> None:
             for path in paths if session in sessions else ():
                 body = wire.delete_body(path, -1)
                 engine.feed(
-                    conn, wire.request(0, wire.DELETE, body), self._machine.world.loop.now_us
+                    conn, wire.request_frame(0, wire.DELETE, body), self._machine.world.loop.now_us
                 )
         engine.disconnect(conn)
 
@@ -186,4 +186,4 @@ def _change_zxids(
 
 
 def _join(bodies: list[bytes]) -> bytes:
-    return b"".join(map(wire.frame, bodies))
+    return b"".join(map(wire.buffer, bodies))

@@ -46,7 +46,7 @@ def encode_znode(path: str, head: Head, content: bytes) -> Record:
         content, len(content) - STAT_BYTES
     )
     name, stat = path.encode(), head.stat
-    versions = _VERSIONS.pack(czxid, mzxid, ctime, mtime, version, stat.acl_version)
+    versions = _VERSIONS.pack(czxid, mzxid, ctime, mtime, version, stat.aversion)
     start = _LENGTH.pack(len(name)) + name + versions
     counters = _COUNTERS.pack(stat.owner, wire.count_creations(cversion, children), pzxid)
     body = b"".join((start, counters, content[:-STAT_BYTES], head.acl))
@@ -66,7 +66,7 @@ def encode_options(flags: int, stamp: int | None = None) -> bytes:
 
 def stamp_of(path: str, stat: Stat) -> int:
     """Return the stamp of a znode. It changes with the data and the ACL, but not with the children."""
-    versions = _VERSIONS.pack(*stat[:5], stat.acl_version)
+    versions = _VERSIONS.pack(*stat[:5], stat.aversion)
     return crc32(wire.buffer(path.encode()) + versions) | 1
 
 

@@ -232,7 +232,7 @@ def _is_behind(copy: Head | int, original: Head) -> bool:
     if not isinstance(copy, Head):
         return False
     ours, theirs = (
-        wire.count_creations(h.stat.children_version, h.stat.children) for h in (copy, original)
+        wire.count_creations(h.stat.cversion, h.stat.children) for h in (copy, original)
     )
     return ours < theirs
 
@@ -245,6 +245,4 @@ def _is_changed(head: Head | None, since: int) -> bool:
     if head is None:
         return True
     stat = head.stat
-    return (
-        max(stat.mzxid, stat.pzxid) > since or stat.acl_version != 0 or stat.may_have_lost_children
-    )
+    return max(stat.mzxid, stat.pzxid) > since or stat.aversion != 0 or stat.may_have_lost_children

@@ -114,7 +114,7 @@ async def test_late_change_keeps_the_counter_that_new_clients_advanced() -> None
     create(target, "/a/new", b"")
     assert await copy.follow_late(["/a"]) == []
     stat = wire.parse_stat(target.call(wire.read_request(wire.EXISTS, "/a")).body)
-    assert (read(target, "/a"), stat.version, stat.children_version) == (b"late", 1, 1)
+    assert (read(target, "/a"), stat.version, stat.cversion) == (b"late", 1, 1)
 
 
 async def test_a_late_end_of_an_ephemeral_znode_is_no_change() -> None:

@@ -64,8 +64,8 @@ async def test_counters_are_not_taken_from_the_answer_to_get_acl(
 
     def without_deletions(acl: bytes, stat: bytes) -> bytes:
         parsed = wire.parse_stat(stat)
-        creations = wire.count_creations(parsed.children_version, parsed.children)
-        return acl + wire.STAT.pack(*parsed._replace(children_version=creations))
+        creations = wire.count_creations(parsed.cversion, parsed.children)
+        return acl + wire.STAT.pack(*parsed._replace(cversion=creations))
 
     change_heads(source, without_deletions)
     for _ in range(deleted):
@@ -73,7 +73,7 @@ async def test_counters_are_not_taken_from_the_answer_to_get_acl(
         source.client.call(wire.delete_request("/a/item"))
     assert (await migrate(source, target)).is_done
     found = target.client.call(wire.read_request(wire.EXISTS, "/a"))
-    assert wire.parse_stat(found.body).children_version == 2 * deleted
+    assert wire.parse_stat(found.body).cversion == 2 * deleted
 
 
 async def test_a_request_for_a_watch_that_gets_no_answer_is_not_waited_for(

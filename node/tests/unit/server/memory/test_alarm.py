@@ -4,8 +4,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from harness import client_wire as wire
 from harness.memory_nodes import TICK_US, Nodes, running_nodes
+from raftkeeper.client import wire
 from raftkeeper.raft import Remove
 from raftkeeper.server.memory.alarm import read_alarm
 
@@ -36,9 +36,11 @@ def write(nodes: Nodes, op: int, bodies: list[bytes]) -> list[int]:
     conn = node.connect()
     run(nodes, 3)
     node.answers.clear()
-    node.feed(conn, b"".join(wire.request(xid, op, body) for xid, body in enumerate(bodies, 1)))
+    node.feed(
+        conn, b"".join(wire.request_frame(xid, op, body) for xid, body in enumerate(bodies, 1))
+    )
     run(nodes)
-    return [reply.error for reply in wire.parse_replies(b"".join(node.answers))]
+    return [reply.error for reply in wire.parse_responses(b"".join(node.answers))]
 
 
 def create(nodes: Nodes, numbers: range) -> list[int]:
@@ -97,4 +99,4 @@ def test_writes_wait_for_a_snapshot_that_falls_behind(nodes: Nodes) -> None:
     while engine.snapshot_next(100_000):
         pass
     run(nodes)
-    assert len(wire.parse_replies(b"".join(nodes.leader.answers))) == 9
+    assert len(wire.parse_responses(b"".join(nodes.leader.answers))) == 9
