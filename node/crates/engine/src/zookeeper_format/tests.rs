@@ -57,6 +57,7 @@ fn snappy_copies_from_what_it_has_made() {
     assert_eq!(uncompress_snappy(b"\x0a\x04ab\x11\x02"), Ok(b"ababababab".to_vec()));
     assert!(uncompress_snappy(b"\x0a\x04ab\x11\x03").is_err(), "from before the beginning");
     assert!(uncompress_snappy(b"\x0b\x04ab\x11\x02").is_err(), "too short");
+    assert!(uncompress_snappy(b"\xff\xff\xff\xff\x0f").is_err(), "declares 4 GiB");
 }
 
 proptest! {
