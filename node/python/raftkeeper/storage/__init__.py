@@ -1,8 +1,10 @@
-"""What a member keeps on disk: who it is, term and vote, the log, snapshots. Knows bytes, not Raft.
+"""Durable storage for one member: identity, term and vote, the log, and snapshots. Independent of the Raft core.
 
-In the order of a node's life: `DataDirectory.open` (locks), `create` (once), `recover`,
-`start_writer`; then `Writer.write` and `poll` on the data path, `snapshots.begin` and `purge` now and
-then, `close`. `layout` names the files. A failed write or fsync is final; a full disk is not.
+A node calls `DataDirectory.open`, `create` (first start only), `recover` and `start_writer`, in
+that order. It then
+appends with `Writer.write` and `Writer.poll`, and periodically calls `SnapshotStore.begin` and
+`Writer.purge`.
+`layout` lists the files. A failed write or fsync is fatal; a full disk is recoverable.
 """
 
 from raftkeeper.storage.data_directory import DataDirectory

@@ -1,4 +1,4 @@
-"""The data directory as a whole: lock, identity, recovery, writer, snapshots. The package's entry point."""
+"""The package's entry point: locks a data directory, recovers it and starts the writer."""
 
 import os
 from collections.abc import Callable, Iterator
@@ -35,11 +35,11 @@ from raftkeeper.storage.wal import Record, read_entries
 from raftkeeper.storage.writer import Disk, Wakeup, Writer
 
 _CONFIG_KIND = 3
-"""The kind of records that carry memberships (EntryKind.CONFIG; storage does not know Raft)."""
+"""The record kind of membership entries. Duplicates `EntryKind.CONFIG`, because storage does not import raft."""
 
 
 class DataDirectory:
-    """One process at a time. `open`, then `create` where there is no identity, then `recover`."""
+    """A data directory, locked by this process. Call `open`, then `create` if it has no identity, then `recover`."""
 
     def __init__(
         self,
@@ -54,7 +54,7 @@ class DataDirectory:
         self.path = path
         self.identity = identity
         self.diverged = read_diverged(files, path, identity)
-        """Why the state made of these data is wrong; None when it is not known to be."""
+        """The recorded state divergence, or None if there is none."""
         self.snapshots = SnapshotStore(files, path / SNAPSHOTS, options)
         self._options = options
         self._files = files
@@ -72,9 +72,20 @@ class DataDirectory:
         random_bytes: Callable[[int], bytes] = os.urandom,
         restoring: bool = False,
     ) -> "DataDirectory":
-        """Makes the directory where there is none, and locks it.
+        """Create the directory if necessary, lock it, and finish any interrupted data swap.
 
-        `restoring`: the caller restores a backup, so it may open a directory with an unfinished restore.
+        Args:
+            path: The data directory.
+            options: Segment size and retention limits.
+            files: The file system. Defaults to the real one.
+            random_bytes: The source of segment salts.
+            restoring: Accept a directory that contains an unfinished restore.
+
+        Returns:
+            The locked directory. Its `identity` is None if it is new.
+
+        Raises:
+            StorageError: The directory is in use, inaccessible, corrupt or partially restored.
         """
         files = files or RealFiles()
         path = path.absolute()
@@ -86,11 +97,11 @@ class DataDirectory:
             except BlockingIOError:
                 raise StorageError(
                     path,
-                    "another process uses this data directory",
-                    "Stop it, or choose another directory",
+                    "the data directory is locked by another process",
+                    "Stop that process, or choose another directory",
                 ) from None
         try:
-            with translated(path, "finishing the replacement of the data"):
+            with translated(path, "finishing an interrupted data replacement"):
                 finish_swap(files, path, options.segment_bytes, random_bytes)
             identity = read_identity(files, path / IDENTITY)
             if identity is None:
@@ -112,41 +123,52 @@ class DataDirectory:
         )
 
     def create(self, identity: Identity) -> None:
-        """Binds the empty directory to a member, for good; durable on return.
+        """Durably bind the directory to a member.
 
-        A directory that waits (see `Identity.waiting`) is bound once more, when an ensemble takes it in.
+        A waiting directory (see `Identity.waiting`) is bound again when it joins an ensemble.
+
+        Raises:
+            ValueError: The directory already belongs to a member, or has a different incarnation.
+            StorageError: The identity file cannot be written.
         """
         if self.identity is not None and not self.identity.may_become(identity):
-            raise ValueError(f"{self.path} belongs to {self.identity} already")
+            raise ValueError(f"{self.path} already belongs to {self.identity}")
         with translated(self.path, "creating the data directory"):
             write_identity(self._files, self.path / IDENTITY, identity)
         self.identity = identity
 
     def mark_damaged(self, reason: str) -> None:
-        """No node starts on these data any more; durable on return."""
+        """Durably mark the data as corrupt, so that later starts fail with `reason`."""
         path, identity = self.path / DAMAGED_MARK, self._known_identity
-        with translated(path, "condemning the data"):
+        with translated(path, "marking the data as corrupt"):
             write_fault(self._files, path, identity.incarnation, DataFault(reason))
 
     def mark_diverged(self, fault: DataFault) -> None:
-        """The state made of these data is wrong, also after a start; durable on return."""
+        """Durably record that the state built from this data has diverged from the other members."""
         path, identity = self.path / DIVERGED, self._known_identity
-        with translated(path, "noting that the state is wrong"):
+        with translated(path, "marking the state as diverged"):
             write_fault(self._files, path, identity.incarnation, fault)
         self.diverged = fault
 
     def mark_healed(self) -> None:
-        """The wrong state has been replaced, and no file here leads back to it."""
+        """Remove the divergence marker. Call this only after every file that holds the diverged state is gone."""
         if self.diverged is not None:
-            with translated(self.path / DIVERGED, "noting that the state is right again"):
+            with translated(self.path / DIVERGED, "removing the divergence marker"):
                 drop_fault(self._files, self.path / DIVERGED)
             self.diverged = None
 
     def recover(self) -> Recovered:
-        """Reads everything that was durable. Raises StorageError on damage."""
+        """Read and verify the hard state, the newest valid snapshot and the log.
+
+        Returns:
+            The durable state. Check its `lost` field before calling `start_writer`.
+
+        Raises:
+            StorageError: A file is corrupt, missing or inconsistent with the others.
+        """
         identity = self._known_identity
         self.snapshots.cluster_id = identity.cluster_id
-        with translated(self.path, "recovering"):
+        with translated(self.path, "recovering the data directory"):
             self._recovered = recover(
                 self._files,
                 self.path,
@@ -158,12 +180,12 @@ class DataDirectory:
         return self._recovered
 
     def read_recovered(self, recovered: Recovered) -> Iterator[Record]:
-        """Reads every entry behind the snapshot, if the directory will not be written."""
+        """Iterate over the log entries after the snapshot, without starting a writer."""
         first = recovered.snapshot.index + 1 if recovered.snapshot else 1
         return read_entries(self._files, recovered.log.index, first, recovered.last_index)
 
     def release_recovered(self) -> None:
-        """Closes what `recover` opened, in place of a writer."""
+        """Close the files that `recover` opened. Call this instead of `start_writer` after read-only use."""
         recovered, self._recovered = self._recovered, None
         if recovered is not None:
             self._files.close(recovered.hard_state_file.fd)
@@ -171,24 +193,33 @@ class DataDirectory:
                 segment.close(self._files)
 
     def prepare_swap(self) -> DirectorySwap:
-        """Begins new data for this directory. They do not count before `replace`."""
-        with translated(self.path, "preparing other data"):
+        """Create a staging area for replacement data. It has no effect until `replace` is called."""
+        with translated(self.path, "staging the replacement data"):
             return DirectorySwap(self._files, self.path, self._options)
 
     def replace(self, swap: DirectorySwap, identity: Identity, term: int) -> Path:
-        """Replaces the data of this directory. Must not be called while a writer runs.
+        """Atomically replace the directory's data with staged data. Must not be called while a writer is running.
 
-        Returns where the old data are now; the directory's own path when there were none.
+        Args:
+            swap: The staged data, from `prepare_swap`.
+            identity: The member's new identity.
+            term: The term to store in the new hard state.
+
+        Returns:
+            The directory that now holds the old data, or `self.path` if there was no old data.
+
+        Raises:
+            StorageError: A file operation failed.
         """
         with translated(self.path, "replacing the data"):
             swap.commit(identity, term)
-            aside = finish_swap(
+            old_data = finish_swap(
                 self._files, self.path, self._options.segment_bytes, self._random_bytes
             )
-        if aside is None:
-            raise ValueError("a replacement was committed and is not there")
+        if old_data is None:
+            raise ValueError("the swap file is missing although the swap was just committed")
         self.identity = identity
-        return aside
+        return old_data
 
     def start_writer(
         self,
@@ -198,15 +229,24 @@ class DataDirectory:
         disk: Disk | None = None,
         executor: Executor | None = None,
     ) -> Writer:
-        """Starts the writer, once, after `recover`. `notify_fd` is the driver's eventfd; tests bring threads of their
-        own.
+        """Start the log writer. Call this once, after `recover`. If `Recovered.lost` is set, this accepts the loss.
 
-        If `Recovered.lost` is not None, this accepts the loss.
+        Args:
+            notify_fd: The eventfd through which background threads wake the event loop.
+            wakeup: Replaces the eventfd in tests.
+            disk: Replaces the disk thread in tests.
+            executor: Replaces the thread that creates and removes segments in tests.
+
+        Returns:
+            The writer. The caller must close it before closing the directory.
+
+        Raises:
+            StorageError: The log cannot be prepared for writing.
         """
         recovered, self._recovered = self._recovered, None
         if recovered is None:
-            raise ValueError("recover first, and start one writer for it")
-        with translated(self.path, "cutting off the log"):
+            raise ValueError("start_writer() must be called exactly once after recover()")
+        with translated(self.path, "truncating the log"):
             go_on_with_what_is_left(self._files, recovered)
             remove_outdated_spares(self._files, recovered.log.spares, self._options.segment_bytes)
         writer = Writer(
@@ -225,7 +265,7 @@ class DataDirectory:
         return writer
 
     def close(self) -> None:
-        """Releases the directory. The writer is closed by its owner, before."""
+        """Release the directory lock. The writer must already be closed."""
         self._files.close(self._lock_fd)
 
     @property
@@ -245,14 +285,14 @@ class DataDirectory:
 
 
 def check_not_damaged(files: Files, path: Path, identity: Identity) -> None:
-    """Raises StorageError where an earlier life of the member has found its disk to be wrong."""
+    """Raise StorageError if an earlier run marked this directory as corrupt."""
     fault = read_fault(files, path / DAMAGED_MARK, identity.incarnation)
     if fault is not None:
         raise StorageError(path / LOG, fault.reason, DAMAGE_WAY_OUT)
 
 
 def read_diverged(files: Files, path: Path, identity: Identity | None) -> DataFault | None:
-    """The fault because of which a start on these data serves nobody. None if there is none."""
+    """Return the recorded state divergence, or None. A diverged member must not serve clients."""
     return read_fault(files, path / DIVERGED, identity.incarnation) if identity else None
 
 
@@ -263,16 +303,18 @@ def _check_not_half_restored(files: Files, path: Path) -> None:
         return
     raise StorageError(
         path,
-        "a restore or a conversion into this directory was begun and is not finished",
+        "the directory contains an unfinished restore or conversion",
         "Run `raftkeeper restore` or `raftkeeper convert` again, or empty the directory",
     )
 
 
 def _check_untouched(files: Files, path: Path) -> None:
-    """Without an identity there must be nothing else: it is the first thing written."""
-    strangers = [name for name in files.names(path) if name == HARD_STATE]
-    strangers += [name for name in files.names(path / LOG) if segment_sequence(name)]
-    if strangers:
+    """Raise StorageError if a directory without an identity contains data. The identity is always written first."""
+    data_files = [name for name in files.names(path) if name == HARD_STATE]
+    data_files += [name for name in files.names(path / LOG) if segment_sequence(name)]
+    if data_files:
         raise StorageError(
-            path / IDENTITY, f"the identity is missing beside {strangers[0]}", DAMAGE_WAY_OUT
+            path / IDENTITY,
+            f"the identity file is missing, but {data_files[0]} exists",
+            DAMAGE_WAY_OUT,
         )

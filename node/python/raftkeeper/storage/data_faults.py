@@ -1,13 +1,15 @@
-"""What a member has found out against its own data, each in a file, so that its next start knows it too.
+"""Marker files that record faults in a member's own data, so that the faults survive a restart.
 
     file = JSON {version, incarnation, reason, members}, newline, "crc32c xxxxxxxx", newline
 
-`damaged`     the disk has lost what the member had acknowledged. No node starts on these data.
-`diverged`    the state is another than that of the other members. A node starts, serves nobody, and
-              takes the state of one of those that are named.
+- `corrupt`: the disk lost entries that the member had acknowledged. The node does not start on this
+  data.
+- `diverged`: the state differs from that of the other members. The node starts, serves no clients,
+  and fetches a
+  snapshot from one of the listed members.
 
-A fault is about one life of the disk, and is ignored beside the data of another one. A fault that cannot be read
-counts, because it was there for a reason.
+A marker applies to one disk incarnation and is ignored by any other. An unreadable marker still
+counts as a fault.
 """
 
 import json
@@ -21,14 +23,14 @@ from raftkeeper.storage.layout import FORMAT_VERSION
 
 @dataclass(frozen=True, slots=True)
 class DataFault:
-    """Why, and which members know better."""
+    """The reason for a fault, and the members that are known to have the correct state."""
 
     reason: str
     members: tuple[int, ...] = ()
 
 
 def write_fault(files: Files, path: Path, incarnation: bytes, fault: DataFault) -> None:
-    """Durable on return."""
+    """Write a fault marker durably."""
     body = json.dumps(
         {
             "version": FORMAT_VERSION,
@@ -41,14 +43,14 @@ def write_fault(files: Files, path: Path, incarnation: bytes, fault: DataFault) 
 
 
 def read_fault(files: Files, path: Path, incarnation: bytes) -> DataFault | None:
-    """Returns None if there is no fault about this life of the disk."""
+    """Return the fault recorded at `path`, or None if there is none for this incarnation."""
     try:
         data = read_whole(files, path)
     except FileNotFoundError:
         return None
     body, _, checksum = data.partition(b"\n")
     if checksum != f"crc32c {crc32c(body):08x}\n".encode():
-        return DataFault(f"{path} says why, and cannot be read")
+        return DataFault(f"the fault marker {path} exists but has a bad checksum")
     value = json.loads(body)
     if value["incarnation"] != incarnation.hex():
         return None
@@ -56,6 +58,6 @@ def read_fault(files: Files, path: Path, incarnation: bytes) -> DataFault | None
 
 
 def drop_fault(files: Files, path: Path) -> None:
-    """Removes a fault that is not true any more. Durable on return."""
+    """Remove a fault marker durably."""
     files.remove(path)
     files.sync_directory(path.parent)

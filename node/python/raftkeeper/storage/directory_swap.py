@@ -1,15 +1,15 @@
-"""Replaces all data of a member, or none of them. The old data are kept beside the new ones, and never deleted.
+"""Atomic replacement of all of a member's data. The old data is moved to a subdirectory and never deleted.
 
-The problem: the data of a member are many files in several folders, and no file system renames them all at once. A
-process that is killed in between would leave a mixture.
+The data consists of many files in several directories, which cannot be renamed atomically. The new
+data is therefore
+prepared in a staging directory, and a single file, `swap`, commits it. Once that file is durable,
+any process that
+opens the data directory completes the swap:
 
-So the new data are made in a folder of their own, where nobody reads them. Then a single file, `swap`, says that they
-count. From the moment that it is durable, whoever opens the directory finishes the work:
+    fill staging/ ──► write swap: "out" ──► move the old data to discarded-<epoch>/
+                  ──► write swap: "in"  ──► move the new data in ──► remove swap
 
-    successor/ is filled ──► swap says "out" ──► the old data are moved to given-up-<epoch>/
-                         ──► swap says "in"  ──► the new data are moved in ──► swap is removed
-
-Each step can be done again after a crash. This module must not know why data are replaced.
+Every step is idempotent, so it can be repeated after a crash.
 """
 
 import errno
@@ -45,29 +45,29 @@ from raftkeeper.storage.storage_options import StorageOptions
 _log = logging.getLogger("raftkeeper.storage")
 
 _OUT, _IN = "out", "in"
-"""The next step: to move the old data out, or to move the new ones in."""
+"""The stages of a swap: move the old data out, then move the new data in."""
 
 
 class DirectorySwap:
-    """New data for a directory that this process has locked. Until `commit` nothing of it counts."""
+    """Staged replacement data for a locked directory. It has no effect until `commit`."""
 
     def __init__(self, files: Files, root: Path, options: StorageOptions) -> None:
         self._files = files
         self._root = root
-        self._folder = root / SUCCESSOR
-        files.make_directory(self._folder / SNAPSHOTS)
-        for directory in (self._folder, self._folder / SNAPSHOTS):
-            for name in _files_in(files, directory):  # of a try that was cut short
+        self._staging = root / SUCCESSOR
+        files.make_directory(self._staging / SNAPSHOTS)
+        for directory in (self._staging, self._staging / SNAPSHOTS):
+            for name in _files_in(files, directory):  # left by an interrupted attempt
                 files.remove(directory / name)
-        self.snapshots = SnapshotStore(files, self._folder / SNAPSHOTS, options)
+        self.snapshots = SnapshotStore(files, self._staging / SNAPSHOTS, options)
 
     def commit(self, identity: Identity, term: int | None) -> None:
-        """From now on the new data count. `term` is None for a member that has no term yet."""
-        files, folder = self._files, self._folder
+        """Commit the staged data durably. `term` is None for a member that has no hard state yet."""
+        files, staging = self._files, self._staging
         if term is not None:
-            HardStateFile.create(files, folder / HARD_STATE, term)
-        write_identity(files, folder / IDENTITY, identity)
-        for directory in (folder / SNAPSHOTS, folder):
+            HardStateFile.create(files, staging / HARD_STATE, term)
+        write_identity(files, staging / IDENTITY, identity)
+        for directory in (staging / SNAPSHOTS, staging):
             files.sync_directory(directory)
         if any(_old_data(files, self._root)):
             _write_stage(files, self._root, _free_name(files, self._root, identity), _OUT)
@@ -78,35 +78,37 @@ class DirectorySwap:
 def finish_swap(
     files: Files, root: Path, segment_bytes: int, random_bytes: Callable[[int], bytes]
 ) -> Path | None:
-    """Finishes a swap that was committed.
+    """Complete a committed swap, if there is one.
 
-    Returns where the old data are now, `root` when there were none; None when there was no swap to finish.
+    Returns:
+        The directory that holds the old data, `root` if there was no old data, or None if no swap
+        was pending.
     """
     try:
-        aside, stage = _read_stage(files, root)
+        old_dir, stage = _read_stage(files, root)
     except FileNotFoundError:
         return None
-    # A process that was killed may have left names that are seen and on no disk: of the stage, and of
-    # the new log. Were they lost with the next power cut, what rests on them here would not be: new
-    # data would be moved out as old ones, or be without a log.
+    # A killed process may have left directory entries that are visible but not durable: the swap
+    # file and the new log. If a power failure dropped them after the steps below, the new data
+    # could be moved out as if it were old, or be left without a log.
     for directory in (root, root / LOG):
         files.sync_directory(directory)
     if stage == _OUT:
-        _move_out(files, root, root / aside)
-        _write_stage(files, root, aside, _IN)
+        _move_out(files, root, root / old_dir)
+        _write_stage(files, root, old_dir, _IN)
     _move_in(files, root, segment_bytes, random_bytes)
     files.remove(root / SWAP)
     files.sync_directory(root)
     for directory in (root / SUCCESSOR / SNAPSHOTS, root / SUCCESSOR):
-        with suppress(OSError):  # an empty folder harms nobody
+        with suppress(OSError):  # a leftover empty directory is harmless
             files.remove_directory(directory)
-    if aside:
-        _log.warning("%s: the data were replaced; those of before lie in %s", root, root / aside)
-    return root / aside
+    if old_dir:
+        _log.warning("%s: replaced the data; the old data is in %s", root, root / old_dir)
+    return root / old_dir
 
 
 def is_swapping(root: Path) -> bool:
-    """Whether a swap has begun to count and is not finished."""
+    """Return whether a swap is committed but not yet finished."""
     return (root / SWAP).exists()
 
 
@@ -118,20 +120,32 @@ def give_up_data(
     files: Files | None = None,
     random_bytes: Callable[[int], bytes] = os.urandom,
 ) -> Path | None:
-    """Moves the data of an ensemble that was given up aside. Returns where they are then, or None if there were none.
+    """Move data that predates a forced recovery to `discarded-<epoch>/`, whether or not it is corrupt.
 
-    Data that have passed this epoch stay. All others go, whole or damaged. Then the directory is empty, begins
-    another life of its disk, and remembers the epoch.
+    The directory is left empty, with a new incarnation that records the epoch.
+
+    Args:
+        path: The data directory.
+        options: Segment size and retention limits.
+        epoch: The recovery epoch. Data from this epoch or a later one is kept.
+        files: The file system. Defaults to the real one.
+        random_bytes: The source of the new incarnation.
+
+    Returns:
+        The directory that now holds the old data, or None if nothing was moved.
+
+    Raises:
+        StorageError: A file operation failed.
     """
     files = files or RealFiles()
     path = path.absolute()
-    with translated(path, "setting the data aside"):
+    with translated(path, "discarding the old data"):
         for directory in (path, path / LOG, path / SNAPSHOTS):
             files.make_directory(directory)
         try:
             lock_fd = files.lock(path / LOCK)
         except BlockingIOError:
-            return None  # whoever opens it next says so
+            return None  # `DataDirectory.open` reports the lock conflict
         with opened(files, lock_fd):
             finish_swap(files, path, options.segment_bytes, random_bytes)
             try:
@@ -153,35 +167,44 @@ def give_up_data(
             return finish_swap(files, path, options.segment_bytes, random_bytes)
 
 
-def _move_out(files: Files, root: Path, aside: Path) -> None:
-    """Moves each file to the same place under `aside`. A log on another volume stays on that volume."""
-    log_aside = aside / LOG
-    for directory in (aside, log_aside, aside / SNAPSHOTS):
+def _move_out(files: Files, root: Path, old_dir: Path) -> None:
+    """Move each old file to the same relative path under `old_dir`. A log on a separate volume stays there."""
+    old_log_dir = old_dir / LOG
+    for directory in (old_dir, old_log_dir, old_dir / SNAPSHOTS):
         files.make_directory(directory)
-    files.close(files.create(aside / LOCK))  # so that the folder can be inspected as any other
+    files.close(files.create(old_dir / LOCK))  # lets `raftkeeper inspect` open the directory
     for old in list(_old_data(files, root)):
-        new = aside / old.relative_to(root)
+        new = old_dir / old.relative_to(root)
         try:
             files.rename(old, new)
         except OSError as error:
             if error.errno != errno.EXDEV or old.parent != root / LOG:
                 raise
-            log_aside = root / LOG / aside.name
-            files.make_directory(log_aside)
-            files.rename(old, log_aside / old.name)
-    for directory in (log_aside, aside / SNAPSHOTS, aside, root / LOG, root / SNAPSHOTS, root):
+            old_log_dir = root / LOG / old_dir.name
+            files.make_directory(old_log_dir)
+            files.rename(old, old_log_dir / old.name)
+    for directory in (
+        old_log_dir,
+        old_dir / SNAPSHOTS,
+        old_dir,
+        root / LOG,
+        root / SNAPSHOTS,
+        root,
+    ):
         files.sync_directory(directory)
 
 
 def _move_in(
     files: Files, root: Path, segment_bytes: int, random_bytes: Callable[[int], bytes]
 ) -> None:
-    folder = root / SUCCESSOR
-    identity = read_identity(files, folder / IDENTITY) or read_identity(files, root / IDENTITY)
+    staging = root / SUCCESSOR
+    identity = read_identity(files, staging / IDENTITY) or read_identity(files, root / IDENTITY)
     if identity is None:
-        raise StorageError(folder / IDENTITY, "the new identity is missing", DAMAGE_WAY_OUT)
-    begun = any(segment_sequence(name) for name in files.names(root / LOG))
-    if not identity.is_waiting and not begun:
+        raise StorageError(
+            staging / IDENTITY, "the identity file of the staged data is missing", DAMAGE_WAY_OUT
+        )
+    has_segments = any(segment_sequence(name) for name in files.names(root / LOG))
+    if not identity.is_waiting and not has_segments:
         maker = SegmentMaker(
             files,
             root / LOG,
@@ -190,20 +213,20 @@ def _move_in(
             random_bytes=random_bytes,
         )
         files.close(maker.make(1).fd)
-    for name in _files_in(files, folder / SNAPSHOTS):
-        files.rename(folder / SNAPSHOTS / name, root / SNAPSHOTS / name)
+    for name in _files_in(files, staging / SNAPSHOTS):
+        files.rename(staging / SNAPSHOTS / name, root / SNAPSHOTS / name)
     files.sync_directory(root / SNAPSHOTS)
     for name in (HARD_STATE, IDENTITY):
-        if name in _files_in(files, folder):
-            files.rename(folder / name, root / name)
+        if name in _files_in(files, staging):
+            files.rename(staging / name, root / name)
     files.sync_directory(root)
 
 
 def _old_data(files: Files, root: Path) -> Iterable[Path]:
-    """Lists the old files, the identity first: once it is moved, no node starts on the rest."""
-    there = set(files.names(root))
+    """Yield the old files. The identity comes first, because no node starts on the rest once it has moved."""
+    existing = set(files.names(root))
     for name in (IDENTITY, HARD_STATE, DAMAGED_MARK, DIVERGED):
-        if name in there:
+        if name in existing:
             yield root / name
     for name in files.names(root / LOG):
         if segment_sequence(name) is not None:
@@ -214,7 +237,7 @@ def _old_data(files: Files, root: Path) -> Iterable[Path]:
 
 
 def _free_name(files: Files, root: Path, identity: Identity) -> str:
-    """Finds a free name. An epoch has a second one for data that were damaged after it."""
+    """Return an unused `discarded-*` name. An epoch needs another if its data is later discarded as corrupt."""
     number, epoch = 1, identity.recovery_epoch
     while True:
         name = f"{GIVEN_UP}-{epoch}" if number == 1 else f"{GIVEN_UP}-{epoch}-{number}"
@@ -224,7 +247,7 @@ def _free_name(files: Files, root: Path, identity: Identity) -> str:
 
 
 def _files_in(files: Files, directory: Path) -> list[str]:
-    """The files of a directory, without its folders. None if there is no such directory."""
+    """List the files in a directory, excluding subdirectories. A missing directory is treated as empty."""
     try:
         names = files.names(directory)
     except FileNotFoundError:
@@ -232,8 +255,8 @@ def _files_in(files: Files, directory: Path) -> list[str]:
     return [name for name in names if name not in {LOG, SNAPSHOTS}]
 
 
-def _write_stage(files: Files, root: Path, aside: str, stage: str) -> None:
-    body = json.dumps({"aside": aside, "stage": stage}).encode()
+def _write_stage(files: Files, root: Path, old_dir: str, stage: str) -> None:
+    body = json.dumps({"aside": old_dir, "stage": stage}).encode()
     replace_file(files, root / SWAP, body + b"\n")
 
 
@@ -241,9 +264,18 @@ def _read_stage(files: Files, root: Path) -> tuple[str, str]:
     path = root / SWAP
     try:
         value = json.loads(read_whole(files, path))
-        aside, stage = value["aside"], value["stage"]
+        old_dir, stage = value["aside"], value["stage"]
     except (ValueError, KeyError, TypeError) as error:
-        raise StorageError(path, f"it cannot be read: {error!r}", DAMAGE_WAY_OUT) from error
-    if not (aside.startswith(GIVEN_UP) or (not aside and stage == _IN)) or stage not in {_OUT, _IN}:
-        raise StorageError(path, "it says what no version of this program wrote", DAMAGE_WAY_OUT)
-    return aside, stage
+        raise StorageError(
+            path, f"cannot parse the swap file: {error!r}", DAMAGE_WAY_OUT
+        ) from error
+    if not (old_dir.startswith(GIVEN_UP) or (not old_dir and stage == _IN)) or stage not in {
+        _OUT,
+        _IN,
+    }:
+        raise StorageError(
+            path,
+            f"the swap file has an invalid stage {stage!r} or directory {old_dir!r}",
+            DAMAGE_WAY_OUT,
+        )
+    return old_dir, stage

@@ -1,7 +1,8 @@
-"""The few file operations that storage is built on, so that a test can play every bad disk.
+"""The file operations that storage uses, behind an interface so that tests can inject disk faults.
 
-`Files` is what storage asks for; `RealFiles` is the operating system. The faulty twin lives in
-`harness.faulty_files`. Nothing here retries: after a failed fsync there is no second try.
+`RealFiles` calls the operating system; the fake is in `harness.faulty_files`. No operation is
+retried, because the
+state of a file is unknown after a failed fsync.
 """
 
 import errno
@@ -19,49 +20,49 @@ NO_DESCRIPTOR = frozenset({errno.EMFILE, errno.ENFILE})
 
 
 def is_shortage(error: BaseException | None) -> TypeGuard[OSError]:
-    """Whether space or file descriptors were missing. Nothing is harmed, so the caller can try again later."""
+    """Return whether the error is a lack of disk space or file descriptors, which is safe to retry later."""
     return isinstance(error, OSError) and error.errno in NO_SPACE | NO_DESCRIPTOR
 
 
 DiskWrite = tuple[int, int, bytes]
-"""(descriptor, offset, bytes): a job of the disk thread, or what it notes behind one."""
+"""A write for the disk thread: (file descriptor, offset, data)."""
 
 
 class Files(Protocol):
-    """Descriptors are plain integers, because the disk thread writes to them by number."""
+    """A file system. Descriptors are plain integers because the disk thread writes to them directly."""
 
     def lock(self, path: Path) -> int:
-        """Creates and locks a file for this process; BlockingIOError when another holds it."""
+        """Create and lock a file. Raise BlockingIOError if another process holds the lock."""
 
     def make_directory(self, path: Path) -> None:
-        """Makes a directory and its parents, durably. Does nothing if it exists."""
+        """Create a directory and its parents durably, unless it exists."""
 
     def names(self, directory: Path) -> list[str]: ...
     def create(self, path: Path) -> int:
-        """Opens an empty file to read and write. If there is one of this name, it is emptied."""
+        """Open a file for reading and writing, creating or truncating it."""
 
     def open(self, path: Path) -> int:
-        """Opens a file that exists, to read and write. Raises FileNotFoundError otherwise."""
+        """Open an existing file for reading and writing. Raise FileNotFoundError if it does not exist."""
 
     def close(self, fd: int) -> None: ...
     def size(self, fd: int) -> int: ...
     def read(self, fd: int, length: int, offset: int) -> bytes:
-        """`length` bytes, fewer only at the end of the file."""
+        """Read `length` bytes at `offset`. The result is shorter only at the end of the file."""
 
     def write(self, fd: int, data: bytes, offset: int) -> None: ...
     def preallocate(self, fd: int, length: int) -> None:
-        """Makes sure that `length` bytes have their place on disk; they read as zeros."""
+        """Reserve disk space for `length` bytes, which read as zeros."""
 
     def sync(self, fd: int) -> None: ...
     def sync_directory(self, directory: Path) -> None: ...
     def rename(self, old: Path, new: Path) -> None: ...
     def remove(self, path: Path) -> None: ...
     def remove_directory(self, path: Path) -> None:
-        """The directory must be empty."""
+        """Remove an empty directory."""
 
 
 class RealFiles:
-    """The operating system's files."""
+    """The `Files` implementation that calls the operating system."""
 
     def lock(self, path: Path) -> int:
         fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
@@ -98,7 +99,7 @@ class RealFiles:
         data = os.pread(fd, length, offset)
         if len(data) == length or not data:
             return data
-        # A single call gives at most 2 GiB, and may give less than asked.
+        # One pread returns at most 2 GiB, and may return less than requested.
         return data + self.read(fd, length - len(data), offset + len(data))
 
     def write(self, fd: int, data: bytes, offset: int) -> None:
@@ -133,7 +134,7 @@ class RealFiles:
 
 @contextmanager
 def opened(files: Files, fd: int) -> Iterator[int]:
-    """Closes the descriptor at the end of the block."""
+    """Close the descriptor when the block exits."""
     try:
         yield fd
     finally:
@@ -146,24 +147,26 @@ def read_whole(files: Files, path: Path) -> bytes:
 
 
 def replace_file(files: Files, path: Path, data: bytes) -> None:
-    """Puts `data` under `path`, durably: whoever looks sees the old content or the new, never half."""
-    aside = path.with_name(path.name + ".tmp")
-    with opened(files, files.create(aside)) as fd:
+    """Replace the contents of `path` atomically and durably."""
+    temporary = path.with_name(path.name + ".tmp")
+    with opened(files, files.create(temporary)) as fd:
         files.write(fd, data, 0)
         files.sync(fd)
-    files.rename(aside, path)
+    files.rename(temporary, path)
     files.sync_directory(path.parent)
 
 
 @contextmanager
-def translated(path: Path, doing: str) -> Iterator[None]:
-    """Turns the operating system's errors into ours, once, here."""
+def translated(path: Path, action: str) -> Iterator[None]:
+    """Convert an OSError into StorageFull or StorageError, with a message that names the failed `action`."""
     try:
         yield
     except OSError as error:
-        text = f"{doing} failed: {error.strerror or error}"
+        text = f"{action} failed: {error.strerror or error}"
         if error.errno in NO_SPACE:
-            raise StorageFull(path, text, "Free some space") from error
+            raise StorageFull(path, text, "Free some disk space") from error
         if error.errno in NO_DESCRIPTOR:
-            raise StorageFull(path, text, "Raise the limit of open files (ulimit -n)") from error
-        raise StorageError(path, text, "Check the directory's owner, mode and disk") from error
+            raise StorageFull(path, text, "Raise the open file limit (ulimit -n)") from error
+        raise StorageError(
+            path, text, "Check the directory's owner and permissions, and the health of the disk"
+        ) from error

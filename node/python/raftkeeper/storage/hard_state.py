@@ -1,36 +1,42 @@
-"""What a member must not forget: term and vote, and how far the log was durable.
+"""The hard state file: the term, the vote, and a mark that records how much of the log is durable.
 
-    slot = magic "RKHS", version u32, sequence u64, term u64, vote u64, zeros, crc32c u32    (a sector)
-    mark = `crates/engine/src/wal/mark.rs`                                                          (a sector)
+    slot = magic "RKHS", version u32, sequence u64, term u64, vote u64, zeros, crc32c u32    (one
+    sector)
+    mark = see `crates/engine/src/wal/mark.rs`                                               (one
+    sector)
 
-Term and vote stand in two equal slots, and count once both are durable. If a crash tears the write of one slot, or a
-sector rots, the other slot is whole. With a single slot, or with two that are used in turn, a start could go back to an
-older vote.
+The term and vote are written to two identical slots, and take effect once both are durable. A torn
+write or bit rot in
+one slot leaves the other intact. With one slot, or two alternating slots, a restart could revert to
+an older vote.
 
-How a start notices that the log has lost its end
--------------------------------------------------
-The problem: the log ends with half a block. There are two possible reasons, and the bytes look the same.
+Detecting a truncated log
+-------------------------
+A log that ends in a partial block has two possible causes, and the bytes look the same in both:
 
-1.  A crash has torn the last write. Nobody was promised these entries.
-2.  The block was durable, and the disk has lost it since. Clients were told that these writes are done.
+1.  A crash tore the last write. Its entries were never acknowledged.
+2.  The block was durable and the disk lost it later. Clients were told that its writes succeeded.
 
-The first simple way is to cut the block off. In the second case that loses committed writes, and nobody hears of it.
-The second simple way is not to start. Then a person has to come after every power cut.
+Always discarding the block would silently lose committed writes in the second case. Always failing
+to start would
+require manual repair after every power failure. So a *mark* outside the log records where the last
+durable block ends:
 
-So a *mark* outside the log says where the last durable block ends:
-
-    block 1 │ block 2 │ half a block            never promised: it is cut off
+    block 1 │ block 2 │ partial block           never acknowledged: discard it
                       ▲ mark
 
-    block 1 │ block 2 │ half a block            was durable: the log has lost its end
-                                    ▲ mark
+    block 1 │ block 2 │ partial block           was durable: the log is truncated
+                                     ▲ mark
 
-The disk's thread writes the mark when a block is durable, before anybody is told. `Writer` syncs it only now and then,
-so it costs no fsync for each block. If only the process dies, the mark is exact. A power cut may bring back an older
-mark, which promises less. A mark that is missing or cannot be read promises nothing.
+The disk thread writes the mark after each block is durable and before the block is acknowledged.
+`Writer` syncs the
+mark only periodically, so it adds no fsync per block. After a process crash the mark is exact.
+After a power failure it
+may be older, and so detect less. A missing or unreadable mark detects nothing.
 
-A node that is alone does not start on a log that has lost its end. A member of an ensemble gets the lost entries from
-the others. `raft/elections.py` explains how it votes until then. Source: ADR 5.
+A standalone node does not start on a truncated log. A member of an ensemble fetches the lost
+entries from its peers;
+`raft/elections.py` explains how it votes in the meantime. See ADR 5.
 """
 
 import logging
@@ -50,16 +56,16 @@ _CHECKSUM_AT = SECTOR_BYTES - 4
 _SLOT = struct.Struct(f"<4sIQQQ{_CHECKSUM_AT - 32}x")
 _MAGIC = b"RKHS"
 SLOT_OFFSETS = (0, 4096)
-"""In different pages and sectors: no single write touches both."""
+"""The slots are in different pages and sectors, so no single write touches both."""
 MARK_OFFSET = 8192
-"""In a page of its own: it is written without an fsync, and no vote is at risk."""
+"""The mark has its own page, so that writing it without an fsync cannot affect the slots."""
 
 
 class LogEnd(NamedTuple):
-    """A place in the log: everything before it was durable once."""
+    """A byte position in the log, up to which it is known to have been durable."""
 
     segment: int
-    """Its sequence; 0 where nothing is known."""
+    """The segment's sequence number, or 0 if the position is unknown."""
     offset: int
 
 
@@ -67,10 +73,10 @@ UNKNOWN_END = LogEnd(0, 0)
 
 
 class LogPosition(NamedTuple):
-    """The last entry of a log. Of two logs, the one with the greater position holds more (Raft, section 5.4.1)."""
+    """The term and index of a log's last entry. A greater position is more up to date (Raft, section 5.4.1)."""
 
     term: int
-    # `index` hides tuple.index(), which nobody asks a position for.
+    # Shadows tuple.index(), which is never used here.
     index: int  # type: ignore[assignment]
 
 
@@ -78,19 +84,19 @@ NOTHING = LogPosition(0, 0)
 
 
 class LogMark(NamedTuple):
-    """How far the log was durable."""
+    """The record of how much of the log is durable."""
 
     end: LogEnd = UNKNOWN_END
     last: LogPosition = NOTHING
     """The last entry before `end`."""
     lost_end: LogPosition = NOTHING
-    """The last entry of a log that this member had acknowledged and has lost, until it has as much again."""
+    """The last acknowledged entry that the disk has lost. Kept until the log reaches that position again."""
     closed: bool = False
-    """The writer has ended in order, so nothing was written behind `end`."""
+    """True after a clean shutdown, which guarantees that nothing was written after `end`."""
 
 
 class SlotState(NamedTuple):
-    """What one slot says."""
+    """The decoded contents of one slot."""
 
     sequence: int
     term: int
@@ -123,13 +129,13 @@ def _has_checksum(data: bytes) -> bool:
 
 
 class HardStateFile:
-    """The open file. It says what to write; the disk thread does it, in order."""
+    """An open hard state file. It prepares the writes, and the disk thread performs them in order."""
 
     def __init__(self, fd: int, state: SlotState, mark: LogMark) -> None:
         self.fd = fd
         self.state = state
         self.mark = mark
-        """As the start has found it. From then on it moves with each block of the log."""
+        """The mark as found at startup. The writer advances the copy on disk with each block."""
 
     @classmethod
     def create(cls, files: Files, path: Path, term: int = 0) -> None:
@@ -144,25 +150,27 @@ class HardStateFile:
 
     @classmethod
     def open(cls, files: Files, path: Path) -> "HardStateFile":
-        """Reads both slots and makes them equal again where a crash or rot has parted them."""
+        """Open the file, and repair a slot that is corrupt or older than the other."""
         fd = files.open(path)
         slots = [decode_slot(files.read(fd, SECTOR_BYTES, offset)) for offset in SLOT_OFFSETS]
         state = max((slot for slot in slots if slot is not None), default=None)
         if state is None:
             files.close(fd)
-            raise StorageError(path, "both copies of term and vote are damaged", DAMAGE_WAY_OUT)
+            raise StorageError(path, "both copies of the term and vote are corrupt", DAMAGE_WAY_OUT)
         for offset, slot in zip(SLOT_OFFSETS, slots, strict=True):
             if slot != state:
-                _log.warning("%s: repairing the copy of term and vote at byte %d", path, offset)
+                _log.warning("%s: repairing the copy of the term and vote at byte %d", path, offset)
                 files.write(fd, encode_slot(state), offset)
                 files.sync(fd)
         mark = decode_mark(files.read(fd, SECTOR_BYTES, MARK_OFFSET))
         if mark is None:
-            _log.warning("%s: it does not say how far the log was durable", path)
+            _log.warning(
+                "%s: the log mark is unreadable, so log truncation cannot be detected", path
+            )
         return cls(fd, state, mark or LogMark())
 
     def writes(self, term: int, vote: int) -> list[tuple[int, bytes]]:
-        """(offset, bytes) to be written and synced one after the other."""
+        """Return the (offset, data) writes that store a new term and vote. Sync each before starting the next."""
         self.state = SlotState(self.state.sequence + 1, term, vote)
         data = encode_slot(self.state)
         return [(offset, data) for offset in SLOT_OFFSETS]

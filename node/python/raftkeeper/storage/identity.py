@@ -1,7 +1,8 @@
-"""Who this disk is: cluster, member, and incarnation. Bound once, never changed.
+"""The identity file, which permanently binds a data directory to a cluster, a member ID and an incarnation.
 
-A member that comes up with an empty directory has a new incarnation: it must never vote under its
-old id. This file only keeps the facts; who may join is decided elsewhere.
+A member that starts with an empty directory gets a new incarnation, and must never vote under its
+old ID. This module
+only stores the identity; the server decides who may join.
 """
 
 import json
@@ -16,22 +17,19 @@ from raftkeeper.storage.storage_errors import DAMAGE_WAY_OUT, StorageError
 
 @dataclass(frozen=True, slots=True)
 class Identity:
-    """16 bytes each for cluster and incarnation; member ids count from 1."""
+    """The owner of a data directory. The cluster ID and incarnation are 16 bytes each; member IDs start at 1."""
 
     cluster_id: bytes
     member_id: int
     incarnation: bytes
     bootstraps: bool = False
-    """It may bootstrap an ensemble while its log is empty. No other member may, whatever is configured later."""
+    """Whether this member may bootstrap an ensemble while its log is empty. Later configuration cannot change this."""
     recovery_epoch: int = 0
-    """The last forced recovery that these data have passed, as the survivor's or after it. Data from
-    before a later one belong to an ensemble that was given up."""
+    """The latest forced recovery that this data has been through. Data from an older epoch must be discarded."""
 
     @classmethod
     def waiting(cls, incarnation: bytes, recovery_epoch: int = 0) -> "Identity":
-        """The identity of a directory that belongs to no ensemble yet. The incarnation stays the same when it joins
-        one.
-        """
+        """Return the identity of a directory that has not joined an ensemble. It keeps its incarnation on joining."""
         return cls(bytes(16), 0, incarnation, recovery_epoch=recovery_epoch)
 
     @property
@@ -39,12 +37,12 @@ class Identity:
         return self.member_id == 0
 
     def may_become(self, other: "Identity") -> bool:
-        """A directory is bound once, and never to another life of the disk."""
+        """Return whether `other` may replace this identity: only while waiting, and with the same incarnation."""
         return self.is_waiting and self.incarnation == other.incarnation
 
 
 def write_identity(files: Files, path: Path, identity: Identity) -> None:
-    """Durable on return."""
+    """Write the identity file durably."""
     body = json.dumps(
         {
             "version": FORMAT_VERSION,
@@ -59,19 +57,24 @@ def write_identity(files: Files, path: Path, identity: Identity) -> None:
 
 
 def read_identity(files: Files, path: Path) -> Identity | None:
-    """None when there is none yet; StorageError when there is one that cannot be read."""
+    """Return the identity, or None if the file does not exist.
+
+    Raises:
+        StorageError: The file is corrupt or has an unsupported format version.
+    """
     try:
         data = read_whole(files, path)
     except FileNotFoundError:
         return None
     body, _, checksum = data.partition(b"\n")
     if checksum != f"crc32c {crc32c(body):08x}\n".encode():
-        raise StorageError(path, "the checksum of the identity does not agree", DAMAGE_WAY_OUT)
+        raise StorageError(path, "checksum mismatch in the identity file", DAMAGE_WAY_OUT)
     value = json.loads(body)
     if value["version"] != FORMAT_VERSION:
         raise StorageError(
             path,
-            f"the data directory has format {value['version']}, this node knows {FORMAT_VERSION}",
+            f"the data directory has format version {value['version']}, but this node supports "
+            f"{FORMAT_VERSION}",
             "Start the version of RaftKeeper that wrote it",
         )
     return Identity(
@@ -79,6 +82,6 @@ def read_identity(files: Files, path: Path) -> Identity | None:
         member_id=value["member_id"],
         incarnation=bytes.fromhex(value["incarnation"]),
         bootstraps=value["bootstraps"],
-        # Directories from before there were recoveries do not name it.
+        # Absent in directories written before forced recovery existed.
         recovery_epoch=value.get("recovery_epoch", 0),
     )

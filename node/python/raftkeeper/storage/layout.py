@@ -1,16 +1,21 @@
-"""Where things lie in a data directory, and the versions of their formats. Names only, no I/O.
+"""File names and format versions in a data directory.
 
-lock                      held by the process that uses the directory
-superuser-token           authenticates local tools while the node runs (`server/superuser_token`)
-identity                  which cluster, which member, which life of its disk
-hard_state                term and vote, twice
-damaged, diverged         what the member knows against its own data (`data_faults`)
-log/<sequence>.log        segments of the log, numbered without a gap
-snapshots/<index>-<term>.snap, or <index>-<term>.installed.snap when it came from another member
-successor/                other data for this directory, being made; without an identity, an unfinished restore
-swap                      from now on they count, and are being moved in (`directory_swap`)
-given-up-<epoch>/         the data that they replaced; a log on a volume of its own keeps its part there
-*.tmp                     unfinished; removed at the next start
+lock                    held by the process that uses the directory
+superuser-token         authenticates local tools while the node runs (`server/superuser_token`)
+identity                cluster ID, member ID and disk incarnation
+hard_state              two copies of the term and vote, and the log mark
+corrupt, diverged       fault markers (`data_faults`)
+log/<sequence>.log      log segments, numbered consecutively
+snapshots/              <index>-<term>.snap, or <index>-<term>.installed.snap if received from
+another member
+staging/                replacement data in preparation; an unfinished restore if there is no
+identity
+swap                    commits the staged data, which is being moved into place
+(`directory_swap`)
+discarded-<epoch>/      the replaced data; a log on a separate volume keeps its part on that
+volume
+*.corrupt               a quarantined segment or snapshot
+*.tmp                   an incomplete file, removed at the next start
 """
 
 import re
@@ -31,13 +36,13 @@ UNFINISHED = ".tmp"
 DAMAGED = ".damaged"
 
 FORMAT_VERSION = 1
-"""The version of every file here. A node refuses a directory of a version it does not know."""
+"""The format version of all files. A node rejects a directory with any other version."""
 
 RESTART = 0
-"""The kind of a record that is no entry. It says that the log before it does not count any more."""
+"""The record kind that invalidates all earlier log records. Such a record is not a Raft entry."""
 
 SECTOR_BYTES = 512
-"""A sector of any disk in use is at least this big and written whole: headers and hard state fit."""
+"""The smallest unit that disks write atomically. Segment headers and hard state slots fit in one."""
 
 _SEGMENT = re.compile(r"(\d{20})\.log")
 _SNAPSHOT = re.compile(r"(\d{20})-(\d{20})(\.installed)?\.snap")
@@ -48,7 +53,7 @@ def segment_name(sequence: int) -> str:
 
 
 def segment_sequence(name: str) -> int | None:
-    """The sequence number in a segment's name; None when it is none."""
+    """Parse the sequence number from a segment's file name. Return None for any other name."""
     match = _SEGMENT.fullmatch(name)
     return int(match[1]) if match else None
 
@@ -58,7 +63,7 @@ def snapshot_name(index: int, term: int, *, installed: bool = False) -> str:
 
 
 def snapshot_position(name: str) -> tuple[int, int, bool] | None:
-    """(index, term, installed) in a snapshot's name; None when it is none."""
+    """Parse (index, term, installed) from a snapshot's file name. Return None for any other name."""
     match = _SNAPSHOT.fullmatch(name)
     return (int(match[1]), int(match[2]), match[3] is not None) if match else None
 
@@ -68,10 +73,10 @@ def is_unfinished(name: str) -> bool:
 
 
 def damaged(path: Path) -> Path:
-    """What a damaged file is called from then on: kept for whoever looks into it, and never read."""
+    """Return the quarantine path of a corrupt file. The node never reads it again."""
     return path.with_name(path.name + DAMAGED)
 
 
 def aside(path: Path) -> Path:
-    """Where a file is written before it gets its name."""
+    """Return the path under which a file is written before it is renamed into place."""
     return path.with_name(path.name + UNFINISHED)

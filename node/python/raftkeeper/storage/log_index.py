@@ -1,7 +1,8 @@
-"""Where each entry of the log lies, and its term, in a few numbers per 256 KB. In memory only.
+"""A sparse in-memory index of log entry locations and terms, with one extent per 256 KiB.
 
-A block whose first index is at or below the last one replaces everything from there on: that is how
-a follower's log is corrected, without ever writing into what is already on disk.
+A block whose first index is at or below the current last index replaces all entries from there on.
+This lets a
+follower resolve a conflict without overwriting anything on disk.
 """
 
 from bisect import bisect_right
@@ -13,12 +14,12 @@ from raftkeeper.storage.segments import Segment
 from raftkeeper.storage.storage_options import EXTENT_BYTES
 
 Records = Sequence[tuple[int, int, int, *tuple[object, ...]]]
-"""Of each only its index, term and kind count here."""
+"""Log records, of which only the index, term and kind are used."""
 
 
 @dataclass(slots=True)
 class Extent:
-    """A stretch of blocks in one segment whose indexes are contiguous."""
+    """Adjacent blocks in one segment that hold consecutive entries."""
 
     first: int
     last: int
@@ -28,7 +29,7 @@ class Extent:
 
 
 class LogIndex:
-    """Extents and runs of terms, both in the order of indexes."""
+    """The extents and term runs of the log, ordered by index."""
 
     def __init__(self) -> None:
         self.extents: list[Extent] = []
@@ -41,17 +42,17 @@ class LogIndex:
 
     @property
     def first_index(self) -> int:
-        """Only where the log is not empty."""
+        """The first entry's index. The log must not be empty."""
         return self.extents[0].first
 
     @property
     def last_index(self) -> int:
-        """Only where the log is not empty."""
+        """The last entry's index. The log must not be empty."""
         return self.extents[-1].last
 
     @property
     def last_term(self) -> int:
-        """Only where the log is not empty."""
+        """The last entry's term. The log must not be empty."""
         return self._run_terms[-1]
 
     @property
@@ -64,7 +65,7 @@ class LogIndex:
         return self._run_terms[bisect_right(self._run_starts, index) - 1]
 
     def add_block(self, segment: Segment, start: int, end: int, records: Records) -> None:
-        """Adds a block. It follows the last entry, or replaces some, or begins the log anew. There is never a gap."""
+        """Index a block that extends the log, replaces a suffix of it, or restarts it. Blocks never leave a gap."""
         if records[0][2] == RESTART:
             self.forget()
             segment.last_index = max(segment.last_index, records[0][0])
@@ -83,7 +84,7 @@ class LogIndex:
         segment.last_index = max(segment.last_index, last)
         if (
             tail is not None
-            and not replaces  # the blocks that were replaced lie in between
+            and not replaces  # an extent must not span replaced blocks
             and tail.segment is segment
             and tail.end == start
             and tail.last + 1 == first
@@ -94,8 +95,9 @@ class LogIndex:
             self.extents.append(Extent(first, last, segment, start, end))
 
     def before_tail(self, last: int, bytes_max: int) -> int:
-        """The entry before the newest ones up to `last` that take at most so many bytes, counted by
-        whole extents; 0 where the log is empty.
+        """Return the index just before the longest suffix that ends at `last` and fits in `bytes_max`.
+
+        Sizes are counted in whole extents. The result is 0 if the log is empty.
         """
         total = 0
         for extent in reversed(self.extents):
@@ -107,7 +109,7 @@ class LogIndex:
         return 0 if self.is_empty else self.first_index - 1
 
     def drop_segment(self, segment: Segment) -> None:
-        """Forgets the entries of a segment at the log's beginning."""
+        """Remove the entries of the log's first segment from the index."""
         keep = next(
             (i for i, extent in enumerate(self.extents) if extent.segment is not segment),
             len(self.extents),
@@ -124,7 +126,6 @@ class LogIndex:
         self._run_starts[0] = self.first_index
 
     def forget(self) -> None:
-        """Forgets all entries."""
         self.extents.clear()
         self._run_starts.clear()
         self._run_terms.clear()

@@ -1,14 +1,16 @@
-"""Reads the whole log at start and tells a torn tail from damage.
+"""The startup scan of the log, which distinguishes a torn write from corruption.
 
-The rules, and why they are enough:
-- A record of kind RESTART drops the log before it: a snapshot that was received covers its index.
-- A block is written only after the one before is durable. So a crash can tear one block, the last:
-  behind it there are no blocks, in no segment. It was never promised, and is cut off.
-- The mark beside the hard state says how far the log was durable. A log that ends before the mark has lost entries
-  that were promised. Then nothing is cut off, and the caller decides.
-- Anything else that is not zeros or a whole block is damage, and stops the start: a bad block with a
-  good one behind it, a block that does not name the one before it, a missing segment, also the first,
-  a step in the indexes, a fall of the terms.
+- A RESTART record invalidates the log before it; a received snapshot covers its index.
+- A block is written only after the previous one is durable, so a crash can tear only the very last
+  block. That block
+  was never acknowledged and is discarded.
+- The mark in the hard state file records how much of the log was durable. A log that ends before
+  the mark has lost
+  acknowledged entries. The scan then changes nothing and lets the caller decide.
+- Anything else that is neither zeros nor a valid block is corruption and prevents startup: a bad
+  block followed by a
+  good one, a broken checksum chain, a missing segment (including the first), an index gap or a
+  decreasing term.
 """
 
 import logging
@@ -32,30 +34,32 @@ from raftkeeper.storage.storage_errors import DAMAGE_WAY_OUT, LOST_END_WAY_OUT, 
 
 _log = logging.getLogger("raftkeeper.storage")
 
-Places = list[tuple[int, int, int, int, int]]
+RecordLocations = list[tuple[int, int, int, int, int]]
 
 
 @dataclass(slots=True)
 class LogImage:
-    """What the log holds. `segments` up to the last with entries, `spares` behind it."""
+    """The result of a scan.
+
+    `segments` ends with the last one that has entries; `spares` are the empty ones after it.
+    """
 
     segments: list[Segment] = field(default_factory=list)
     spares: list[Segment] = field(default_factory=list)
     index: LogIndex = field(default_factory=LogIndex)
     last_crc: int = 0
     restart_index: int = 0
-    """The index of the last RESTART record. When it was written, there was a snapshot of this entry or a later
-    one."""
+    """The index of the last RESTART record. A snapshot covering this index existed when it was written."""
     torn: tuple[Segment, int, int] | None = None
-    """What is left of a block behind the last whole one: segment, first byte, behind the last."""
+    """The partial block after the last valid one, as (segment, start offset, end offset)."""
     ends_early: StorageError | None = None
-    """Says where the log ends, if it was durable once up to a later place."""
+    """The error to report if the log ends before the durable mark."""
     configs: list[tuple[int, bytes]] = field(default_factory=list)
-    """(index, payload) of the records of the kind that was asked for."""
+    """The (index, payload) of each record whose kind is `collect_kind`."""
 
 
 class LogScan:
-    """One pass over all segments."""
+    """A single pass over the log segments."""
 
     def __init__(
         self,
@@ -67,7 +71,7 @@ class LogScan:
         durable_end: LogEnd = UNKNOWN_END,
         begin: LogEnd = UNKNOWN_END,
     ) -> None:
-        """`begin`: where to read from, as if all before it had been purged."""
+        """Prepare a scan that starts at `begin`, as if the log before that position had been purged."""
         self._files = files
         self._directory = directory
         self._cluster_id = cluster_id
@@ -80,12 +84,14 @@ class LogScan:
 
     @property
     def image(self) -> LogImage:
-        """What was read so far: after damage, what lies before it."""
+        """The part of the log scanned so far. After an error, this is the part before the corruption."""
         return self._image
 
     def run(self) -> LogImage:
-        """Raises StorageError on damage. A torn tail is overwritten with zeros, unless it was durable once
-        (`ends_early`).
+        """Scan the log and zero a torn last block, unless that block was once durable (see `LogImage.ends_early`).
+
+        Raises:
+            StorageError: The log is corrupt.
         """
         image = self._image
         for segment in self._open_all():
@@ -101,25 +107,26 @@ class LogScan:
         image.ends_early = self._find_early_end()
         if image.torn is not None and image.ends_early is None:
             _log.warning(
-                "%s: the last block, at byte %d, is torn and was never acknowledged; cutting it off",
+                "%s: discarding the torn block at byte %d, which was never acknowledged",
                 image.torn[0].path,
                 image.torn[1],
             )
             cut_torn(self._files, image)
         return image
 
-    def find_next(self, damage: StorageError) -> LogEnd:
-        """Finds the next whole block behind the damage that `run` has raised, or else the beginning of the next
-        segment. Closes what was opened.
+    def find_next(self, corruption: StorageError) -> LogEnd:
+        """Close all segments and return the position of the first valid block after the error that `run` raised.
+
+        If the segment has no further valid block, return the start of the next segment.
         """
-        sequence = segment_sequence(damage.path.name) or 0
-        at = max(damage.offset or 0, HEADER_BYTES)
+        sequence = segment_sequence(corruption.path.name) or 0
+        at = max(corruption.offset or 0, HEADER_BYTES)
         if self._begin >= (sequence, at):
             at = self._begin.offset + SECTOR_BYTES
         found = LogEnd(sequence + 1, HEADER_BYTES)
         for segment in self._opened:
             segment.close(self._files)
-            if segment.sequence != sequence or not damage.offset:
+            if segment.sequence != sequence or not corruption.offset:
                 continue
             data = read_whole(self._files, segment.path)
             for offset in range(at, len(data), SECTOR_BYTES):
@@ -141,7 +148,7 @@ class LogScan:
             if sequence != expected:
                 raise StorageError(
                     self._directory / segment_name(expected),
-                    "this segment of the log is missing",
+                    "log segment is missing",
                     DAMAGE_WAY_OUT,
                 )
         for sequence in sequences:
@@ -150,8 +157,10 @@ class LogScan:
             yield self._opened[-1]
 
     def _check_beginning(self) -> None:
-        """A segment is removed only when later blocks are durable, so the first one that is left holds a block. If it
-        holds none, earlier segments are lost, and with them entries that were acknowledged.
+        """Raise StorageError if leading segments are missing.
+
+        A segment is purged only when later blocks are durable, so the first remaining segment must
+        contain a block. If it is empty, earlier segments with acknowledged entries were lost.
         """
         image = self._image
         if not image.segments or self._chained or image.torn or self._begin.segment:
@@ -161,12 +170,12 @@ class LogScan:
         if first.sequence > 1 and not is_end_missing:
             raise StorageError(
                 first.path.with_name(segment_name(first.sequence - 1)),
-                "this segment of the log is missing",
+                "log segment is missing",
                 DAMAGE_WAY_OUT,
             )
 
     def _scan_segment(self, segment: Segment) -> int:
-        """Reads the blocks of a segment. Returns how many there are."""
+        """Scan one segment and return the number of blocks in it."""
         data = self._files.read(segment.fd, segment.size, 0)
         offset = HEADER_BYTES
         if segment.sequence == self._begin.segment:
@@ -175,10 +184,12 @@ class LogScan:
         while block := scan_block(data, offset, segment.salt):
             if self._image.torn is not None:
                 torn_segment, torn_offset, _ = self._image.torn
-                raise _damage(torn_segment, torn_offset, "a bad block has good ones behind it")
-            places, after, crc, previous = block
-            self._check_block(segment, offset, places, previous)
-            self._take(segment, offset, after, data, places)
+                raise _corruption(
+                    torn_segment, torn_offset, "corrupt block followed by valid blocks"
+                )
+            locations, after, crc, previous = block
+            self._check_block(segment, offset, locations, previous)
+            self._add_block(segment, offset, after, data, locations)
             self._image.last_crc = crc
             self._chained = True
             offset = after
@@ -187,81 +198,88 @@ class LogScan:
         self._check_rest(segment, data, offset)
         return count
 
-    def _check_block(self, segment: Segment, offset: int, places: Places, previous: int) -> None:
-        first, first_term = places[0][0], places[0][1]
+    def _check_block(
+        self, segment: Segment, offset: int, locations: RecordLocations, previous: int
+    ) -> None:
+        first, first_term = locations[0][0], locations[0][1]
         index = self._image.index
         if self._chained and previous != self._image.last_crc:
-            raise _damage(segment, offset, "the block before this one is missing")
+            raise _corruption(segment, offset, "the preceding block is missing")
         is_first = segment.sequence == 1 and offset == HEADER_BYTES
         if not self._chained and is_first and previous != 0:
-            raise _damage(segment, offset, "the first block of the log is missing")
+            raise _corruption(segment, offset, "the first block of the log is missing")
         before = None
-        if places[0][2] != RESTART:
+        if locations[0][2] != RESTART:
             last_index = self._image.restart_index if index.is_empty else index.last_index
             if last_index and first > last_index + 1:
-                raise _damage(segment, offset, f"entries {last_index + 1} to {first - 1} missing")
+                raise _corruption(
+                    segment, offset, f"entries {last_index + 1} to {first - 1} are missing"
+                )
             if not index.is_empty:
-                # Nearly always the next: no search for its term then.
+                # Fast path: the block almost always continues the log, so no term lookup is needed.
                 next_one = first == last_index + 1
                 before = index.last_term if next_one else index.term_at(first - 1)
-        terms = [place[1] for place in places]
-        # What replaces an entry may be older than it, or the very same: leaders of newer terms bring
-        # entries of earlier ones, and two of them in one turn may cut an entry off and bring it back.
+        terms = [location[1] for location in locations]
+        # A replacement may have an older term than the entry it replaces, or be identical to it.
+        # New leaders replicate entries of earlier terms, and two leaders in quick succession may
+        # truncate an entry and restore it.
         if terms != sorted(terms) or (before is not None and first_term < before):
-            raise _damage(segment, offset, f"the term falls at entry {first}")
+            raise _corruption(segment, offset, f"the term decreases at entry {first}")
 
-    def _take(self, segment: Segment, offset: int, after: int, data: bytes, places: Places) -> None:
+    def _add_block(
+        self, segment: Segment, offset: int, after: int, data: bytes, locations: RecordLocations
+    ) -> None:
         image = self._image
-        first = places[0][0]
-        if places[0][2] == RESTART:
+        first = locations[0][0]
+        if locations[0][2] == RESTART:
             image.restart_index = first
             image.configs.clear()
         while image.configs and image.configs[-1][0] >= first:
             image.configs.pop()
         image.configs += [
             (index, data[at : at + length])
-            for index, _, kind, at, length in places
+            for index, _, kind, at, length in locations
             if kind == self._collect_kind
         ]
-        image.index.add_block(segment, offset, after, places)
+        image.index.add_block(segment, offset, after, locations)
 
     def _check_rest(self, segment: Segment, data: bytes, offset: int) -> None:
-        """Behind the last block there are zeros, or one torn block and no whole one."""
+        """Check that the last valid block is followed only by zeros, or by a single torn block."""
         rest = data[offset:]
         if rest == bytes(len(rest)):
             return
         if self._image.torn is not None:
             torn_segment, torn_offset, _ = self._image.torn
-            raise _damage(torn_segment, torn_offset, "a bad block has more data behind it")
+            raise _corruption(torn_segment, torn_offset, "corrupt block followed by more data")
         for later in range(offset + SECTOR_BYTES, len(data), SECTOR_BYTES):
             if scan_block(data, later, segment.salt):
-                raise _damage(segment, offset, "a bad block has good ones behind it")
+                raise _corruption(segment, offset, "corrupt block followed by valid blocks")
         self._image.torn = (segment, offset, offset + len(rest.rstrip(b"\0")))
 
     def _find_early_end(self) -> StorageError | None:
-        """Whether something is missing that was durable once."""
+        """Return an error if the log ends before the durable mark, otherwise None."""
         if not self._image.segments:
-            return None  # whether that can be is for who knows the hard state and the snapshots
+            return None  # `recover` checks this against the hard state and the snapshots
         last = self._image.segments[-1]
         if LogEnd(last.sequence, last.end) >= self._durable_end:
             return None
         segment, offset, _ = self._image.torn or (last, last.end, 0)
         return StorageError(
             segment.path,
-            f"the log is damaged or ends here, and was durable up to byte {self._durable_end.offset}"
-            f" of segment {self._durable_end.segment}",
+            "the log is corrupt or truncated here, but was durable up to byte "
+            f"{self._durable_end.offset} of segment {self._durable_end.segment}",
             LOST_END_WAY_OUT,
             offset=offset,
         )
 
 
 def cut_torn(files: Files, image: LogImage) -> None:
-    """Writes zeros over what is left of a torn block."""
+    """Overwrite the torn block, if any, with zeros."""
     if image.torn is not None:
         segment, offset, end = image.torn
         files.write(segment.fd, bytes(end - offset), offset)
         files.sync(segment.fd)
 
 
-def _damage(segment: Segment, offset: int, what: str) -> StorageError:
-    return StorageError(segment.path, what, DAMAGE_WAY_OUT, offset=offset)
+def _corruption(segment: Segment, offset: int, problem: str) -> StorageError:
+    return StorageError(segment.path, problem, DAMAGE_WAY_OUT, offset=offset)

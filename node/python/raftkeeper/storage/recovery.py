@@ -1,7 +1,6 @@
-"""What a data directory remembers, put together: hard state, newest good snapshot, log.
+"""Startup recovery, which combines the hard state, the newest valid snapshot and the log.
 
-Reads everything once, repairs only what a crash can leave behind, and raises StorageError where the
-pieces do not fit: it is never guessed what was lost.
+Recovery repairs only what a crash can cause. Any other inconsistency raises StorageError.
 """
 
 import logging
@@ -28,38 +27,37 @@ from raftkeeper.storage.unneeded_damage import read_needed, set_aside
 
 _log = logging.getLogger("raftkeeper.storage")
 
-_NOBODY = 0
-"""The vote of a member that has not voted."""
+_NO_VOTE = 0
+"""The vote of a member that has not voted in the current term."""
 
 
 @dataclass(frozen=True, slots=True)
 class Recovered:
-    """What was durable. The last three fields are for the writer.
+    """The durable state found at startup. The last three fields are used only by the writer.
 
-    `lost` says that some of it is missing. A caller that goes on nevertheless, with `start_writer`, has to respect
-    `lost_end`.
+    If `lost` is set, acknowledged entries are missing. A caller that still calls `start_writer`
+    must pass `lost_tail` to the Raft core.
     """
 
     term: int
     vote: int
     snapshot: SnapshotMeta | None
     first_index: int
-    """The first entry of the log. If the log is empty, the one behind `last_index`."""
+    """The index of the first log entry, or `last_index + 1` if the log is empty."""
     last_index: int
-    """The last entry of the log. If the log is empty, that of the snapshot."""
+    """The index of the last log entry, or the snapshot's index if the log is empty."""
     term_starts: tuple[tuple[int, int], ...]
-    """(first index, term) of each run of entries of one term in the log."""
+    """The (first index, term) of each run of entries with the same term."""
     configs: tuple[tuple[int, bytes], ...]
-    """(index, payload) of the log's records of the kind that carries memberships."""
+    """The (index, payload) of each membership entry in the log."""
     lost: StorageError | None
-    """Why entries that were acknowledged are missing at the end; None when none are known to be."""
+    """The error that describes acknowledged entries missing from the end of the log, or None."""
     lost_end: LogPosition
-    """The end of the log that this member had acknowledged and has lost, now or before, until it has as
-    much again: up to there it must vote as if it had it."""
+    """The last acknowledged entry lost in this run or an earlier one. The member must vote as if it still had it."""
     hard_state_file: HardStateFile
     log: LogImage
     restart: tuple[int, int] | None
-    """(index, term) of the snapshot, if the log has to begin anew behind it."""
+    """The snapshot's (index, term), if the log must be restarted after the snapshot."""
 
 
 def recover(
@@ -71,9 +69,9 @@ def recover(
     maker: SegmentMaker,
     config_kind: int,
 ) -> Recovered:
-    """Returns everything that was durable, and nothing else."""
+    """Return the durable state of the directory `root`. Raise StorageError if it is corrupt or inconsistent."""
     snapshots.remove_unfinished()
-    snapshot, damage = snapshots.newest_good(cluster_id)
+    snapshot, corruption = snapshots.newest_good(cluster_id)
     snapshot_index = snapshot.index if snapshot else 0
     hard_state = _find_hard_state(files, root)
     mark = hard_state.mark if hard_state else LogMark()
@@ -88,45 +86,45 @@ def recover(
             begin=begin,
         )
 
-    image, passed_over, begin = read_needed(scan_from, snapshot_index, mark)
+    image, skipped, begin = read_needed(scan_from, snapshot_index, mark)
     if hard_state is None:
         hard_state = _make_hard_state(files, root, is_new=not image.segments and snapshot is None)
     if not image.segments:
-        if passed_over is None and (snapshot is not None or hard_state.state.term > 0):
+        if skipped is None and (snapshot is not None or hard_state.state.term > 0):
             raise StorageError(root / LOG, "the log is missing", DAMAGE_WAY_OUT)
         image.segments.append(maker.make(max(1, begin.segment)))
-    if damage is not None:
-        _check_reach(damage, image, snapshot_index)
-    is_short = image.ends_early is not None or passed_over is not None
+    if corruption is not None:
+        _check_log_covers_snapshot(corruption, image, snapshot_index)
+    is_short = image.ends_early is not None or skipped is not None
     if snapshot is not None and mark.last == (snapshot.term, snapshot.index):
-        # An earlier start found the log short, and a crash came before the log was restarted.
+        # An earlier start found the log truncated, and crashed before restarting it.
         is_short = True
-    fits = _check_fit(root, image, snapshot, hard_state.state.term, is_short=is_short)
-    if passed_over is not None:
-        set_aside(files, root / LOG, passed_over, begin)
+    fits = _check_consistency(root, image, snapshot, hard_state.state.term, is_short=is_short)
+    if skipped is not None:
+        set_aside(files, root / LOG, skipped, begin)
     if snapshot is not None and snapshot.installed and snapshot.term > hard_state.state.term:
-        _take_over_term(files, root, hard_state, snapshot)
-    _settle(files, root, image, hard_state)
-    recovered = _sum_up(hard_state, snapshot, image, fits=fits)
-    said = {
+        _adopt_term(files, root, hard_state, snapshot)
+    _sync_all(files, root, image, hard_state)
+    recovered = _build_result(hard_state, snapshot, image, fits=fits)
+    fields = {
         "directory": str(root),
         "term": recovered.term,
         "snapshot_index": snapshot_index,
         "last_index": recovered.last_index,
     }
-    _log.info("storage.recovered", extra=said)
+    _log.info("storage.recovered", extra=fields)
     return recovered
 
 
-def _sum_up(
+def _build_result(
     hard_state: HardStateFile, snapshot: SnapshotMeta | None, image: LogImage, *, fits: bool
 ) -> Recovered:
     index, mark = image.index, hard_state.mark
     snapshot_index = snapshot.index if snapshot else 0
-    # A power cut may have brought back an older mark. Then there may have been entries behind it, which are lost too.
-    # A mark that is `closed` is the newest one.
-    is_all_there = mark.closed and mark.last <= _find_last(image, snapshot)
-    lost = None if is_all_there else image.ends_early
+    # After a power failure the mark may be stale, so entries beyond it may have been lost too. Only
+    # a `closed` mark is known to be the latest.
+    is_complete = mark.closed and mark.last <= _find_last(image, snapshot)
+    lost = None if is_complete else image.ends_early
     return Recovered(
         term=hard_state.state.term,
         vote=hard_state.state.vote,
@@ -144,9 +142,7 @@ def _sum_up(
 
 
 def go_on_with_what_is_left(files: Files, recovered: Recovered) -> None:
-    """Prepares the log to be written again. If it ends before the mark, the mark moves back to the end of the log,
-    and remembers what was lost.
-    """
+    """Prepare the log for appends. If it is truncated, move the mark back to its end and record what was lost."""
     image, hard_state = recovered.log, recovered.hard_state_file
     mark = hard_state.mark._replace(closed=False)
     if image.ends_early is not None:
@@ -162,26 +158,26 @@ def go_on_with_what_is_left(files: Files, recovered: Recovered) -> None:
 
 
 def remove_outdated_spares(files: Files, spares: list[Segment], segment_bytes: int) -> None:
-    """Removes the empty segments at the end of the log, if `segment_bytes` has changed since they were made. The
-    longest record might not fit into them, and then nothing could be written any more.
+    """Remove the spare segments if `segment_bytes` has changed since they were created.
+
+    The largest record might not fit in them, which would block all writes.
     """
     if any(spare.size != segment_bytes for spare in spares):
-        spares.reverse()  # the last one goes first, so a crash leaves no gap in the numbers
+        # remove the last one first, so that a crash leaves no gap in the sequence
+        spares.reverse()
         remove_segments(files, spares[0].path.parent, spares)
 
 
 def _find_last(image: LogImage, snapshot: SnapshotMeta | None) -> LogPosition:
-    """The last entry that snapshot and log hold."""
+    """Return the position of the last entry in the snapshot or the log."""
     index = image.index
     in_snapshot = LogPosition(snapshot.term, snapshot.index) if snapshot else NOTHING
     in_log = NOTHING if index.is_empty else LogPosition(index.last_term, index.last_index)
     return max(in_log, in_snapshot)
 
 
-def _settle(files: Files, root: Path, image: LogImage, hard_state: HardStateFile) -> None:
-    """Makes durable what was read. A process that is killed between write and fsync leaves bytes that can be read and
-    are not on disk. From here on they count as durable.
-    """
+def _sync_all(files: Files, root: Path, image: LogImage, hard_state: HardStateFile) -> None:
+    """Sync everything that was read. A process killed between write and fsync leaves readable but volatile data."""
     files.sync(image.segments[-1].fd)
     files.sync(hard_state.fd)
     for directory in (root / LOG, root / SNAPSHOTS, root):
@@ -198,72 +194,77 @@ def _find_hard_state(files: Files, root: Path) -> HardStateFile | None:
 def _make_hard_state(files: Files, root: Path, *, is_new: bool) -> HardStateFile:
     path = root / HARD_STATE
     if not is_new:
-        raise StorageError(path, "term and vote are missing", DAMAGE_WAY_OUT)
+        raise StorageError(path, "the term and vote are missing", DAMAGE_WAY_OUT)
     HardStateFile.create(files, path)
     return HardStateFile.open(files, path)
 
 
-def _check_reach(damage: StorageError, image: LogImage, snapshot_index: int) -> None:
-    """The newest snapshot is damaged. Raises StorageError if the log does not reach back far enough."""
+def _check_log_covers_snapshot(
+    corruption: StorageError, image: LogImage, snapshot_index: int
+) -> None:
+    """Raise StorageError unless an older snapshot and the log can replace the corrupt newest snapshot."""
     index = image.index
     begins = image.restart_index + 1 if index.is_empty else index.first_index
     reaches = begins <= snapshot_index + 1 and image.restart_index <= snapshot_index
     if index.is_empty or not reaches:
         older = (
-            f"the one before it ends at entry {snapshot_index}"
+            f"the previous one ends at entry {snapshot_index}"
             if snapshot_index
             else "there is no older one"
         )
         raise StorageError(
-            damage.path,
-            f"this snapshot is damaged, {older}, and the log begins at entry {begins}",
+            corruption.path,
+            f"the snapshot is corrupt, {older}, and the log begins at entry {begins}",
             DAMAGE_WAY_OUT,
-            offset=damage.offset,
-        ) from damage
+            offset=corruption.offset,
+        ) from corruption
     _log.warning(
-        "%s: this snapshot is damaged; the log reaches back behind it, so nothing is lost. The next"
-        " snapshot takes its place",
-        damage.path,
+        "%s: the snapshot is corrupt, but the log covers it, so no data is lost. The next "
+        "snapshot will replace it",
+        corruption.path,
     )
 
 
-def _take_over_term(
+def _adopt_term(
     files: Files, root: Path, hard_state: HardStateFile, snapshot: SnapshotMeta
 ) -> None:
-    """Another member's snapshot is of a newer term than the hard state. The snapshot became durable first, and a
-    crash came before the term did.
+    """Advance the hard state to the term of a received snapshot, after a crash between persisting the two.
 
-    No vote is forgotten that could count. A member sends a vote or an acknowledgement only when its term is durable.
-    So it has said nothing in the newer term yet, and is free to vote. The vote that is overwritten belongs to an
-    older term, in which this member answers nobody any more. Any message of the newer term would have the same
-    effect.
+    Clearing the vote is safe. A member votes or acknowledges only once its term is durable, so it
+    has sent nothing in the newer term. The old vote belongs to an older term, and any message from
+    the newer term would clear it too.
     """
     _log.warning(
-        "%s: taking over term %d of the received snapshot of entry %d; the crash came before it",
+        "%s: adopting term %d from the snapshot at entry %d, which was received just before a crash",
         root / HARD_STATE,
         snapshot.term,
         snapshot.index,
     )
-    for offset, data in hard_state.writes(snapshot.term, _NOBODY):
+    for offset, data in hard_state.writes(snapshot.term, _NO_VOTE):
         files.write(hard_state.fd, data, offset)
         files.sync(hard_state.fd)
 
 
-def _check_fit(
+def _check_consistency(
     root: Path, image: LogImage, snapshot: SnapshotMeta | None, term: int, *, is_short: bool
 ) -> bool:
-    """Raises StorageError if snapshot, log and hard state do not belong together.
+    """Check that the snapshot, the log and the hard state are consistent.
 
-    Returns False if the log has to be restarted behind the snapshot. That is so if the snapshot came from another
-    member or a backup, and a crash came before the record that restarts the log. It is also so if the log `is_short`:
-    it has lost entries that are in the snapshot.
+    Returns:
+        False if the log must be restarted after the snapshot. This happens if a crash came between
+        installing a
+        snapshot and writing the RESTART record, or if the log `is_short` and lost entries that the
+        snapshot covers.
+
+    Raises:
+        StorageError: The files are inconsistent.
     """
     index = image.index
     snapshot_index = snapshot.index if snapshot else 0
     if image.restart_index > snapshot_index:
-        # This member has told its leader that it has all of that snapshot.
-        what = f"the snapshot of entry {image.restart_index} or of a later one is missing"
-        raise StorageError(root / SNAPSHOTS, what, DAMAGE_WAY_OUT)
+        # This member has already acknowledged that snapshot to its leader.
+        problem = f"the snapshot covering entry {image.restart_index} is missing"
+        raise StorageError(root / SNAPSHOTS, problem, DAMAGE_WAY_OUT)
     if index.is_empty:
         if snapshot is not None and not (snapshot.installed or is_short):
             raise StorageError(
@@ -273,7 +274,9 @@ def _check_fit(
     last_term = index.term_at(index.last_index)
     if last_term is not None and last_term > term:
         raise StorageError(
-            root / HARD_STATE, f"term {term} is older than the log's {last_term}", DAMAGE_WAY_OUT
+            root / HARD_STATE,
+            f"the stored term {term} is older than the log's last term {last_term}",
+            DAMAGE_WAY_OUT,
         )
     if index.first_index > snapshot_index + 1:
         raise StorageError(
@@ -293,8 +296,8 @@ def _check_fit(
     if ends_before or differs:
         raise StorageError(
             root / LOG,
-            f"the log does not hold the last entry of the snapshot, {snapshot.index} of term"
-            f" {snapshot.term}",
+            f"the log does not contain the snapshot's last entry (index {snapshot.index}, term "
+            f"{snapshot.term})",
             DAMAGE_WAY_OUT,
         )
     return True

@@ -1,12 +1,14 @@
-"""One segment of the log: a preallocated file with a header sector, then blocks, then zeros.
+"""Log segments: preallocated files that hold a header sector, then blocks, then zeros.
 
-Only segments that are still written to keep a file descriptor open, as a log may have thousands of segments.
+    header = magic "RKLG", version u32, sequence u64, salt u64, size u64, cluster id 16, zeros,
+    crc32c u32
 
-    header = magic "RKLG", version u32, sequence u64, salt u64, size u64, cluster id 16, zeros, crc32c u32
-
-A segment gets its name only when it is whole: header, place on disk and zeros durable. So a header
-that cannot be read is damage, and moving on to the next segment costs no more than a block does. The
-index of its first entry stands in its first block.
+A segment is renamed into place only after its header and zeros are durable. An unreadable header
+therefore means
+corruption, and switching to the next segment costs no more than writing a block. The index of a
+segment's first entry
+is in its first block. Only segments that are still being written stay open, since a log may have
+thousands.
 """
 
 import struct
@@ -29,28 +31,28 @@ CLOSED = -1
 
 @dataclass(slots=True)
 class Segment:
-    """An open segment."""
+    """One log segment file."""
 
     path: Path
     fd: int
-    """CLOSED once the segment is full and durable. To read it, its file is opened again."""
+    """The file descriptor, or CLOSED once the segment is full and durable. Readers open the file separately."""
     sequence: int
     salt: int
     size: int
     end: int = HEADER_BYTES
-    """Where the next block goes."""
+    """The offset at which the next block is written."""
     last_index: int = 0
-    """The highest index of any record in it, also of replaced ones; 0 without records."""
+    """The highest index of any record in the segment, including replaced ones, or 0 if it is empty."""
 
     def close(self, files: Files) -> None:
-        """Closes the file, if it is open: nothing more will be written to it."""
+        """Close the file if it is open."""
         if self.fd != CLOSED:
             files.close(self.fd)
             self.fd = CLOSED
 
 
 class SegmentMaker:
-    """Makes segments ready for use. Slow on purpose; runs in the files thread."""
+    """Creates zero-filled segments. This is slow, so it runs on the files thread."""
 
     def __init__(
         self,
@@ -68,11 +70,15 @@ class SegmentMaker:
         self._random_bytes = random_bytes
 
     def make(self, sequence: int) -> Segment:
-        """Makes a durable, empty segment. Raises OSError, mostly ENOSPC, and leaves nothing behind then.
+        """Create a durable, empty segment.
 
-        It is filled with zeros, so that a block is one write to the disk. If its place were only reserved, every
-        fdatasync would also wait for the file system's journal: 2 to 4 ms in place of 110 µs, measured on a busy
-        ext4.
+        The file is filled with zeros so that appending a block is a single disk write. With
+        `fallocate` alone, every fdatasync would also wait for the file system journal: 2 to 4 ms
+        instead of 110 µs on a busy ext4.
+
+        Raises:
+            OSError: The segment cannot be created, usually with ENOSPC. The temporary file is
+                removed.
         """
         files = self._files
         path = self._directory / segment_name(sequence)
@@ -95,14 +101,15 @@ class SegmentMaker:
             files.sync_directory(self._directory)
         except OSError:
             files.close(fd)
-            with suppress(OSError):  # it may be renamed already; the next try then replaces it
+            # it may already be renamed, in which case the retry replaces it
+            with suppress(OSError):
                 files.remove(temporary)
             raise
         return Segment(path, fd, sequence, salt, self._segment_bytes)
 
 
 def open_segment(files: Files, path: Path, sequence: int, cluster_id: bytes) -> Segment:
-    """Opens a segment and checks its header."""
+    """Open a segment and verify its header."""
     fd = files.open(path)
     try:
         salt, size = _check_header(files, fd, path, sequence, cluster_id)
@@ -115,38 +122,43 @@ def open_segment(files: Files, path: Path, sequence: int, cluster_id: bytes) -> 
 def _check_header(
     files: Files, fd: int, path: Path, sequence: int, cluster_id: bytes
 ) -> tuple[int, int]:
-    """Returns the segment's salt and length."""
+    """Verify the header and return the segment's salt and size."""
     header = files.read(fd, HEADER_BYTES, 0)
     if len(header) != HEADER_BYTES or crc32c(header[:-4]) != int.from_bytes(header[-4:], "little"):
-        raise StorageError(path, "the segment's header is damaged", DAMAGE_WAY_OUT, offset=0)
+        raise StorageError(path, "the segment header is corrupt", DAMAGE_WAY_OUT, offset=0)
     magic, version, named, salt, size, cluster = _HEADER.unpack_from(header)
     if (magic, version) != (_MAGIC, FORMAT_VERSION):
         raise StorageError(
             path,
-            f"the log has format {version}, this node knows {FORMAT_VERSION}",
+            f"the log has format version {version}, but this node supports {FORMAT_VERSION}",
             "Start the version of RaftKeeper that wrote it",
         )
     if cluster != cluster_id:
         raise StorageError(
             path,
             "this segment belongs to another cluster",
-            "Put back the files that belong here; never mix data directories",
+            "Restore this member's own files; never mix files from different data directories",
         )
     if named != sequence or files.size(fd) != size:
         raise StorageError(
-            path, "the segment was renamed or has another length", DAMAGE_WAY_OUT, offset=0
+            path,
+            f"the segment's file name or size does not match its header (sequence {named}, {size} bytes)",
+            DAMAGE_WAY_OUT,
+            offset=0,
         )
     return salt, size
 
 
 def remove_segments(files: Files, directory: Path, segments: list[Segment]) -> None:
-    """Removes them in order, each durably before the next: a crash leaves no gap in the numbers.
+    """Remove segments in order, syncing after each, so that a crash leaves no gap in the sequence.
 
-    Each one that is removed is taken out of the list. After an OSError, call this again with the rest.
+    Removed segments are deleted from the list, so the caller can retry with the same list after an
+    OSError.
     """
     while segments:
         segments[0].close(files)
-        with suppress(FileNotFoundError):  # an earlier try failed after it had removed the file
+        # an earlier attempt may have removed the file before it failed
+        with suppress(FileNotFoundError):
             files.remove(segments[0].path)
         files.sync_directory(directory)
         del segments[0]

@@ -1,12 +1,13 @@
-"""The bytes of a snapshot: what makes it whole, and how damage shows.
+"""The snapshot file format and its integrity checks.
 
-    file    = head, chunk*, tail
-    head    = magic "RKSN", version u32, length u32, crc32c u32 of the rest, meta (JSON)
-    chunk   = length u32, raw length u32, crc32c u32 of both and the data, data (one zstandard frame)
-    tail    = 0 u32, chunks u64, raw bytes u64, file bytes before the tail u64,
-              crc32c u32 of all bytes before the tail, crc32c u32 of the tail
+    file    = header, chunk*, trailer
+    header  = magic "RKSN", version u32, length u32, crc32c u32 of the metadata, metadata (JSON)
+    chunk   = length u32, raw length u32, crc32c u32 of both and the data, data (one zstandard
+    frame)
+    trailer = 0 u32, chunks u64, raw bytes u64, file bytes before the trailer u64,
+              crc32c u32 of all bytes before the trailer, crc32c u32 of the trailer
 
-Numbers are little-endian. Chunks stand alone, so they can be sent and resumed one by one.
+Numbers are little-endian. Chunks are independent, so a transfer can resume at any of them.
 """
 
 import json
@@ -31,24 +32,26 @@ _MAGIC = b"RKSN"
 
 @dataclass(frozen=True, slots=True)
 class SnapshotMeta:
-    """What a snapshot is of."""
+    """The metadata in a snapshot's header."""
 
     index: int
-    """The last entry in it."""
+    """The index of the last entry that the snapshot includes."""
     term: int
     zxid: int
     membership: bytes
-    """The membership that counts at `index`, as the Raft core encodes it."""
+    """The membership in effect at `index`, as encoded by the Raft core."""
     cluster_id: bytes
     installed: bool = False
-    """It came from another member, so the log here may end before it. The file's name says so, because the bytes are
-    the sender's."""
+    """Whether the snapshot came from another member, in which case the local log may end before it.
+
+    This is recorded in the file name, because the contents are the sender's.
+    """
     config_index: int = 0
-    """The entry that holds the membership; 0 in the head of an earlier release, which did not say it."""
+    """The index of the entry that holds the membership, or 0 if the header does not record it."""
 
 
 class Summary:
-    """Counts, and a checksum, of everything before the tail. The tail must agree with them."""
+    """Running totals and a checksum of everything before the trailer, from which the trailer is computed."""
 
     def __init__(self) -> None:
         self.chunks = 0
@@ -89,16 +92,17 @@ def encode_chunk(compressed: bytes, raw_length: int) -> bytes:
 
 
 def read_chunks(files: Files, fd: int, path: Path) -> Iterator[SnapshotMeta | tuple[bytes, int]]:
-    """First the meta, then (compressed, raw length) of each chunk; at the end all has been checked.
+    """Yield the metadata, then (compressed data, raw length) for each chunk, and finally verify the trailer.
 
-    Raises StorageError where the file is not what was written.
+    Raises:
+        StorageError: The file is corrupt or truncated.
     """
     summary = Summary()
 
     def take(length: int) -> bytes:
         data = files.read(fd, length, summary.file_bytes)
         if len(data) != length:
-            raise _damage(path, summary.file_bytes, "the snapshot is cut off")
+            raise _corruption(path, summary.file_bytes, "the snapshot is truncated")
         summary.add(data)
         return data
 
@@ -110,16 +114,22 @@ def read_chunks(files: Files, fd: int, path: Path) -> Iterator[SnapshotMeta | tu
         if not length:
             break
         if max(length, raw_length) > SNAPSHOT_PIECE_BYTES_MAX:
-            raise _damage(path, offset, "a chunk of the snapshot claims an impossible length")
+            raise _corruption(
+                path,
+                offset,
+                f"a snapshot chunk has an invalid length of {max(length, raw_length)} bytes",
+            )
         data = take(_CHUNK.size + length)[_CHUNK.size :]
         if crc32c(data, crc32c(head[:8])) != crc:
-            raise _damage(path, offset, "a chunk's checksum does not agree")
+            raise _corruption(path, offset, "checksum mismatch in a snapshot chunk")
         summary.chunks += 1
         summary.raw_bytes += raw_length
         yield data, raw_length
     tail = files.read(fd, TAIL_BYTES + 1, summary.file_bytes)
     if tail != summary.tail():
-        raise _damage(path, summary.file_bytes, "the snapshot's tail does not agree with the rest")
+        raise _corruption(
+            path, summary.file_bytes, "the snapshot trailer does not match the contents"
+        )
 
 
 def decompress_frame(frame: bytes, bytes_max: int) -> bytes:
@@ -136,22 +146,22 @@ def decompress_frame(frame: bytes, bytes_max: int) -> bytes:
 def _read_head(path: Path, head: bytes, take: Callable[[int], bytes]) -> SnapshotMeta:
     magic, version, length, crc = _HEAD.unpack(head)
     if magic != _MAGIC:
-        raise _damage(path, 0, "this is no snapshot")
+        raise _corruption(path, 0, "the file is not a RaftKeeper snapshot")
     if version != FORMAT_VERSION:
         raise StorageError(
             path,
-            f"the snapshot has format {version}, this node knows {FORMAT_VERSION}",
+            f"the snapshot has format version {version}, but this node supports {FORMAT_VERSION}",
             "Start the version of RaftKeeper that wrote it",
         )
     if length > SNAPSHOT_PIECE_BYTES_MAX:
-        raise _damage(path, 0, "the snapshot's head claims an impossible length")
+        raise _corruption(path, 0, f"the snapshot header has an invalid length of {length} bytes")
     body = take(length)
     if crc32c(body) != crc:
-        raise _damage(path, 0, "the checksum of the snapshot's head does not agree")
+        raise _corruption(path, 0, "checksum mismatch in the snapshot header")
     try:
         return _decode_meta(body)
     except (ValueError, KeyError, TypeError, AttributeError, RecursionError) as error:
-        raise _damage(path, 0, f"the snapshot's metadata is invalid: {error!r}") from error
+        raise _corruption(path, 0, f"the snapshot's metadata is invalid: {error!r}") from error
 
 
 def _decode_meta(body: bytes) -> SnapshotMeta:
@@ -170,5 +180,5 @@ def _decode_meta(body: bytes) -> SnapshotMeta:
     return meta
 
 
-def _damage(path: Path, offset: int, what: str) -> StorageError:
-    return StorageError(path, what, DAMAGE_WAY_OUT, offset=offset)
+def _corruption(path: Path, offset: int, problem: str) -> StorageError:
+    return StorageError(path, problem, DAMAGE_WAY_OUT, offset=offset)

@@ -1,8 +1,8 @@
-"""Snapshots between members: one's file read for another, and another's file taken in.
+"""The sending and receiving ends of a snapshot transfer between members.
 
-The bytes go over verbatim and can be resumed at any offset. A received snapshot gets its name only
-when every checksum in it agrees and it is durable. Slow, meant for a worker thread, one call at a
-time.
+The file is copied verbatim, and a transfer can resume at any offset. A received snapshot is renamed
+into place only
+after it is verified and durable. These calls block: run them on a worker thread, one at a time.
 """
 
 from pathlib import Path
@@ -15,7 +15,7 @@ from raftkeeper.storage.storage_options import SNAPSHOT_SYNC_BYTES
 
 
 class SnapshotFile:
-    """An open snapshot, to be read for another member. It can still be read when its file was removed."""
+    """A snapshot opened for sending. It remains readable after its file is removed."""
 
     def __init__(self, files: Files, path: Path, index: int, term: int) -> None:
         self.index = index
@@ -32,20 +32,20 @@ class SnapshotFile:
 
 
 class Owner(Protocol):
-    """What an incoming snapshot needs of the directory of snapshots."""
+    """The part of `SnapshotStore` that `IncomingSnapshot` uses."""
 
     def accept(self, part: Path, index: int, term: int) -> SnapshotMeta:
-        """Checks a whole file and gives it its name."""
+        """Verify a completely received file and rename it into place."""
 
 
 class IncomingSnapshot:
-    """A snapshot that is being received. `close` keeps what is there for a later try in this process."""
+    """A snapshot that is being received. `close` keeps the partial file so that this process can resume it."""
 
     def __init__(
         self, owner: Owner, files: Files, path: Path, position: tuple[int, int, int], offset: int
     ) -> None:
         self.offset = offset
-        """Bytes that are there; the next are added behind them."""
+        """The number of bytes received so far."""
         self._owner = owner
         self._files = files
         self._path = path
@@ -54,9 +54,17 @@ class IncomingSnapshot:
         self._fd: int | None = files.open(path) if offset else files.create(path)
 
     def add(self, data: bytes) -> None:
-        """The next bytes."""
+        """Append received bytes.
+
+        Raises:
+            StorageError: The data exceeds the announced size, or the write failed.
+        """
         if self._fd is None or self.offset + len(data) > self._size:
-            raise StorageError(self._path, "the snapshot is longer than was said", DAMAGE_WAY_OUT)
+            raise StorageError(
+                self._path,
+                f"the snapshot is larger than the announced {self._size} bytes",
+                DAMAGE_WAY_OUT,
+            )
         with translated(self._path, "receiving a snapshot"):
             self._files.write(self._fd, data, self.offset)
             self.offset += len(data)
@@ -65,21 +73,31 @@ class IncomingSnapshot:
                 self._synced_bytes = self.offset
 
     def finish(self) -> SnapshotMeta:
-        """Verified, durable and in place on return. After an error: `abandon`."""
+        """Sync and verify the snapshot, rename it into place, and return its metadata.
+
+        Raises:
+            StorageError: The snapshot is incomplete or corrupt, or a file operation failed. Call
+                `abandon` next.
+        """
         if self._fd is None or self.offset != self._size:
-            raise StorageError(self._path, "the snapshot is cut off", DAMAGE_WAY_OUT)
-        with translated(self._path, "taking in a snapshot"):
+            raise StorageError(
+                self._path,
+                f"the snapshot is truncated: received {self.offset} of {self._size} bytes",
+                DAMAGE_WAY_OUT,
+            )
+        with translated(self._path, "storing a received snapshot"):
             self._files.sync(self._fd)
             self.close()
             return self._owner.accept(self._path, self._index, self._term)
 
     def abandon(self) -> None:
-        """Leaves nothing behind, if that is possible; the next start removes the rest."""
+        """Remove the partial file. If that fails, the next start removes it."""
         self.close()
         try:
             self._files.remove(self._path)
         except OSError:
-            pass  # it was not there, or the disk is in a state that the writer will speak of
+            # the file is already gone, or the disk has a fault that the log writer will report
+            pass
 
     def close(self) -> None:
         if self._fd is not None:

@@ -1,10 +1,12 @@
-"""Snapshots on disk: writing one aside, finding the newest good one, keeping a few.
+"""The snapshot directory: writing snapshots, finding the newest valid one, and removing old ones.
 
-A snapshot gets its name only when it is whole, durable and read back. The engine's pieces come from
-the loop's thread; `add` and `finish` are slow and meant for a worker thread, one call at a time.
+A snapshot is renamed into place only after it is complete, durable and verified. `SnapshotJob.add`
+and `finish` block:
+run them on a worker thread, one at a time.
 
-Several threads work on the directory: of the one that takes snapshots, of those that receive and send
-them. Whoever changes which files are there holds the store's lock, from looking to the last change.
+Separate threads create, receive and send snapshots. A thread that adds, renames or removes a
+snapshot holds the store's
+lock from listing the directory until its last change.
 """
 
 import errno
@@ -40,12 +42,12 @@ from raftkeeper.storage.storage_options import SNAPSHOT_SYNC_BYTES, StorageOptio
 _log = logging.getLogger("raftkeeper.storage")
 
 _ZSTD_LEVEL = 1
-"""The fastest: a snapshot must not take a core away from requests for long."""
+"""The fastest compression level, so that snapshots take little CPU time away from requests."""
 
 
 @dataclass(frozen=True, slots=True)
 class _Position:
-    """What the name of a snapshot says."""
+    """The fields encoded in a snapshot's file name."""
 
     index: int
     term: int
@@ -54,10 +56,10 @@ class _Position:
 
 
 class SnapshotStore:
-    """The directory of snapshots."""
+    """The snapshots in one directory."""
 
     cluster_id = b""
-    """The cluster of this member. It is set before anything is received."""
+    """This member's cluster ID. Must be set before any snapshot is received."""
 
     def __init__(self, files: Files, directory: Path, options: StorageOptions) -> None:
         self._files = files
@@ -66,34 +68,44 @@ class SnapshotStore:
         self._part: tuple[int, int, int] = (0, 0, 0)
         self._lock = threading.Lock()
         self._received: list[str] = []
-        """Names of those that this process has received, in that order."""
+        """The file names of the snapshots that this process received, oldest first."""
 
     def newest_good(self, cluster_id: bytes) -> tuple[SnapshotMeta | None, StorageError | None]:
-        """Finds the newest snapshot in which every byte is right. Damaged ones are logged and passed over. Also
-        returns the first damage.
+        """Find the newest snapshot that passes verification, logging and skipping corrupt ones.
 
-        That is safe: recovery stops if the log does not reach back to the older snapshot, or to its first entry if
-        there is none.
+        Skipping is safe, because recovery fails unless the log covers everything after the returned
+        snapshot.
+
+        Returns:
+            The snapshot's metadata (None if there is no valid one), and the error of the newest
+            corrupt snapshot, if any.
+
+        Raises:
+            StorageError: A snapshot does not belong to `cluster_id`.
         """
         damaged = None
         for position in self._positions():
             try:
                 meta = self._check(position)
             except StorageError as error:
-                _log.error("%s. Passing it over for now", error)
+                _log.error("%s. Skipping this snapshot", error)
                 damaged = damaged or error
                 continue
             if meta.cluster_id != cluster_id:
                 raise StorageError(
                     position.path,
                     "this snapshot belongs to another cluster",
-                    "Put back the files that belong here; never mix data directories",
+                    "Restore this member's own files; never mix files from different data directories",
                 )
             return meta, damaged
         return None, damaged
 
     def read(self, meta: SnapshotMeta) -> Iterator[bytes]:
-        """Reads the engine's pieces, in order."""
+        """Yield the decompressed chunks of a snapshot in order.
+
+        Raises:
+            StorageError: The file is corrupt.
+        """
         path = self._directory / snapshot_name(meta.index, meta.term, installed=meta.installed)
         with opened(self._files, self._files.open(path)) as fd:
             for part in read_chunks(self._files, fd, path):
@@ -104,41 +116,47 @@ class SnapshotStore:
                     piece = decompress_frame(compressed, raw_length)
                 except zstandard.ZstdError as error:
                     raise StorageError(
-                        path, f"a chunk does not decompress: {error}", DAMAGE_WAY_OUT
+                        path, f"cannot decompress a snapshot chunk: {error}", DAMAGE_WAY_OUT
                     ) from error
                 yield piece
 
     def begin(self, meta: SnapshotMeta) -> "SnapshotJob":
-        """Starts a snapshot. One at a time; it must be newer than all that are there."""
+        """Start writing a snapshot. Only one may be in progress at a time.
+
+        Returns:
+            The job to which the caller adds chunks.
+
+        Raises:
+            ValueError: A snapshot at or after `meta.index` already exists.
+            StorageError: The file cannot be created.
+        """
         newest = next(iter(self._positions()), None)
         if newest is not None and newest.index >= meta.index:
-            raise ValueError(f"a snapshot of entry {newest.index} is there already")
+            raise ValueError(f"a snapshot at entry {newest.index} already exists")
         path = self._directory / snapshot_name(meta.index, meta.term, installed=meta.installed)
-        with translated(path, "beginning a snapshot"):
+        with translated(path, "creating a snapshot"):
             return SnapshotJob(self, self._files, path, meta)
 
     def newest(self) -> SnapshotFile | None:
-        """Opens the newest snapshot for another member. Returns None if there is none."""
+        """Open the newest snapshot for sending, or return None if there is none."""
         with self._lock:
             for position in self._positions():
                 return SnapshotFile(self._files, position.path, position.index, position.term)
         return None
 
     def newest_index(self) -> int:
-        """The last entry of the newest snapshot; 0 if there is none."""
+        """Return the index of the newest snapshot, or 0 if there is none."""
         return next((position.index for position in self._positions()), 0)
 
     def put_damaged_aside(self) -> None:
-        """Reads the newest once more. One that is damaged gets another name, so that the one before
-        it, or one that is taken now, stands in for it.
-        """
+        """Verify snapshots from the newest down to the first valid one, and rename corrupt ones to `*.corrupt`."""
         for position in self._positions():
             try:
                 self._check(position)
             except FileNotFoundError:
-                continue  # retired meanwhile
+                continue  # removed by another thread
             except StorageError as error:
-                _log.error("%s. It is put aside, and another takes its place", error)
+                _log.error("%s. Quarantining this snapshot; another one will be used", error)
                 with self._lock, suppress(FileNotFoundError):
                     self._files.rename(position.path, damaged(position.path))
                     self._files.sync_directory(self._directory)
@@ -146,7 +164,19 @@ class SnapshotStore:
             return
 
     def receive(self, index: int, term: int, size: int) -> IncomingSnapshot:
-        """Receives another member's snapshot, from where an earlier try of this process has ended. One at a time."""
+        """Start receiving a snapshot, or resume this process's previous attempt. Only one may be in progress at a time.
+
+        Args:
+            index: The index of the snapshot's last entry.
+            term: The term of that entry.
+            size: The file size in bytes.
+
+        Returns:
+            The partial snapshot. Its `offset` is the position from which to request data.
+
+        Raises:
+            StorageError: The file cannot be created.
+        """
         path = aside(self._directory / snapshot_name(index, term, installed=True))
         offset = 0
         if self._part == (index, term, size):
@@ -159,34 +189,39 @@ class SnapshotStore:
             return IncomingSnapshot(self, self._files, path, self._part, offset)
 
     def accept(self, part: Path, index: int, term: int) -> SnapshotMeta:
-        """For `IncomingSnapshot.finish`."""
+        """Verify a received file and rename it into place. Called by `IncomingSnapshot.finish`."""
         meta = check_snapshot(self._files, part)
         if (meta.index, meta.term, meta.cluster_id) != (index, term, self.cluster_id):
-            raise StorageError(part, "this is another snapshot than was said", DAMAGE_WAY_OUT)
+            raise StorageError(
+                part,
+                "the received snapshot's index, term or cluster ID differs from what was announced",
+                DAMAGE_WAY_OUT,
+            )
         name = snapshot_name(index, term, installed=True)
         with self._lock:
             self._files.rename(part, self._directory / name)
             self._files.sync_directory(self._directory)
             self._part = (0, 0, 0)
             positions = self._positions()
-            there = {position.path.name for position in positions} - {name}
-            self._received = [*(other for other in self._received if other in there), name]
+            existing = {position.path.name for position in positions} - {name}
+            self._received = [*(other for other in self._received if other in existing), name]
             if positions[0].index == index:
-                self._retire()
+                self._remove_old()
         return replace(meta, installed=True)
 
     def put_in_place(self, written: Path, path: Path, is_wanted: Callable[[], bool]) -> None:
-        """For `SnapshotJob.finish`: gives it its name, unless it was given up in the last moment."""
+        """Rename a finished snapshot into place, unless it was canceled. Called by `SnapshotJob.finish`."""
         with self._lock:
             if not is_wanted():
-                raise OSError(errno.ECANCELED, "the snapshot was given up")
+                raise OSError(errno.ECANCELED, "the snapshot was canceled")
             self._files.rename(written, path)
             self._files.sync_directory(self._directory)
-            self._retire()
+            self._remove_old()
 
     def keep_only(self, meta: SnapshotMeta) -> None:
-        """Removes all others: they hold a state that is not the ensemble's. Snapshots that were received after it
-        stay, because the core knows of them by now.
+        """Remove the snapshots that hold diverged state, keeping `meta` and those received after it.
+
+        The later ones must stay because the Raft core already knows about them.
         """
         name = snapshot_name(meta.index, meta.term, installed=meta.installed)
         with self._lock:
@@ -197,9 +232,14 @@ class SnapshotStore:
             self._files.sync_directory(self._directory)
 
     def purge_index(self, before_tail: Callable[[int], int]) -> int:
-        """The log is not needed up to this entry. The oldest snapshot that is kept covers it, and it is before the
-        tail that is kept for followers (`Writer.before_tail`). 0 while there is only one snapshot, because that may
-        turn out to be damaged.
+        """Return the index up to which the log may be purged.
+
+        The oldest retained snapshot must cover the index. While there is only one snapshot the
+        result is 0, because that snapshot may turn out to be corrupt.
+
+        Args:
+            before_tail: `Writer.before_tail`, which protects the entries retained for lagging
+                followers.
         """
         positions = self._positions()
         if len(positions) < min(2, self._options.snapshots_kept):
@@ -211,14 +251,14 @@ class SnapshotStore:
             if is_unfinished(name):
                 self._files.remove(self._directory / name)
 
-    def _retire(self) -> None:
-        """Removes the oldest beyond the number kept; the newest goes last, if a crash intervenes."""
+    def _remove_old(self) -> None:
+        """Remove snapshots beyond the retention count, oldest first."""
         for position in reversed(self._positions()[self._options.snapshots_kept :]):
             self._files.remove(position.path)
             self._files.sync_directory(self._directory)
 
     def _positions(self) -> list[_Position]:
-        """All snapshots, the newest first."""
+        """List all snapshots, newest first."""
         found = [
             _Position(*position, self._directory / name)
             for name in self._files.names(self._directory)
@@ -236,12 +276,14 @@ class SnapshotStore:
     def _check(self, position: _Position) -> SnapshotMeta:
         meta = check_snapshot(self._files, position.path)
         if (meta.index, meta.term) != (position.index, position.term):
-            raise StorageError(position.path, "the snapshot was renamed", DAMAGE_WAY_OUT)
+            raise StorageError(
+                position.path, "the snapshot's file name does not match its header", DAMAGE_WAY_OUT
+            )
         return replace(meta, installed=meta.installed or position.installed)
 
 
 def check_snapshot(files: Files, path: Path) -> SnapshotMeta:
-    """Reads every byte. Raises StorageError when the snapshot is not whole."""
+    """Verify a whole snapshot file and return its metadata. Raise StorageError if it is corrupt."""
     with opened(files, files.open(path)) as fd:
         parts = read_chunks(files, fd, path)
         meta = next(parts)
@@ -252,18 +294,18 @@ def check_snapshot(files: Files, path: Path) -> SnapshotMeta:
 
 
 class SnapshotJob:
-    """A snapshot being written. After any error: `abandon`."""
+    """A snapshot that is being written. Call `abandon` after any error."""
 
     def __init__(self, store: SnapshotStore, files: Files, path: Path, meta: SnapshotMeta) -> None:
         self._store = store
         self._files = files
         self._path = path
-        self._aside = aside(path)
+        self._temporary = aside(path)
         self._compressor = zstandard.ZstdCompressor(level=_ZSTD_LEVEL)
         self._summary = Summary()
         self._synced_bytes = 0
-        self._given_up = False
-        self._fd: int | None = files.create(self._aside)
+        self._canceled = False
+        self._fd: int | None = files.create(self._temporary)
         try:
             self._write(encode_head(meta))
         except OSError:
@@ -275,31 +317,39 @@ class SnapshotJob:
         return self._summary.file_bytes
 
     def add(self, piece: bytes) -> None:
-        """One of the engine's pieces."""
+        """Compress and append one chunk of engine state.
+
+        Raises:
+            StorageError: The write failed.
+        """
         with translated(self._path, "writing a snapshot"):
             self._write(encode_chunk(self._compressor.compress(piece), len(piece)))
         self._summary.chunks += 1
         self._summary.raw_bytes += len(piece)
 
     def finish(self) -> None:
-        """Durable, read back and in place on return; older ones beyond those kept are gone."""
+        """Sync and verify the snapshot, rename it into place, and remove snapshots beyond the retention count.
+
+        Raises:
+            StorageError: A file operation or the verification failed, or the job was canceled.
+        """
         files = self._files
         with translated(self._path, "finishing a snapshot"):
             files.write(self._open_fd, self._summary.tail(), self._summary.file_bytes)
             files.sync(self._open_fd)
             self._close()
-            check_snapshot(files, self._aside)
-            self._store.put_in_place(self._aside, self._path, lambda: not self._given_up)
+            check_snapshot(files, self._temporary)
+            self._store.put_in_place(self._temporary, self._path, lambda: not self._canceled)
 
     def give_up(self) -> None:
-        """From any thread, at once: it must not get its name any more. `abandon` follows."""
-        self._given_up = True
+        """Prevent the snapshot from being renamed into place. Thread-safe; `abandon` must still be called."""
+        self._canceled = True
 
     def abandon(self) -> None:
-        """Leaves nothing behind, if that is possible; the next start removes the rest."""
+        """Remove the temporary file. If that fails, the next start removes it."""
         self._close()
         with suppress(OSError):
-            self._files.remove(self._aside)
+            self._files.remove(self._temporary)
 
     @property
     def _open_fd(self) -> int:

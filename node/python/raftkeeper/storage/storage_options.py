@@ -1,52 +1,63 @@
-"""The measures of storage, each with its reason. Values only."""
+"""Storage limits and tunable options."""
 
 from dataclasses import dataclass
 
 MIB = 1024 * 1024
 
 BLOCK_BYTES_MAX = 4 * MIB
-"""Records that pile up behind a slow fsync are written in blocks of about this much, so that one block can always be
-read into memory at once."""
+"""The approximate size limit of a block.
+
+Records that queue up during a slow fsync are split into several blocks, so that each can be read
+into memory.
+"""
 
 EXTENT_BYTES = 256 * 1024
-"""How far apart the marks in the in-memory index of the log are: one read to find any entry."""
+"""The granularity of the in-memory log index. Finding any entry takes one read of about this size."""
 
 ZERO_CHUNK_BYTES = 1 * MIB
-"""A new segment is filled with zeros in steps of this size, each synced, so that the writes of the
-log never queue behind a whole segment of zeros."""
+"""The sync interval when zero-filling a new segment, so that log writes never queue behind a whole segment."""
 
 ZERO_WRITE_BYTES = MIB // 16
-"""One write of these zeros. Linux caches a file in pieces as long as the write that has made them, and each later fsync
-looks at a whole piece. Measured on ext4: a block takes 52 µs of CPU in pieces of 1 MiB, and 42 µs in small ones."""
+"""The size of each write when zero-filling.
+
+Linux sizes page cache folios by the write that created them, and later fsyncs process whole folios.
+On ext4, a block costs 52 µs of CPU after 1 MiB writes and 42 µs after small ones.
+"""
 
 SNAPSHOT_SYNC_BYTES = 4 * MIB
-"""A snapshot is synced after every so many bytes, so that writes of the log never wait behind all of it."""
+"""The sync interval when writing a snapshot, so that log writes never queue behind a whole snapshot."""
 
 SNAPSHOT_PIECE_BYTES_MAX = 256 * MIB
-"""The longest piece that a snapshot may claim to hold; a length beyond it is damage."""
+"""The largest valid snapshot chunk. A greater length is treated as corruption."""
 
 
 @dataclass(frozen=True, slots=True)
 class StorageOptions:
-    """What an operator may want to change."""
+    """The configurable storage options."""
 
     segment_bytes: int = 32 * MIB
-    """Two of them lie preallocated; a smaller one costs more renames, a bigger one more disk."""
+    """The size of a log segment.
+
+    Two are preallocated, so larger segments use more disk and smaller ones more renames.
+    """
     snapshots_kept: int = 3
-    """If the newest is damaged, the one before and the log still hold everything."""
+    """The number of snapshots to retain. If the newest is corrupt, recovery uses an older one and the log."""
     tail_entries: int = 10_000
-    """Entries kept in the log behind the newest snapshot, for followers that lag a little."""
+    """The number of log entries retained before the newest snapshot, for followers that lag slightly."""
     tail_bytes: int = 64 * MIB
-    """What these entries may take on disk, because an entry holds one request or thousands: some seconds of the
-    heaviest load. A follower that lags further costs the leader less if it gets a snapshot."""
+    """The size limit of those retained entries: a few seconds of peak load.
+
+    For a follower that lags further, sending a snapshot is cheaper.
+    """
     record_bytes_max: int = 4 * MIB
-    """The longest payload that will be proposed, unless it contains a large write."""
+    """The largest payload that is proposed, unless it contains a large write."""
     large_write_bytes_max: int = 0
-    """How much one large write can add to a payload. A log on a full disk keeps space for it."""
+    """The most that one large write can add to a payload. The log reserves space for it when the disk is full."""
     mark_ticks: int = 4
-    """Ticks of the writer, a quarter of a second each, after which the mark of the log's end is synced if it has
-    moved: one fsync a second is little beside those of the log. After a power cut, only the last second of the log
-    can be lost unnoticed. 0: never."""
+    """The interval, in writer ticks of 250 ms, at which the log mark is synced if it has moved; 0 disables this.
+
+    With the default, a power failure can hide truncation of at most the last second of the log.
+    """
 
     def __post_init__(self) -> None:
         if self.segment_bytes < 4 * self.record_bytes_max or self.segment_bytes % 4096:

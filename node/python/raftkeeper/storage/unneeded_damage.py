@@ -1,7 +1,8 @@
-"""Damage in log that a start does not need: a snapshot stands in for it, so it is set aside.
+"""Recovery from corruption in a part of the log that a snapshot already covers.
 
-The log is read once more from behind the damage, as if everything before had been purged. It has to
-reach back to the snapshot from there; otherwise the damage stands. Nothing is deleted here.
+The scan resumes after the corruption, as if the earlier log had been purged. If the remaining log
+does not reach back
+to the snapshot, the original error is raised. Corrupt segments are renamed, never deleted.
 """
 
 import logging
@@ -22,20 +23,25 @@ def read_needed(
     snapshot_index: int,
     mark: LogMark,
 ) -> tuple[LogImage, StorageError | None, LogEnd]:
-    """Returns the log, the first damage that was passed over, and where the log begins behind it.
+    """Scan the log, skipping corruption that the snapshot at `snapshot_index` (0 if there is none) covers.
 
-    Raises StorageError on damage that the snapshot (of index 0: none) does not cover.
+    Returns:
+        The log, the first error that was skipped (or None), and the position at which the usable
+        log begins.
+
+    Raises:
+        StorageError: The snapshot does not cover the corruption.
     """
     begin, first = UNKNOWN_END, None
     while True:
         scan = scan_from(begin)
         try:
             image = scan.run()
-        except StorageError as damage:
-            first = first or damage
-            if not damage.is_damage or not snapshot_index:
+        except StorageError as corruption:
+            first = first or corruption
+            if not corruption.is_damage or not snapshot_index:
                 raise first from None
-            begin = scan.find_next(damage)
+            begin = scan.find_next(corruption)
             continue
         if first is not None and not _reaches(image, snapshot_index, mark):
             raise first
@@ -43,16 +49,14 @@ def read_needed(
 
 
 def _reaches(image: LogImage, snapshot_index: int, mark: LogMark) -> bool:
-    """Whether snapshot and log together hold everything. An empty log is enough where the snapshot is of
-    the last entry that was ever durable.
-    """
+    """Return whether the snapshot and the log together hold every entry that was ever durable."""
     if image.index.is_empty:
         return mark.closed and 0 < mark.last.index <= snapshot_index
     return image.index.first_index <= snapshot_index + 1
 
 
-def set_aside(files: Files, directory: Path, damage: StorageError, begin: LogEnd) -> None:
-    """Gives the segments before `begin` another name, the oldest first: a crash leaves no gap."""
+def set_aside(files: Files, directory: Path, corruption: StorageError, begin: LogEnd) -> None:
+    """Rename the segments before `begin` to `*.corrupt`, oldest first so that a crash leaves no gap."""
     old = [
         name
         for name in files.names(directory)
@@ -62,8 +66,9 @@ def set_aside(files: Files, directory: Path, damage: StorageError, begin: LogEnd
         files.rename(directory / name, damaged(directory / name))
         files.sync_directory(directory)
     _log.warning(
-        "%s. No start needs that part of the log: the newest snapshot and the log behind it are whole, and"
-        " nothing is lost. Check the disk%s",
-        damage.finding,
-        f". Kept under other names, to be removed by hand: {' '.join(old)}" if old else "",
+        "%s. The newest snapshot covers this part of the log, so no data is lost. Check the disk%s",
+        corruption.finding,
+        f". These segments were renamed to *.corrupt and can be deleted: {' '.join(old)}"
+        if old
+        else "",
     )

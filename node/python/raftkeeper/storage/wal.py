@@ -1,7 +1,8 @@
-"""The log as a row of segments: reading entries back, purging.
+"""The write-ahead log as a sequence of segments, for reading and purging.
 
-`LogWriter` of the engine writes it. A block counts as written from the moment it has its place, because a write that
-fails ends the node.
+The engine's `LogWriter` appends to it. A block is indexed as soon as it is assigned an offset,
+which is safe because a
+failed write stops the node.
 """
 
 from collections import deque
@@ -15,14 +16,13 @@ from raftkeeper.storage.segments import CLOSED, Segment
 from raftkeeper.storage.storage_errors import DAMAGE_WAY_OUT, StorageError
 
 Record = tuple[int, int, int, bytes]
-"""(index, term, kind, payload); an entry of the Raft core is one."""
+"""A log record: (index, term, kind, payload). The Raft core's `Entry` has the same shape."""
 
 
 class Wal:
-    """The open log: segments with entries, the last one being written, and spare ones behind them."""
+    """The open log: its full segments, the active segment, and preallocated spares."""
 
     def __init__(self, files: Files, image: LogImage, log: LogWriter) -> None:
-        """`image` is the log as the start has found it, and `log` writes it from then on."""
         self._files = files
         self._log = log
         self._segments = image.segments
@@ -37,13 +37,13 @@ class Wal:
 
     @property
     def first_index(self) -> int:
-        """The first entry on disk; 0 if there is none."""
+        """The index of the first entry on disk, or 0 if the log is empty."""
         self.follow()
         return 0 if self._index.is_empty else self._index.first_index
 
     @property
     def last_index(self) -> int:
-        """The last entry on disk; 0 if there is none."""
+        """The index of the last entry on disk, or 0 if the log is empty."""
         self.follow()
         return 0 if self._index.is_empty else self._index.last_index
 
@@ -52,14 +52,14 @@ class Wal:
         return sum(segment.size for segment in (*self._segments, *self._spares))
 
     def add_spare(self, segment: Segment) -> None:
-        """An empty one, behind all others. What has waited for it is written."""
+        """Append an empty segment, which releases any records that were waiting for space."""
         self._spares.append(segment)
         self._log.add_segment(segment)
 
     def follow(self) -> None:
-        """Learns where blocks went since the last time, and closes full segments once their blocks are durable.
+        """Index the blocks written since the last call, and close full segments once they are durable.
 
-        All that reads the log begins with it. To be called now and then, too, so that it never has much to learn.
+        Every read calls this first. Call it periodically too, to keep the backlog small.
         """
         for sequence, start, end, records in self._log.take_block_positions():
             while self._segments[-1].sequence < sequence:
@@ -74,24 +74,25 @@ class Wal:
                 segment.close(self._files)
 
     def read(self, first: int, last: int) -> Iterator[Record]:
-        """Reads durable entries first..last."""
+        """Iterate over the durable entries from `first` to `last`, inclusive."""
         self.follow()
         return read_entries(self._files, self._index, first, last)
 
     def before_tail(self, last: int, bytes_max: int) -> int:
-        """The entry before the newest ones up to `last` that take at most so many bytes."""
+        """Return the index just before the longest suffix that ends at `last` and fits in `bytes_max`."""
         self.follow()
         return self._index.before_tail(last, bytes_max)
 
     def detach_purgeable(self, index: int) -> list[Segment]:
-        """Takes out the oldest segments whose entries are all at or below `index`; the caller
-        removes their files. The segment being written always stays.
+        """Detach and return the oldest segments whose entries are all at or below `index`.
+
+        The active segment is never detached. The caller removes the files.
         """
         self.follow()
         purgeable: list[Segment] = []
         while len(self._segments) > 1 and self._segments[0].last_index <= index:
             if self._segments[0].fd != CLOSED:
-                break  # its last block may still be under way
+                break  # its last block may still be in flight
             segment = self._segments.pop(0)
             self._index.drop_segment(segment)
             purgeable.append(segment)
@@ -103,9 +104,12 @@ class Wal:
 
 
 def read_entries(files: Files, index: LogIndex, first: int, last: int) -> Iterator[Record]:
-    """Reads durable entries first..last, a part of the disk at a time.
+    """Yield the durable entries from `first` to `last`, inclusive, reading one extent at a time.
 
-    Raises KeyError if an entry is not in the log, or not any more, and StorageFull if no file can be opened now.
+    Raises:
+        KeyError: An entry is not in the log.
+        StorageFull: No file descriptor is available.
+        StorageError: A block is corrupt or cannot be read.
     """
     while first <= last:
         for record in _read_extent(files, index, first, last):
@@ -114,7 +118,7 @@ def read_entries(files: Files, index: LogIndex, first: int, last: int) -> Iterat
 
 
 def _read_extent(files: Files, index: LogIndex, first: int, last: int) -> list[Record]:
-    """The entries from `first` on that lie in the same extent."""
+    """Read the entries from `first` up to `last` or the end of the extent, whichever comes first."""
     extent = next((e for e in index.extents if e.first <= first <= e.last), None)
     if extent is None:
         raise KeyError(f"entry {first} is not in the log")
@@ -127,20 +131,20 @@ def _read_extent(files: Files, index: LogIndex, first: int, last: int) -> list[R
     until = min(last, extent.last)
     records: list[Record] = []
     offset = 0
-    # Not to the end of the extent: its last block may still be under way to the disk.
+    # Stop at `until`: the extent's last block may not be on disk yet.
     while not records or records[-1][0] < until:
         block = scan_block(data, offset, segment.salt)
         if block is None:
             raise StorageError(
                 segment.path,
-                "a block of the log can no longer be read",
+                "a log block is corrupt",
                 DAMAGE_WAY_OUT,
                 offset=extent.start + offset,
             )
-        places, offset, _, _ = block
+        locations, offset, _, _ = block
         records += [
             (number, term, kind, data[at : at + length])
-            for number, term, kind, at, length in places
+            for number, term, kind, at, length in locations
             if first <= number <= until
         ]
     return records

@@ -1,14 +1,14 @@
-"""Turns what the core wants persisted into jobs of the disk thread, and tells what is durable.
+"""The log writer, which passes entries to the disk thread and reports when they are durable.
 
-What every write passes is in the engine (`crates/engine/src/wal/writer.rs`): it gathers records, gives them their place in the
-log, and hands them to the disk's thread. `write` and `poll` are in its binding, `node/crates/bindings/src/log_writer.rs`.
+The hot path is in Rust: `crates/engine/src/wal/writer.rs` batches records into blocks, and
+`node/crates/bindings/src/log_writer.rs` exposes `write` and `poll`. This module creates and removes
+segments and handles
+failures. It runs on the event loop and never blocks; the disk and files threads wake the loop
+through an eventfd.
 
-Here is what comes once for many of them: segments are made and removed, and
-failures end the node. Everything runs on the loop's thread and never waits. The disk thread and the files thread wake
-the loop through the driver's eventfd.
-
-A failed write or fsync is final. A full disk is not: the next segment is made long before it is
-needed, so while that fails, what was accepted still fits, and the driver can refuse the rest.
+A failed write or fsync is fatal, but a full disk is not. The next segment is allocated well in
+advance, so if that
+fails, accepted writes still fit and the driver can reject new ones.
 """
 
 import logging
@@ -31,18 +31,18 @@ _log = logging.getLogger("raftkeeper.storage")
 P = ParamSpec("P")
 R = TypeVar("R")
 
-_STOP = "The node stops, because nobody knows what is on the disk now. Check the disk, start again"
+_STOP = "The node is stopping because the state on disk is unknown. Check the disk, then restart the node"
 
 
 class Wakeup(Protocol):
-    """How other threads wake the loop; the engine's `EventFdWakeup` or a twin of it."""
+    """Wakes the event loop from another thread. Implemented by the engine's `EventFdWakeup`."""
 
     def notify(self) -> None: ...
     def drain(self) -> None: ...
 
 
 class Disk(Protocol):
-    """What the engine's DiskThread does, and its faulty twin."""
+    """The interface of the engine's `DiskThread`, which tests replace with a fake."""
 
     def write_sync(
         self, fd: int, offset: int, data: bytes, note: DiskWrite | None = None
@@ -53,9 +53,9 @@ class Disk(Protocol):
 
 
 class Writer(LogWriter):
-    """Drives the disk thread; the files thread makes and removes segments."""
+    """Appends to the log on the disk thread, and creates and removes segments on the files thread."""
 
-    # What is in the engine has to be made first.
+    # The Rust base class takes its arguments in `__new__`.
     def __new__(
         cls,
         _files: Files,
@@ -112,11 +112,11 @@ class Writer(LogWriter):
         self._making: Future[Segment] | None = None
         self._removing: Future[None] | None = None
         self._to_remove: list[Segment] = []
-        """Segments still to be removed. While `_removing` is under way only the files thread may touch the list."""
+        """Segments awaiting removal. While `_removing` is in progress, only the files thread may modify the list."""
         self._failure: StorageFailed | None = None
         self._make_spare()
 
-    # -- what `LogWriter.poll` calls
+    # Callbacks from `LogWriter.poll`
 
     def _on_disk_failed(self, text: str, errno: int) -> None:
         self._failure = StorageFailed(
@@ -126,14 +126,16 @@ class Writer(LogWriter):
 
     def _on_segment_needed(self) -> None:
         self._check_threads()
-        if not self.allocation_error:  # otherwise the next tick tries again
+        if not self.allocation_error:  # otherwise the next tick retries
             self._make_spare()
 
-    # -- housekeeping
+    # Maintenance
 
     def tick(self) -> None:
-        """Takes over what the files thread has removed, tries again what it could not do, and now and then makes
-        the mark of the log's end durable.
+        """Collect the files thread's results, retry failed work, and periodically sync the log mark.
+
+        Raises:
+            StorageFailed: A write, fsync or segment operation has failed.
         """
         self._check_threads()
         self._make_spare()
@@ -144,13 +146,14 @@ class Writer(LogWriter):
             self.sync_mark()
 
     def read(self, first: int, last: int) -> Iterator[Record]:
-        """Durable entries first..last, streamed from disk."""
+        """Iterate over the durable entries from `first` to `last`, inclusive. See `read_entries` for errors."""
         return self._wal.read(first, last)
 
     def purge(self, index: int) -> int:
-        """Drops whole segments whose entries are all at or below `index`, in the background.
+        """Remove, in the background, the segments whose entries are all at or below `index`.
 
-        Returns the first index that is left, or 0 where the log holds no entries.
+        Returns:
+            The first remaining index, or 0 if the log is empty.
         """
         if not self._to_remove:
             self._to_remove = self._wal.detach_purgeable(index)
@@ -158,7 +161,7 @@ class Writer(LogWriter):
         return self._wal.first_index
 
     def before_tail(self, last: int) -> int:
-        """The entry before those that are kept up to `last` for followers that lag a little."""
+        """Return the highest index that may be purged while retaining the tail up to `last` for lagging followers."""
         by_bytes = self._wal.before_tail(last, self._tail_bytes)
         return max(by_bytes, last - self._tail_entries, 0)
 
@@ -177,7 +180,7 @@ class Writer(LogWriter):
         }
 
     def close(self) -> None:
-        """Finishes what was handed over and fits, then ends the threads and closes the files."""
+        """Flush the pending records that fit, stop the threads and close the files."""
         if self._failure is None:
             self.sync_mark(closed=True)
         self._disk.close()
@@ -187,11 +190,11 @@ class Writer(LogWriter):
         self._wal.close()
         self._files.close(self._hard_state.fd)
 
-    # -- inside
+    # Internals
 
     def _make_spare(self) -> None:
         if self._making is None and self.needs_segment and self._failure is None:
-            self._wal.follow()  # a segment is full: its file may be closed
+            self._wal.follow()  # closes any segment that has filled up
             self._making = self._submit(self._maker.make, self._wal.next_sequence)
 
     def _remove(self) -> None:
@@ -205,7 +208,7 @@ class Writer(LogWriter):
         return future
 
     def _check_threads(self) -> None:
-        """Takes over what the files thread has finished."""
+        """Collect the files thread's results, and raise StorageFailed after a fatal error."""
         if self._failure is not None:
             raise self._failure
         if self._making is not None and self._making.done():
@@ -214,23 +217,23 @@ class Writer(LogWriter):
         if self._removing is not None and self._removing.done():
             error, self._removing = self._removing.exception(), None
             if error is not None and not is_shortage(error):
-                self._fail_on(error, "removing old segments of the log failed")
+                self._fail_on(error, "removing old log segments failed")
 
     def _on_made(self, making: "Future[Segment]") -> None:
         error = making.exception()
         if is_shortage(error):
-            lacks = "file descriptor" if error.errno in NO_DESCRIPTOR else "space"
+            resource = "file descriptor" if error.errno in NO_DESCRIPTOR else "space"
             if not self.allocation_error:
-                _log.error("%s: no %s for the next segment of the log", self._directory, lacks)
-            self.allocation_error = f"no {lacks} left for the log in {self._directory}"
+                _log.error("%s: no %s left for the next log segment", self._directory, resource)
+            self.allocation_error = f"no {resource} left for the log in {self._directory}"
         elif error is not None:
-            self._fail_on(error, "making the next segment of the log failed")
+            self._fail_on(error, "creating the next log segment failed")
         else:
             self._wal.add_spare(making.result())
             if self.allocation_error:
-                _log.warning("%s: the log can grow again", self._directory)
+                _log.warning("%s: created the next log segment; writes can resume", self._directory)
             self.allocation_error = ""
 
-    def _fail_on(self, error: BaseException, doing: str) -> None:
-        self._failure = StorageFailed(self._directory, f"{doing}: {error}", _STOP)
+    def _fail_on(self, error: BaseException, problem: str) -> None:
+        self._failure = StorageFailed(self._directory, f"{problem}: {error}", _STOP)
         raise self._failure from error
