@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from raftkeeper._engine import encode_mark
+from raftkeeper.storage.covered_corruption import read_needed, set_aside
 from raftkeeper.storage.files import Files
 from raftkeeper.storage.hard_state import (
     MARK_OFFSET,
@@ -23,7 +24,6 @@ from raftkeeper.storage.segments import Segment, SegmentMaker, remove_segments
 from raftkeeper.storage.snapshot_file import SnapshotMeta
 from raftkeeper.storage.snapshots import SnapshotStore
 from raftkeeper.storage.storage_errors import DAMAGE_WAY_OUT, StorageError
-from raftkeeper.storage.unneeded_damage import read_needed, set_aside
 
 _log = logging.getLogger("raftkeeper.storage")
 

@@ -3,7 +3,7 @@
 from pathlib import Path
 
 import pytest
-from tests.unit.storage.directory_lives import ROOT, DirectoryLives
+from tests.unit.storage.restartable_directory import ROOT, DirectoryLives
 
 from harness.faulty_files import FaultyFiles, Survival
 from raftkeeper.storage import StorageError

@@ -4,7 +4,7 @@ import json
 from collections.abc import Callable
 
 import pytest
-from tests.unit.storage.directory_lives import CLUSTER, ROOT, DirectoryLives, settle
+from tests.unit.storage.restartable_directory import CLUSTER, ROOT, DirectoryLives, settle
 
 from harness.faulty_files import (
     CountingWakeup,

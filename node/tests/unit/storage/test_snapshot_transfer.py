@@ -3,7 +3,7 @@
 import dataclasses
 
 import pytest
-from tests.unit.storage.directory_lives import CLUSTER, OPTIONS, ROOT, DirectoryLives, settle
+from tests.unit.storage.restartable_directory import CLUSTER, OPTIONS, ROOT, DirectoryLives, settle
 
 from harness.faulty_files import (
     CountingWakeup,

@@ -4,7 +4,7 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from tests.unit.storage.directory_lives import ROOT, DirectoryLives, settle
+from tests.unit.storage.restartable_directory import ROOT, DirectoryLives, settle
 
 from raftkeeper._engine import EngineError
 from raftkeeper.backup.local_engine import empty_engine

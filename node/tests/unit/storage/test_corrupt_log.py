@@ -5,7 +5,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 import pytest
-from tests.unit.storage.directory_lives import CLUSTER, ROOT, DirectoryLives, settle
+from tests.unit.storage.restartable_directory import CLUSTER, ROOT, DirectoryLives, settle
 
 from harness.faulty_files import CountingWakeup, FaultyDisk, InlineExecutor
 from raftkeeper.storage import Recovered, SnapshotMeta, StorageError
