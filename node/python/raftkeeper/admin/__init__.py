@@ -1,4 +1,4 @@
-"""What an operator sees of a node (four-letter commands, metrics, health), and the API that changes members.
+"""Monitoring endpoints (four-letter commands, metrics, health checks) and the admin API.
 
-Views of the engine's and the driver's metrics. It must never be on the path of a request.
+Nothing in this package runs on the path of a client request.
 """

@@ -1,11 +1,11 @@
-"""The admin port: TLS, who may use it, and the handlers of the API behind it.
+"""The admin listener: TLS, authentication and routing.
 
-It is a port of its own: the HTTP port with metrics and health has no password and changes nothing.
-It opens only when there is a way to authenticate; there is no default password.
+It is separate from the HTTP port, which is unauthenticated and read-only. It is enabled only if an
+authentication method is configured; there is no default password.
 
-Whoever holds the token may use it, and whoever has a certificate that the operator's CA signed. The token's file is
-looked at again when it changes. So a token is rotated by writing both into it, one a line, telling everybody the new
-one, and taking the old one out. Nothing here may log a token.
+Callers authenticate with a bearer token or with a certificate signed by `admin.tls_client_ca`. The
+token file is reloaded when it changes. To rotate a token, list both tokens in the file, one per
+line, update the callers, and remove the old one. Tokens must never be logged.
 """
 
 import hmac
@@ -33,11 +33,11 @@ from raftkeeper.server.view import NodeView
 log = get_logger(__name__)
 
 BODY_BYTES_MAX = 64 * 1024
-"""The longest request is a few hundred bytes."""
+"""Maximum request body size. Valid requests are a few hundred bytes long."""
 
 
 class AdminServer:
-    """The admin port of one node."""
+    """Serves the admin API of one node."""
 
     def __init__(self, view: NodeView) -> None:
         settings = view.config.admin
@@ -49,7 +49,11 @@ class AdminServer:
         self._port = HttpPort(view, application, "admin", has_password=True)
 
     async def start(self, sock: socket.socket) -> None:
-        """Serves on this bound socket; NodeError when the settings cannot be used."""
+        """Start serving on a bound socket.
+
+        Raises:
+            NodeError: The token file or the TLS files are unreadable or invalid.
+        """
         settings = self._view.config.admin
         try:
             if self._token_file is not None:
@@ -61,24 +65,24 @@ class AdminServer:
             raise NodeError(str(error)) from error
         except (ssl.SSLError, OSError) as error:
             raise NodeError(
-                f"admin.tls_certificate, tls_key or tls_client_ca cannot be used: {error}"
+                f"cannot load admin.tls_certificate, tls_key or tls_client_ca: {error}"
             ) from error
         await self._port.start(sock, tls.context if tls is not None else None)
 
     async def stop(self) -> None:
-        """Closes the port."""
+        """Close the listener and its connections."""
         await self._port.stop()
 
     def _authenticate(self, request: web.Request) -> None:
         try:
-            who = self._authenticator.check(request)
+            principal = self._authenticator.check(request)
         except AdminRefusal:
             log.warning("admin.unauthenticated", peer=request.remote, path=request.path)
             raise
         if request.method != "GET":
             log.info(
                 "admin.request",
-                who=who,
+                principal=principal,
                 peer=request.remote,
                 method=request.method,
                 path=request.path,
@@ -88,7 +92,7 @@ class AdminServer:
 def build_application(
     view: NodeView, authenticate: Callable[[web.Request], None]
 ) -> web.Application:
-    """Every path, behind one check."""
+    """Return the admin application. Every route calls `authenticate` first."""
 
     @web.middleware
     async def authenticated(request: web.Request, handler: Handler) -> web.StreamResponse:
@@ -109,23 +113,27 @@ def build_application(
 
 
 TOKEN_LENGTH_MIN = 16
-"""Shorter ones can be guessed over the network."""
+"""Minimum token length. Shorter tokens could be guessed over the network."""
 
 
 class TokenFileError(Exception):
-    """The file cannot be used; the sentence says why."""
+    """The token file is unreadable or contains no valid token."""
 
 
 @dataclass(slots=True)
 class TokenFile:
-    """The tokens that count now."""
+    """A file of bearer tokens, one per line, reloaded when it changes."""
 
     path: Path
     _stamp: tuple[int, int] = (0, 0)
     _tokens: tuple[bytes, ...] = field(default=(), repr=False)
 
     def read(self) -> tuple[bytes, ...]:
-        """Raises TokenFileError when there is none that could be used."""
+        """Return the current tokens.
+
+        Raises:
+            TokenFileError: The file is unreadable or empty, or a token is too short.
+        """
         try:
             found = self.path.stat()
             stamp = (found.st_mtime_ns, found.st_ino)
@@ -138,7 +146,7 @@ class TokenFile:
                 f"admin.token_file: {self.path} cannot be read: {error.strerror}"
             ) from error
         if not self._tokens:
-            raise TokenFileError(f"admin.token_file: {self.path} has no token in it")
+            raise TokenFileError(f"admin.token_file: {self.path} contains no token")
         if any(len(token) < TOKEN_LENGTH_MIN for token in self._tokens):
             raise TokenFileError(
                 f"admin.token_file: a token in {self.path} is shorter than {TOKEN_LENGTH_MIN} "
@@ -148,29 +156,33 @@ class TokenFile:
 
 
 class Authenticator:
-    """Decides from a request alone."""
+    """Authenticates admin requests by client certificate or bearer token."""
 
     def __init__(self, token_file: TokenFile | None) -> None:
         self._token_file = token_file
 
     def check(self, request: web.Request) -> str:
-        """Who asks, for the log; AdminRefusal when nobody knows."""
+        """Return a description of the caller for the log.
+
+        Raises:
+            AdminRefusal: The request has no valid credentials.
+        """
         subject = _certificate_subject(request)
         if subject:
             return f"certificate {subject}"
         scheme, _, token = request.headers.get("Authorization", "").partition(" ")
-        if scheme.lower() == "bearer" and self._knows(
+        if scheme.lower() == "bearer" and self._is_valid_token(
             token.strip().encode(errors="surrogateescape")
         ):
             return "token"
         raise AdminRefusal(
             Code.UNAUTHENTICATED,
-            "this needs the admin token or a client certificate",
+            "authentication required: provide an admin token or a client certificate",
             "send `Authorization: Bearer <token>` with a token of the node's admin.token_file "
             "(`raftkeeper admin --token-file FILE`), or a certificate signed by admin.tls_client_ca",
         )
 
-    def _knows(self, token: bytes) -> bool:
+    def _is_valid_token(self, token: bytes) -> bool:
         if self._token_file is None or not token:
             return False
         try:
@@ -181,7 +193,7 @@ class Authenticator:
 
 
 def _certificate_subject(request: web.Request) -> str:
-    """The subject of a certificate that the TLS library has verified; '' without one."""
+    """Return the subject of the verified client certificate, or '' if there is none."""
     transport = request.transport
     connection = transport.get_extra_info("ssl_object") if transport is not None else None
     if not isinstance(connection, (ssl.SSLObject, ssl.SSLSocket)):
@@ -191,4 +203,4 @@ def _certificate_subject(request: web.Request) -> str:
         return ""
     subject: Any = certificate.get("subject", ())
     parts = [f"{key}={value}" for part in subject for key, value in part]
-    return ",".join(parts) or "without a name"
+    return ",".join(parts) or "(empty subject)"

@@ -1,7 +1,7 @@
-"""What requests of the admin API may hold, and how its answers and refusals are written: as JSON.
+"""Request parsing and JSON responses for the admin API.
 
-Requests are read strictly, with the wrong field named. A field that nobody knows is refused: a misspelt `force` must
-not be a change without it.
+Parsing is strict. Unknown fields are rejected, so that a misspelled `force` is not silently
+ignored.
 """
 
 import json
@@ -17,90 +17,91 @@ from raftkeeper.server.logs import get_logger
 log = get_logger(__name__)
 
 TIMEOUT_MS = 10_000
-"""Of an operation, when the caller names none."""
+"""Default timeout of an operation."""
 
 TIMEOUT_MS_MAX = 600_000
-"""Longer than any handover or snapshot that still makes sense to wait for."""
+"""Maximum timeout. It exceeds any reasonable leadership transfer or snapshot."""
 
-_WHOLE = re.compile(r"[0-9]{1,19}")
-"""As many digits as 63 bits have; of more a number is not even made."""
+_INTEGER = re.compile(r"[0-9]{1,19}")
+"""Matches up to 19 digits, the length of a 63-bit integer, so longer input is never converted."""
 
-UNSAID = object()
-"""The default of a field that may be left out: then there is none in what was read."""
+OPTIONAL = object()
+"""Default value that marks a field as optional. An absent field is omitted from the result."""
 
 Fields = Mapping[str, tuple[type, object]]
-"""Name, type and default of each field that is allowed; no default (None): it must be there."""
+"""The type and default of each allowed field, by name. A default of None makes the field required."""
 
 TIMEOUT_FIELD: Fields = {"timeout_ms": (int, TIMEOUT_MS)}
 
 
 def bad_request(message: str, hint: str = "see docs/reference/admin-api.md") -> AdminRefusal:
-    """The request cannot be understood."""
+    """Return the error for a malformed request."""
     return AdminRefusal(Code.BAD_REQUEST, message, hint)
 
 
 async def read_body(request: web.Request, fields: Fields) -> dict[str, Any]:
-    """The JSON object of a request, with defaults filled in. No body is an empty object."""
+    """Parse and validate a JSON body, and fill in defaults. An empty body is treated as `{}`."""
     try:
         text = await request.text()
         given = json.loads(text) if text.strip() else {}
-    except (ValueError, RecursionError) as error:  # neither UTF-8 nor JSON, or too deep
-        raise bad_request(f"the body is no JSON: {error}") from error
+    # invalid UTF-8, invalid JSON or excessive nesting
+    except (ValueError, RecursionError) as error:
+        raise bad_request(f"request body is not valid JSON: {error}") from error
     if not isinstance(given, dict):
-        raise bad_request("the body is no JSON object")
+        raise bad_request("request body must be a JSON object")
     return check_fields(given, fields)
 
 
 def check_fields(given: Mapping[str, Any], fields: Fields) -> dict[str, Any]:
-    """Every field is known and of its type."""
+    """Return the fields with defaults applied. Raise AdminRefusal for unknown or mistyped ones."""
     unknown = sorted(set(given) - set(fields))
     if unknown:
         raise bad_request(
-            f"unknown field {unknown[0]!r}", f"there are: {', '.join(fields) or 'none'}"
+            f"unknown field {unknown[0]!r}", f"valid fields: {', '.join(fields) or 'none'}"
         )
     values: dict[str, Any] = {}
     for name, (kind, default) in fields.items():
         value = given.get(name, default)
-        if value is UNSAID:
+        if value is OPTIONAL:
             continue
         if value is None:
-            raise bad_request(f"the field {name!r} is missing")
+            raise bad_request(f"required field {name!r} is missing")
         if type(value) is not kind:
-            raise bad_request(f"{name!r} must be {_WORDS[kind]}, not {value!r}")
+            raise bad_request(f"{name!r} must be {_TYPE_NAMES[kind]}, not {value!r}")
         values[name] = value
     timeout_ms = values.get("timeout_ms", 1)
     if not 1 <= timeout_ms <= TIMEOUT_MS_MAX:
-        raise bad_request(f"'timeout_ms' must be 1 to {TIMEOUT_MS_MAX}")
+        raise bad_request(f"'timeout_ms' must be between 1 and {TIMEOUT_MS_MAX}")
     return values
 
 
-_WORDS = {int: "a whole number", str: "a string", bool: "true or false"}
+_TYPE_NAMES = {int: "an integer", str: "a string", bool: "true or false"}
 
 
 def config_index_of(request: web.Request) -> int:
-    """The index of the membership that the caller has seen (If-Config-Index)."""
+    """Return the If-Config-Index header: the membership version that the caller has seen."""
     text = request.headers.get("If-Config-Index")
     if text is None:
         raise AdminRefusal(
             Code.CONFIG_INDEX_REQUIRED,
-            "a change must say which membership it was decided on",
-            "send the config_index of /v1/members in the header If-Config-Index",
+            "membership changes require the If-Config-Index header",
+            "set If-Config-Index to the config_index returned by /v1/members",
         )
-    if not _WHOLE.fullmatch(text.strip()):
-        raise bad_request(f"If-Config-Index: {text[:40]!r} is no whole number")
+    if not _INTEGER.fullmatch(text.strip()):
+        raise bad_request(f"If-Config-Index must be an integer, not {text[:40]!r}")
     return int(text)
 
 
 def member_id_of(request: web.Request) -> int:
-    """The member in the path."""
+    """Return the member ID from the request path."""
     text = request.match_info["id"]
-    if not _WHOLE.fullmatch(text):
-        raise bad_request(f"{text[:40]!r} is no member id")
+    if not _INTEGER.fullmatch(text):
+        raise bad_request(f"{text[:40]!r} is not a valid member ID")
     return int(text)
 
 
 def is_set(request: web.Request, name: str) -> bool:
-    """A switch of the query: `?name=1`."""
+    """Return the value of a boolean query parameter such as `?force=1`."""
     text = request.query.get(name, "0").lower()
     if text not in {"0", "1", "true", "false"}:
         raise bad_request(f"{name} must be 0 or 1, not {text!r}")
@@ -113,7 +114,7 @@ Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]
 def reply(
     body: Mapping[str, Any], *, status: int = 200, headers: Mapping[str, str] | None = None
 ) -> web.Response:
-    """One JSON object, readable as it is."""
+    """Return an indented JSON response."""
     return web.Response(
         text=json.dumps(body, indent=2) + "\n",
         status=status,
@@ -123,14 +124,14 @@ def reply(
 
 
 def refuse(error: AdminRefusal) -> web.Response:
-    """What was not done, and why."""
+    """Return the HTTP response for a rejected request."""
     headers = {"WWW-Authenticate": "Bearer"} if error.code is Code.UNAUTHENTICATED else {}
     return reply(error.as_json(), status=error.code.status, headers=headers)
 
 
 @web.middleware
 async def refusals_as_json(request: web.Request, handler: Handler) -> web.StreamResponse:
-    """Refusals, and paths that do not exist, have the same form."""
+    """Convert rejections and routing errors to the API's JSON error format."""
     try:
         return await handler(request)
     except AdminRefusal as error:
@@ -139,7 +140,7 @@ async def refusals_as_json(request: web.Request, handler: Handler) -> web.Stream
         return refuse(
             AdminRefusal(
                 Code.NOT_FOUND,
-                f"there is no {request.method} {request.path}",
+                f"unknown endpoint: {request.method} {request.path}",
                 "see docs/reference/admin-api.md",
             )
         )
@@ -148,8 +149,8 @@ async def refusals_as_json(request: web.Request, handler: Handler) -> web.Stream
         return refuse(
             AdminRefusal(
                 Code.NOT_FOUND,
-                f"there is no {request.method} {request.path}",
-                f"this path knows {allowed}",
+                f"unknown endpoint: {request.method} {request.path}",
+                f"allowed methods for this path: {allowed}",
             )
         )
     except web.HTTPException:

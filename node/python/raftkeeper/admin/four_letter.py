@@ -1,8 +1,8 @@
-"""The four-letter commands, in ZooKeeper's text, byte for byte where a tool may parse it.
+"""Four-letter commands. The output matches ZooKeeper's wherever tools may parse it.
 
-A command of ZooKeeper's that is not allowed, or that this node does not have, is refused by
-ZooKeeper's sentence; any other four bytes are the client protocol's. None of them waits, and those that
-list things are generators: whoever sends the text takes some pieces at a time.
+A known command that is disabled or unsupported gets ZooKeeper's whitelist message. Any other four
+bytes belong to the client protocol. No command blocks; those with long output are generators, which
+the caller consumes incrementally.
 """
 
 import gc
@@ -23,48 +23,57 @@ NOT_SERVING = "This ZooKeeper instance is not currently serving requests\n"
 
 READ_ONLY_MODE = "READ-ONLY mode; serving only read-only clients\n"
 
-KNOWN_ELSEWHERE = frozenset(
+UNSUPPORTED = frozenset(
     "gtmk stmk hash orst obsr sysp lead rclc lgrq jmst jmfp jmep jmdp jmpg".split()
 )
-"""Commands of ZooKeeper and ClickHouse Keeper that this node has not: there is no trace mask to get or set, no digest
-history, no observer, no jemalloc to be told anything. They are refused like those that are not in the whitelist, not
-misread."""
+"""ZooKeeper and ClickHouse Keeper commands that do not apply here, such as those for trace masks and jemalloc.
+
+They get the whitelist message instead of being parsed as a frame length.
+"""
 
 RECOVER = "rcvr"
 NO_RECOVERY = (
-    "rcvr is not executed: it may lose acknowledged writes. When a majority of members is lost for good, see "
-    "`raftkeeper recover --help` on a survivor.\n"
+    "rcvr is not supported because it can lose acknowledged writes. If a majority of members "
+    "is permanently lost, run `raftkeeper recover --help` on a surviving member.\n"
 )
 
 API_VERSION = 2
-"""As the engine serves it to old clients of ClickHouse in /keeper/api_version."""
+"""The version that the engine reports to old ClickHouse clients in /keeper/api_version."""
 
 EVENTS = {
-    "KeeperPacketsReceived": ("packets_received", "Requests of clients."),
-    "KeeperPacketsSent": ("packets_sent", "Replies and watch events to clients."),
-    "KeeperCommits": ("commit_count", "Log entries that were committed and carried out."),
+    "KeeperPacketsReceived": ("packets_received", "Client requests received."),
+    "KeeperPacketsSent": ("packets_sent", "Responses and watch events sent."),
+    "KeeperCommits": ("commit_count", "Log entries committed and applied."),
 }
-"""ClickHouse Keeper's counters that exist here, with the metric of `mntr` that each is."""
+"""Supported ClickHouse Keeper profile events, each with its `mntr` metric and description."""
 
-ASKING_CONNECTIONS = 1
-"""ZooKeeper counts the connection that asks too; the engine does not know of it."""
+COMMAND_CONNECTIONS = 1
+"""ZooKeeper counts the connection that sent the command, which the engine does not track."""
 
 Report = Callable[[NodeView, NodeParts], str | Iterator[str]]
 
 
 class FourLetter:
-    """The commands of one node."""
+    """Executes the four-letter commands of one node."""
 
     def __init__(self, view: NodeView) -> None:
         self._view = view
 
     def answer(self, word: bytes, peer: str = "") -> str | Iterator[str] | None:
-        """The text of a command or its pieces, None when these four bytes are none. `peer` asks."""
+        """Execute a command.
+
+        Args:
+            word: The first four bytes that the connection sent.
+            peer: The client's address, which `cons` and `stat` list.
+
+        Returns:
+            The output, whole or in chunks, or None if `word` is not a command.
+        """
         name = word.decode("latin-1")
         if name == RECOVER:
             return NO_RECOVERY
         report = COMMANDS.get(name)
-        if report is None and name not in KNOWN_ELSEWHERE:
+        if report is None and name not in UNSUPPORTED:
             return None
         if report is None or not is_command_enabled(self._view.config.four_letter.whitelist, name):
             return f"{name} is not executed because it is not in the whitelist.\n"
@@ -76,9 +85,6 @@ class FourLetter:
         return report(self._view, parts)
 
 
-# ---- the reports --------------------------------------------------------------------------------
-
-
 def _ruok(_view: NodeView, _parts: NodeParts) -> str:
     return "imok"
 
@@ -88,18 +94,18 @@ def _isro(_view: NodeView, parts: NodeParts) -> str:
 
 
 def _srvr(view: NodeView, parts: NodeParts) -> str:
-    return f"{_head(view)}{_statistics(view, parts)}"
+    return f"{_header(view)}{_statistics(view, parts)}"
 
 
 def _stat(view: NodeView, parts: NodeParts, peer: str = "") -> Iterator[str]:
-    yield f"{_head(view)}Clients:\n{_asking(peer)}"
+    yield f"{_header(view)}Clients:\n{_command_connection(peer)}"
     for row in monitoring.connections(parts):
         yield f"{_client(row)},sent={row['sent']})\n"
     yield f"\n{_statistics(view, parts)}"
 
 
-def _head(view: NodeView) -> str:
-    """The version, and whether this node serves without a leader."""
+def _header(view: NodeView) -> str:
+    """Return the version line, followed by a notice if the node is in read-only mode."""
     version = f"Zookeeper version: {monitoring.describe_version(view)}\n"
     return version + (READ_ONLY_MODE if describe_mode(view) == "read-only" else "")
 
@@ -107,11 +113,11 @@ def _head(view: NodeView) -> str:
 def _statistics(view: NodeView, parts: NodeParts) -> str:
     stats = monitoring.server_stats(view, parts)
     return (
-        f"Latency min/avg/max: {stats['min_latency']}/{_short(stats['avg_latency'])}"
+        f"Latency min/avg/max: {stats['min_latency']}/{_format_number(stats['avg_latency'])}"
         f"/{stats['max_latency']}\n"
         f"Received: {stats['packets_received']}\n"
         f"Sent: {stats['packets_sent']}\n"
-        f"Connections: {int(stats['num_alive_client_connections']) + ASKING_CONNECTIONS}\n"
+        f"Connections: {int(stats['num_alive_client_connections']) + COMMAND_CONNECTIONS}\n"
         f"Outstanding: {stats['outstanding_requests']}\n"
         f"Zxid: 0x{parts.engine.last_zxid:x}\n"
         f"Mode: {stats['server_state']}\n"
@@ -129,7 +135,7 @@ def _proposal_sizes(view: NodeView, parts: NodeParts) -> str:
 
 def _mntr(view: NodeView, parts: NodeParts) -> str:
     values = node_metrics.monitor(view, parts)
-    return "".join(f"zk_{name}\t{_short(value)}\n" for name, value in values.items())
+    return "".join(f"zk_{name}\t{_format_number(value)}\n" for name, value in values.items())
 
 
 def _conf(view: NodeView, parts: NodeParts) -> str:
@@ -139,7 +145,7 @@ def _conf(view: NodeView, parts: NodeParts) -> str:
 
 
 def _cons(view: NodeView, parts: NodeParts, peer: str = "") -> Iterator[str]:
-    yield _asking(peer)
+    yield _command_connection(peer)
     now_us = view.clock.now_us()
     wall_ms = view.clock.wall_ms()
     for row in monitoring.connections(parts):
@@ -156,13 +162,13 @@ def _cons(view: NodeView, parts: NodeParts, peer: str = "") -> Iterator[str]:
     yield "\n"
 
 
-def _asking(peer: str) -> str:
-    """The line of the connection that asks: ZooKeeper lists it too, without a session."""
+def _command_connection(peer: str) -> str:
+    """Return the line for the connection that sent the command, which has no session."""
     return f" /{peer}[0](queued=0,recved=1,sent=0)\n"
 
 
 def _client(row: dict[str, object]) -> str:
-    """How `cons` and `stat` begin: `[1]` stands for a socket that is read."""
+    """Return the common prefix of `cons` and `stat` lines. `[1]` is Java's OP_READ interest set."""
     return f" /{row['peer']}[1](queued={row['queued']},recved={row['received']}"
 
 
@@ -206,7 +212,7 @@ def _dump(view: NodeView, parts: NodeParts) -> Iterator[str]:
 
 
 def _expiring(view: NodeView, parts: NodeParts) -> Iterator[str]:
-    """Sessions in sets by the second in which they expire."""
+    """Yield the sessions, grouped by the second in which they expire."""
     now_ms = view.clock.wall_ms()
     sets: dict[int, list[int]] = {}
     for session, _, left_ms in parts.engine.sessions():
@@ -238,7 +244,7 @@ def _wchp(_view: NodeView, parts: NodeParts) -> Iterator[str]:
 
 
 def _by_session(rows: Iterable[tuple[int, list[str]]], end: str) -> Iterator[str]:
-    """Each session with its paths below it. A session's paths may come in several rows, one after the other."""
+    """Yield each session followed by its paths. Consecutive rows of one session are merged."""
     last = None
     for session, paths in rows:
         yield f"{_hex(session)}{end}" if paths and session != last else ""
@@ -263,28 +269,26 @@ def _lgif(_view: NodeView, parts: NodeParts) -> str:
 
 
 def _csnp(_view: NodeView, parts: NodeParts) -> str:
-    """The index that the snapshot will hold, or that none was begun, in ClickHouse Keeper's words."""
+    """Start a snapshot and return its log index, or ClickHouse Keeper's failure message."""
     index = parts.snapshotter.start()
     return "Failed to schedule snapshot creation task.\n" if index is None else f"{index}\n"
 
 
 def _rqld(_view: NodeView, parts: NodeParts) -> str:
-    """Asks for leadership here. A learner, or who does not know a leader, cannot."""
-    asked = _request_leadership(parts)
-    return f"{'Sent' if asked else 'Failed to send'} leadership request to leader.\n"
+    """Request leadership. This fails on a learner and when no leader is known."""
+    requested = _request_leadership(parts)
+    return f"{'Sent' if requested else 'Failed to send'} leadership request to leader.\n"
 
 
 def _clrs(_view: NodeView, _parts: NodeParts) -> str:
-    """Gives free memory back to the system, as after many znodes were deleted."""
+    """Return free memory to the operating system, for example after a large deletion."""
     gc.collect()
     release_free_memory()
     return "ok"
 
 
 def _ydld(_view: NodeView, parts: NodeParts) -> str:
-    """Gives leadership away, if this node has it and somebody can take it. It says the same always,
-    as ClickHouse Keeper and RaftKeeper did.
-    """
+    """Transfer leadership if possible. As in ClickHouse Keeper, the output is always the same."""
     _yield_leadership(parts)
     return "Sent yield leadership request.\n"
 
@@ -308,17 +312,17 @@ def _pfev(view: NodeView, parts: NodeParts) -> str:
 
 
 def _request_leadership(parts: NodeParts) -> bool:
-    """Campaigns as if the leader had transferred its leadership. Returns whether that was possible.
+    """Campaign as if the leader had transferred leadership. Return False if not eligible.
 
-    Only a voter that has everything it knows of does: whoever stands with an older log disturbs the
-    leader and loses. What the leader had not committed by then its followers send again.
+    Only a caught-up voter campaigns: a candidate with an older log would disrupt the leader and
+    lose. Followers forward uncommitted writes again to the new leader.
     """
     core = parts.core
     me = core.config.member_id
     if core.role is Role.LEADER:
         return True
-    has_all = core.persisted_index == core.last_index == core.commit_index
-    if not core.leader_id or me not in core.membership.voters or not has_all:
+    is_caught_up = core.persisted_index == core.last_index == core.commit_index
+    if not core.leader_id or me not in core.membership.voters or not is_caught_up:
         return False
     log.info("leadership.requested", leader=core.leader_id)
     core.step(TimeoutNow(core.leader_id, me, core.term))
@@ -327,7 +331,7 @@ def _request_leadership(parts: NodeParts) -> bool:
 
 
 def _yield_leadership(parts: NodeParts) -> bool:
-    """Begins a handover to the best of the others; whether there is one."""
+    """Start a leadership transfer to the best candidate. Return False if there is none."""
     try:
         parts.core.transfer()
     except (NotLeader, TransferRefused) as error:
@@ -337,11 +341,8 @@ def _yield_leadership(parts: NodeParts) -> bool:
     return True
 
 
-# ---- how values are written ---------------------------------------------------------------------
-
-
-def _short(value: object) -> str:
-    """Averages have up to four decimals and none too many: `0.0`, `0.1234`."""
+def _format_number(value: object) -> str:
+    """Format a value, rounding floats to at most four decimals: `0.0`, `0.1234`."""
     return str(round(value, 4)) if isinstance(value, float) else str(value)
 
 
@@ -350,7 +351,7 @@ def _hex(session: int) -> str:
 
 
 def _date(wall_ms: int) -> str:
-    """As Java prints a date, in the one time zone that needs no explanation."""
+    """Format a timestamp like Java's `Date.toString`, in UTC."""
     return strftime("%a %b %d %H:%M:%S UTC %Y", gmtime(wall_ms // 1000))
 
 
@@ -389,4 +390,4 @@ LISTS: dict[str, Callable[[NodeView, NodeParts, str], Iterator[str]]] = {
     "cons": _cons,
     "stat": _stat,
 }
-"""Commands that list connections. They also get the address of the client that asks."""
+"""Commands that list connections and therefore also take the caller's address."""

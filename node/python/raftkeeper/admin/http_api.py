@@ -1,11 +1,11 @@
-"""The HTTP port: metrics, health, and ZooKeeper's AdminServer commands that only read.
+"""The HTTP port: metrics, health checks and ZooKeeper's read-only AdminServer commands.
 
-    /metrics                 Prometheus' text
-    /health/live             200 while the loop turns; 503 if this member's disk hangs while the others work
-    /health/ready            200 when sessions are opened and a leader is known, else 503 and why
-    /commands, /commands/…   JSON as ZooKeeper 3.9 has it
+    /metrics                 Prometheus text format
+    /health/live             200, or 503 if this member's disk hangs while the others work
+    /health/ready            200 if new sessions are accepted, otherwise 503 with the reason
+    /commands, /commands/…   JSON in the format of ZooKeeper 3.9
 
-It has no password and must change nothing but counters: whoever reaches it may read, not write.
+The port is unauthenticated, so no endpoint may change state.
 """
 
 import asyncio
@@ -33,7 +33,7 @@ log = get_logger(__name__)
 
 
 class HttpApi:
-    """The HTTP surface of one node."""
+    """Serves the HTTP port of one node."""
 
     def __init__(self, view: NodeView) -> None:
         self._view = view
@@ -50,11 +50,11 @@ class HttpApi:
         self._port = HttpPort(view, application, "http", has_password=False)
 
     async def start(self, sock: socket.socket) -> None:
-        """Serves on this bound socket."""
+        """Start serving on a bound socket."""
         await self._port.start(sock)
 
     async def stop(self) -> None:
-        """Closes the port."""
+        """Close the listener and its connections."""
         await self._port.stop()
 
     async def _metrics(self, _request: web.Request) -> web.Response:
@@ -69,9 +69,7 @@ class HttpApi:
         return _json(body, status=503 if reason else 200)
 
     async def _ready(self, _request: web.Request) -> web.Response:
-        """Whether a new client can open a session here. Connected clients are not affected: they can still read
-        when the disk is full.
-        """
+        """Report whether a new client can open a session. Existing sessions may still be able to read."""
         view = self._view
         reason = why_not_ready(view)
         parts = view.parts
@@ -107,7 +105,7 @@ class HttpApi:
 
 
 async def _send(request: web.Request, body: dict[str, object]) -> web.StreamResponse:
-    """Sends JSON in portions, each made when the client has taken the one before. Others are served in between."""
+    """Stream a JSON response with backpressure, yielding to the event loop between chunks."""
     response = web.StreamResponse(headers={"Content-Type": "application/json; charset=utf-8"})
     await response.prepare(request)
     if request.method == "HEAD":

@@ -1,10 +1,10 @@
 """ZooKeeper's AdminServer commands: their names, aliases and JSON fields.
 
-Only those that read. Resetting counters, snapshots and restores stay out of a port without a password; `crst`, `srst`
-and `csnp` do the first two as four-letter commands.
+Only read-only commands are implemented, because the port is unauthenticated. The four-letter
+commands `crst`, `srst` and `csnp` reset counters and take snapshots.
 
-A list may have a million rows. Such a field is an iterator over the pieces of its JSON. Each piece is made when the
-client is ready for it, so the whole text is never in memory.
+A list can have a million rows. Such fields are iterators over JSON fragments, so the complete
+response is never held in memory.
 """
 
 import json
@@ -40,7 +40,7 @@ def find_command(name: str) -> tuple[str, HttpCommand] | None:
 
 
 def encode_pieces(body: Mapping[str, object]) -> Iterator[str]:
-    """An object. A value that is an iterator gives the pieces of its own JSON."""
+    """Yield a JSON object in fragments. Iterator values must yield their own JSON fragments."""
     separator = "{\n"
     for name, value in body.items():
         yield f"{separator}  {json.dumps(name)}: "
@@ -144,22 +144,22 @@ def _leader(view: NodeView, parts: NodeParts) -> Fields:
 
 
 def _trace_mask(_view: NodeView, _parts: NodeParts) -> Fields:
-    """There is no tracing here."""
+    """Return 0, because request tracing is not supported."""
     return {"tracemask": 0}
 
 
 def _hash(_view: NodeView, _parts: NodeParts) -> Fields:
-    """Empty: this node computes digests of its own, not ZooKeeper's, and its members compare them themselves."""
+    """Return no digests. Members compare their own digests, which differ from ZooKeeper's."""
     return {"digests": []}
 
 
 def _initial_configuration(_view: NodeView, _parts: NodeParts) -> Fields:
-    """ZooKeeper shows its file of dynamic configuration; there is no such file here."""
+    """Return null, because there is no dynamic configuration file."""
     return {"initial_configuration": None}
 
 
 def _observers(_view: NodeView, parts: NodeParts) -> Fields:
-    """The learners, as the leader knows them; ZooKeeper calls them observers."""
+    """List the learners, which ZooKeeper calls observers."""
     learners = [member for member in parts.driver.members() if member.role == "learner"]
     rows = [
         {"sid": member.id, "remote_socket_address": member.address}
@@ -170,7 +170,7 @@ def _observers(_view: NodeView, parts: NodeParts) -> Fields:
 
 
 def _system_properties(view: NodeView, _parts: NodeParts) -> Fields:
-    """ZooKeeper's system properties that are settings here too."""
+    """Return the ZooKeeper system properties that have an equivalent setting."""
     config = view.config
     return {
         "user.dir": str(Path.cwd()),
@@ -239,7 +239,7 @@ def _server_stats(view: NodeView, parts: NodeParts) -> Fields:
 
 
 def _stats(view: NodeView, parts: NodeParts) -> Fields:
-    """Like `stat`, this omits session IDs, which require `cons`."""
+    """Return the server statistics and connections. Like `stat`, this omits session IDs."""
     rows = map(_connection_summary, monitoring.connections(parts))
     return {**_server_stats(view, parts), "connections": _array(rows), "secure_connections": []}
 
@@ -286,7 +286,7 @@ COMMANDS: dict[str, HttpCommand] = {
 
 
 def _array(rows: Iterable[object]) -> Iterator[str]:
-    """An array, one piece for each row."""
+    """Yield a JSON array, one fragment per row."""
     yield "["
     separator = "\n    "
     for row in rows:
@@ -296,9 +296,9 @@ def _array(rows: Iterable[object]) -> Iterator[str]:
 
 
 def _arrays(rows: Iterable[tuple[object, Sequence[object]]]) -> Iterator[str]:
-    """An object of arrays, from rows (name, values).
+    """Yield a JSON object of arrays from (name, values) rows.
 
-    Rows of the same name that follow each other become one array. Rows without values are left out.
+    Consecutive rows with the same name are merged. Rows without values are omitted.
     """
     last = None
     yield "{"

@@ -32,7 +32,7 @@ class HttpPort:
     def __init__(
         self, view: NodeView, application: web.Application, name: str, *, has_password: bool
     ) -> None:
-        """`name`: the port's section in the configuration."""
+        """Create the listener. `name` is the port's section in the configuration."""
 
         @web.middleware
         async def track(request: web.Request, handler: Handler) -> web.StreamResponse:
@@ -50,7 +50,7 @@ class HttpPort:
         self._accepting: asyncio.Task[None] | None = None
 
     async def start(self, sock: socket.socket, tls: ssl.SSLContext | None = None) -> None:
-        """Serves on this bound socket."""
+        """Start serving on a bound socket."""
         # With TLS, the browser's certificate check already defeats DNS rebinding.
         self._checks_host = tls is None and is_loopback(sock.getsockname()[0])
         await self._runner.setup()
@@ -59,7 +59,7 @@ class HttpPort:
         self._accepting = asyncio.get_running_loop().create_task(self._accept(sock, tls))
 
     async def stop(self) -> None:
-        """Closes the port and all its connections."""
+        """Close the listener and its connections."""
         if self._accepting is None:
             return
         self._accepting.cancel()
@@ -98,7 +98,7 @@ class HttpPort:
             accepted.close()
             self.remove(connection)
         error = None if opening.cancelled() else opening.exception()
-        # A client whose TLS handshake fails raises an OSError, which is no fault of this node.
+        # A failed TLS handshake raises OSError. That is a client error and is not logged.
         if error is not None and not isinstance(error, OSError):
             log.critical("http.accept_broken", port=self._name, exc_info=error)
 
@@ -161,7 +161,7 @@ class _Connection(web.RequestHandler):
         )
         self.address = address
         self.task: asyncio.Task[object] | None = None
-        """Opens the connection, or handles its current request."""
+        """The task that is opening the connection or handling its current request."""
         self.is_protected = False
         """An authenticated request is in progress. It runs to completion even if the client disconnects."""
         self.owes_response = False
@@ -218,7 +218,7 @@ class _Connection(web.RequestHandler):
         super().connection_lost(exc)
 
     def abort(self) -> None:
-        """Closes the socket at once, also during the TLS handshake."""
+        """Close the socket immediately, even during the TLS handshake."""
         self._release()
         if self.transport is not None:
             self.transport.abort()

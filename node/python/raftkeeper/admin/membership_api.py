@@ -1,14 +1,14 @@
-"""HTTP in front of `membership_changes`: paths, headers, bodies. What is allowed is decided there.
+"""HTTP handlers for membership changes. The rules are in `membership_changes`.
 
-    GET    /v1/members                 ?linearizable=1 asks the leader, by a read index
-    POST   /v1/members                 {address, incarnation?, zone?, priority?}: a new learner
+    GET    /v1/members                 ?linearizable=1 confirms leadership with ReadIndex
+    POST   /v1/members                 {address, incarnation?, zone?, priority?}: add a learner
     POST   /v1/members/{id}/promote    {force?}
     DELETE /v1/members/{id}            ?force=1
     PATCH  /v1/members/{id}            {address?, zone?, priority?}
     POST   /v1/members/replace         {old, new, force?}
     POST   /v1/leader/transfer         {to?, from?}
 
-Changes need If-Config-Index and take an Op-Id; each may have a timeout_ms.
+Changes require the If-Config-Index header, and accept an Op-Id header and a timeout_ms field.
 """
 
 import asyncio
@@ -20,8 +20,8 @@ from typing import Any
 from aiohttp import web
 
 from raftkeeper.admin.api_messages import (
+    OPTIONAL,
     TIMEOUT_FIELD,
-    UNSAID,
     bad_request,
     config_index_of,
     is_set,
@@ -40,26 +40,25 @@ log = get_logger(__name__)
 
 READ_TIMEOUT_S = 5.0
 
-Answer = dict[str, Any]
+Result = dict[str, Any]
 
 REMEMBERED_MAX = 1_000
-"""Weeks of an operator's work; a repetition comes within minutes."""
+"""Number of completed operations kept for deduplication. Retries arrive within minutes."""
 
 RUNNING_MAX = 32
-"""Operations under way. Changes go one at a time, so more than a few means a caller gone wild."""
+"""Maximum number of operations in progress. Changes are serialized, so a few are enough."""
 
 ID_LENGTH_MAX = 200
 
 
 class MembershipApi:
-    """The handlers of one node."""
+    """Handles the membership endpoints of one node."""
 
     def __init__(self, port: NodeAccess) -> None:
         self._port = port
         self._operations = OperationIds()
 
     def routes(self) -> list[web.RouteDef]:
-        """Paths and their handlers."""
         return [
             web.get("/v1/members", self._members),
             web.post("/v1/members", self._add),
@@ -71,7 +70,6 @@ class MembershipApi:
         ]
 
     def changes(self) -> MembershipChanges:
-        """The rules, on the parts as they are now."""
         port = self._port
         return MembershipChanges(port, port.operations(), port.discovery())
 
@@ -95,13 +93,13 @@ class MembershipApi:
                 "address": (str, None),
                 "role": (str, "learner"),
                 "incarnation": (str, ""),
-                "zone": (str, UNSAID),
-                "priority": (int, UNSAID),
+                "zone": (str, OPTIONAL),
+                "priority": (int, OPTIONAL),
                 **TIMEOUT_FIELD,
             },
         )
         if body["role"] != "learner":
-            raise bad_request("a new member is a learner first", "add it, then promote it")
+            raise bad_request("new members must be added as learners", "add it, then promote it")
         new = NewMember(
             body["address"],
             _incarnation(body["incarnation"]),
@@ -159,7 +157,7 @@ class MembershipApi:
 
     async def _update(self, request: web.Request) -> web.Response:
         member, index = member_id_of(request), config_index_of(request)
-        fields = {"address": (str, UNSAID), "zone": (str, UNSAID), "priority": (int, UNSAID)}
+        fields = {"address": (str, OPTIONAL), "zone": (str, OPTIONAL), "priority": (int, OPTIONAL)}
         body = await read_body(request, {**fields, **TIMEOUT_FIELD})
         details = {name: body[name] for name in fields if name in body}
         changes = self.changes()
@@ -181,19 +179,19 @@ class MembershipApi:
         )
 
     async def _run(
-        self, request: web.Request, body: Answer, work: Callable[[], Awaitable[Answer]]
+        self, request: web.Request, body: Result, work: Callable[[], Awaitable[Result]]
     ) -> web.Response:
-        """Once for each Op-Id. How long the caller waits is no part of what it asks for."""
-        asked = {name: value for name, value in body.items() if name != "timeout_ms"}
-        fingerprint = f"{request.method} {request.path} {sorted(asked.items())}"
+        """Run `work` once per Op-Id. The timeout is not part of the request's fingerprint."""
+        arguments = {name: value for name, value in body.items() if name != "timeout_ms"}
+        fingerprint = f"{request.method} {request.path} {sorted(arguments.items())}"
         operation_id = request.headers.get("Op-Id", "")
-        answer, replayed = await self._operations.run(operation_id, fingerprint, work)
-        log.info("admin.operation", operation_id=operation_id, replayed=replayed, **answer)
-        return reply(answer, headers={"Op-Replayed": "1"} if replayed else {})
+        result, replayed = await self._operations.run(operation_id, fingerprint, work)
+        log.info("admin.operation", operation_id=operation_id, replayed=replayed, **result)
+        return reply(result, headers={"Op-Replayed": "1"} if replayed else {})
 
 
 def build_members(port: NodeAccess) -> dict[str, Any]:
-    """The members with what is known of their progress; on the leader that is all of it."""
+    """Return the body of GET /v1/members. Only the leader knows the members' progress."""
     status = port.status()
     rows = [
         {
@@ -228,8 +226,8 @@ def _incarnation(text: str) -> bytes:
         incarnation = b""
     if len(incarnation) != INCARNATION_BYTES:
         raise bad_request(
-            f"{text!r} is no incarnation",
-            "copy the 32 hexadecimal digits from the new node's own /v1/status",
+            f"{text!r} is not a valid incarnation",
+            "copy the 32 hexadecimal digits from /v1/status on the new node",
         )
     return incarnation
 
@@ -237,68 +235,79 @@ def _incarnation(text: str) -> bytes:
 @dataclass(slots=True)
 class _Operation:
     fingerprint: str
-    task: "asyncio.Task[Answer]"
+    task: "asyncio.Task[Result]"
 
 
 class OperationIds:
-    """The operations of this process that had an id. A repeated one is answered as before, and does nothing twice.
+    """Makes operations idempotent by caching their results by operation ID.
 
-    Only what was done is remembered: a refusal did nothing, so the same call may try again. This memory is this
-    process's; after a change of leader the replicated membership itself shows what was done, see
-    `membership_changes`. The memory must not grow: the oldest operations are forgotten.
+    Only successes are cached, so a rejected request can be retried with the same ID. The cache is
+    bounded and local to the process. After a leader change, `membership_changes` detects repeats
+    from the replicated membership instead.
     """
 
     def __init__(self) -> None:
-        self._known: OrderedDict[str, _Operation] = OrderedDict()
+        self._operations: OrderedDict[str, _Operation] = OrderedDict()
         self._running = 0
 
     async def run(
-        self, operation_id: str, fingerprint: str, work: Callable[[], Awaitable[Answer]]
-    ) -> tuple[Answer, bool]:
-        """The answer, and whether it is a repetition's. `fingerprint` says what is asked for.
+        self, operation_id: str, fingerprint: str, work: Callable[[], Awaitable[Result]]
+    ) -> tuple[Result, bool]:
+        """Run `work`, unless an operation with this ID has completed or is in progress.
 
-        Who repeats while the first still runs waits for the same end. The work goes on when its
-        caller goes away.
+        A concurrent retry waits for the first attempt. The work continues if the caller is
+        canceled.
+
+        Args:
+            operation_id: The caller's idempotency key. An empty ID disables deduplication.
+            fingerprint: Identifies the request's content, to detect reuse of an ID.
+            work: The operation.
+
+        Returns:
+            The result, and whether it was replayed from an earlier request.
+
+        Raises:
+            AdminRefusal: The ID is too long or was reused, or too many operations are in progress.
         """
         if len(operation_id) > ID_LENGTH_MAX:
             raise AdminRefusal(
                 Code.BAD_REQUEST,
-                f"the operation id is longer than {ID_LENGTH_MAX} characters",
-                "use a short, unique one, a UUID for example",
+                f"operation ID is longer than {ID_LENGTH_MAX} characters",
+                "use a short, unique ID, such as a UUID",
             )
-        known = self._known.get(operation_id) if operation_id else None
+        known = self._operations.get(operation_id) if operation_id else None
         if known is not None:
             if known.fingerprint != fingerprint:
                 raise AdminRefusal(
                     Code.OPERATION_ID_REUSED,
-                    f"operation {operation_id!r} was asked for before with another content",
-                    "use a new id for each new operation, and the old one only to repeat it",
+                    f"operation ID {operation_id!r} was already used for a different request",
+                    "use a new ID for each operation; reuse an ID only to retry",
                 )
             return dict(await asyncio.shield(known.task)), True
         if self._running >= RUNNING_MAX:
             raise AdminRefusal(
                 Code.TOO_MANY_OPERATIONS,
-                f"{RUNNING_MAX} operations are under way",
-                "wait for their answers before you send more",
+                f"{RUNNING_MAX} operations are already in progress",
+                "wait for them to complete, then retry",
             )
         operation = _Operation(fingerprint, asyncio.ensure_future(self._count(work)))
         if operation_id:
-            self._known[operation_id] = operation
-            operation.task.add_done_callback(lambda task: self._settle(operation_id, task))
+            self._operations[operation_id] = operation
+            operation.task.add_done_callback(lambda task: self._on_done(operation_id, task))
         return dict(await asyncio.shield(operation.task)), False
 
-    async def _count(self, work: Callable[[], Awaitable[Answer]]) -> Answer:
+    async def _count(self, work: Callable[[], Awaitable[Result]]) -> Result:
         self._running += 1
         try:
             return await work()
         finally:
             self._running -= 1
 
-    def _settle(self, operation_id: str, task: "asyncio.Task[Answer]") -> None:
+    def _on_done(self, operation_id: str, task: "asyncio.Task[Result]") -> None:
         if task.cancelled() or task.exception() is not None:
-            self._known.pop(operation_id, None)
-        while len(self._known) > REMEMBERED_MAX:
-            oldest, operation = next(iter(self._known.items()))
+            self._operations.pop(operation_id, None)
+        while len(self._operations) > REMEMBERED_MAX:
+            oldest, operation = next(iter(self._operations.items()))
             if not operation.task.done():
                 break
-            self._known.pop(oldest)
+            self._operations.pop(oldest)

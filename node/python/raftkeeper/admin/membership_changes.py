@@ -1,8 +1,7 @@
-"""Changes of the membership, as an operator asks for them: checked, compared, done once.
+"""Validates and executes membership changes, independently of HTTP.
 
-A change is done at most once, however often it is asked for: it names the config index it was
-decided on (compare-and-swap), and what the replicated membership already shows is answered as done,
-by whichever member leads by then. Nothing here touches HTTP.
+Changes are idempotent. Each names the config index that it is based on (compare-and-swap), and any
+leader reports success for a change that the replicated membership already reflects.
 """
 
 from collections.abc import Callable, Sequence
@@ -42,17 +41,19 @@ from raftkeeper.server.ensemble.feature_level import why_too_low
 from raftkeeper.server.ensemble.member_bounds import PRIORITY_MAX, ZONE_CHARACTERS_MAX, is_address
 
 DISCOVERY_TIMEOUT_S = 3.0
-"""A node that runs answers within milliseconds; a name may take a second to resolve."""
+"""A running node responds within milliseconds, but name resolution can take a second."""
 
 INCARNATION_BYTES = 16
 
-Answer = dict[str, Any]
+Result = dict[str, Any]
 
 
 @dataclass(frozen=True, slots=True)
 class NewMember:
-    """Who is to be added. Without an incarnation the node at the address is asked who it is, and for
-    zone and priority where they are None; otherwise those are none and 1.
+    """A member to add.
+
+    Without an incarnation, the node at `address` is queried for its incarnation and for any zone or
+    priority that is None. With one, the defaults are no zone and priority 1.
     """
 
     address: str
@@ -62,70 +63,73 @@ class NewMember:
 
 
 class MembershipChanges:
-    """The changes, on one node. All but `transfer` need the leader."""
+    """Executes membership changes on the leader.
+
+    Every method raises AdminRefusal if this member is not the leader, `config_index` is stale, the
+    change is invalid or would endanger the quorum, or it is not committed within `timeout_s`.
+    `force` skips the quorum check. Results are the JSON bodies of the admin API.
+    """
 
     def __init__(self, views: Views, operations: Operations, discovery: Discovery | None) -> None:
         self._views = views
         self._operations = operations
         self._discovery = discovery
 
-    # ---- the changes -----------------------------------------------------------------------------
-
     async def add_learner(
         self, new: NewMember, config_index: int, *, cluster_id: bytes, timeout_s: float
-    ) -> Answer:
-        """A new member that listens; the answer has its id."""
-        self._lead()
+    ) -> Result:
+        """Add a learner. The result contains its member ID."""
+        self._require_leader()
         check_address(new.address)
         check_zone(new.zone or "")
         check_priority(1 if new.priority is None else new.priority)
         node = None if new.incarnation else await self.ask_node(new.address, cluster_id)
         incarnation = node.incarnation if node else new.incarnation
-        same = next((m for m in self._views.members() if m.incarnation == incarnation), None)
-        if same is not None:
-            return await self._shown("add-learner", same.id, timeout_s)
-        there = node or await self._discover(new.address)
-        self._check_level(there, new.address)
-        told = (node.zone, node.priority) if node else ("", 1)
-        zone = told[0] if new.zone is None else new.zone
-        priority = told[1] if new.priority is None else new.priority
-        client_address = there.client_address if there else ""
+        existing = next((m for m in self._views.members() if m.incarnation == incarnation), None)
+        if existing is not None:
+            return await self._already_done("add-learner", existing.id, timeout_s)
+        discovered = node or await self._discover(new.address)
+        self._check_level(discovered, new.address)
+        advertised = (node.zone, node.priority) if node else ("", 1)
+        zone = advertised[0] if new.zone is None else new.zone
+        priority = advertised[1] if new.priority is None else new.priority
+        client_address = discovered.client_address if discovered else ""
         change = AddLearner(incarnation, new.address, zone, priority, client_address)
         try:
             await self._change(change, config_index, timeout_s)
         except ChangeRefused as error:
             if error.reason is ChangeRefusal.EXISTS:
-                return await self._shown("add-learner", error.member, timeout_s)
+                return await self._already_done("add-learner", error.member, timeout_s)
             raise from_change_refused(error, self._views.status().config_index) from error
         added = next((m for m in self._views.members() if m.incarnation == incarnation), None)
-        self._check_kept(kept=added is not None)
+        self._check_committed(committed=added is not None)
         return self._done("add-learner", added.id if added is not None else 0)
 
     async def promote(
         self, member: MemberId, config_index: int, *, force: bool, timeout_s: float
-    ) -> Answer:
-        """A learner that has caught up votes from now on."""
-        self._lead()
+    ) -> Result:
+        """Promote a caught-up learner to voter."""
+        self._require_leader()
         if self._role(member) in {"voter", "leader"}:
-            return await self._shown("promote", member, timeout_s)
+            return await self._already_done("promote", member, timeout_s)
         self._check_quorum(self._voters() | {member}, force=force)
-        await self._refusable(Promote(member), config_index, timeout_s)
-        self._check_kept(kept=member in self._voters())
+        await self._commit_change(Promote(member), config_index, timeout_s)
+        self._check_committed(committed=member in self._voters())
         return self._done("promote", member)
 
     async def remove(
         self, member: MemberId, config_index: int, *, force: bool, timeout_s: float
-    ) -> Answer:
-        """A member goes for ever."""
-        status = self._lead()
+    ) -> Result:
+        """Remove a member permanently."""
+        status = self._require_leader()
         role = self._role(member)
         if not role and 0 < member < self._views.next_id():
-            return await self._shown("remove", member, timeout_s)
+            return await self._already_done("remove", member, timeout_s)
         voters = self._voters() - {member}
         if voters and role in {"voter", "leader"}:
             self._check_quorum(voters, force=force)
-        await self._refusable(Remove(member), config_index, timeout_s)
-        self._check_kept(kept=not self._role(member))
+        await self._commit_change(Remove(member), config_index, timeout_s)
+        self._check_committed(committed=not self._role(member))
         return self._done("remove", member, leads=member != status.member_id)
 
     async def replace(
@@ -136,14 +140,14 @@ class MembershipChanges:
         *,
         force: bool,
         timeout_s: float,
-    ) -> Answer:
-        """A learner that has caught up takes a voter's place, in one step."""
-        self._lead()
+    ) -> Result:
+        """Replace the voter `old` with the caught-up learner `new` in one joint change."""
+        self._require_leader()
         if not self._role(old) and self._role(new) in {"voter", "leader"}:
-            return await self._shown("replace", new, timeout_s)
+            return await self._already_done("replace", new, timeout_s)
         self._check_quorum(self._voters() - {old} | {new}, force=force)
-        await self._refusable(Replace(old, new), config_index, timeout_s)
-        self._check_kept(kept=new in self._voters() and not self._role(old))
+        await self._commit_change(Replace(old, new), config_index, timeout_s)
+        self._check_committed(committed=new in self._voters() and not self._role(old))
         return self._done("replace", new)
 
     async def set_members(
@@ -154,14 +158,14 @@ class MembershipChanges:
         *,
         timeout_s: float,
     ) -> None:
-        """The whole list, in one step: who votes, and who listens. All others go."""
-        self._lead()
+        """Set the voters and learners in one change, removing all other members."""
+        self._require_leader()
         if voters != self._voters():
             self._check_quorum(voters, force=False)
         change = SetMembers(frozenset(voters), frozenset(learners))
-        await self._refusable(change, config_index, timeout_s)
+        await self._commit_change(change, config_index, timeout_s)
         members = {member.id for member in self._views.members()}
-        self._check_kept(kept=self._voters() == voters and members == voters | learners)
+        self._check_committed(committed=self._voters() == voters and members == voters | learners)
 
     async def update(
         self,
@@ -170,9 +174,9 @@ class MembershipChanges:
         details: dict[str, Any],
         *,
         timeout_s: float,
-    ) -> Answer:
-        """Another address, zone or priority."""
-        self._lead()
+    ) -> Result:
+        """Change a member's address, zone or priority to the values in `details`."""
+        self._require_leader()
         now = self._member(member)
         if now is None:
             raise from_change_refused(
@@ -182,47 +186,48 @@ class MembershipChanges:
         known = _details(now)
         wanted = {name: details.get(name, known[name]) for name in known}
         if wanted == known:
-            return await self._shown("update", member, timeout_s)
+            return await self._already_done("update", member, timeout_s)
         for name, check in CHECKS.items():
             if wanted[name] != known[name]:
                 check(wanted[name])
-        await self._refusable(Update(member, **wanted), config_index, timeout_s)
+        await self._commit_change(Update(member, **wanted), config_index, timeout_s)
         after = self._member(member)
-        self._check_kept(kept=after is not None and _details(after) == wanted)
+        self._check_committed(committed=after is not None and _details(after) == wanted)
         return self._done("update", member)
 
-    async def transfer(self, to: MemberId, *, leaving: MemberId, timeout_s: float) -> Answer:
-        """Leadership goes to `to`, 0 for the best one; only if `leaving` leads, where that is given.
+    async def transfer(self, to: MemberId, *, leaving: MemberId, timeout_s: float) -> Result:
+        """Transfer leadership to member `to`, or to the best candidate if `to` is 0.
 
-        That makes it safe to repeat: once somebody else leads there is nothing to do.
+        If `leaving` is nonzero, do nothing unless that member is the leader. This makes retries
+        safe.
         """
         status = self._views.status()
         if status.leader_id and (
             status.leader_id == to or (leaving and status.leader_id != leaving)
         ):
             return {"operation": "transfer", "leader_id": status.leader_id, "changed": False}
-        self._lead(settled=False)
+        self._require_leader(settled=False)
         try:
             leader_id = await self._operations.transfer(to, timeout_s=timeout_s)
         except NotLeader as error:
             raise from_not_leader(error, self._address(error.leader_id)) from error
         except TransferRefused as error:
             raise AdminRefusal(
-                Code.TRANSFER_REFUSED, str(error), "look at /v1/members: who is caught up?"
+                Code.TRANSFER_REFUSED,
+                str(error),
+                "check in /v1/members that the target is caught up",
             ) from error
         except TimeoutError as error:
             raise AdminRefusal(
                 Code.TRANSFER_REFUSED,
-                f"leadership did not move within {timeout_s:g} s and stays where it was",
-                "see in /v1/members that the other member is active, then ask again",
+                f"leadership transfer timed out after {timeout_s:g} s; the leader is unchanged",
+                "check in /v1/members that the target is active, then retry",
                 leader_id=self._views.status().leader_id,
             ) from error
         return {"operation": "transfer", "leader_id": leader_id, "changed": True}
 
-    # ---- checks ----------------------------------------------------------------------------------
-
-    def _lead(self, *, settled: bool = True) -> Status:
-        """This member leads, and no change is under way."""
+    def _require_leader(self, *, settled: bool = True) -> Status:
+        """Return the status. Raise unless this member leads and, if `settled`, no change is pending."""
         status = self._views.status()
         if status.leader_id != status.member_id or not status.member_id:
             raise not_leader(status.leader_id, self._address(status.leader_id))
@@ -231,7 +236,7 @@ class MembershipChanges:
         return status
 
     def _check_quorum(self, voters: set[MemberId], *, force: bool) -> None:
-        """A majority of the voters to be is in contact, or the change would end all service."""
+        """Raise unless a majority of the new voters is reachable or `force` is set."""
         own = self._views.status().member_id
         live = {m.id for m in self._views.members() if m.id in voters and (m.active or m.id == own)}
         needed = len(voters) // 2 + 1
@@ -239,16 +244,18 @@ class MembershipChanges:
             return
         raise AdminRefusal(
             Code.QUORUM_AT_RISK,
-            f"of the voters after this change, {_names(voters)}, only {_names(live) or 'none'} "
-            f"would be in contact, and {needed} are needed",
-            "bring the others back first, or remove those that are gone; `force` does it all the same",
+            f"the change would lose quorum: {needed} of the voters {_format_ids(voters)} must be "
+            f"reachable, but the reachable ones are: {_format_ids(live) or 'none'}",
+            "restore or remove the unreachable members first, or override this check with `force`",
             voters=sorted(voters),
             live=sorted(live),
         )
 
     def _check_level(self, node: DiscoveredNode | None, address: str) -> None:
-        """The node there can read what the ensemble writes. Of one that does not answer the handshake
-        will find it out; and a level that is raised meanwhile makes the config index another.
+        """Raise if the node does not support the ensemble's feature level.
+
+        An unreachable node is checked later, in the handshake. Raising the level concurrently
+        changes the config index, which fails the compare-and-swap.
         """
         if node is None:
             return
@@ -260,42 +267,39 @@ class MembershipChanges:
             )
 
     async def _discover(self, address: str) -> DiscoveredNode | None:
-        """Who is there, None when nobody answers."""
+        """Return the identity of the node at `address`, or None if it is unreachable."""
         if self._discovery is None:
             return None
         return await self._discovery.discover(address, DISCOVERY_TIMEOUT_S)
 
     async def ask_node(self, address: str, cluster_id: bytes) -> DiscoveredNode:
-        """Who is there: a member of this ensemble, or a node that waits to be added."""
+        """Return the node at `address`. Raise unless it is a member or is waiting to be added."""
         node = await self._discover(address)
         if node is None:
             raise AdminRefusal(
                 Code.MEMBER_UNREACHABLE,
-                f"nobody answers at {address}, the new member's peer address",
-                "start the new node first, with an empty data folder, this as its peer address, and the same "
-                "peer.secret_file as here; or give its incarnation, which its own /v1/status shows",
+                f"the new member is unreachable at its peer address {address}",
+                "start the new node first, with an empty data directory, this peer address and "
+                "the same peer.secret_file; or pass the incarnation shown by its /v1/status",
             )
         if node.member_id and node.cluster_id != cluster_id:
             raise AdminRefusal(
                 Code.WRONG_ROLE,
                 f"the node at {address} belongs to another ensemble, {node.cluster_id.hex()}",
-                "give it an empty data folder, if what it holds is not needed",
+                "if its data is no longer needed, restart it with an empty data directory",
             )
         if node.member_id and not self._role(node.member_id):
-            # It would answer for ever that it is another member than the one it was added as.
+            # The node would keep its old ID and fail every handshake as the new member.
             raise AdminRefusal(
                 Code.WRONG_ROLE,
                 f"the node at {address} holds the data of member {node.member_id}, which was "
-                "removed from this ensemble; ids are never used again",
-                "stop it, empty the folder that its storage.data_dir names, start it with "
-                "ensemble.join, and add it again",
+                "removed from this ensemble; member IDs are never reused",
+                "stop it, empty its storage.data_dir, start it with ensemble.join, and add it again",
                 member_id=node.member_id,
             )
         return node
 
-    # ---- doing -----------------------------------------------------------------------------------
-
-    async def _refusable(self, change: Change, config_index: int, timeout_s: float) -> None:
+    async def _commit_change(self, change: Change, config_index: int, timeout_s: float) -> None:
         try:
             await self._change(change, config_index, timeout_s)
         except ChangeRefused as error:
@@ -309,18 +313,17 @@ class MembershipChanges:
         except TimeoutError as error:
             raise AdminRefusal(
                 Code.OUTCOME_UNKNOWN,
-                f"the change was begun and is not committed after {timeout_s:g} s",
-                "look at /v1/members of the leader, or repeat the call with the same Op-Id: "
-                "it is not done twice",
+                f"the change was proposed but not committed within {timeout_s:g} s",
+                "check /v1/members on the leader, or retry with the same Op-Id; retries are idempotent",
             ) from error
 
-    def _check_kept(self, *, kept: bool) -> None:
-        """A change that is not committed goes with its leader: another one's log replaces it."""
-        if not kept:
+    def _check_committed(self, *, committed: bool) -> None:
+        """Raise if the change was lost, which happens when a new leader overwrites its entry."""
+        if not committed:
             raise not_leader(self._views.status().leader_id)
 
-    async def _shown(self, operation: str, member: MemberId, timeout_s: float) -> Answer:
-        """The membership shows it as done. Whoever says so must still lead."""
+    async def _already_done(self, operation: str, member: MemberId, timeout_s: float) -> Result:
+        """Report success for a change that is already in effect, after confirming leadership."""
         try:
             await self._operations.barrier(timeout_s=timeout_s)
         except (NotLeader, TimeoutError) as error:
@@ -329,19 +332,19 @@ class MembershipChanges:
 
     def _done(
         self, operation: str, member: MemberId, *, changed: bool = True, leads: bool = True
-    ) -> Answer:
+    ) -> Result:
         status = self._views.status()
-        answer: Answer = {
+        result: Result = {
             "operation": operation,
             "member_id": member,
             "config_index": status.config_index,
             "changed": changed,
         }
         if not leads:
-            answer["note"] = "the leader removed itself; the others elect a new one"
-        return answer
-
-    # ---- the members -----------------------------------------------------------------------------
+            result["note"] = (
+                "the leader removed itself; the remaining members will elect a new leader"
+            )
+        return result
 
     def _member(self, member: MemberId) -> MemberView | None:
         return next((m for m in self._views.members() if m.id == member), None)
@@ -362,32 +365,34 @@ def _details(member: MemberView) -> dict[str, Any]:
     return {name: getattr(member, name) for name in CHECKS}
 
 
-def _names(members: Sequence[MemberId] | set[MemberId]) -> str:
+def _format_ids(members: Sequence[MemberId] | set[MemberId]) -> str:
     return ", ".join(map(str, sorted(members)))
 
 
 def check_address(address: str) -> None:
-    """Raises AdminRefusal, as the others do."""
+    """Raise AdminRefusal unless `address` has the form host:port."""
     if not is_address(address):
-        raise _refusal(
-            f"{_short(address)} is no address", "write host:port, the member's peer port"
+        raise _bad_request(
+            f"{_abbreviate(address)} is not a valid address",
+            "use host:port, with the member's peer port",
         )
 
 
 def check_zone(zone: str) -> None:
-    """'' for none."""
+    """Raise AdminRefusal unless `zone` is empty or a valid zone name."""
     if len(zone) > ZONE_CHARACTERS_MAX or not zone.isprintable():
-        raise _refusal(
-            f"{_short(zone)} is no zone",
-            f"a zone is a name of at most {ZONE_CHARACTERS_MAX} characters",
+        raise _bad_request(
+            f"{_abbreviate(zone)} is not a valid zone",
+            f"use at most {ZONE_CHARACTERS_MAX} printable characters",
         )
 
 
 def check_priority(priority: int) -> None:
-    """As in the configuration."""
+    """Raise AdminRefusal if `priority` is out of range."""
     if not 0 <= priority <= PRIORITY_MAX:
-        raise _refusal(
-            f"{_short(str(priority))} is no priority", f"a priority is 0 to {PRIORITY_MAX}"
+        raise _bad_request(
+            f"{_abbreviate(str(priority))} is not a valid priority",
+            f"use a value from 0 to {PRIORITY_MAX}",
         )
 
 
@@ -396,13 +401,13 @@ CHECKS: dict[str, Callable[[Any], None]] = {
     "zone": check_zone,
     "priority": check_priority,
 }
-"""Of a member's details, where they change: one that is alone may have no address yet."""
+"""Validators by field. Only changed fields are validated: a standalone member may have no address."""
 
 
-def _refusal(message: str, hint: str) -> AdminRefusal:
+def _bad_request(message: str, hint: str) -> AdminRefusal:
     return AdminRefusal(Code.BAD_REQUEST, message, hint)
 
 
-def _short(text: str) -> str:
-    """As much of a long text as tells what was meant."""
+def _abbreviate(text: str) -> str:
+    """Quote `text` for an error message, truncated to 80 characters."""
     return repr(text if len(text) <= 80 else f"{text[:77]}...")

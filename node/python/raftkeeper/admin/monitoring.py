@@ -1,7 +1,6 @@
-"""What monitoring sees of a node, as plain values: shared by four-letter commands, health and HTTP.
+"""Node state as plain values, shared by the four-letter commands and the HTTP endpoints.
 
-The words are ZooKeeper's, which monitoring knows: a learner is an `observer`. Formatting is the callers' business;
-nothing here changes anything.
+The values use ZooKeeper's terms, which monitoring tools expect: a learner is an `observer`.
 """
 
 import os
@@ -13,14 +12,16 @@ from typing import Any
 
 from raftkeeper.server.view import NodeParts, NodeView, engine_built_on
 
-NO_LEADER = "no leader is known here: a majority of the voters must run and reach each other"
+NO_LEADER = (
+    "no leader is known: a majority of the voters must be running and able to reach each other"
+)
 
 NO_LEASE = (
     "the leader has not renewed this member's lease: check the network between the members, "
     "in both directions and with large packets"
 )
 
-DRAINING = "this node is being drained: clients are sent to the others"
+DRAINING = "this node is draining: clients are redirected to other members"
 
 _MODES = {"leader": "leader", "follower": "follower", "learner": "observer"}
 
@@ -28,7 +29,7 @@ Value = int | float | str
 
 
 def describe_mode(view: NodeView) -> str:
-    """ZooKeeper's word for the node's role; a sole voter is `standalone`."""
+    """Return the node's role in ZooKeeper's terms. A sole voter is `standalone`."""
     parts = view.parts
     if parts is None:
         return "starting"
@@ -40,14 +41,14 @@ def describe_mode(view: NodeView) -> str:
 
 
 def why_not_ready(view: NodeView) -> str:
-    """Why new clients should go elsewhere, '' when they need not: it opens sessions, and a quorum is there."""
+    """Return why this node cannot accept new sessions, or '' if it is ready."""
     reason = view.not_serving()
     if reason or view.parts is None:
         return reason
     if view.parts.driver.draining:
         return DRAINING
     if view.parts.writer.full:
-        return f"no session can be opened here: {view.parts.writer.full}"
+        return f"cannot create sessions: {view.parts.writer.full}"
     if not view.parts.driver.status().leader_id:
         return NO_LEADER
     health = view.parts.driver.storage_health
@@ -60,7 +61,7 @@ def why_not_live(view: NodeView) -> str:
 
 
 def describe_readiness(view: NodeView) -> dict[str, Any]:
-    """The fields of /health/ready that an ensemble adds."""
+    """Return the leader and quorum fields of /health/ready."""
     parts = view.parts
     if parts is None:
         return {"leader_id": 0, "has_quorum": False}
@@ -69,7 +70,7 @@ def describe_readiness(view: NodeView) -> dict[str, Any]:
 
 
 def describe_version(view: NodeView) -> str:
-    """The version line: first the ZooKeeper version whose behaviour this is, then our own.
+    """Return the version line: the compatible ZooKeeper version, then RaftKeeper's version.
 
     Exporters parse `<number>.<number>.<number>-<rest>, built on <date>`.
     """
@@ -77,19 +78,19 @@ def describe_version(view: NodeView) -> str:
 
 
 def is_read_only(parts: NodeParts) -> bool:
-    """Writes are refused: for want of disk, or of a leader."""
+    """Return whether writes are rejected because the disk is full or there is no leader."""
     return bool(parts.writer.full) or parts.engine.read_only
 
 
 def read_metrics(parts: NodeParts) -> dict[str, Any]:
-    """The engine's gauges and counters by name; connections over a limit count as rejected, too."""
+    """Return the engine's metrics. `connection_rejected` includes connections over a limit."""
     metrics = parts.engine.metrics()
-    refused = int(metrics.get("connection_rejected", 0))
-    return {**metrics, "connection_rejected": refused + parts.clients.metrics()["rejected"]}
+    rejected = int(metrics.get("connection_rejected", 0))
+    return {**metrics, "connection_rejected": rejected + parts.clients.metrics()["rejected"]}
 
 
 def server_stats(view: NodeView, parts: NodeParts) -> dict[str, Value]:
-    """The metrics of `srvr`."""
+    """Return the values that `srvr` reports."""
     metrics = read_metrics(parts)
     return {
         "version": describe_version(view),
@@ -108,13 +109,13 @@ def server_stats(view: NodeView, parts: NodeParts) -> dict[str, Value]:
 
 
 def connections(parts: NodeParts) -> Iterator[dict[str, Any]]:
-    """The engine's view of every connection, with the peer's port."""
+    """Yield the statistics of each client connection, with its address as `peer`."""
     for row in parts.engine.connections():
         yield {**row, "peer": f"{row['address']}:{row['port']}"}
 
 
 def configuration(view: NodeView) -> dict[str, Value]:
-    """The configuration by ZooKeeper's names. No secret is in it."""
+    """Return the configuration under ZooKeeper's names, without secrets."""
     config = view.config
     data = config.storage.data_dir.absolute()
     return {
@@ -134,7 +135,7 @@ def configuration(view: NodeView) -> dict[str, Value]:
 
 
 def environment(view: NodeView) -> dict[str, str]:
-    """Where and on what the node runs, in the order of `envi`."""
+    """Return the runtime environment, in the order that `envi` prints it."""
     return {
         "zookeeper.version": describe_version(view),
         "raftkeeper.version": view.version,
@@ -150,7 +151,7 @@ def environment(view: NodeView) -> dict[str, str]:
 
 
 def directory_bytes(path: Path) -> int:
-    """Bytes of the files in a folder. A file that is removed meanwhile counts nothing."""
+    """Return the total size of the files in a directory, ignoring concurrently deleted ones."""
     total = 0
     try:
         with os.scandir(path) as entries:

@@ -1,8 +1,7 @@
-"""What the admin API needs of a node: as protocols, and where a running node has each of them.
+"""The interfaces through which the admin API accesses a node, and their implementation.
 
-Tests stand in for a node with the protocols. Everything is called on the loop's thread; what waits has a deadline.
-A node that still reads its data, or waits to be added to an ensemble, has few parts; what is asked
-of those it lacks is refused with a sentence.
+Tests implement the protocols with fakes. All methods run on the event loop, and every wait has a
+deadline. While a node is loading its data or waiting to be added, most calls raise NOT_SERVING.
 """
 
 from collections.abc import Sequence
@@ -15,17 +14,17 @@ from raftkeeper.server.view import NodeParts, NodeView
 
 
 class Status(Protocol):
-    """How one member sees itself and the ensemble; known without a quorum."""
+    """A member's local view of itself and the ensemble. It is available without a quorum."""
 
     @property
     def member_id(self) -> MemberId: ...
     @property
     def role(self) -> str:
-        """leader, follower, learner, candidate, pre-candidate; `waiting` before it is a member."""
+        """One of leader, follower, learner, candidate, pre-candidate and waiting."""
 
     @property
     def leader_id(self) -> MemberId:
-        """0 when none is known."""
+        """The leader's ID, or 0 if it is unknown."""
 
     @property
     def term(self) -> int: ...
@@ -39,7 +38,7 @@ class Status(Protocol):
     def config_index(self) -> Index: ...
     @property
     def level_in_use(self) -> int:
-        """The feature level that the membership says."""
+        """The ensemble's current feature level."""
 
     @property
     def is_joint(self) -> bool: ...
@@ -56,13 +55,13 @@ class Status(Protocol):
 
 
 class MemberView(Protocol):
-    """One member as this node knows it; its progress is known on the leader only."""
+    """A member as seen by this node. Replication progress is known only on the leader."""
 
     @property
     def id(self) -> MemberId: ...
     @property
     def role(self) -> str:
-        """leader, voter, learner, leaving."""
+        """One of leader, voter, learner and leaving."""
 
     @property
     def address(self) -> str: ...
@@ -88,62 +87,70 @@ class MemberView(Protocol):
     def link_up(self) -> bool: ...
     @property
     def ineligible(self) -> str | None:
-        """Why it should not lead, '' when it may."""
+        """The reason that the member should not lead, or '' if it is eligible."""
 
 
 class Views(Protocol):
-    """What can be read at any time."""
+    """Read-only access to the node's status and the membership."""
 
     def status(self) -> Status: ...
     def members(self) -> Sequence[MemberView]: ...
     def next_id(self) -> MemberId:
-        """Of the member that comes next: above all that ever were."""
+        """Return the ID that the next member will get. IDs are never reused."""
 
 
 class Operations(Protocol):
-    """What can be done. TimeoutError: it is not known, or did not come about, within the time."""
+    """Administrative operations. They raise TimeoutError if not complete within `timeout_s`."""
 
     async def change(self, change: Change, config_index: Index, *, timeout_s: float) -> Index:
-        """The index of the change, once it is committed and not joint any more.
+        """Commit a membership change, leave any joint configuration, and return the log index.
 
-        Raises NotLeader, ChangeRefused: then nothing was done.
+        Raises:
+            NotLeader: This member is not the leader. Nothing was changed.
+            ChangeRefused: The change is invalid or `config_index` is stale. Nothing was changed.
         """
 
     async def transfer(self, to: MemberId, *, timeout_s: float) -> MemberId:
-        """Who leads now. 0 stands for the best one. Raises NotLeader, TransferRefused."""
+        """Transfer leadership to `to` (0 for the best candidate) and return the new leader's ID.
+
+        Raises:
+            NotLeader: This member is not the leader.
+            TransferRefused: There is no eligible target.
+        """
 
     async def barrier(self, *, timeout_s: float) -> None:
-        """Everything that was committed before the call is known here. Raises NotLeader."""
+        """Wait until everything committed before this call is visible. May raise NotLeader."""
 
     async def drain(self, *, leadership: bool, timeout_s: float) -> int:
-        """Sends clients away and lets no new ones in; how many are left. With `leadership` it does
-        not lead meanwhile if another can.
+        """Disconnect clients and reject new ones. Return the number still connected.
+
+        If `leadership` is set, the member also avoids leadership while it is draining.
         """
 
     def undrain(self) -> None:
-        """Lets clients in again."""
+        """Accept clients again."""
 
 
 class Discovery(Protocol):
-    """Asks a node who it is, before it is a member."""
+    """Queries the identity of a node that may not be a member yet."""
 
     async def discover(self, address: str, timeout_s: float) -> DiscoveredNode | None:
-        """None when it does not answer."""
+        """Return the identity of the node at `address`, or None if it does not respond."""
 
 
 class NodeAccess:
-    """Views, operations and the discovery of one node."""
+    """Implements `Views` for a running node and provides its operations and discovery."""
 
     def __init__(self, view: NodeView) -> None:
         self.view = view
 
     def parts(self) -> NodeParts:
-        """The parts; AdminRefusal while there are none."""
+        """Return the node's components. Raise AdminRefusal if they have not been created yet."""
         parts = self.view.parts
         if parts is None:
             raise AdminRefusal(
                 Code.NOT_SERVING,
-                f"this node is not ready for it: {self.view.not_serving()}",
+                f"this node is not serving: {self.view.not_serving()}",
                 "wait until /v1/status shows it as a member",
             )
         return parts

@@ -1,10 +1,10 @@
-"""A node's own status and drain over HTTP. They need no leader.
+"""HTTP handlers for a node's status and for draining it. They work without a leader.
 
-    GET    /v1/status    there from the first moment of the process on, whatever is missing
-    POST   /v1/drain     {leadership?, timeout_ms?}: leadership and clients go elsewhere
-    DELETE /v1/drain     clients may come again
+    GET    /v1/status    available as soon as the process starts
+    POST   /v1/drain     {leadership?, timeout_ms?}: move leadership and clients to other members
+    DELETE /v1/drain     accept clients again
 
-Fields of the status are only added, never renamed or taken away: programs read them.
+Programs depend on the status fields, so they may be added but never renamed or removed.
 """
 
 import os
@@ -30,13 +30,12 @@ API_VERSION = 1
 
 
 class NodeApi:
-    """The handlers of one node."""
+    """Handles the status and drain endpoints of one node."""
 
     def __init__(self, port: NodeAccess) -> None:
         self._port = port
 
     def routes(self) -> list[web.RouteDef]:
-        """Paths and their handlers."""
         return [
             web.get("/v1/status", self._status),
             web.post("/v1/drain", self._drain),
@@ -46,28 +45,26 @@ class NodeApi:
     async def _status(self, _request: web.Request) -> web.Response:
         return reply(build_status(self._port))
 
-    # ---- drain -----------------------------------------------------------------------------------
-
     async def _drain(self, request: web.Request) -> web.Response:
-        """Leadership first: a leader without clients would still be in everybody's way."""
+        """Transfer leadership first, so that the node can be stopped once its clients have left."""
         body = await read_body(request, {"leadership": (bool, True), **TIMEOUT_FIELD})
         timeout_s = body["timeout_ms"] / 1000
         operations = self._port.operations()
-        answer: dict[str, Any] = {"operation": "drain", "leadership": ""}
+        result: dict[str, Any] = {"operation": "drain", "leadership": ""}
         if body["leadership"]:
-            answer["leadership"] = await self._transfer_leadership(timeout_s)
+            result["leadership"] = await self._transfer_leadership(timeout_s)
         try:
-            answer["clients_left"] = await operations.drain(
+            result["clients_left"] = await operations.drain(
                 leadership=body["leadership"], timeout_s=timeout_s
             )
         except TimeoutError:
-            answer["clients_left"] = self._port.parts().clients.connected
-        answer["leader_id"] = self._port.status().leader_id
-        log.info("admin.drain", **answer)
-        return reply(answer)
+            result["clients_left"] = self._port.parts().clients.connected
+        result["leader_id"] = self._port.status().leader_id
+        log.info("admin.drain", **result)
+        return reply(result)
 
     async def _transfer_leadership(self, timeout_s: float) -> str:
-        """'' when this member does not lead (any more), else why it still does."""
+        """Transfer leadership away. Return '' on success, or the reason that it was retained."""
         status = self._port.status()
         if status.leader_id != status.member_id:
             return ""
@@ -85,7 +82,7 @@ class NodeApi:
 
 
 def build_status(port: NodeAccess) -> dict[str, Any]:
-    """Everything of /v1/status. It is there from the first moment of the process on."""
+    """Return the body of GET /v1/status. Most fields are absent until the data is loaded."""
     view = port.view
     identity = view.identity
     report: dict[str, Any] = {
@@ -146,7 +143,7 @@ def build_status(port: NodeAccess) -> dict[str, Any]:
 
 
 def describe_member(member: MemberView) -> dict[str, Any]:
-    """What the membership says of a member; the same on every node."""
+    """Return a member's replicated attributes, which are the same on every node."""
     return {
         "id": member.id,
         "role": member.role,
@@ -159,7 +156,7 @@ def describe_member(member: MemberView) -> dict[str, Any]:
 
 
 def _levels(port: NodeAccess) -> dict[str, Any]:
-    """What is in use, and whether it suffices for what is configured."""
+    """Return the ensemble's feature level and the state of the features that depend on it."""
     wanted, in_use = port.view.config.features.enforce_quotas, port.status().level_in_use
     return {
         "ensemble_feature_level": in_use,
@@ -210,7 +207,7 @@ def _disk(port: NodeAccess, parts: NodeParts) -> dict[str, Any]:
 
 def _free_bytes(path: Path) -> int:
     try:
-        room = os.statvfs(path)
+        usage = os.statvfs(path)
     except OSError:
         return -1
-    return room.f_bavail * room.f_frsize
+    return usage.f_bavail * usage.f_frsize

@@ -1,10 +1,9 @@
-"""All metrics of a node, as plain values by name: ZooKeeper's, without the `zk_` in front, and our own.
+"""All metrics of a node as plain values: ZooKeeper's (without the `zk_` prefix) and our own.
 
-ZooKeeper's have its names and types, so that dashboards and alerts made for it go on working.
-
-ZooKeeper times a request at several stages, where this node has one: all those metrics then show the same values.
-Metrics of something that does not exist here are always 0. A few metrics cannot be given a meaning and are left out;
-docs/operating/monitoring.md lists them with the reasons.
+ZooKeeper's metrics keep their names and types, so that existing dashboards and alerts work. Where
+ZooKeeper times several stages and this node has only one, all of those metrics report the same
+values. Metrics of features that do not exist here are always 0. A few have no meaningful equivalent
+and are omitted; docs/operating/monitoring.md lists them.
 """
 
 import resource
@@ -36,9 +35,9 @@ COUNTERS = frozenset(
         "unrecoverable_error_count unsuccessful_handshake"
     ).split()
 )
-"""What ZooKeeper declares as counters. Their names have no `_total` at the end, as in ZooKeeper."""
+"""The metrics that ZooKeeper declares as counters. As in ZooKeeper, they have no `_total` suffix."""
 
-NEVER = (
+ALWAYS_ZERO = (
     "add_dead_watcher_stall_time connection_drop_probability dead_watchers_cleared dead_watchers_queued "
     "ensemble_auth_skip local_sessions outstanding_changes_queued outstanding_changes_removed "
     "prep_processor_request_queued quit_leading_due_to_disloyal_voter request_throttle_wait_count "
@@ -47,18 +46,19 @@ NEVER = (
     "skip_learner_request_to_next_processor_count snapshot_rate_limited_count stale_replies stale_requests "
     "stale_requests_dropped unrecoverable_error_count"
 ).split()
-"""Counters and gauges that are always 0. This node has no stage that prepares requests, no tokens that requests wait
-for, no cache of answers, no delayed removal of watchers and no local sessions; and after an unrecoverable error it
-ends, so nobody can read the counter."""
+"""Counters and gauges that are always 0, because this node has no prep processor, request throttler, response cache,
 
-NEVER_TIMED = (
+delayed watcher cleanup or local sessions, and exits after an unrecoverable error.
+"""
+
+ALWAYS_EMPTY = (
     "close_session_prep_time commit_commit_proc_req_queued concurrent_request_processing_in_commit_processor "
     "connection_token_deficit dead_watchers_cleaner_latency netty_queued_buffer_capacity "
     "om_commit_process_time_ms om_proposal_process_time_ms prep_process_time prep_processor_queue_size "
     "prep_processor_queue_time_ms read_commit_proc_req_queued request_throttle_queue_time_ms restore_time "
     "time_waiting_empty_pool_in_commit_processor_read_ms"
 ).split()
-"""Summaries that are always empty, for the same reasons."""
+"""Summaries of ZooKeeper processing stages that do not exist here. They never have samples."""
 
 WATCH_EVENTS = ("created", "deleted", "changed", "children")
 
@@ -72,14 +72,14 @@ _PEER_STATES = {
 
 
 class Summary(NamedTuple):
-    """What ZooKeeper exports as a summary. A value divided by `divisor` is in ZooKeeper's unit."""
+    """The data of a ZooKeeper summary. Dividing a value by `divisor` converts it to ZooKeeper's unit."""
 
     values: Histogram
     divisor: int = US_PER_MS
 
 
 def monitor(view: NodeView, parts: NodeParts) -> dict[str, Value]:
-    """Everything of `mntr`, in its order, without the prefix. Only version and states are not numbers."""
+    """Return the `mntr` values in output order, without the `zk_` prefix."""
     metrics = read_metrics(parts)
     values: dict[str, Value] = {
         "version": describe_version(view),
@@ -96,7 +96,7 @@ def monitor(view: NodeView, parts: NodeParts) -> dict[str, Value]:
 
 
 def read_summaries(view: NodeView, parts: NodeParts, metrics: dict[str, Any]) -> dict[str, Summary]:
-    """What ZooKeeper exports as summaries, by its names. `metrics`: the engine's statistics."""
+    """Return ZooKeeper's summaries by name, given the engine's `metrics`."""
     parts.driver.count_fsyncs()
     reads, writes = (engine_histogram(metrics, name) for name in LATENCY_NAMES)
     return read_zookeeper_summaries(view, parts, metrics, reads, writes)
@@ -105,7 +105,7 @@ def read_summaries(view: NodeView, parts: NodeParts, metrics: dict[str, Any]) ->
 def read_numbers(
     view: NodeView, parts: NodeParts, metrics: dict[str, Any], summaries: Iterable[str]
 ) -> dict[str, int | float]:
-    """Gauges and counters, ours and ZooKeeper's. Names in `summaries` are left out: ZooKeeper has a summary there."""
+    """Return all gauges and counters, except those whose names are in `summaries`."""
     numbers = read_zookeeper_numbers(view, parts, metrics)
     numbers |= plain_metrics(metrics) | process_metrics(view, parts)
     for name in summaries:
@@ -114,7 +114,7 @@ def read_numbers(
 
 
 def plain_metrics(metrics: dict[str, Any]) -> dict[str, int | float]:
-    """Those that are one number; the parts of histograms are shown as such, elsewhere."""
+    """Return the scalar engine metrics, omitting histogram data."""
     return {
         name: value
         for name, value in metrics.items()
@@ -123,7 +123,7 @@ def plain_metrics(metrics: dict[str, Any]) -> dict[str, int | float]:
 
 
 def process_metrics(view: NodeView, parts: NodeParts) -> dict[str, int | float]:
-    """Metrics of the process, the connections, the log and the snapshots."""
+    """Return the metrics of the process, connections, log and snapshots."""
     driver, snapshots = parts.driver.metrics, parts.snapshotter
     connections = parts.clients.metrics()
     return {
@@ -169,7 +169,7 @@ def process_metrics(view: NodeView, parts: NodeParts) -> dict[str, int | float]:
 
 
 def engine_histogram(metrics: dict[str, Any], name: str) -> Histogram:
-    """One of the engine's latency histograms, in microseconds."""
+    """Return the named engine latency histogram, in microseconds."""
     counts, bounds = metrics[name], metrics["latency_bounds_us"]
     histogram = Histogram(tuple(bounds))
     histogram.counts = list(counts)
@@ -183,7 +183,7 @@ def engine_histogram(metrics: dict[str, Any], name: str) -> Histogram:
 
 
 def summary(name: str, histogram: Histogram, divisor: int) -> dict[str, Value]:
-    """A summary as `mntr` prints it. A value divided by `divisor` is in ZooKeeper's unit."""
+    """Return the `mntr` values of a summary, divided by `divisor`."""
     return {
         f"avg_{name}": round(histogram.average / divisor, 4),
         f"min_{name}": histogram.minimum // divisor,
@@ -194,13 +194,16 @@ def summary(name: str, histogram: Histogram, divisor: int) -> dict[str, Value]:
 
 
 def percentiles(name: str, histogram: Histogram, divisor: int) -> dict[str, Value]:
-    """Percentiles as `mntr` prints them for the latencies of reads and writes."""
-    shares = (("p50", 0.5), ("p95", 0.95), ("p99", 0.99), ("p999", 0.999))
-    return {f"{label}_{name}": histogram.quantile(share) // divisor for label, share in shares}
+    """Return the `mntr` percentiles of a latency histogram, divided by `divisor`."""
+    quantiles = (("p50", 0.5), ("p95", 0.95), ("p99", 0.99), ("p999", 0.999))
+    return {
+        f"{label}_{name}": histogram.quantile(quantile_rank) // divisor
+        for label, quantile_rank in quantiles
+    }
 
 
 def ensemble_metrics(view: NodeView, parts: NodeParts) -> dict[str, int | str]:
-    """ZooKeeper's metrics of a member of an ensemble; those of the leader count its followers."""
+    """Return ZooKeeper's ensemble metrics. Only the leader reports follower counts."""
     if not parts.core.members:
         return {}
     mode = describe_mode(view)
@@ -222,7 +225,7 @@ def ensemble_metrics(view: NodeView, parts: NodeParts) -> dict[str, int | str]:
 
 
 def member_progress(parts: NodeParts) -> list[tuple[int, int, int]]:
-    """(member, match index, entries behind) of the others, on the leader."""
+    """Return (member ID, match index, lag in entries) for each other member. Leader only."""
     commit = parts.core.commit_index
     return [
         (member.id, member.match_index, max(0, commit - member.match_index))
@@ -232,17 +235,17 @@ def member_progress(parts: NodeParts) -> list[tuple[int, int, int]]:
 
 
 def open_files() -> int:
-    """File descriptors this process has open.
+    """Return the number of open file descriptors.
 
-    Since Linux 6.2 the size of the folder is that number. On older kernels it is 0, and the files are counted,
-    which takes a microsecond for each.
+    Since Linux 6.2 this is the size of /proc/self/fd. Older kernels report a size of 0, so the
+    entries are counted, at about a microsecond each.
     """
-    folder = Path("/proc/self/fd")
-    return folder.stat().st_size or sum(1 for _ in folder.iterdir())
+    directory = Path("/proc/self/fd")
+    return directory.stat().st_size or sum(1 for _ in directory.iterdir())
 
 
 def resident_bytes() -> int:
-    """Memory of this process."""
+    """Return the resident set size of this process."""
     pages = Path("/proc/self/statm").read_text(encoding="ascii").split()[1]
     return int(pages) * resource.getpagesize()
 
@@ -250,10 +253,10 @@ def resident_bytes() -> int:
 def read_zookeeper_numbers(
     view: NodeView, parts: NodeParts, engine: dict[str, Any]
 ) -> dict[str, int | float]:
-    """Counters and gauges that the engine does not count itself. `engine`: its statistics."""
+    """Return the ZooKeeper counters and gauges that are not among the `engine` metrics."""
     driver, elections = parts.driver.metrics, parts.driver.peering.elections
     writes = sum(engine.get("latency_write_us", ()))
-    numbers: dict[str, int | float] = dict.fromkeys(NEVER, 0) | {
+    numbers: dict[str, int | float] = dict.fromkeys(ALWAYS_ZERO, 0) | {
         "digest_mismatches_count": parts.driver.consistency.mismatches,
         "looking_count": elections.begun,
         "request_commit_queued": writes,
@@ -288,9 +291,9 @@ def read_zookeeper_numbers(
 def read_zookeeper_summaries(
     view: NodeView, parts: NodeParts, engine: dict[str, Any], reads: Histogram, writes: Histogram
 ) -> dict[str, Summary]:
-    """By ZooKeeper's names. `engine`: its statistics; `reads`, `writes`: time from a request's frame to its answer."""
+    """Return ZooKeeper's summaries by name. `reads` and `writes` are request latencies."""
     driver = parts.driver.metrics
-    summaries = {name: Summary(Histogram(())) for name in NEVER_TIMED}
+    summaries = {name: Summary(Histogram(())) for name in ALWAYS_EMPTY}
     times = {
         ("fsynctime", "sync_processor_queue_flush_time_ms"): driver.fsync,
         ("sync_process_time", "sync_processor_queue_and_flush_time_ms"): driver.block,
@@ -312,9 +315,9 @@ def read_zookeeper_summaries(
             "server_write_committed_time_ms",
             "write_commitproc_time_ms",
         ): writes,
-        ("dbinittime",): _once((view.serving_us or view.started_us) - view.started_us),
-        ("startup_snap_load_time",): _once(view.snapshot_load_us),
-        ("startup_txns_load_time",): _once(max(0, view.serving_us - view.opened_us)),
+        ("dbinittime",): _single_sample((view.serving_us or view.started_us) - view.started_us),
+        ("startup_snap_load_time",): _single_sample(view.snapshot_load_us),
+        ("startup_txns_load_time",): _single_sample(max(0, view.serving_us - view.opened_us)),
     }
     for names, histogram in times.items():
         summaries |= dict.fromkeys(names, Summary(histogram))
@@ -326,7 +329,7 @@ def read_zookeeper_summaries(
             "sync_processor_queue_size",
             "write_commit_proc_req_queued",
         ): batches,
-        ("startup_txns_loaded",): _once(driver.replayed),
+        ("startup_txns_loaded",): _single_sample(driver.replayed),
         ("reads_after_write_in_session_queue", "reads_issued_from_session_queue"): _ones(
             reads_behind_writes
         ),
@@ -342,18 +345,18 @@ def read_zookeeper_summaries(
     return summaries
 
 
-def _once(value: int) -> Histogram:
-    """One value, measured at the start of the node."""
+def _single_sample(value: int) -> Histogram:
+    """Return a histogram with one sample."""
     return _histogram(1, value, value, value)
 
 
 def _ones(count: int) -> Histogram:
-    """`count` times the value 1: ZooKeeper handles these requests several at a time, this node one by one."""
+    """Return `count` samples of 1, for requests that ZooKeeper batches and this node does not."""
     return _histogram(count, count, min(count, 1), min(count, 1))
 
 
 def _histogram(count: int, total: int, minimum: int, maximum: int) -> Histogram:
-    """Of values that were added up elsewhere; without buckets."""
+    """Return a histogram without buckets from precomputed aggregates."""
     histogram = Histogram(())
     histogram.count, histogram.total = count, total
     histogram.minimum, histogram.maximum = minimum, maximum

@@ -1,25 +1,24 @@
-"""ZooKeeper's reconfig: a client's request is read, and leads to the same changes as the admin API.
+"""Implements ZooKeeper's reconfig request with the admin API's membership changes.
 
-    server.<id>=<host>:<port>[:<port>][:<role>][;<client>]             ZooKeeper's
-    server.<id>=<host>:<port>[;learner|participant][;<priority>]       ClickHouse Keeper's
+    server.<id>=<host>:<port>[:<port>][:<role>][;<client>]             ZooKeeper
+    server.<id>=<host>:<port>[;learner|participant][;<priority>]       ClickHouse Keeper
 
-The ports between members are one here: the first. A client's address is not kept.
+Only the first peer port is used, and the client address is ignored. A request lists either the
+joining and leaving servers, or the complete new membership.
 
-A request names who joins and who leaves, or the whole new list: then all others leave.
+Member IDs are allocated by the log, so a joining server must use the next ID (see
+`/zookeeper/config`) and must be running with an empty data directory. Only the leader executes
+requests. They have a short timeout, because the client's pings are queued behind them.
 
-Ids come from the log here, so a server that joins must bear the next one (`/zookeeper/config` and
-`raftkeeper admin members` tell it), and its node must wait with an empty disk. Only the leader carries a
-request out; it must be short, as its client's pings wait behind it.
+Safety:
 
-Why this is safe
-----------------
-1.  Nothing is done before each new address has answered as the server that the request names. A list with wrong
-    addresses could part the members from each other.
-2.  All who join become learners, one after the other. Learners count in no majority. If the leader stops here, the old
-    voters elect another, and the same request goes on from there.
-3.  When all new participants have caught up, and a majority of the participants to be is in contact, one joint change
-    gives everybody the new role. `raft/membership_change.py` says why no two majorities can decide without each other.
-    If the leader stops here, the next one ends the change: `tests/scenarios/scenarios/whole_list_replaced.txt` shows it.
+1. Nothing changes until every new address has identified itself as the named server. Wrong
+   addresses could partition the ensemble.
+2. Joining servers are first added as learners, which do not count toward a quorum. If the leader
+   fails at this point, the old voters elect another, and a retry resumes the request.
+3. Once the new participants have caught up and a majority of the new voters is reachable, one joint
+   change assigns all roles (see `raft/membership_change.py`). If the leader fails at this point,
+   the next leader completes the change.
 """
 
 import asyncio
@@ -48,42 +47,42 @@ _NUMBER = re.compile(r"[0-9]{1,19}")
 
 
 class ReconfigError(ValueError):
-    """The request cannot be understood, or asks for what is not done here."""
+    """A reconfig request is malformed or unsupported."""
 
 
 @dataclass(frozen=True, slots=True)
 class Joining:
-    """One server that joins, or that is a member already and changes."""
+    """A server to add, or an existing member to update."""
 
     id: int
     address: str
     is_learner: bool
     priority: int | None = None
-    """None where the request, as ZooKeeper's, does not say it."""
+    """None if the request does not specify a priority. ZooKeeper's syntax has none."""
 
 
 @dataclass(frozen=True, slots=True)
 class Reconfig:
-    """A whole request."""
+    """A parsed reconfig request."""
 
     joining: tuple[Joining, ...]
     leaving: frozenset[int] | None
-    """None for all who are not in `joining`: that is the whole new list of members."""
+    """The members to remove, or None if `joining` is the complete new membership."""
     version: int
-    """Of the config; -1 for whichever it is."""
+    """The expected config version, or -1 to match any version."""
 
 
 def parse_request(body: bytes) -> Reconfig:
-    """The body of op 16. ReconfigError says what is wrong with it."""
+    """Parse the body of a reconfig request (opcode 16). Raise ReconfigError if it is invalid."""
     try:
         joining, at = _string(body, 0)
         leaving, at = _string(body, at)
         members, at = _string(body, at)
         (version,) = struct.unpack_from(">q", body, at)
     except (struct.error, UnicodeDecodeError) as error:
-        raise ReconfigError("the request is cut off") from error
+        raise ReconfigError("the request is truncated") from error
     if members:
-        # Java's client sends the lines of a file, and with them the version that it had.
+        # The Java client sends the lines of a configuration file, including its version line.
         lines = _split(members.replace("\n", ","))
         return Reconfig(
             _parse_servers(x for x in lines if not x.startswith("version=")), None, version
@@ -94,27 +93,27 @@ def parse_request(body: bytes) -> Reconfig:
 
 
 def _parse_servers(texts: Iterable[str]) -> tuple[Joining, ...]:
-    """By id, as the log gives ids out in this order. If one is named twice, the last counts, as in ZooKeeper."""
+    """Parse servers and sort them by ID. As in ZooKeeper, the last duplicate wins."""
     servers = {server.id: server for server in map(parse_server, texts)}
     return tuple(servers[number] for number in sorted(servers))
 
 
 def parse_server(text: str) -> Joining:
-    """One `server.N=…`."""
+    """Parse one `server.N=…` specification. Raise ReconfigError if it is invalid."""
     match = _SERVER.fullmatch(text)
     if match is None or not 1 <= int(match[3]) <= 65535:
-        raise ReconfigError(f"{text!r} is not server.<id>=<host>:<port>…")
+        raise ReconfigError(f"invalid server {text!r}: expected server.<id>=<host>:<port>…")
     colons = [part for part in match[4].split(":") if part]
     semicolons = [part for part in match[5].split(";") if part]
     words = [part.lower() for part in (*colons, *semicolons)]
     roles = [word for word in words if word in ROLES]
     unknown = [word for word in colons if word.lower() not in ROLES and not word.isdecimal()]
     if len(roles) > 1 or unknown:
-        raise ReconfigError(f"{text!r}: the role is participant or observer")
+        raise ReconfigError(f"invalid server {text!r}: the role must be participant or observer")
     priority = None
     if roles and semicolons and semicolons[0].lower() in ROLES and len(semicolons) > 1:
         if not _NUMBER.fullmatch(semicolons[1]):
-            raise ReconfigError(f"{text!r}: the priority is a number")
+            raise ReconfigError(f"invalid server {text!r}: the priority must be an integer")
         priority = int(semicolons[1])
     is_learner = bool(roles) and roles[0] in LEARNER_ROLES
     return Joining(int(match[1]), f"{match[2]}:{match[3]}", is_learner, priority)
@@ -124,7 +123,7 @@ def _string(body: bytes, at: int) -> tuple[str, int]:
     (length,) = struct.unpack_from(">i", body, at)
     end = at + 4 + max(length, 0)
     if end > len(body):
-        raise struct.error("cut off")
+        raise struct.error("truncated string")
     return body[at + 4 : end].decode(), end
 
 
@@ -135,15 +134,15 @@ def _split(text: str) -> list[str]:
 def _member_id(text: str) -> int:
     name = text.removeprefix("server.")
     if not _NUMBER.fullmatch(name):
-        raise ReconfigError(f"{text!r} is no member id")
+        raise ReconfigError(f"{text!r} is not a valid member ID")
     return int(name)
 
 
 TIMEOUT_S = 2.5
-"""Below two thirds of the shortest session timeout: then a client gives its connection up."""
+"""Less than two thirds of the minimum session timeout, after which a client disconnects."""
 
 CATCH_UP_POLL_S = 0.05
-"""Between two looks at a learner that catches up: a follower's progress has no event of its own."""
+"""Polling interval while a learner catches up. Replication progress raises no event."""
 
 OK = 0
 SYSTEM_ERROR = -1
@@ -167,13 +166,13 @@ _CODES = {
     Code.FEATURE_LEVEL_TOO_LOW: BAD_ARGUMENTS,
     Code.BAD_REQUEST: BAD_ARGUMENTS,
 }
-"""What ZooKeeper's clients know; the rest is a system error."""
+"""ZooKeeper error codes by admin API error. All other errors map to SYSTEM_ERROR."""
 
 Sleep = Callable[[float], Awaitable[None]]
 
 
 class ReconfigCommand:
-    """Carries out what clients ask for."""
+    """Executes reconfig requests on the leader."""
 
     def __init__(
         self,
@@ -188,31 +187,33 @@ class ReconfigCommand:
         self._sleep = sleep
 
     async def run(self, body: bytes) -> int:
-        """The error code of the answer; 0 when it is done."""
+        """Execute the request in `body` and return its ZooKeeper error code, 0 on success."""
         try:
             request = parse_request(body)
             async with asyncio.timeout(TIMEOUT_S):
-                await self._carry_out(request)
+                await self._execute(request)
         except ReconfigError as error:
-            return self._refused(BAD_ARGUMENTS, str(error))
+            return self._reject(BAD_ARGUMENTS, str(error))
         except AdminRefusal as error:
-            return self._refused(_CODES.get(error.code, SYSTEM_ERROR), f"{error}; {error.hint}")
+            return self._reject(_CODES.get(error.code, SYSTEM_ERROR), f"{error}; {error.hint}")
         except TimeoutError:
-            return self._refused(RECONFIG_IN_PROGRESS, f"not finished after {TIMEOUT_S} s")
+            return self._reject(RECONFIG_IN_PROGRESS, f"timed out after {TIMEOUT_S} s")
         log.info("reconfig.done", config_index=self._views.status().config_index)
         return OK
 
     @staticmethod
-    def _refused(code: int, reason: str) -> int:
+    def _reject(code: int, reason: str) -> int:
         log.warning("reconfig.refused", code=code, reason=reason)
         return code
 
-    async def _carry_out(self, request: Reconfig) -> None:
-        """New members become learners first. When all have caught up, one step makes them voters and lets others go."""
+    async def _execute(self, request: Reconfig) -> None:
+        """Add new members as learners, wait for them to catch up, then assign all roles atomically."""
         index = self._views.status().config_index
         if request.version not in {-1, index}:
             raise AdminRefusal(
-                Code.CONFIG_INDEX_STALE, f"the config has version {index:x}", "read it again"
+                Code.CONFIG_INDEX_STALE,
+                f"the current config version is {index:x}",
+                "read the config again",
             )
         known = {member.id: member for member in self._views.members()}
         is_learner = {
@@ -223,12 +224,12 @@ class ReconfigCommand:
         is_learner |= {server.id: server.is_learner for server in request.joining}
         voters = {member for member in is_learner if not is_learner[member]}
         if not voters:
-            raise ReconfigError("no participant would be left")
+            raise ReconfigError("the request would remove all participants")
         await self._check_joining(request.joining, known)
         for server in request.joining:
-            index = await self._settle(server, known.get(server.id), index)
-        await self._until_caught_up(voters)
-        # Nobody else may have changed anything since the beginning: the request was decided without it.
+            index = await self._add_or_update(server, known.get(server.id), index)
+        await self._wait_for_catch_up(voters)
+        # Passing `index` fails the request if another change was committed concurrently.
         await self._changes.set_members(
             voters, is_learner.keys() - voters, index, timeout_s=TIMEOUT_S
         )
@@ -236,14 +237,14 @@ class ReconfigCommand:
     async def _check_joining(
         self, joining: Sequence[Joining], known: Mapping[int, MemberView]
     ) -> None:
-        """Before anything is done: a list with wrong addresses could part the members from each other for good."""
+        """Verify the joining servers' IDs and addresses before changing anything."""
         next_id = self._views.next_id()
         for server in joining:
             member = known.get(server.id)
             if member is None:
                 if server.id != next_id:
                     raise ReconfigError(
-                        f"the next member is server.{next_id}: ids are never used again"
+                        f"the next member must be server.{next_id}: member IDs are never reused"
                     )
                 next_id += 1
             if member is None or member.address != server.address:
@@ -252,15 +253,15 @@ class ReconfigCommand:
                 if node.member_id != (server.id if member else NO_MEMBER):
                     raise ReconfigError(f"the node at {server.address} is not server.{server.id}")
 
-    async def _settle(self, server: Joining, known: MemberView | None, index: int) -> int:
-        """It is a member with these details; the answer is the config index by then."""
+    async def _add_or_update(self, server: Joining, known: MemberView | None, index: int) -> int:
+        """Add or update a member to match `server`, and return the resulting config index."""
         if known is None:
             new = NewMember(server.address, priority=server.priority)
             answer = await self._changes.add_learner(
                 new, index, cluster_id=self._cluster_id, timeout_s=TIMEOUT_S
             )
             if answer["member_id"] != server.id:
-                raise ReconfigError(f"this node is member {answer['member_id']} already")
+                raise ReconfigError(f"this node is already member {answer['member_id']}")
         elif known.address != server.address or server.priority not in {None, known.priority}:
             details: dict[str, Any] = {"address": server.address}
             if server.priority is not None:
@@ -270,47 +271,47 @@ class ReconfigCommand:
             return index
         return int(answer["config_index"])
 
-    async def _until_caught_up(self, voters: set[int]) -> None:
-        """Up to the deadline of the whole; then they stay learners, and the request may come again."""
+    async def _wait_for_catch_up(self, voters: set[int]) -> None:
+        """Wait for the future voters to catch up. On timeout they remain learners for a retry."""
         deadline_s = TIMEOUT_S - 0.5
         waited_s = 0.0
         while True:
-            late = [
+            lagging = [
                 member.id
                 for member in self._views.members()
                 if member.id in voters and member.role == "learner" and not member.caught_up
             ]
-            if not late:
+            if not lagging:
                 return
             if waited_s >= deadline_s:
                 raise AdminRefusal(
                     Code.NOT_CAUGHT_UP,
-                    f"member {late[0]} is a learner now and has not caught up yet",
-                    "ask again in a while",
+                    f"member {lagging[0]} was added as a learner but has not caught up yet",
+                    "retry later",
                 )
             await self._sleep(CATCH_UP_POLL_S)
             waited_s += CATCH_UP_POLL_S
 
 
 def open_reconfig(view: NodeView) -> Callable[[bytes, Callable[[int], None]], None]:
-    """What a node's driver calls with each request: (body, whom to tell its error code)."""
+    """Return the driver's reconfig handler, which takes a request body and an error code callback."""
     port = NodeAccess(view)
     running: set[asyncio.Task[None]] = set()
 
-    async def carry_out(body: bytes, reply: Callable[[int], None]) -> None:
+    async def execute(body: bytes, reply: Callable[[int], None]) -> None:
         code = SYSTEM_ERROR
         try:
             changes = MembershipChanges(port, port.operations(), port.discovery())
             identity = view.identity
             cluster_id = identity.cluster_id if identity is not None else b""
             code = await ReconfigCommand(port, changes, cluster_id).run(body)
-        except Exception as error:  # the top frame of a task: the client is answered all the same
+        except Exception as error:  # the client must get a response even after an internal error
             log.critical("reconfig.broken", exc_info=error)
         finally:
             reply(code)
 
     def on_request(body: bytes, reply: Callable[[int], None]) -> None:
-        task = asyncio.get_running_loop().create_task(carry_out(body, reply))
+        task = asyncio.get_running_loop().create_task(execute(body, reply))
         running.add(task)
         task.add_done_callback(running.discard)
 

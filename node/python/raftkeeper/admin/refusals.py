@@ -1,7 +1,7 @@
-"""What the admin API says when it does not do what was asked: a stable code, a sentence, a hint.
+"""Errors of the admin API. Each has a stable code, a message and a hint.
 
-Programs look at the code, people read the rest; so codes are never renamed, and each has one HTTP
-status. docs/reference/admin-api.md lists them; a test compares.
+Programs depend on the codes, so they are never renamed. A test keeps docs/reference/admin-api.md in
+sync with them.
 """
 
 from enum import Enum
@@ -11,7 +11,7 @@ from raftkeeper.raft import ChangeRefusal, ChangeRefused, NotLeader
 
 
 class Code(Enum):
-    """Every code there is, with the HTTP status it comes with."""
+    """An error code and its HTTP status."""
 
     UNAUTHENTICATED = HTTPStatus.UNAUTHORIZED
     FORBIDDEN_HOST = HTTPStatus.FORBIDDEN
@@ -38,13 +38,13 @@ class Code(Enum):
 
     @property
     def status(self) -> int:
-        """The HTTP status. Several codes share one; the number beside it only tells them apart."""
+        """The HTTP status. Codes that share a status have a second value to keep them distinct."""
         value = self.value
         return int(value[0] if isinstance(value, tuple) else value)
 
 
 class AdminRefusal(Exception):
-    """Why nothing was done (or, with OUTCOME_UNKNOWN, why it is not known whether it was)."""
+    """A rejected admin request. Nothing was changed, unless the code is OUTCOME_UNKNOWN."""
 
     def __init__(self, code: Code, message: str, hint: str, **details: object) -> None:
         super().__init__(message)
@@ -53,27 +53,27 @@ class AdminRefusal(Exception):
         self.details = details
 
     def as_json(self) -> dict[str, object]:
-        """The body of the answer."""
+        """Return the JSON response body."""
         error = {"code": self.code.name, "message": str(self), "hint": self.hint}
         return {"error": {**error, **self.details}}
 
 
 _REASONS = {
-    ChangeRefusal.STALE: (Code.CONFIG_INDEX_STALE, "read the members again and decide anew"),
-    ChangeRefusal.BUSY: (Code.CHANGE_IN_PROGRESS, "ask again in a second"),
-    ChangeRefusal.UNKNOWN_MEMBER: (Code.UNKNOWN_MEMBER, "look at the ids in /v1/members"),
-    ChangeRefusal.WRONG_ROLE: (Code.WRONG_ROLE, "look at the roles in /v1/members"),
+    ChangeRefusal.STALE: (Code.CONFIG_INDEX_STALE, "read /v1/members again and retry"),
+    ChangeRefusal.BUSY: (Code.CHANGE_IN_PROGRESS, "retry when the current change has completed"),
+    ChangeRefusal.UNKNOWN_MEMBER: (Code.UNKNOWN_MEMBER, "check the member IDs in /v1/members"),
+    ChangeRefusal.WRONG_ROLE: (Code.WRONG_ROLE, "check the roles in /v1/members"),
     ChangeRefusal.NOT_CAUGHT_UP: (
         Code.NOT_CAUGHT_UP,
-        "wait until /v1/members shows it as caught_up; see that its node runs and is reachable",
+        "check that the node is running and reachable, and wait until /v1/members shows it as caught_up",
     ),
-    ChangeRefusal.LAST_VOTER: (Code.LAST_VOTER, "replace it by a learner that has caught up"),
-    ChangeRefusal.EXISTS: (Code.CONFIG_INDEX_STALE, "read the members again"),
+    ChangeRefusal.LAST_VOTER: (Code.LAST_VOTER, "replace it with a caught-up learner instead"),
+    ChangeRefusal.EXISTS: (Code.CONFIG_INDEX_STALE, "read /v1/members again"),
 }
 
 
 def from_change_refused(error: ChangeRefused, config_index: int) -> AdminRefusal:
-    """The Raft core's refusal, as the API says it."""
+    """Convert a membership change that Raft rejected to an API error."""
     code, hint = _REASONS[error.reason]
     details: dict[str, object] = {"config_index": config_index}
     if error.member:
@@ -82,17 +82,17 @@ def from_change_refused(error: ChangeRefused, config_index: int) -> AdminRefusal
 
 
 def not_leader(leader_id: int, address: str = "") -> AdminRefusal:
-    """Only the leader can do it: say who that is, as far as it is known here."""
+    """Return NOT_LEADER with the leader's ID and address, or NO_LEADER if `leader_id` is 0."""
     if not leader_id:
         return AdminRefusal(
             Code.NO_LEADER,
-            "there is no leader at the moment",
-            "ask again in a few seconds; if it lasts, see /v1/status of every member: "
-            "a majority of the voters must run and reach each other",
+            "the ensemble currently has no leader",
+            "retry in a few seconds; if this persists, check /v1/status on every member: a "
+            "majority of the voters must be running and able to reach each other",
         )
     return AdminRefusal(
         Code.NOT_LEADER,
-        f"this member does not lead, member {leader_id} does",
+        f"this member is not the leader; the leader is member {leader_id}",
         "send the request to the leader; `raftkeeper admin --endpoints a,b,c` finds it",
         leader_id=leader_id,
         leader_address=address,
@@ -100,5 +100,5 @@ def not_leader(leader_id: int, address: str = "") -> AdminRefusal:
 
 
 def from_not_leader(error: NotLeader, address: str = "") -> AdminRefusal:
-    """The Raft core's word for it."""
+    """Convert Raft's NotLeader exception to an API error."""
     return not_leader(error.leader_id, address)

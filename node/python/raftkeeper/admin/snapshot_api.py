@@ -1,11 +1,11 @@
-"""Snapshots over HTTP, for a backup: which there are, their digest, and their bytes.
+"""HTTP handlers that create, list and download snapshots, for backups.
 
-    POST   /v1/snapshot         takes one now; the answer has its id
-    GET    /v1/snapshot         those on disk
-    GET    /v1/snapshot/{id}    its bytes, from `Range: bytes=N-` on; `newest` for the newest
+    POST   /v1/snapshot         take a snapshot and return its ID
+    GET    /v1/snapshot         list the snapshots on disk
+    GET    /v1/snapshot/{id}    download one; supports `Range: bytes=N-` and the ID `newest`
 
-A snapshot is opened before anything is promised of it: its retirement meanwhile does not hurt, and a file has its name
-only once it is whole. What reads the disk blocks, and is called in a worker thread.
+A snapshot is opened before the response starts, so retention can delete it during a download.
+Snapshot files are renamed into place only when complete. Disk reads run in a worker thread.
 """
 
 import asyncio
@@ -24,24 +24,23 @@ from raftkeeper.admin.refusals import AdminRefusal, Code
 from raftkeeper.server.view import NodeParts
 from raftkeeper.storage.layout import SNAPSHOTS, snapshot_position
 
-PIECE_BYTES = 1024 * 1024
-"""Read and sent at a time: memory of a download."""
+CHUNK_BYTES = 1024 * 1024
+"""Size of each read, which bounds the memory used by a download."""
 
 DOWNLOADS_MAX = 4
-"""At a time. Each reads the disk as fast as its client takes it, beside the log's fsyncs."""
+"""Maximum number of concurrent downloads. They compete with the log for disk bandwidth."""
 
 _RANGE = re.compile(r"bytes=([0-9]{1,19})-")
 
 
 class SnapshotApi:
-    """The handlers of one node."""
+    """Handles the snapshot endpoints of one node."""
 
     def __init__(self, port: NodeAccess) -> None:
         self._port = port
         self._downloads = 0
 
     def routes(self) -> list[web.RouteDef]:
-        """Paths and their handlers."""
         return [
             web.post("/v1/snapshot", self._take),
             web.get("/v1/snapshot", self._list),
@@ -53,14 +52,16 @@ class SnapshotApi:
         parts = self._port.parts()
         if not parts.engine.applied_index:
             raise AdminRefusal(
-                Code.NOT_SERVING, "there is no data yet", "wait until /v1/status shows it as ready"
+                Code.NOT_SERVING,
+                "this node has not applied any entries yet",
+                "wait until /v1/status shows it as ready",
             )
         if not await _take_snapshot(parts, body["timeout_ms"] / 1000):
             raise AdminRefusal(
                 Code.SNAPSHOT_FAILED,
-                f"no snapshot is on disk after {body['timeout_ms']} ms",
-                "see the node's log for snapshot.failed; with much data allow more by timeout_ms: "
-                "one that is under way goes on, ask again for the same",
+                f"the snapshot failed or did not complete within {body['timeout_ms']} ms",
+                "check the node's log for snapshot.failed; for a large tree, retry with a "
+                "higher timeout_ms (a snapshot in progress continues)",
             )
         newest = (await self._names())[0]
         return reply({**newest, "zxid": f"0x{parts.snapshotter.last_zxid:x}"})
@@ -79,8 +80,8 @@ class SnapshotApi:
         if self._downloads >= DOWNLOADS_MAX:
             raise AdminRefusal(
                 Code.TOO_MANY_OPERATIONS,
-                f"{DOWNLOADS_MAX} downloads are under way",
-                "wait for one to end, or ask another member",
+                f"{DOWNLOADS_MAX} snapshot downloads are already in progress",
+                "wait for one to complete, or download from another member",
             )
         self._downloads += 1
         try:
@@ -99,14 +100,14 @@ class SnapshotApi:
             return snapshot
         raise AdminRefusal(
             Code.NOT_FOUND,
-            f"there is no snapshot {wanted} here",
-            "take one with POST /v1/snapshot; GET /v1/snapshot lists those that are kept",
+            f"snapshot {wanted} not found",
+            "list snapshots with GET /v1/snapshot, or take one with POST /v1/snapshot",
         )
 
 
 @dataclass(frozen=True, slots=True)
 class SnapshotName:
-    """One snapshot. Its id is `<index>-<term>`, without the zeros of the file's name."""
+    """A snapshot file on disk. Its ID is `<index>-<term>`, without zero padding."""
 
     index: int
     term: int
@@ -119,10 +120,10 @@ class SnapshotName:
 
 
 def list_snapshots(data: Path) -> list[SnapshotName]:
-    """Newest first. One that is retired meanwhile is left out; a node that waits has no folder yet."""
+    """List the snapshots in a data directory, newest first, skipping concurrently deleted ones."""
     found = []
-    folder = data / SNAPSHOTS
-    for path in folder.iterdir() if folder.is_dir() else ():
+    directory = data / SNAPSHOTS
+    for path in directory.iterdir() if directory.is_dir() else ():
         position = snapshot_position(path.name)
         if position is None:
             continue
@@ -135,7 +136,7 @@ def list_snapshots(data: Path) -> list[SnapshotName]:
 
 
 def open_snapshot(data: Path, wanted: str) -> "OpenSnapshot | None":
-    """The one with this id, or the `newest`; None when there is none."""
+    """Open the snapshot with the ID `wanted`, which may be `newest`. Return None if not found."""
     for name in list_snapshots(data):
         if wanted in {"newest", name.id}:
             try:
@@ -146,34 +147,33 @@ def open_snapshot(data: Path, wanted: str) -> "OpenSnapshot | None":
 
 
 class OpenSnapshot:
-    """One that is being read. `close` it."""
+    """A snapshot file opened for reading. The caller must close it."""
 
     def __init__(self, name: SnapshotName) -> None:
         self._file = name.path.open("rb", buffering=0)
         self.name = name
 
     def digest(self) -> str:
-        """SHA-256 of the whole file, in hexadecimal."""
+        """Return the hex SHA-256 digest of the file."""
         digest = hashlib.sha256()
         offset = 0
-        while piece := self.read(offset):
-            digest.update(piece)
-            offset += len(piece)
+        while chunk := self.read(offset):
+            digest.update(chunk)
+            offset += len(chunk)
         return digest.hexdigest()
 
     def read(self, offset: int) -> bytes:
-        """The bytes from `offset` on, a piece of them; b"" at the end."""
-        return os.pread(self._file.fileno(), PIECE_BYTES, offset)
+        """Return the chunk at `offset`, or empty bytes at the end of the file."""
+        return os.pread(self._file.fileno(), CHUNK_BYTES, offset)
 
     def close(self) -> None:
-        """Nothing is read of it any more."""
         self._file.close()
 
 
 async def _take_snapshot(parts: NodeParts, timeout_s: float) -> bool:
-    """Whether one is on disk that has everything applied by now.
+    """Take a snapshot that includes all entries applied so far. Return whether that succeeded.
 
-    One that was under way already may be older, and then another one is taken.
+    A snapshot already in progress may be too old, in which case another one is taken.
     """
     wanted = parts.engine.applied_index
     try:
@@ -187,7 +187,7 @@ async def _take_snapshot(parts: NodeParts, timeout_s: float) -> bool:
 
 
 async def _stream(request: web.Request, snapshot: OpenSnapshot) -> web.StreamResponse:
-    """The file from an offset on. The digest is of the whole file, also of a part's download."""
+    """Stream the requested range of a snapshot. The digest header always covers the whole file."""
     offset, size = _offset(request, snapshot.name.size), snapshot.name.size
     digest = await asyncio.to_thread(snapshot.digest)
     response = web.StreamResponse(
@@ -205,9 +205,9 @@ async def _stream(request: web.Request, snapshot: OpenSnapshot) -> web.StreamRes
     if offset:
         response.headers["Content-Range"] = f"bytes {offset}-{size - 1}/{size}"
     await response.prepare(request)
-    while piece := await asyncio.to_thread(snapshot.read, offset):
-        await response.write(piece)
-        offset += len(piece)
+    while chunk := await asyncio.to_thread(snapshot.read, offset):
+        await response.write(chunk)
+        offset += len(chunk)
     await response.write_eof()
     return response
 
@@ -218,5 +218,7 @@ def _offset(request: web.Request, size: int) -> int:
         return 0
     match = _RANGE.fullmatch(text.strip())
     if match is None or int(match[1]) >= size:
-        raise bad_request(f"Range: {text[:40]!r} is not `bytes=N-` with N below {size}")
+        raise bad_request(
+            f"invalid Range {text[:40]!r}: expected `bytes=N-` with N less than {size}"
+        )
     return int(match[1])

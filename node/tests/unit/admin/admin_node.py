@@ -1,4 +1,4 @@
-"""A node with an admin port and a FakeEnsemble behind it, asked over real HTTP."""
+"""A node whose admin API is served over real HTTP and backed by a FakeEnsemble."""
 
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
@@ -20,21 +20,21 @@ TOKEN = "a token of some length"
 
 
 class FakeSnapshotter:
-    """Puts a file where a snapshot would be."""
+    """Writes a dummy snapshot file."""
 
     def __init__(self, data: Path) -> None:
         self.running = False
         self.last_index = self.last_zxid = self.last_ms = self.taken = self.failed = 0
         self.content = b"x" * 3_000_000
-        self.reaches = [42]
-        """The index of each one that is taken, in turn."""
+        self.indexes = [42]
+        """The log indexes of the next snapshots, in order."""
         self.works = True
         self._directory = data / SNAPSHOTS
         self._directory.mkdir(parents=True)
 
     async def take(self, timeout_s: float) -> bool:
         if self.works:
-            self.last_index, self.last_zxid = self.reaches.pop(0), 0x2A
+            self.last_index, self.last_zxid = self.indexes.pop(0), 0x2A
             (self._directory / snapshot_name(self.last_index, 3)).write_bytes(self.content)
         return self.works
 
@@ -59,7 +59,7 @@ class AdminNode:
         self.view.directory = cast("Any", SimpleNamespace(identity=self.identity))
 
     def open(self) -> None:
-        """Its data is read."""
+        """Simulate the end of startup by installing the node's components."""
         driver = SimpleNamespace(
             status=self.ensemble.status,
             members=self.ensemble.members,
@@ -93,7 +93,7 @@ class AdminNode:
 
 @asynccontextmanager
 async def serving(node: AdminNode) -> AsyncIterator[TestClient[Any, Any]]:
-    """A client of the node's admin port, with its token."""
+    """Serve the node's admin API and yield an authenticated client."""
     server = AdminServer(node.view)
     application = build_application(node.view, server._authenticate)
     headers = {"Authorization": f"Bearer {TOKEN}"}

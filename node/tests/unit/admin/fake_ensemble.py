@@ -1,7 +1,4 @@
-"""A leader as the admin API sees one: the Raft core's own rules for changes, and no log or network.
-
-What a real node does with it is shown in tests/integration.
-"""
+"""A fake ensemble that applies Raft's real membership rules, without a log or network."""
 
 from dataclasses import dataclass, field, replace
 from types import SimpleNamespace
@@ -25,18 +22,18 @@ CLUSTER = bytes(range(16))
 
 
 def incarnation(number: int) -> bytes:
-    """A member's, in tests."""
+    """Return a deterministic incarnation for a member ID."""
     return number.to_bytes(16, "big")
 
 
 def member(number: int) -> Member:
-    """One with the usual details."""
+    """Return a member with a default address, zone and priority."""
     return Member(number, incarnation(number), f"10.0.0.{number}:2888", f"zone{number % 3}", 1)
 
 
 @dataclass
 class FakeEnsemble:
-    """Views and operations of the member `own`."""
+    """Implements the admin API's node interfaces for the member `own`."""
 
     own: int = 1
     leader: int = 1
@@ -51,27 +48,26 @@ class FakeEnsemble:
     leader_confirmed: bool = True
     hangs: bool = False
     loses: bool = False
-    """Its changes are replaced by another leader's entries."""
+    """If set, a new leader overwrites each proposed change."""
     clients: int = 3
     draining: bool = False
     drained: bool = False
-    """Of leadership too."""
+    """Whether the last drain included leadership."""
     busy: bool = False
     foreign: set[int] = field(default_factory=set)
-    """Nodes of another ensemble."""
+    """Nodes that belong to another ensemble."""
     outdated: set[int] = field(default_factory=set)
-    """Nodes of the release before."""
+    """Nodes that run the previous release."""
     zones: dict[int, str] = field(default_factory=dict)
     priorities: dict[int, int] = field(default_factory=dict)
-    """What nodes that are asked say of themselves."""
+    """The priorities that nodes report to discovery."""
     ineligible: dict[int, str] = field(default_factory=dict)
-    """Why a member should not lead."""
+    """The reason that each member should not lead."""
     removed: set[int] = field(default_factory=set)
-    """Nodes whose folder still says that they are members of this one."""
+    """Removed members that still have their old data directory."""
     status_role: str = ""
-    """Of this member, where it is neither leader nor follower."""
+    """Overrides this member's role in the status."""
 
-    # ---- views
     def status(self) -> EnsembleStatus:
         return EnsembleStatus(
             member_id=self.own,
@@ -120,7 +116,6 @@ class FakeEnsemble:
             return "leader"
         return "voter" if number in self.membership.voters else "learner"
 
-    # ---- operations
     async def change(self, change: Change, config_index: int, *, timeout_s: float) -> int:
         if self.own != self.leader:
             raise NotLeader(self.leader)
@@ -160,7 +155,6 @@ class FakeEnsemble:
     def undrain(self) -> None:
         self.draining = False
 
-    # ---- discovery
     async def discover(self, address: str, timeout_s: float) -> Any:
         number = int(address.partition(":")[0].rpartition(".")[2])
         if number in self.silent:
@@ -186,9 +180,8 @@ class FakeEnsemble:
             client_address=f"10.0.0.{number}:2181",
         )
 
-    # ---- other members of the same ensemble
     def seen_by(self, own: int) -> "FakeEnsemble":
-        """The same ensemble after a change of leader to `own`: only what is replicated is left."""
+        """Return the ensemble as seen by a new leader `own`, with only the replicated state."""
         return replace(self, own=own, leader=own, done=[], transfers=[])
 
     @property

@@ -1,4 +1,4 @@
-"""A node's view with fixed metrics, for golden texts of the admin surfaces."""
+"""A fake node with fixed metrics, for comparing monitoring output with expected text."""
 
 from collections import Counter
 from types import SimpleNamespace
@@ -33,7 +33,7 @@ ROW = {
 
 
 class FixedEngine:
-    """Answers every view with the same metrics."""
+    """A fake engine that returns fixed values."""
 
     applied_index = 9
     read_only = False
@@ -93,7 +93,7 @@ class FixedEngine:
 
 
 def build_view(**four_letter: Any) -> NodeView:
-    """A serving node of fixed metrics."""
+    """Return the view of a serving node with fixed metrics."""
     config = Config.model_validate(
         {"four_letter": {"whitelist": four_letter.get("whitelist", "*")}}
     )

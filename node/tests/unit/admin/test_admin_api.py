@@ -1,4 +1,4 @@
-"""Claims about the admin API over HTTP: who may, what is asked for, what is answered."""
+"""Tests of the admin API over HTTP."""
 
 import asyncio
 import hashlib
@@ -20,14 +20,14 @@ PAGE = Path(__file__).parents[4] / "docs" / "reference" / "admin-api.md"
 
 @pytest.fixture
 def node(tmp_path: Path) -> AdminNode:
-    """The leader of three, open."""
+    """Return the leader of a three-member ensemble."""
     node = AdminNode(tmp_path, FakeEnsemble())
     node.open()
     return node
 
 
 async def error_of(client: Client, method: str, path: str, status: int, **more: Any) -> Any:
-    """The error of a request that must end with this status."""
+    """Send a request, assert its HTTP status, and return the error object."""
     async with client.request(method, path, **more) as response:
         assert response.status == status, await response.text()
         error = (await response.json())["error"]
@@ -37,7 +37,7 @@ async def error_of(client: Client, method: str, path: str, status: int, **more: 
 
 
 async def done(client: Client, method: str, path: str, **more: Any) -> Any:
-    """The answer of a request that must succeed."""
+    """Send a request, assert that it succeeds, and return the JSON body."""
     async with client.request(method, path, **more) as response:
         assert response.status == 200, await response.text()
         return await response.json()
@@ -47,8 +47,7 @@ CHANGE = {"If-Config-Index": "10"}
 NEW = {"address": "10.0.0.7:2888"}
 
 
-async def test_nobody_passes_without_a_token(node: AdminNode) -> None:
-    """Neither to read nor to change; another token is none."""
+async def test_requests_without_a_valid_token_are_rejected(node: AdminNode) -> None:
     async with serving(node) as client:
         for authorization in ("", f"Bearer {TOKEN}x", "Bearer ", f"Basic {TOKEN}"):
             headers = {"Authorization": authorization}
@@ -57,18 +56,16 @@ async def test_nobody_passes_without_a_token(node: AdminNode) -> None:
                 assert error["code"] == "UNAUTHENTICATED"
 
 
-async def test_token_that_is_no_text_is_no_token(node: AdminNode) -> None:
-    """Whoever sends bytes is refused like anybody else, and not a fault of the node."""
+async def test_non_utf8_token_returns_401(node: AdminNode) -> None:
     async with serving(node) as client:
         reader, writer = await asyncio.open_connection(client.host, client.port)
         writer.write(b"GET /v1/status HTTP/1.0\r\nAuthorization: Bearer \xff\xfe\r\n\r\n")
-        answer = await asyncio.wait_for(reader.read(), 5)
+        result = await asyncio.wait_for(reader.read(), 5)
         writer.close()
-    assert answer.split()[1] == b"401"
+    assert result.split()[1] == b"401"
 
 
 async def test_token_is_rotated_without_a_restart(node: AdminNode) -> None:
-    """Both count while both are in the file."""
     async with serving(node) as client:
         new = {"Authorization": "Bearer another one that is new"}
         node.token_file.write_text(f"{TOKEN}\nanother one that is new\n")
@@ -80,8 +77,7 @@ async def test_token_is_rotated_without_a_restart(node: AdminNode) -> None:
         await error_of(client, "GET", "/v1/status", 401, headers=new)
 
 
-async def test_status_is_there_before_the_data(tmp_path: Path) -> None:
-    """A node that waits to be added shows its incarnation, and refuses the rest with a reason."""
+async def test_status_is_available_before_the_node_joins(tmp_path: Path) -> None:
     node = AdminNode(tmp_path, FakeEnsemble(own=0))
     async with serving(node) as client:
         status = await done(client, "GET", "/v1/status")
@@ -98,8 +94,8 @@ async def test_status_is_there_before_the_data(tmp_path: Path) -> None:
         assert await done(client, "GET", "/v1/snapshot") == {"snapshots": []}
 
 
-async def test_numbers_beyond_all_measure_are_refused_in_a_sentence(node: AdminNode) -> None:
-    """Python makes no number of more than some thousand digits, and no object a thousand levels deep."""
+async def test_huge_integers_and_deep_nesting_return_400(node: AdminNode) -> None:
+    """Python limits the digits of an integer and the nesting depth of JSON."""
     many = "9" * 5000
     async with serving(node) as client:
         await done(client, "POST", "/v1/snapshot")
@@ -114,8 +110,7 @@ async def test_numbers_beyond_all_measure_are_refused_in_a_sentence(node: AdminN
             assert len(error["message"]) < 200
 
 
-async def test_status_needs_no_leader(node: AdminNode) -> None:
-    """It says what this member knows."""
+async def test_status_is_available_without_a_leader(node: AdminNode) -> None:
     node.ensemble.leader = 0
     async with serving(node) as client:
         status = await done(client, "GET", "/v1/status")
@@ -129,7 +124,6 @@ async def test_status_needs_no_leader(node: AdminNode) -> None:
 
 
 async def test_members_show_match_index_and_last_contact(node: AdminNode) -> None:
-    """And the config index that a change has to name."""
     async with serving(node) as client:
         members = await done(client, "GET", "/v1/members?linearizable=1")
         assert (members["leader_id"], members["config_index"]) == (1, 10)
@@ -146,8 +140,7 @@ async def test_members_show_match_index_and_last_contact(node: AdminNode) -> Non
         assert (error["leader_id"], error["leader_address"]) == (2, "10.0.0.2:2888")
 
 
-async def test_operation_id_answers_as_the_first_did(node: AdminNode) -> None:
-    """Also when both come at once, and whatever config index the repetition names."""
+async def test_repeated_operation_id_replays_the_first_result(node: AdminNode) -> None:
     async with serving(node) as client:
         headers = {**CHANGE, "Op-Id": "add-7"}
         first, second = await asyncio.gather(
@@ -164,8 +157,7 @@ async def test_operation_id_answers_as_the_first_did(node: AdminNode) -> None:
         assert error["code"] == "OPERATION_ID_REUSED"
 
 
-async def test_refused_operation_may_try_again_under_its_id(node: AdminNode) -> None:
-    """A refusal did nothing."""
+async def test_rejected_operation_can_be_retried_with_the_same_id(node: AdminNode) -> None:
     node.ensemble.lagging = {4}
     async with serving(node) as client:
         await done(client, "POST", "/v1/members", json=NEW, headers=CHANGE)
@@ -176,10 +168,9 @@ async def test_refused_operation_may_try_again_under_its_id(node: AdminNode) -> 
         await done(client, "POST", "/v1/members/4/promote", headers=headers)
 
 
-async def test_old_operation_ids_are_forgotten(
+async def test_oldest_operation_ids_are_evicted(
     node: AdminNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Memory is bounded."""
     monkeypatch.setattr(membership_api, "REMEMBERED_MAX", 2)
     ids = membership_api.OperationIds()
 
@@ -191,8 +182,7 @@ async def test_old_operation_ids_are_forgotten(
     assert [(await ids.run(name, "same", work))[1] for name in ("3", "0")] == [True, False]
 
 
-async def test_change_must_name_a_config_index(node: AdminNode) -> None:
-    """A change without a comparison is a race."""
+async def test_change_requires_the_current_config_index(node: AdminNode) -> None:
     async with serving(node) as client:
         error = await error_of(client, "DELETE", "/v1/members/3", 428)
         assert error["code"] == "CONFIG_INDEX_REQUIRED"
@@ -202,8 +192,7 @@ async def test_change_must_name_a_config_index(node: AdminNode) -> None:
         assert not node.ensemble.done
 
 
-async def test_members_come_and_go(node: AdminNode) -> None:
-    """Add, promote, replace, update, remove: each by its path."""
+async def test_members_can_be_added_promoted_replaced_updated_and_removed(node: AdminNode) -> None:
     async with serving(node) as client:
 
         async def change(method: str, path: str, **body: Any) -> Any:
@@ -221,8 +210,7 @@ async def test_members_come_and_go(node: AdminNode) -> None:
     assert (four.zone, four.priority, five.address) == ("b", 3, "10.0.0.9:2888")
 
 
-async def test_misunderstood_requests_name_the_field(node: AdminNode) -> None:
-    """Unknown fields, wrong types, missing ones: nothing is done."""
+async def test_malformed_request_error_names_the_field(node: AdminNode) -> None:
     async with serving(node) as client:
         for body, word in (
             (b"{", "JSON"),
@@ -245,33 +233,30 @@ async def test_misunderstood_requests_name_the_field(node: AdminNode) -> None:
     assert not node.ensemble.done
 
 
-async def test_drain_gives_leadership_away_first(node: AdminNode) -> None:
-    """And then the clients; a leader without anybody to lead keeps it and drains all the same."""
+async def test_drain_transfers_leadership_and_continues_if_that_fails(node: AdminNode) -> None:
     async with serving(node) as client:
-        answer = await done(client, "POST", "/v1/drain")
-        assert (answer["leadership"], answer["clients_left"], answer["leader_id"]) == ("", 0, 2)
+        result = await done(client, "POST", "/v1/drain")
+        assert (result["leadership"], result["clients_left"], result["leader_id"]) == ("", 0, 2)
         assert (node.ensemble.draining, node.ensemble.drained) == (True, True)
         await done(client, "POST", "/v1/drain", json={"leadership": False})
         assert not node.ensemble.drained
         await done(client, "DELETE", "/v1/drain")
         assert not node.ensemble.draining
         node.ensemble.leader, node.ensemble.hangs = 1, True
-        answer = await done(client, "POST", "/v1/drain")
-        assert answer["leadership"].startswith("kept: ")
-        assert answer["clients_left"] == 0
+        result = await done(client, "POST", "/v1/drain")
+        assert result["leadership"].startswith("kept: ")
+        assert result["clients_left"] == 0
 
 
-async def test_leadership_is_transferred(node: AdminNode) -> None:
-    """To whom it was said."""
+async def test_leadership_is_transferred_to_the_requested_member(node: AdminNode) -> None:
     async with serving(node) as client:
-        answer = await done(client, "POST", "/v1/leader/transfer", json={"to": 3})
-        assert (answer["leader_id"], answer["changed"]) == (3, True)
+        result = await done(client, "POST", "/v1/leader/transfer", json={"to": 3})
+        assert (result["leader_id"], result["changed"]) == (3, True)
         again = await done(client, "POST", "/v1/leader/transfer", json={"to": 3, "from": 1})
         assert not again["changed"]
 
 
 async def test_snapshot_is_streamed_with_its_digest(node: AdminNode) -> None:
-    """Whole, and from an offset on."""
     content = node.snapshotter.content
     async with serving(node) as client:
         await error_of(client, "GET", "/v1/snapshot/newest", 404)
@@ -293,22 +278,19 @@ async def test_snapshot_is_streamed_with_its_digest(node: AdminNode) -> None:
             await error_of(client, "GET", f"/v1/snapshot/{name}", 404)
 
 
-async def test_snapshot_that_failed_is_no_success(node: AdminNode) -> None:
-    """The disk is full, say."""
+async def test_failed_snapshot_returns_500(node: AdminNode) -> None:
     node.snapshotter.works = False
     async with serving(node) as client:
         error = await error_of(client, "POST", "/v1/snapshot", 500)
         assert error["code"] == "SNAPSHOT_FAILED"
 
 
-async def test_snapshot_under_way_is_no_answer_when_it_is_older(node: AdminNode) -> None:
-    """A backup has everything that was there when it was asked for."""
-    node.snapshotter.reaches = [40, 45]
+async def test_snapshot_is_retaken_if_the_one_in_progress_is_stale(node: AdminNode) -> None:
+    node.snapshotter.indexes = [40, 45]
     async with serving(node) as client:
         assert (await done(client, "POST", "/v1/snapshot"))["index"] == 45
 
 
 def test_every_code_is_documented_with_its_status() -> None:
-    """The page is what programs are written from."""
     rows = re.findall(r"^\| `([A-Z_]+)` \| (\d+) \|", PAGE.read_text(), re.MULTILINE)
     assert {name: int(status) for name, status in rows} == {c.name: c.status for c in Code}

@@ -1,4 +1,4 @@
-"""Claims about the admin port: who passes with which certificate, and how certificates change."""
+"""Tests of the admin listener's authentication and certificate reloading."""
 
 import asyncio
 import socket
@@ -19,7 +19,7 @@ from raftkeeper.server.settings.sources import ConfigError, load_config
 
 
 class Authority:
-    """A CA in a folder, and certificates it signs; by the openssl program."""
+    """A test CA that issues certificates with the openssl command."""
 
     def __init__(self, directory: Path, name: str = "ca") -> None:
         self.directory = directory
@@ -30,7 +30,7 @@ class Authority:
         )
 
     def sign(self, name: str) -> None:
-        """<name>.pem and <name>.key, for 127.0.0.1."""
+        """Write <name>.pem and <name>.key for 127.0.0.1."""
         self._openssl(
             f"req -newkey rsa:2048 -nodes -subj /CN={name} -keyout {name}.key -out {name}.csr "
             "-addext subjectAltName=IP:127.0.0.1"
@@ -51,7 +51,7 @@ class Authority:
 
 @pytest.fixture
 def authority(tmp_path: Path) -> Authority:
-    """With a certificate for the node and one for an operator."""
+    """Return a CA that has issued certificates for the node and an administrator."""
     authority = Authority(tmp_path)
     authority.sign("node")
     authority.sign("operator")
@@ -60,7 +60,7 @@ def authority(tmp_path: Path) -> Authority:
 
 @asynccontextmanager
 async def serving(directory: Path, **settings: str) -> AsyncIterator[str]:
-    """The port of a node with these settings; its address."""
+    """Serve the admin API with these settings and yield its address."""
     node = AdminNode(directory, FakeEnsemble())
     node.open()
     flags = {f"--admin-{name.replace('_', '-')}": value for name, value in settings.items()}
@@ -77,17 +77,16 @@ async def serving(directory: Path, **settings: str) -> AsyncIterator[str]:
 
 
 async def ask(address: str, tls: ssl.SSLContext | None, token: str = "") -> object:
-    """The status, or an AdminError."""
+    """Return the node's status, or raise AdminError."""
     client = AdminClient(Access((address,), token, tls, 5.0))
     return await asyncio.to_thread(client.ask, address, "GET", "/v1/status")
 
 
-async def test_certificate_of_the_operators_ca_passes_without_a_token(
+async def test_only_certificates_from_the_client_ca_authenticate(
     authority: Authority, tmp_path: Path
 ) -> None:
-    """Nobody else does: no certificate, one of another CA, plain HTTP."""
     other = Authority(tmp_path, "other")
-    other.sign("stranger")
+    other.sign("untrusted")
     ca, path = authority.path("ca.pem"), authority.path
     async with serving(
         tmp_path,
@@ -100,16 +99,15 @@ async def test_certificate_of_the_operators_ca_passes_without_a_token(
         with pytest.raises(AdminError) as caught:
             await ask(address, build_tls(ca, None, None))
         assert caught.value.code == "UNAUTHENTICATED"
-        for tls in (build_tls(ca, path("stranger.pem"), path("stranger.key")), None):
+        for tls in (build_tls(ca, path("untrusted.pem"), path("untrusted.key")), None):
             with pytest.raises(AdminError) as caught:
                 await ask(address, tls)
             assert caught.value.code == "UNREACHABLE"
 
 
-async def test_token_passes_over_tls_and_certificates_are_replaced(
+async def test_certificate_is_reloaded_unless_the_new_one_is_invalid(
     authority: Authority, tmp_path: Path
 ) -> None:
-    """The next connection sees the new one; a broken one leaves the old in use."""
     token_file = tmp_path / "tokens"
     token_file.write_text(TOKEN)
     path = authority.path
@@ -136,8 +134,7 @@ def certificate_of(address: str) -> str:
     return ssl.get_server_certificate((host, int(port)), timeout=5)
 
 
-async def test_unusable_settings_stop_the_start_with_a_sentence(tmp_path: Path) -> None:
-    """A token that can be guessed, a file that is not there, no certificate."""
+async def test_invalid_token_or_certificate_file_fails_startup(tmp_path: Path) -> None:
     short = tmp_path / "short"
     short.write_text("guess me\n")
     empty = tmp_path / "empty"
@@ -165,13 +162,11 @@ async def test_unusable_settings_stop_the_start_with_a_sentence(tmp_path: Path) 
             pass
 
 
-def test_client_certificates_need_tls() -> None:
-    """Over plain HTTP there are none."""
+def test_client_ca_requires_a_server_certificate() -> None:
     with pytest.raises(ConfigError, match="tls_certificate"):
         load_config(None, {}, {"--admin-tls-client-ca": "ca.pem"})
 
 
-def test_port_is_closed_unless_somebody_could_pass() -> None:
-    """There is no default password."""
+def test_admin_port_is_disabled_without_authentication() -> None:
     assert not load_config(None, {}, {}).admin.enabled
     assert load_config(None, {}, {"--admin-token-file": "t"}).admin.enabled

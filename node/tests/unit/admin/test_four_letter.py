@@ -1,4 +1,4 @@
-"""Claims about the four-letter commands: ZooKeeper's text, byte for byte."""
+"""Tests that the four-letter commands produce ZooKeeper's exact output."""
 
 import re
 import weakref
@@ -22,40 +22,36 @@ Node count: 7
 """
 
 
-ASKING = " /10.0.0.9:4000[0](queued=0,recved=1,sent=0)\n"
-"""The connection that asks is listed as any other."""
+COMMAND_CONNECTION = " /10.0.0.9:4000[0](queued=0,recved=1,sent=0)\n"
+"""The line for the connection that sent the command."""
 
 
-def ask(word: str) -> str:
-    """The answer of a node of fixed metrics, its first line without the version."""
+def run_command(word: str) -> str:
+    """Return the output of a command on a node with fixed metrics."""
     answer = FourLetter(build_view()).answer(word.encode(), "10.0.0.9:4000")
     assert answer is not None
     return "".join(answer)
 
 
-def test_every_word_of_the_configuration_is_a_command() -> None:
-    """The whitelist offers what exists, and all of it."""
+def test_whitelist_setting_lists_exactly_the_implemented_commands() -> None:
     assert sorted(COMMANDS) == sorted(FOUR_LETTER_WORDS)
 
 
-def test_clrs_frees_what_is_not_used() -> None:
-    """And answers as ClickHouse Keeper does."""
+def test_clrs_runs_the_garbage_collector() -> None:
     garbage = weakref.ref(
         type("Unused", (), {})
     )  # a class refers to itself, so only a collection frees it
-    assert ask("clrs") == "ok"
+    assert run_command("clrs") == "ok"
     assert garbage() is None
 
 
 def test_ruok_has_no_newline() -> None:
-    """Probes compare with these four bytes."""
-    assert ask("ruok") == "imok"
-    assert ask("isro") == "rw"
+    assert run_command("ruok") == "imok"
+    assert run_command("isro") == "rw"
 
 
-def test_srvr_is_zookeepers_block() -> None:
-    """Exporters parse it line by line; the zxid is hexadecimal."""
-    first, _, rest = ask("srvr").partition("\n")
+def test_srvr_matches_zookeeper_format() -> None:
+    first, _, rest = run_command("srvr").partition("\n")
     assert re.fullmatch(
         r"Zookeeper version: 3\.9\.\d+-raftkeeper-0\.1\.0, "
         r"built on \d{4}-\d\d-\d\d \d\d:\d\d UTC",
@@ -64,25 +60,22 @@ def test_srvr_is_zookeepers_block() -> None:
     assert rest == SERVER_BLOCK
 
 
-def test_stat_lists_clients_before_the_block() -> None:
-    """The brief form of a client ends after `sent`."""
-    _, _, rest = ask("stat").partition("\n")
-    line = f"{ASKING} /127.0.0.1:50012[1](queued=0,recved=52,sent=53)\n"
+def test_stat_lists_clients_before_the_statistics() -> None:
+    _, _, rest = run_command("stat").partition("\n")
+    line = f"{COMMAND_CONNECTION} /127.0.0.1:50012[1](queued=0,recved=52,sent=53)\n"
     assert rest == f"Clients:\n{line}\n{SERVER_BLOCK}"
 
 
-def test_cons_has_every_field_of_a_connection() -> None:
-    """In ZooKeeper's order, session and ids in hexadecimal."""
-    assert ask("cons") == (
-        f"{ASKING} /127.0.0.1:50012[1](queued=0,recved=52,sent=53,sid=0x1000a2b3c4d0001,lop=PING,"
+def test_cons_lists_connection_fields_in_zookeeper_order() -> None:
+    assert run_command("cons") == (
+        f"{COMMAND_CONNECTION} /127.0.0.1:50012[1](queued=0,recved=52,sent=53,sid=0x1000a2b3c4d0001,lop=PING,"
         "est=1700000000000,to=30000,lcxid=0x1f,lzxid=0x100000004,lresp=1234,llat=0,"
         "minlat=0,avglat=1,maxlat=17)\n\n"
     )
 
 
-def test_mntr_begins_with_version_and_state_and_has_what_exporters_need() -> None:
-    """One key, one tab, one value a line."""
-    lines = [line.split("\t") for line in ask("mntr").splitlines()]
+def test_mntr_includes_the_metrics_that_exporters_need() -> None:
+    lines = [line.split("\t") for line in run_command("mntr").splitlines()]
     assert [line[0] for line in lines[:2]] == ["zk_version", "zk_server_state"]
     assert all(len(line) == 2 for line in lines)
     values = dict(lines)
@@ -97,8 +90,7 @@ def test_mntr_begins_with_version_and_state_and_has_what_exporters_need() -> Non
 
 
 def test_dump_lists_sessions_ephemerals_and_connections() -> None:
-    """ZooKeeper's three parts, dates as Java prints them."""
-    assert ask("dump") == (
+    assert run_command("dump") == (
         "SessionTracker dump:\n"
         "Session Sets (1)/(1):\n"
         "1 expire at Tue Nov 14 22:13:30 UTC 2023:\n"
@@ -114,16 +106,14 @@ def test_dump_lists_sessions_ephemerals_and_connections() -> None:
     )
 
 
-def test_watches_by_session_path_and_number() -> None:
-    """wchc, wchp and wchs show the same watches."""
-    assert ask("wchc") == "0x1\n\t/a\n\t/b\n0x2\n\t/a\n\n"
-    assert ask("wchp") == "/a\n\t0x1\n\t0x2\n/b\n\t0x1\n\n"
-    assert ask("wchs") == "2 connections watching 2 paths\nTotal watches:3\n"
+def test_wchc_wchp_and_wchs_report_the_same_watches() -> None:
+    assert run_command("wchc") == "0x1\n\t/a\n\t/b\n0x2\n\t/a\n\n"
+    assert run_command("wchp") == "/a\n\t0x1\n\t0x2\n/b\n\t0x1\n\n"
+    assert run_command("wchs") == "2 connections watching 2 paths\nTotal watches:3\n"
 
 
-def test_csnp_tells_the_index_of_what_was_started_and_of_nothing_else() -> None:
-    """None is started while one is running, or the state is being replaced."""
-    assert ask("csnp") == "9\n"
+def test_csnp_returns_the_snapshot_index_or_a_failure_message() -> None:
+    assert run_command("csnp") == "9\n"
     view = build_view()
     assert view.parts is not None
     view.parts.snapshotter.start = lambda: None  # type: ignore[method-assign]
@@ -131,24 +121,21 @@ def test_csnp_tells_the_index_of_what_was_started_and_of_nothing_else() -> None:
     assert FourLetter(view).answer(b"csnp") == failed
 
 
-def test_lgif_tells_the_log_by_tabs() -> None:
-    """The form that keepers with Raft have."""
-    assert ask("lgif").splitlines()[:3] == [
+def test_lgif_reports_log_positions() -> None:
+    assert run_command("lgif").splitlines()[:3] == [
         "first_log_idx\t1",
         "first_log_term\t3",
         "last_log_idx\t9",
     ]
 
 
-def test_conf_has_zookeepers_keys_and_no_secret() -> None:
-    """`key=value` lines; the super digest is not among them."""
-    keys = [line.partition("=")[0] for line in ask("conf").splitlines()]
+def test_conf_uses_zookeeper_keys_and_omits_secrets() -> None:
+    keys = [line.partition("=")[0] for line in run_command("conf").splitlines()]
     assert keys[:3] == ["clientPort", "secureClientPort", "dataDir"]
-    assert "digest" not in ask("conf").lower()
+    assert "digest" not in run_command("conf").lower()
 
 
 def test_conf_of_a_member_ends_with_the_membership() -> None:
-    """The text of /zookeeper/config, below ZooKeeper's own heading."""
     view = build_view()
     config = b"server.1=a:2888:3888:participant;a:2181\nversion=7"
     cast("Any", view.parts).driver.reconfigs.config = config
@@ -157,29 +144,26 @@ def test_conf_of_a_member_ends_with_the_membership() -> None:
 
 
 @pytest.mark.parametrize(
-    ("word", "sentence", "what"),
+    ("word", "output", "scope"),
     [
         ("crst", "Connection stats reset.\n", "connections"),
         ("srst", "Server stats reset.\n", "server"),
     ],
 )
-def test_resets_reset(word: str, sentence: str, what: str) -> None:
-    """And say so in ZooKeeper's words."""
+def test_crst_and_srst_reset_statistics(word: str, output: str, scope: str) -> None:
     view = build_view()
-    assert FourLetter(view).answer(word.encode()) == sentence
+    assert FourLetter(view).answer(word.encode()) == output
     assert view.parts is not None
-    assert view.parts.engine.resets == [what]  # type: ignore[attr-defined]
+    assert view.parts.engine.resets == [scope]  # type: ignore[attr-defined]
 
 
 @pytest.mark.parametrize("word", ["wchc", "stmk"])
-def test_command_not_allowed_is_refused_in_zookeepers_words(word: str) -> None:
-    """One that we do not have is not allowed either."""
+def test_disabled_or_unsupported_command_gets_the_whitelist_message(word: str) -> None:
     answer = FourLetter(build_view(whitelist="srvr")).answer(word.encode())
     assert answer == f"{word} is not executed because it is not in the whitelist.\n"
 
 
-def test_other_bytes_are_no_command() -> None:
-    """The length of a frame, or a word nobody knows."""
+def test_unknown_bytes_are_not_treated_as_a_command() -> None:
     commands = FourLetter(build_view())
     assert [commands.answer(word) for word in (b"\0\0\0\x2d", b"abcd", b"\xff\xff\xff\xff")] == [
         None,
@@ -188,8 +172,7 @@ def test_other_bytes_are_no_command() -> None:
     ]
 
 
-def test_node_that_does_not_serve_says_so() -> None:
-    """In ZooKeeper's words, `null` for isro."""
+def test_stopping_node_reports_that_it_is_not_serving() -> None:
     view = build_view()
     view.stopping = "stopping"
     commands = FourLetter(view)
@@ -199,13 +182,11 @@ def test_node_that_does_not_serve_says_so() -> None:
     assert commands.answer(b"isro") == "null"
 
 
-def test_clickhouse_words_have_its_text() -> None:
-    """Its operators' scripts ask for the version, the features and the counters."""
-    assert ask("apiv") == "2"
-    assert ask("ftfl") == "filtered_list\t1\ncreate_ttl\t0\n"
-    assert ask("pfev").startswith("KeeperPacketsReceived\t1234\t")
+def test_clickhouse_commands_match_keeper_format() -> None:
+    assert run_command("apiv") == "2"
+    assert run_command("ftfl") == "filtered_list\t1\ncreate_ttl\t0\n"
+    assert run_command("pfev").startswith("KeeperPacketsReceived\t1234\t")
 
 
-def test_rcvr_says_what_to_do_instead() -> None:
-    """ClickHouse Keeper recovers by it at once; here nothing is given up without a word about the loss."""
-    assert "raftkeeper recover" in ask("rcvr")
+def test_rcvr_points_to_the_recover_command() -> None:
+    assert "raftkeeper recover" in run_command("rcvr")

@@ -1,4 +1,4 @@
-"""Claims about metrics, health and the AdminServer commands."""
+"""Tests of the metrics, health and AdminServer endpoints."""
 
 import asyncio
 import json
@@ -25,7 +25,7 @@ from raftkeeper.server.view import NodeView
 
 @pytest.fixture
 async def served() -> AsyncIterator[tuple[NodeView, str]]:
-    """A view, and the address at which it is served."""
+    """Serve a fake node and yield its view and base URL."""
     view = build_view()
     sock = socket.socket()
     sock.bind(("127.0.0.1", 0))
@@ -36,13 +36,12 @@ async def served() -> AsyncIterator[tuple[NodeView, str]]:
 
 
 async def fetch(url: str) -> tuple[int, Any]:
-    """Status and JSON of a page."""
+    """Return the HTTP status and JSON body of a URL."""
     async with aiohttp.ClientSession() as session, session.get(url) as response:
         return response.status, json.loads(await response.text())
 
 
-async def test_ready_tells_why_not(served: tuple[NodeView, str]) -> None:
-    """503 with the reason while the node does not serve, 200 when it does."""
+async def test_readiness_fails_with_a_reason_while_stopping(served: tuple[NodeView, str]) -> None:
     view, address = served
     assert (await fetch(f"{address}/health/ready"))[0] == 200
     view.stopping = "stopping"
@@ -50,22 +49,21 @@ async def test_ready_tells_why_not(served: tuple[NodeView, str]) -> None:
     assert (status, body["ready"], body["reason"]) == (503, False, "stopping")
 
 
-async def test_live_is_true_before_the_data_is_read(served: tuple[NodeView, str]) -> None:
-    """A long recovery is no reason to be killed."""
+async def test_liveness_passes_while_data_is_loading(served: tuple[NodeView, str]) -> None:
     view, address = served
     view.parts = None
     assert (await fetch(f"{address}/health/live"))[0] == 200
     assert (await fetch(f"{address}/health/ready"))[0] == 503
 
 
-async def test_node_is_not_ready_while_it_opens_no_session(served: tuple[NodeView, str]) -> None:
-    """A new session is a write, which a full disk does not take: its client is to go elsewhere."""
+async def test_readiness_fails_when_the_disk_is_full(served: tuple[NodeView, str]) -> None:
+    """Creating a session is a write, so new clients must connect to another member."""
     view, address = served
     assert view.parts is not None
     view.parts.writer.full = "no space"  # type: ignore[misc]
     status, body = await fetch(f"{address}/health/ready")
     assert (status, body["writes_rejected"]) == (503, "no space")
-    assert "no session" in body["reason"]
+    assert "cannot create sessions" in body["reason"]
 
 
 async def test_probes_report_lease_and_storage_faults(served: tuple[NodeView, str]) -> None:
@@ -86,8 +84,7 @@ async def test_probes_report_lease_and_storage_faults(served: tuple[NodeView, st
 
 
 @pytest.mark.parametrize("name", sorted(COMMANDS))
-async def test_every_admin_command_answers(served: tuple[NodeView, str], name: str) -> None:
-    """Its own name and no error."""
+async def test_every_adminserver_command_succeeds(served: tuple[NodeView, str], name: str) -> None:
     _, address = served
     status, body = await fetch(f"{address}/commands/{name}")
     assert (status, body["command"], body["error"]) == (200, name, None)
@@ -103,10 +100,9 @@ async def test_every_admin_command_answers(served: tuple[NodeView, str], name: s
         ("watches_by_path", "watched_paths"),
     ],
 )
-async def test_long_lists_leave_others_their_turn(
+async def test_long_lists_yield_to_the_event_loop(
     served: tuple[NodeView, str], command: str, method: str
 ) -> None:
-    """However many rows there are, a turn of the loop makes a few."""
     view, address = served
     assert view.parts is not None
     [row, *_] = getattr(view.parts.engine, method)()
@@ -133,10 +129,10 @@ async def test_long_lists_leave_others_their_turn(
     assert 0 < longest <= limits.ANSWER_PIECES
 
 
-async def test_who_leaves_in_the_middle_of_a_list_is_no_error(
+async def test_disconnect_during_a_long_list_is_not_logged(
     served: tuple[NodeView, str], caplog: pytest.LogCaptureFixture
 ) -> None:
-    """Anybody may do that, and would fill the log."""
+    """Otherwise an unauthenticated client could flood the log."""
     view, address = served
     assert view.parts is not None
     [row, *_] = view.parts.engine.watches()
@@ -149,7 +145,7 @@ async def test_who_leaves_in_the_middle_of_a_list_is_no_error(
         finally:
             over.set()
 
-    setattr(view.parts.engine, "watches", rows)  # noqa: B010  # mypy knows its type
+    setattr(view.parts.engine, "watches", rows)  # noqa: B010 - assignment would fail type checking
     async with aiohttp.ClientSession() as session:
         response = await session.get(f"{address}/commands/watches")
         await response.content.read(100)
@@ -194,18 +190,16 @@ async def test_only_listing_commands_reveal_paths_or_sessions(served: tuple[Node
         assert not re.search(r'session_id|/app/lock|"/a"', json.dumps(body)), name
 
 
-async def test_alias_answers_with_the_full_name(served: tuple[NodeView, str]) -> None:
-    """As ZooKeeper's AdminServer does."""
+async def test_alias_response_uses_the_full_command_name(served: tuple[NodeView, str]) -> None:
     _, address = served
     status, body = await fetch(f"{address}/commands/mntr")
     assert (status, body["command"], body["znode_count"]) == (200, "monitor", 7)
     assert (await fetch(f"{address}/commands/none"))[0] == 404
 
 
-def test_metrics_parse_and_have_zookeepers_names() -> None:
-    """Gauges, counters without `_total`, and what dashboards ask for."""
+def test_metrics_parse_and_use_zookeeper_names() -> None:
     page = build_page(build_view()).decode()
-    # The library's parser shows a counter as `<name>_total`, whatever stands on the page.
+    # The library's parser appends `_total` to every counter name.
     samples = {
         sample.name.removesuffix("_total"): sample.value
         for family in text_string_to_metric_families(page)
@@ -220,8 +214,7 @@ def test_metrics_parse_and_have_zookeepers_names() -> None:
     assert "# TYPE proposal_count counter" in page
 
 
-def test_what_only_grows_is_a_counter() -> None:
-    """Of what a real engine counts; and whatever is declared a counter is there to be seen."""
+def test_monotonic_metrics_are_declared_as_counters() -> None:
     view = build_view()
     assert view.parts is not None
     engine = Engine(
@@ -249,8 +242,7 @@ def test_what_only_grows_is_a_counter() -> None:
     assert {kinds[name] for name in watched} == {"summary"}
 
 
-def test_latency_is_a_real_histogram_in_seconds() -> None:
-    """Cumulative buckets that can be added up over nodes."""
+def test_latency_histogram_has_cumulative_buckets_in_seconds() -> None:
     page = build_page(build_view()).decode()
     lines = [line for line in page.splitlines() if line.startswith("request_read_latency")]
     assert lines == [

@@ -1,4 +1,4 @@
-"""Claims about the bounds of a port that strangers reach."""
+"""Tests of the HTTP listener's connection limit, scheduling and host checks."""
 
 import asyncio
 import socket
@@ -25,39 +25,39 @@ QUICK, SLOW = (f"GET /{page} HTTP/1.1\r\nHost: localhost\r\n\r\n".encode() for p
 
 
 class Served:
-    """A port with a page that answers at once and one that waits."""
+    """An HTTP listener with one route that responds immediately and one that blocks."""
 
     def __init__(self, *, has_password: bool = True) -> None:
         self.view: NodeView = build_view()
-        self.may_answer = asyncio.Event()
-        self.asked: asyncio.Queue[None] = asyncio.Queue()
-        """One for each request that waits."""
+        self.may_respond = asyncio.Event()
+        self.waiting: asyncio.Queue[None] = asyncio.Queue()
+        """Receives an item for each request that reaches the blocking route."""
         application = web.Application()
-        application.add_routes([web.get("/", self._answer), web.get("/slow", self._wait)])
+        application.add_routes([web.get("/", self._respond), web.get("/slow", self._wait)])
         self.port = HttpPort(self.view, application, "http", has_password=has_password)
         self.sock = socket.create_server(("127.0.0.1", 0))
         self.address = self.sock.getsockname()
         self.clients: list[socket.socket] = []
 
-    async def _answer(self, _request: web.Request) -> web.Response:
+    async def _respond(self, _request: web.Request) -> web.Response:
         return web.Response(text="answer")
 
     async def _wait(self, _request: web.Request) -> web.Response:
-        self.asked.put_nowait(None)
-        await self.may_answer.wait()
+        self.waiting.put_nowait(None)
+        await self.may_respond.wait()
         return web.Response(text="late")
 
-    async def come(self, said: bytes = b"", source: str = "127.0.0.1") -> socket.socket:
-        """A new client, which says this or nothing."""
+    async def connect(self, request: bytes = b"", source: str = "127.0.0.1") -> socket.socket:
+        """Connect a new client and send `request`."""
         client = socket.create_connection(self.address, source_address=(source, 0))
         client.setblocking(False)
         self.clients.append(client)
-        await asyncio.get_running_loop().sock_sendall(client, said)
+        await asyncio.get_running_loop().sock_sendall(client, request)
         return client
 
     async def stop(self) -> None:
-        """The port first: its answers may wait for the event."""
-        self.may_answer.set()
+        """Unblock the handlers, then close the listener and the clients."""
+        self.may_respond.set()
         await self.port.stop()
         for client in self.clients:
             client.close()
@@ -65,7 +65,7 @@ class Served:
 
 @pytest.fixture
 async def served(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Served]:
-    """With three places."""
+    """Yield a listener that is limited to three connections."""
     monkeypatch.setattr(limits, "HTTP_CONNECTIONS_MAX", 3)
     served = Served()
     await served.port.start(served.sock)
@@ -73,8 +73,8 @@ async def served(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Served]:
     await served.stop()
 
 
-async def hear(client: socket.socket) -> bytes:
-    """The last line of an answer; b"" when the port has closed the socket."""
+async def receive(client: socket.socket) -> bytes:
+    """Return the last line of the response, or empty bytes if the connection was closed."""
     async with asyncio.timeout(10):
         try:
             return (await asyncio.get_running_loop().sock_recv(client, 4096)).split(b"\n")[-1]
@@ -82,65 +82,64 @@ async def hear(client: socket.socket) -> bytes:
             return b""
 
 
-async def test_silent_sockets_make_room_and_requests_under_way_do_not(served: Served) -> None:
-    """The one that has been silent for the longest goes first."""
-    asking = await served.come(SLOW)
-    await served.asked.get()
-    silent = [await served.come() for _ in range(2)]
-    assert await hear(await served.come(QUICK)) == b"answer"
-    assert await hear(silent[0]) == b""
+async def test_oldest_idle_connection_is_evicted_before_busy_ones(served: Served) -> None:
+    busy = await served.connect(SLOW)
+    await served.waiting.get()
+    idle = [await served.connect() for _ in range(2)]
+    assert await receive(await served.connect(QUICK)) == b"answer"
+    assert await receive(idle[0]) == b""
     assert served.view.http_connections_evicted == 1
-    served.may_answer.set()
-    assert await hear(asking) == b"late"
+    served.may_respond.set()
+    assert await receive(busy) == b"late"
 
 
-async def test_nobody_comes_in_where_all_places_have_a_request(served: Served) -> None:
-    """What is under way is somebody's who was let in."""
-    asking = [await served.come(SLOW) for _ in range(3)]
-    for _ in asking:
-        await served.asked.get()
-    assert await hear(await served.come()) == b""
-    served.may_answer.set()
-    assert [await hear(client) for client in asking] == [b"late"] * 3
+async def test_new_connection_is_closed_when_all_slots_have_authenticated_requests(
+    served: Served,
+) -> None:
+    busy = [await served.connect(SLOW) for _ in range(3)]
+    for _ in busy:
+        await served.waiting.get()
+    assert await receive(await served.connect()) == b""
+    served.may_respond.set()
+    assert [await receive(client) for client in busy] == [b"late"] * 3
 
 
-async def test_requests_of_strangers_keep_no_probe_out(monkeypatch: pytest.MonkeyPatch) -> None:
-    """They may ask for long answers on all places, and take none: the oldest request makes room."""
+async def test_unauthenticated_requests_cannot_lock_out_a_probe(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setattr(limits, "HTTP_CONNECTIONS_MAX", 3)
     served = Served(has_password=False)
     await served.port.start(served.sock)
-    asking = []
+    busy = []
     for _ in range(3):
-        asking.append(await served.come(SLOW))
-        await served.asked.get()
-    assert await hear(await served.come(QUICK)) == b"answer"
-    assert await hear(asking[0]) == b""
-    served.may_answer.set()
-    assert [await hear(client) for client in asking[1:]] == [b"late"] * 2
+        busy.append(await served.connect(SLOW))
+        await served.waiting.get()
+    assert await receive(await served.connect(QUICK)) == b"answer"
+    assert await receive(busy[0]) == b""
+    served.may_respond.set()
+    assert [await receive(client) for client in busy[1:]] == [b"late"] * 2
     await served.stop()
 
 
-async def test_socket_without_a_request_is_closed_in_time(
+async def test_connection_without_a_complete_request_times_out(
     served: Served, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Also one whose header never ends."""
     monkeypatch.setattr(limits, "HTTP_IDLE_TIMEOUT_S", 0.1)
-    assert await hear(await served.come()) == b""
-    assert await hear(await served.come(QUICK[:-2])) == b""
+    assert await receive(await served.connect()) == b""
+    assert await receive(await served.connect(QUICK[:-2])) == b""
 
 
-async def test_silence_in_place_of_a_tls_handshake_is_bounded_too(
+async def test_connection_limit_includes_pending_tls_handshakes(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Of these aiohttp never hears."""
     monkeypatch.setattr(limits, "HTTP_CONNECTIONS_MAX", 3)
     certificate, key = make_certificate(tmp_path)
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     tls.load_cert_chain(certificate, key)
     served = Served()
     await served.port.start(served.sock, tls)
-    silent = [await served.come() for _ in range(4)]
-    assert await hear(silent[0]) == b""
+    idle = [await served.connect() for _ in range(4)]
+    assert await receive(idle[0]) == b""
     client = build_client_context(certificate)
     client.check_hostname = False
     reader, writer = await asyncio.open_connection(*served.address, ssl=client)
@@ -154,19 +153,18 @@ async def test_flood_evicts_only_its_own_connections_and_their_work(served: Serv
     """Queued requests are not authenticated yet, so they cannot lock out another address."""
     scheduler = served.view.scheduler
     scheduler.pause(Lane.ADMIN)
-    other = await served.come(QUICK, source="127.0.0.2")
-    flood = [await served.come(QUICK) for _ in range(40)]
-    assert {await hear(client) for client in flood[:-2]} == {b""}
+    other = await served.connect(QUICK, source="127.0.0.2")
+    flood = [await served.connect(QUICK) for _ in range(40)]
+    assert {await receive(client) for client in flood[:-2]} == {b""}
     assert scheduler.waiting_count <= 2 * limits.HTTP_CONNECTIONS_MAX
     scheduler.resume(Lane.ADMIN)
-    assert await hear(other) == b"answer"
+    assert await receive(other) == b"answer"
 
 
 async def test_half_closed_client_receives_its_response(served: Served) -> None:
-    """The connection is closed after the response."""
-    client = await served.come(QUICK)
+    client = await served.connect(QUICK)
     client.shutdown(socket.SHUT_WR)
-    assert [await hear(client), await hear(client)] == [b"answer", b""]
+    assert [await receive(client), await receive(client)] == [b"answer", b""]
 
 
 async def test_input_is_parsed_in_bounded_steps() -> None:
@@ -206,7 +204,7 @@ async def test_loopback_listener_rejects_foreign_hosts_and_origins(
 ) -> None:
     """Probes, forwarded ports and configured proxies are accepted."""
     served.view.config = Config.model_validate({"http": {"allowed_hosts": "Proxy.example"}})
-    client = await served.come(f"GET / HTTP/1.0\r\n{headers}\r\n\r\n".encode())
+    client = await served.connect(f"GET / HTTP/1.0\r\n{headers}\r\n\r\n".encode())
     response = await asyncio.get_running_loop().sock_recv(client, 4096)
     assert response.split()[1] == (b"200" if is_allowed else b"403")
 
@@ -217,15 +215,17 @@ async def test_wildcard_listener_accepts_any_host() -> None:
     served.sock.close()
     served.address = ("127.0.0.1", sock.getsockname()[1])
     await served.port.start(sock)
-    assert await hear(await served.come(QUICK.replace(b"localhost", b"keeper.svc"))) == b"answer"
+    assert (
+        await receive(await served.connect(QUICK.replace(b"localhost", b"keeper.svc"))) == b"answer"
+    )
     await served.stop()
 
 
 async def test_short_request_overtakes_long_input(served: Served) -> None:
     """This holds even if both come from the same address."""
     served.view.scheduler.pause(Lane.HTTP_BULK_INPUT)
-    await served.come(SLOW * 100)
-    assert await hear(await served.come(QUICK)) == b"answer"
-    assert served.asked.empty()
+    await served.connect(SLOW * 100)
+    assert await receive(await served.connect(QUICK)) == b"answer"
+    assert served.waiting.empty()
     served.view.scheduler.resume(Lane.HTTP_BULK_INPUT)
-    await served.asked.get()
+    await served.waiting.get()

@@ -1,4 +1,4 @@
-"""Claims about what commands, metrics and health say of a node's place in an ensemble."""
+"""Tests of how commands, metrics and health checks report a node's role."""
 
 from types import SimpleNamespace
 from typing import Any, cast
@@ -16,19 +16,19 @@ from raftkeeper.server.view import NodeView
 
 
 class Core(SimpleNamespace):
-    """A Raft core that notes what it is told."""
+    """A fake Raft core that records its calls."""
 
     def step(self, message: object) -> None:
-        self.told.append(message)
+        self.calls.append(message)
 
     def transfer(self) -> None:
-        if self.refuses:
+        if self.rejects:
             raise TransferRefused("no other voter is in contact")
-        self.told.append("transfer")
+        self.calls.append("transfer")
 
 
 def view_of(ensemble: FakeEnsemble, **core: Any) -> NodeView:
-    """The member `own` of an ensemble."""
+    """Return the node view of the member `ensemble.own`."""
     view = build_view()
     view.member_id = ensemble.own
     parts = cast("Any", view.parts)
@@ -40,8 +40,8 @@ def view_of(ensemble: FakeEnsemble, **core: Any) -> NodeView:
         "role": Role.LEADER if ensemble.own == ensemble.leader else Role.FOLLOWER,
         "config": SimpleNamespace(member_id=ensemble.own),
         "persisted_index": 9,
-        "told": [],
-        "refuses": False,
+        "calls": [],
+        "rejects": False,
     }
     driver = parts.driver
     driver.status, driver.members, driver.schedule = (
@@ -57,19 +57,17 @@ def _fields(parts: Any) -> dict[str, Any]:
     return {name: getattr(parts, name) for name in type(parts).__dataclass_fields__}
 
 
-def told(view: NodeView) -> list[Any]:
-    """What the core was told."""
-    return cast("Any", view.parts).core.told
+def calls(view: NodeView) -> list[Any]:
+    return cast("Any", view.parts).core.calls
 
 
 def monitor(view: NodeView) -> dict[str, str]:
-    """The answer to mntr."""
+    """Return the parsed output of `mntr`."""
     text = FourLetter(view).answer(b"mntr") or ""
     return dict(line.split("\t") for line in text.splitlines())
 
 
 def test_leader_counts_its_followers() -> None:
-    """Those in contact, and those that have all."""
     membership = Membership.of([1, 2, 3], [4], details=[member(number) for number in range(1, 5)])
     ensemble = FakeEnsemble(membership=membership, silent={3}, lagging={3})
     values = monitor(view_of(ensemble))
@@ -79,8 +77,7 @@ def test_leader_counts_its_followers() -> None:
     assert values["zk_quorum_size"] == "3"
 
 
-def test_follower_and_learner_say_what_they_are() -> None:
-    """In srvr and mntr; only a leader counts others."""
+def test_follower_and_learner_report_their_mode() -> None:
     values = monitor(view_of(FakeEnsemble(own=2)))
     assert values["zk_server_state"] == "follower"
     assert "zk_followers" not in values
@@ -90,7 +87,6 @@ def test_follower_and_learner_say_what_they_are() -> None:
 
 
 def test_node_without_a_leader_is_read_only_and_not_ready() -> None:
-    """Its clients go elsewhere."""
     view = view_of(FakeEnsemble(own=2, leader=0))
     assert why_not_ready(view) == NO_LEADER
     assert why_not_ready(view_of(FakeEnsemble(own=2))) == ""
@@ -101,52 +97,46 @@ def test_node_without_a_leader_is_read_only_and_not_ready() -> None:
     assert "Mode: read-only" in lines
 
 
-def test_node_that_is_drained_is_not_ready() -> None:
-    """New clients are sent to the others."""
+def test_draining_node_is_not_ready() -> None:
     view = view_of(FakeEnsemble(own=2))
     cast("Any", view.parts).driver.draining = True
     assert why_not_ready(view) == DRAINING
 
 
 def test_leader_command_names_the_leader() -> None:
-    """Asked of a follower."""
     view = view_of(FakeEnsemble(own=2))
     report = COMMANDS["leader"].report
     fields = report(view, cast("Any", view.parts))
     assert fields == {"is_leader": False, "leader_id": 1, "leader_ip": "10.0.0.1"}
 
 
-def test_metrics_show_how_far_each_member_is() -> None:
-    """By its id."""
+def test_metrics_report_replication_progress_per_member() -> None:
     page = build_page(view_of(FakeEnsemble(config_index=7))).decode()
     assert 'raft_member_match_index{member="2"} 7.0' in page
     assert 'raft_member_behind_entries{member="3"} 2.0' in page
     assert 'member="1"' not in page
 
 
-def test_leadership_is_asked_for_by_those_who_have_everything() -> None:
-    """rqld: as if the leader had handed over."""
+def test_rqld_starts_a_campaign_on_a_caught_up_follower() -> None:
     view = view_of(FakeEnsemble(own=2))
     assert FourLetter(view).answer(b"rqld") == "Sent leadership request to leader.\n"
-    assert told(view) == [TimeoutNow(1, 2, 3)]
+    assert calls(view) == [TimeoutNow(1, 2, 3)]
     leader = view_of(FakeEnsemble(own=1))
     assert FourLetter(leader).answer(b"rqld") == "Sent leadership request to leader.\n"
-    assert told(leader) == []
+    assert calls(leader) == []
 
 
 @pytest.mark.parametrize("core", [{"persisted_index": 8}, {"last_index": 10}, {"leader_id": 0}])
-def test_leadership_is_not_asked_for_by_those_who_lag(core: dict[str, Any]) -> None:
-    """Nor without a leader to take it from, nor by a learner."""
+def test_rqld_fails_on_a_learner_or_a_lagging_follower(core: dict[str, Any]) -> None:
     learner = FakeEnsemble(own=4, membership=Membership.of([1, 2], [4]))
     for view in (view_of(FakeEnsemble(own=2), **core), view_of(learner)):
         assert FourLetter(view).answer(b"rqld") == "Failed to send leadership request to leader.\n"
-        assert told(view) == []
+        assert calls(view) == []
 
 
-def test_leadership_is_given_away() -> None:
-    """ydld, and nothing happens where nobody can take it."""
+def test_ydld_transfers_leadership_if_possible() -> None:
     view = view_of(FakeEnsemble())
     assert FourLetter(view).answer(b"ydld") == "Sent yield leadership request.\n"
-    assert told(view) == ["transfer"]
-    alone = view_of(FakeEnsemble(), refuses=True)
+    assert calls(view) == ["transfer"]
+    alone = view_of(FakeEnsemble(), rejects=True)
     assert FourLetter(alone).answer(b"ydld") == "Sent yield leadership request.\n"

@@ -1,4 +1,4 @@
-"""Claims about ZooKeeper's reconfig: both dialects are read, and each becomes a change or a code."""
+"""Tests of reconfig requests in the ZooKeeper and ClickHouse Keeper syntaxes."""
 
 import struct
 
@@ -18,16 +18,16 @@ from raftkeeper.server.ensemble.zookeeper_config import render_config
 
 
 def body(joining: str = "", leaving: str = "", members: str = "", version: int = -1) -> bytes:
-    """A request as a client sends it."""
+    """Encode a reconfig request body."""
     out = b""
     for text in (joining, leaving, members):
         out += struct.pack(">i", len(text) or -1) + text.encode()
     return out + struct.pack(">q", version)
 
 
-def connection_limits(ensemble: FakeEnsemble) -> ReconfigCommand:
+def command(ensemble: FakeEnsemble) -> ReconfigCommand:
     async def sleep(_seconds: float) -> None:
-        """A look later everything is as it was, unless the ensemble says otherwise."""
+        """Return immediately, so that polling does not slow down the tests."""
 
     changes = MembershipChanges(ensemble, ensemble, ensemble)
     return ReconfigCommand(ensemble, changes, CLUSTER, sleep)
@@ -46,8 +46,7 @@ def connection_limits(ensemble: FakeEnsemble) -> ReconfigCommand:
         ("server.4=[::1]:2888:3888:observer", Joining(4, "[::1]:2888", is_learner=True)),
     ],
 )
-def test_both_dialects_are_read(text: str, expected: Joining) -> None:
-    """ZooKeeper's and ClickHouse's."""
+def test_zookeeper_and_clickhouse_server_syntaxes_are_parsed(text: str, expected: Joining) -> None:
     assert parse_server(text) == expected
 
 
@@ -65,14 +64,12 @@ def test_both_dialects_are_read(text: str, expected: Joining) -> None:
         "server.4=h:1:2:observer:participant",
     ],
 )
-def test_what_is_no_server_is_refused(text: str) -> None:
-    """Instead of being guessed."""
+def test_invalid_server_specification_is_rejected(text: str) -> None:
     with pytest.raises(ReconfigError):
         parse_server(text)
 
 
-def test_cut_off_requests_are_refused() -> None:
-    """Every prefix of a good one, and lengths that lie."""
+def test_truncated_requests_are_rejected() -> None:
     whole = body("server.4=h:1:1", "3", "", 7)
     assert parse_request(whole).version == 7
     for length in range(len(whole)):
@@ -85,70 +82,57 @@ def test_cut_off_requests_are_refused() -> None:
 
 
 async def test_participant_joins_as_a_learner_and_is_promoted() -> None:
-    """Two changes in one request."""
     ensemble = FakeEnsemble()
-    assert (
-        await connection_limits(ensemble).run(body("server.4=10.0.0.7:2888:3888:participant;2181"))
-        == 0
-    )
+    assert await command(ensemble).run(body("server.4=10.0.0.7:2888:3888:participant;2181")) == 0
     assert ensemble.membership.voters == {1, 2, 3, 4}
     assert ensemble.done[1:] == [SetMembers(frozenset({1, 2, 3, 4}), frozenset())]
 
 
 async def test_observer_stays_a_learner() -> None:
-    """It listens from the first change on."""
     ensemble = FakeEnsemble()
-    assert (
-        await connection_limits(ensemble).run(body("server.4=10.0.0.7:2888:3888:observer;2181"))
-        == 0
-    )
+    assert await command(ensemble).run(body("server.4=10.0.0.7:2888:3888:observer;2181")) == 0
     assert ensemble.membership.learners == {4}
     assert ensemble.done[1:] == [SetMembers(frozenset({1, 2, 3}), frozenset({4}))]
 
 
-async def test_learner_that_lags_is_not_promoted_and_may_be_later() -> None:
-    """NEWCONFIGNOQUORUM; the same request again goes on where it stopped."""
+async def test_lagging_learner_is_promoted_only_by_a_later_retry() -> None:
     ensemble = FakeEnsemble(lagging={4})
     request = body("server.4=10.0.0.7:2888:3888")
-    assert await connection_limits(ensemble).run(request) == -13
+    assert await command(ensemble).run(request) == -13
     assert ensemble.membership.learners == {4}
     ensemble.lagging.clear()
-    assert await connection_limits(ensemble).run(request) == 0
+    assert await command(ensemble).run(request) == 0
     assert ensemble.membership.voters == {1, 2, 3, 4}
     assert len(ensemble.added) == 1
 
 
-async def test_another_change_between_the_two_steps_is_not_passed_over() -> None:
-    """BADVERSION: the request was decided on a membership that is no longer."""
+async def test_concurrent_change_fails_the_request_with_bad_version() -> None:
     ensemble = FakeEnsemble(lagging={4})
 
     async def sleep(_seconds: float) -> None:
-        """Meanwhile somebody removes member 3, and the learner catches up."""
+        """Let the learner catch up while another caller removes member 3."""
         ensemble.lagging.clear()
         await ensemble.change(Remove(3), ensemble.config_index, timeout_s=1)
 
     changes = MembershipChanges(ensemble, ensemble, ensemble)
-    carried = ReconfigCommand(ensemble, changes, CLUSTER, sleep)
-    assert await carried.run(body("server.4=10.0.0.7:2888:3888", "2")) == -103
+    racing = ReconfigCommand(ensemble, changes, CLUSTER, sleep)
+    assert await racing.run(body("server.4=10.0.0.7:2888:3888", "2")) == -103
     assert (ensemble.membership.voters, ensemble.membership.learners) == ({1, 2}, {4})
 
 
-async def test_one_joins_in_the_place_of_another_in_one_step() -> None:
-    """Joint, so that there are never too few."""
+async def test_joining_and_leaving_are_applied_in_one_change() -> None:
     ensemble = FakeEnsemble(silent={3})
-    assert await connection_limits(ensemble).run(body("server.4=10.0.0.7:2888:3888", "3")) == 0
+    assert await command(ensemble).run(body("server.4=10.0.0.7:2888:3888", "3")) == 0
     assert ensemble.done[1:] == [SetMembers(frozenset({1, 2, 4}), frozenset())]
 
 
-async def test_one_leaves() -> None:
-    """By its number."""
+async def test_leaving_member_is_removed() -> None:
     ensemble = FakeEnsemble()
-    assert await connection_limits(ensemble).run(body("", "3")) == 0
+    assert await command(ensemble).run(body("", "3")) == 0
     assert ensemble.done == [SetMembers(frozenset({1, 2}), frozenset())]
 
 
-async def test_whole_list_is_one_exchange_of_voters() -> None:
-    """Learners first, then all others go at once. Java's client sends the lines of a file, with a version."""
+async def test_full_member_list_replaces_the_voters_atomically() -> None:
     ensemble = FakeEnsemble()
     members = (
         "server.5=10.0.0.8:2888:3888:participant;2181\n"
@@ -156,7 +140,7 @@ async def test_whole_list_is_one_exchange_of_voters() -> None:
         "server.6=10.0.0.9:2888:3888:observer;2181\n"
         "server.1=10.0.0.1:2888:3888:participant;2181\nversion=0"
     )
-    assert await connection_limits(ensemble).run(body(members=members, version=10)) == 0
+    assert await command(ensemble).run(body(members=members, version=10)) == 0
     assert [change.address for change in ensemble.added] == [f"10.0.0.{n}:2888" for n in (7, 8, 9)]
     assert ensemble.done[3:] == [SetMembers(frozenset({1, 4, 5}), frozenset({6}))]
     assert (ensemble.membership.voters, ensemble.membership.learners) == ({1, 4, 5}, {6})
@@ -171,57 +155,52 @@ async def test_whole_list_is_one_exchange_of_voters() -> None:
         body("", "1,2,3", "server.1=10.0.0.1:2888,server.2=10.0.0.2:2888,server.3=10.0.0.3:2888"),
     ],
 )
-async def test_what_is_so_already_only_gets_a_new_version(request_body: bytes) -> None:
-    """As in ZooKeeper: who is named on both sides stays, an unknown one is gone, and a whole list alone counts."""
+async def test_no_op_request_only_increments_the_version(request_body: bytes) -> None:
+    """As in ZooKeeper, joining overrides leaving, unknown IDs are ignored and a full list overrides both."""
     ensemble = FakeEnsemble()
     before = ensemble.membership
-    assert await connection_limits(ensemble).run(request_body) == 0
+    assert await command(ensemble).run(request_body) == 0
     assert (ensemble.membership, ensemble.config_index) == (before, 11)
 
 
 async def test_several_join_and_leave_and_a_participant_becomes_an_observer() -> None:
-    """One step for all; of a server that is named twice the last counts."""
     ensemble = FakeEnsemble()
     joining = "server.5=10.0.0.8:2888,server.2=10.0.0.2:2888,server.4=10.0.0.7:2888,server.2=10.0.0.2:2888:observer"
-    assert await connection_limits(ensemble).run(body(joining, "3,server.1")) == 0
+    assert await command(ensemble).run(body(joining, "3,server.1")) == 0
     assert (ensemble.membership.voters, ensemble.membership.learners) == ({4, 5}, {2})
     assert len(ensemble.done) == 3
 
 
-async def test_whole_list_waits_for_all_who_join() -> None:
-    """Nobody leaves before; the same list again goes on where it stopped."""
+async def test_full_member_list_waits_for_all_joining_servers() -> None:
     ensemble = FakeEnsemble(lagging={5})
     request = body(members="server.1=10.0.0.1:2888,server.4=10.0.0.7:2888,server.5=10.0.0.8:2888")
-    assert await connection_limits(ensemble).run(request) == -13
+    assert await command(ensemble).run(request) == -13
     assert (ensemble.membership.voters, ensemble.membership.learners) == ({1, 2, 3}, {4, 5})
     ensemble.lagging.clear()
-    assert await connection_limits(ensemble).run(request) == 0
+    assert await command(ensemble).run(request) == 0
     assert (ensemble.membership.voters, ensemble.membership.learners) == ({1, 4, 5}, set())
     assert len(ensemble.added) == 2
 
 
-async def test_whole_list_keeps_a_live_majority() -> None:
-    """NEWCONFIGNOQUORUM, as for a single member that leaves; a server that is not there cannot join."""
+async def test_full_member_list_requires_a_reachable_majority() -> None:
     ensemble = FakeEnsemble(silent={3, 7})
     request = body(members="server.1=10.0.0.1:2888,server.3=10.0.0.3:2888")
-    assert await connection_limits(ensemble).run(request) == -13
+    assert await command(ensemble).run(request) == -13
     request = body(members="server.1=10.0.0.1:2888,server.4=10.0.0.7:2888")
-    assert await connection_limits(ensemble).run(request) == -13
+    assert await command(ensemble).run(request) == -13
     assert not ensemble.done
 
 
-async def test_known_member_gets_another_address() -> None:
-    """With the same role it is otherwise left alone."""
+async def test_existing_member_address_is_updated() -> None:
     ensemble = FakeEnsemble()
-    assert await connection_limits(ensemble).run(body("server.2=10.0.1.2:2888:3888;2181")) == 0
+    assert await command(ensemble).run(body("server.2=10.0.1.2:2888:3888;2181")) == 0
     assert ensemble.done[0] == Update(2, "10.0.1.2:2888", "zone2", 1)
 
 
-async def test_priority_that_is_not_said_stays_as_it_is() -> None:
-    """ZooKeeper's form knows none: it must not take one away that was set otherwise."""
+async def test_omitted_priority_is_preserved() -> None:
     ensemble = FakeEnsemble()
-    assert await connection_limits(ensemble).run(body("server.2=10.0.0.2:2888;participant;7")) == 0
-    assert await connection_limits(ensemble).run(body("server.2=10.0.1.2:2888:3888;2181")) == 0
+    assert await command(ensemble).run(body("server.2=10.0.0.2:2888;participant;7")) == 0
+    assert await command(ensemble).run(body("server.2=10.0.1.2:2888:3888;2181")) == 0
     assert ensemble.done[2] == Update(2, "10.0.1.2:2888", "zone2", 7)
 
 
@@ -247,22 +226,21 @@ async def test_priority_that_is_not_said_stays_as_it_is() -> None:
         (body(f"server.2=10.0.0.2:2888;participant;{'9' * 5000}"), -8),
     ],
 )
-async def test_refusals_have_zookeepers_codes(request_body: bytes, code: int) -> None:
-    """And nothing is done."""
+async def test_rejected_requests_return_zookeeper_error_codes(
+    request_body: bytes, code: int
+) -> None:
     ensemble = FakeEnsemble()
-    assert await connection_limits(ensemble).run(request_body) == code
+    assert await command(ensemble).run(request_body) == code
     assert not ensemble.done
 
 
-async def test_risky_and_misdirected_requests_are_refused() -> None:
-    """No live majority afterwards; not the leader; a change under way."""
-    assert await connection_limits(FakeEnsemble(silent={3})).run(body("", "2")) == -13
-    assert await connection_limits(FakeEnsemble(own=2)).run(body("", "3")) == -14
-    assert await connection_limits(FakeEnsemble(busy=True)).run(body("", "3")) == -14
+async def test_request_fails_on_quorum_risk_on_a_follower_or_during_a_change() -> None:
+    assert await command(FakeEnsemble(silent={3})).run(body("", "2")) == -13
+    assert await command(FakeEnsemble(own=2)).run(body("", "3")) == -14
+    assert await command(FakeEnsemble(busy=True)).run(body("", "3")) == -14
 
 
-async def test_version_of_the_config_is_its_index() -> None:
-    """What a client has read, it may compare with."""
+async def test_config_version_is_the_config_index() -> None:
     ensemble = FakeEnsemble()
     text = render_config(ensemble.membership, ensemble.config_index).decode()
     assert text.splitlines() == [
@@ -271,4 +249,4 @@ async def test_version_of_the_config_is_its_index() -> None:
         "server.3=10.0.0.3:2888:3888:participant",
         "version=a",
     ]
-    assert await connection_limits(ensemble).run(body("", "3", version=0xA)) == 0
+    assert await command(ensemble).run(body("", "3", version=0xA)) == 0
