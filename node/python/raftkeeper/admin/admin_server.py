@@ -19,11 +19,11 @@ from typing import Any
 from aiohttp import web
 
 from raftkeeper.admin.api_messages import Handler, refusals_as_json, refuse
+from raftkeeper.admin.errors import AdminRefusal, Code
 from raftkeeper.admin.http_port import HttpPort
 from raftkeeper.admin.membership_api import MembershipApi
 from raftkeeper.admin.node_access import NodeAccess
 from raftkeeper.admin.node_api import NodeApi
-from raftkeeper.admin.refusals import AdminRefusal, Code
 from raftkeeper.admin.snapshot_api import SnapshotApi
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.node_error import NodeError

@@ -11,7 +11,7 @@ from typing import Any
 
 from aiohttp import web
 
-from raftkeeper.admin.refusals import AdminRefusal, Code
+from raftkeeper.admin.errors import AdminRefusal, Code
 from raftkeeper.server.logs import get_logger
 
 log = get_logger(__name__)

@@ -17,13 +17,13 @@ from aiohttp import web
 from raftkeeper.admin.access_policy import is_command_enabled
 from raftkeeper.admin.http_commands import COMMANDS, encode_pieces, find_command
 from raftkeeper.admin.http_port import HttpPort
-from raftkeeper.admin.metrics_page import build_page
 from raftkeeper.admin.monitoring import (
     describe_mode,
     describe_readiness,
     why_not_live,
     why_not_ready,
 )
+from raftkeeper.admin.prometheus import build_page
 from raftkeeper.server import limits
 from raftkeeper.server.clients import cut_answer
 from raftkeeper.server.logs import get_logger

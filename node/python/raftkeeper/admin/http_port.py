@@ -15,8 +15,8 @@ from aiohttp import web
 
 from raftkeeper.admin.access_policy import check_local_request, is_loopback
 from raftkeeper.admin.api_messages import Handler, refuse
+from raftkeeper.admin.errors import AdminRefusal, Code
 from raftkeeper.admin.http_input import ScheduledTransport
-from raftkeeper.admin.refusals import AdminRefusal, Code
 from raftkeeper.server import limits
 from raftkeeper.server.listening import accept, choose_eviction, wait_readable
 from raftkeeper.server.logs import get_logger

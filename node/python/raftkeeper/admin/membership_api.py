@@ -29,10 +29,10 @@ from raftkeeper.admin.api_messages import (
     read_body,
     reply,
 )
+from raftkeeper.admin.errors import AdminRefusal, Code, not_leader
 from raftkeeper.admin.membership_changes import INCARNATION_BYTES, MembershipChanges, NewMember
 from raftkeeper.admin.node_access import NodeAccess
 from raftkeeper.admin.node_api import describe_member
-from raftkeeper.admin.refusals import AdminRefusal, Code, not_leader
 from raftkeeper.raft import NotLeader
 from raftkeeper.server.logs import get_logger
 

@@ -8,19 +8,19 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from raftkeeper.admin.errors import (
+    AdminRefusal,
+    Code,
+    from_change_refused,
+    from_not_leader,
+    not_leader,
+)
 from raftkeeper.admin.node_access import (
     Discovery,
     MemberView,
     Operations,
     Status,
     Views,
-)
-from raftkeeper.admin.refusals import (
-    AdminRefusal,
-    Code,
-    from_change_refused,
-    from_not_leader,
-    not_leader,
 )
 from raftkeeper.raft import (
     AddLearner,

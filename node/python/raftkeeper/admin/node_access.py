@@ -7,7 +7,7 @@ deadline. While a node is loading its data or waiting to be added, most calls ra
 from collections.abc import Sequence
 from typing import Protocol
 
-from raftkeeper.admin.refusals import AdminRefusal, Code
+from raftkeeper.admin.errors import AdminRefusal, Code
 from raftkeeper.raft import Change, Index, MemberId
 from raftkeeper.server.ensemble.bootstrap import DiscoveredNode
 from raftkeeper.server.view import NodeParts, NodeView

@@ -16,9 +16,9 @@ from aiohttp import web
 
 from raftkeeper.admin import monitoring
 from raftkeeper.admin.api_messages import TIMEOUT_FIELD, read_body, reply
+from raftkeeper.admin.errors import AdminRefusal
 from raftkeeper.admin.membership_changes import MembershipChanges
 from raftkeeper.admin.node_access import MemberView, NodeAccess
-from raftkeeper.admin.refusals import AdminRefusal
 from raftkeeper.server.ensemble.feature_level import describe_quotas
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.memory.alarm import read_alarm

@@ -28,9 +28,9 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from raftkeeper.admin.errors import AdminRefusal, Code
 from raftkeeper.admin.membership_changes import MembershipChanges, NewMember, check_address
 from raftkeeper.admin.node_access import MemberView, NodeAccess, Views
-from raftkeeper.admin.refusals import AdminRefusal, Code
 from raftkeeper.raft import NO_MEMBER
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.view import NodeView

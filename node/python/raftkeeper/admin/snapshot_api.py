@@ -19,8 +19,8 @@ from typing import Any
 from aiohttp import web
 
 from raftkeeper.admin.api_messages import TIMEOUT_FIELD, bad_request, read_body, reply
+from raftkeeper.admin.errors import AdminRefusal, Code
 from raftkeeper.admin.node_access import NodeAccess
-from raftkeeper.admin.refusals import AdminRefusal, Code
 from raftkeeper.server.view import NodeParts
 from raftkeeper.storage.layout import SNAPSHOTS, snapshot_position
 

@@ -12,7 +12,7 @@ from tests.unit.admin.admin_node import TOKEN, AdminNode, serving
 from tests.unit.admin.fake_ensemble import CLUSTER, FakeEnsemble, incarnation
 
 from raftkeeper.admin import membership_api
-from raftkeeper.admin.refusals import Code
+from raftkeeper.admin.errors import Code
 
 Client = TestClient[Any, Any]
 PAGE = Path(__file__).parents[4] / "docs" / "reference" / "admin-api.md"

@@ -16,7 +16,7 @@ from tests.unit.admin.fake_node import build_view
 from raftkeeper._engine import Engine
 from raftkeeper.admin.http_api import HttpApi
 from raftkeeper.admin.http_commands import COMMANDS
-from raftkeeper.admin.metrics_page import COUNTERS, build_page
+from raftkeeper.admin.prometheus import COUNTERS, build_page
 from raftkeeper.server import limits
 from raftkeeper.server.scheduler import Lane
 from raftkeeper.server.settings import FOUR_LETTER_WORDS

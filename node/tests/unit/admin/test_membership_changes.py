@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 from tests.unit.admin.fake_ensemble import CLUSTER, FakeEnsemble, incarnation, member
 
+from raftkeeper.admin.errors import AdminRefusal, Code
 from raftkeeper.admin.membership_changes import (
     ZONE_CHARACTERS_MAX,
     MembershipChanges,
@@ -15,7 +16,6 @@ from raftkeeper.admin.membership_changes import (
     check_priority,
     check_zone,
 )
-from raftkeeper.admin.refusals import AdminRefusal, Code
 from raftkeeper.raft import AddLearner, Member, Membership, Promote, Remove, Replace, Update
 from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
 from raftkeeper.server.ensemble.member_bounds import HOST_CHARACTERS_MAX

@@ -9,8 +9,8 @@ from tests.unit.admin.fake_node import build_view
 
 from raftkeeper.admin.four_letter import FourLetter
 from raftkeeper.admin.http_commands import COMMANDS
-from raftkeeper.admin.metrics_page import build_page
 from raftkeeper.admin.monitoring import DRAINING, NO_LEADER, why_not_ready
+from raftkeeper.admin.prometheus import build_page
 from raftkeeper.raft import Membership, Role, TimeoutNow, TransferRefused
 from raftkeeper.server.view import NodeView
 
