@@ -268,7 +268,7 @@ def _damaged(ensemble: AdminEnsemble) -> list[object]:
         (_unacknowledged, 2, "--acknowledge-data-loss"),
         (command, 1, "another process uses this data directory"),
         (_nowhere, 1, "is no node's data folder"),
-        (_no_epoch, 2, "the epoch is a number from 1"),
+        (_no_epoch, 2, "the epoch must be between 1"),
         (_damaged, 1, "recover the member that knows most of the others"),
     ],
     ids=["unacknowledged", "in use", "no data", "no epoch", "damaged"],

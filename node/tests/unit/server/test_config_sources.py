@@ -100,8 +100,8 @@ def test_wrong_value_is_told_with_line_and_range(tmp_path: Path) -> None:
         ("log", "level = 3", "= 3: must be one of debug, info, warning, error"),
         ("client", 'plaintext = "maybe"', '= "maybe": must be true or false'),
         ("client", "plaintext = []", "= []: must be true or false"),
-        ("client", "listen = 5", "= 5: must be text in quotes"),
-        ("auth", "super_subject = 1979-05-27", "= 1979-05-27: must be text in quotes"),
+        ("client", "listen = 5", "= 5: must be a quoted string"),
+        ("auth", "super_subject = 1979-05-27", "= 1979-05-27: must be a quoted string"),
         (
             "session",
             'min_timeout_ms = "4s"',
@@ -117,9 +117,9 @@ def test_wrong_value_is_told_with_line_and_range(tmp_path: Path) -> None:
             "segment_bytes = 5000001",
             "= 5000001: must be a multiple of 4096 (allowed: 1048576 to 4294967296)",
         ),
-        ("storage", "data_dir = 5", "= 5: must be a path in quotes"),
+        ("storage", "data_dir = 5", "= 5: must be a quoted path"),
         ("ensemble", "members = 5", '= 5: must be a list such as ["a", "b"]'),
-        ("ensemble", 'preferred_zones = ["a", 2]', "= 2 at place 2: must be text in quotes"),
+        ("ensemble", 'preferred_zones = ["a", 2]', "= 2 at position 2: must be a quoted string"),
         ("peer", "tls_names = {a = 1}", '= {"a": 1}: must be a list such as ["a", "b"]'),
     ],
 )
@@ -200,9 +200,9 @@ def test_members_on_one_machine_are_given_no_secret(listen: str) -> None:
 def test_wrong_toml_is_told_with_its_line(tmp_path: Path) -> None:
     """And the parser's own words."""
     (problem,) = problems_of(tmp_path, "[client]\nport = 1\nport = 2\n")
-    assert problem.startswith("node.toml:3: this is not TOML: Cannot overwrite a value")
+    assert problem.startswith("node.toml:3: invalid TOML: Cannot overwrite a value")
     (problem,) = problems_of(tmp_path, "[client]\nlisten = [")
-    assert problem.startswith("node.toml: this is not TOML: ")
+    assert problem.startswith("node.toml: invalid TOML: ")
 
 
 def test_missing_file_is_one_sentence(tmp_path: Path) -> None:
@@ -242,7 +242,7 @@ def test_super_digest_is_as_long_as_its_algorithm_makes_it() -> None:
     assert config.auth.super_digest == digest
     with pytest.raises(ConfigError, match="20 bytes in base64"):
         load_config(None, {}, flags)
-    with pytest.raises(ConfigError, match="of no use"):
+    with pytest.raises(ConfigError, match="cannot be used"):
         load_config(None, {}, {**flags, "--auth-digest-algorithm": "none"})
 
 
@@ -253,11 +253,11 @@ def test_empty_container_stays_as_long_as_with_zookeeper() -> None:
 
 def test_required_schemes_leave_a_way_in() -> None:
     """A node that answers nobody is a mistake that shows at its start."""
-    with pytest.raises(ConfigError, match=r"at place 2: must be one of digest, x509, sasl"):
+    with pytest.raises(ConfigError, match=r"at position 2: must be one of digest, x509, sasl"):
         load_config(None, {}, {"--auth-required-schemes": "digest,ip"})
     flags = {"--auth-required-schemes": "digest, x509"}
     assert load_config(None, {}, flags).auth.required_schemes == ("digest", "x509")
-    with pytest.raises(ConfigError, match="would keep everybody out"):
+    with pytest.raises(ConfigError, match="no client could connect"):
         load_config(None, {}, {**flags, "--auth-digest-algorithm": "none"})
 
 
@@ -329,7 +329,7 @@ def test_list_without_a_self_is_refused() -> None:
 
 def test_address_that_stands_twice_is_refused() -> None:
     """Two members cannot be at one place."""
-    with pytest.raises(ConfigError, match="an address stands twice"):
+    with pytest.raises(ConfigError, match="duplicate address"):
         load_config(None, {}, {"--ensemble-members": "1=a:1,2=a:1", "--peer-address": "a:1"})
 
 
@@ -353,7 +353,9 @@ def test_default_answers_no_command_that_acts_on_the_ensemble() -> None:
 
 def test_two_parts_on_one_port_are_refused() -> None:
     """Whoever binds first would answer for the other; ports that are not opened do not count."""
-    with pytest.raises(ConfigError, match=r"client.port and http.port are both 9000: each needs"):
+    with pytest.raises(
+        ConfigError, match=r"client.port and http.port are both 9000: use different ports"
+    ):
         load_config(None, {}, {"--client-port": "9000", "--http-port": "9000"})
     load_config(None, {}, {"--client-port": "9000", "--peer-port": "9000"})
     with pytest.raises(ConfigError, match=r"client.port and peer.port are both 9000"):
@@ -376,4 +378,4 @@ def test_open_addresses_are_those_that_will_be_open() -> None:
 def test_a_configuration_of_zookeeper_is_recognised(tmp_path: Path) -> None:
     """It is the first thing that somebody tries who comes from there."""
     (problem,) = problems_of(tmp_path, "tickTime=2000\ndataDir=/var/lib/zookeeper\n")
-    assert "a configuration of ZooKeeper or of another keeper" in problem
+    assert "a ZooKeeper or Keeper configuration" in problem

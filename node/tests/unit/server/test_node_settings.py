@@ -94,5 +94,5 @@ def test_order_names_an_epoch_and_a_survivor() -> None:
 )
 def test_anything_else_is_refused_with_the_right_form(text: str) -> None:
     """Half an order must not be taken for none."""
-    with pytest.raises(ValueError, match=r"1@host:2888|from 1 to"):
+    with pytest.raises(ValueError, match=r"1@host:2888|between 1 and"):
         parse_recovery(text)

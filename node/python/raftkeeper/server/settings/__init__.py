@@ -1,11 +1,14 @@
-"""The configuration: its sections, where values come from, and what the parts of a node take of it.
+"""Node configuration: the schema, its sources, and the settings derived from it.
 
-A node that serves never loads the schema, because its library takes 18 MB (`handover.py`). So other files of the
-server import the schema for types alone. They import nothing else in that way.
+The serving process never loads the schema, because pydantic costs 18 MB of memory (see
+`handover.py`). Other server modules import the schema only under `TYPE_CHECKING`.
 """
 
 FOUR_LETTER_WORDS = (
     "apiv clrs conf cons crst csnp dirs dump envi ftfl isro lgif mntr pfev rqld ruok srst srvr stat uptm wchc wchp "
     "wchs ydld"
 ).split()
-"""The commands that there are. What they say is the admin package's. A node that serves needs them too."""
+"""Names of the supported four-letter commands, which the admin package implements.
+
+They are defined here so that the serving process can read them without loading the schema.
+"""

@@ -1,7 +1,4 @@
-"""The sections of the configuration about clients: where they come in, and what they may do.
-
-They are `[client]`, `[session]`, `[four_letter]`, `[auth]` and `[features]`.
-"""
+"""Client-facing configuration sections: `[client]`, `[session]`, `[four_letter]`, `[auth]` and `[features]`."""
 
 from base64 import b64decode
 from typing import Final, Literal, Self
@@ -15,113 +12,127 @@ from raftkeeper.server.settings.section import KIB, MIB, Port, Section
 
 
 class Client(Section):
-    """Where clients connect, and how much of the node one of them may take."""
+    """Client listeners and per-client resource limits."""
 
     listen: str = Field(
         "127.0.0.1",
-        description="Address to listen on. Loopback, so that a first try is open to nobody else; "
-        "`0.0.0.0` or `::` for all.",
+        description="Address to listen on for clients. The default accepts local connections only; use "
+        "`0.0.0.0` or `::` for all interfaces.",
     )
-    port: Port = Field(2181, description="Port of the client protocol; ZooKeeper's.")
+    port: Port = Field(
+        2181,
+        description="Port for plaintext client connections. The default is the same as ZooKeeper's.",
+    )
     address: str = Field(
         "",
-        description="host:port at which clients reach this node. They find it in /zookeeper/config; Curator reads "
-        "that at each start. Empty: the host is `listen`, or that of peer.address where `listen` is "
-        "all addresses; the port is `port`, or `tls_port` where `plaintext` is off. Clients are told none where "
-        "`listen` is all addresses and peer.address is a loopback address.",
+        description="host:port advertised to clients in /zookeeper/config, which Curator reads at startup. "
+        "If empty, the host is client.listen (or the host of peer.address when listening on "
+        "all interfaces) and the port is client.port (or client.tls_port when client.plaintext "
+        "is false). No address is advertised if the node listens on all interfaces and "
+        "peer.address is a loopback address.",
     )
     plaintext: bool = Field(
-        True, description="Whether `port` is opened. Off leaves `tls_port` as the only way in."
+        True,
+        description="Accept plaintext connections on client.port. If false, clients must use client.tls_port.",
     )
     tls_port: int = Field(
         0,
         ge=0,
         le=65535,
-        description="Port of the client protocol over TLS; ZooKeeper's secureClientPort, 2281 by "
-        "custom. 0 opens none.",
+        description="Port for TLS client connections, conventionally 2281. 0 disables TLS. Equivalent to "
+        "ZooKeeper's secureClientPort.",
     )
     tls_certificate: str = Field(
         "",
-        description="PEM file with the node's certificate and its chain. This file and the next "
-        "two are read again when they change.",
+        description="PEM file with the certificate chain presented to clients. The certificate, key and CA "
+        "files are reloaded when they change.",
     )
     tls_key: str = Field(
-        "", description="PEM file with its key; empty when it is in the certificate's file."
+        "",
+        description="PEM file with the private key for client.tls_certificate. Leave empty if the "
+        "certificate file contains the key.",
     )
-    tls_ca: str = Field("", description="PEM file with the CA that signs clients' certificates.")
+    tls_ca: str = Field("", description="PEM file with the CA used to verify client certificates.")
     tls_client_auth: Literal["none", "want", "need"] = Field(
         "none",
-        description="Whether clients are asked for a certificate, and whether they get in without "
-        "one. The subject of one is an identity for ACLs, scheme x509.",
+        description="Whether a client certificate is not requested (`none`), optional (`want`) or required "
+        "(`need`). The certificate subject becomes the client's identity in the x509 ACL "
+        "scheme.",
     )
     connections_max: int = Field(
         16_000,
         ge=1,
         le=1_000_000,
-        description="Connections in all. Lowered at start to what the limit of open files allows.",
+        description="Maximum number of client connections. Lowered at startup if the open file limit is too low.",
     )
     connections_per_address_max: int = Field(
         12_000,
         ge=0,
         le=1_000_000,
-        description="Connections from one address; 0 for no bound. Three quarters of all, so that "
-        "one host gone wild leaves room for others; ZooKeeper's 60 stops honest ones.",
+        description="Maximum number of connections from one IP address; 0 for no limit. The default is "
+        "three quarters of the default total, so that one misbehaving host cannot lock out the "
+        "others. ZooKeeper's default is 60.",
     )
     frame_bytes_max: int = Field(
         0xFFFFF,
         ge=4 * KIB,
         le=256 * MIB,
-        description="Longest request, ZooKeeper's jute.maxbuffer and its default. Clients must "
-        "agree with it, or they fail to read what others wrote. ClickHouse clients may send longer "
-        "multiReads and writes, within limits that follow from `memory_bytes_max` and storage.segment_bytes.",
+        description="Maximum request size. Equivalent to ZooKeeper's jute.maxbuffer, with the same "
+        "default. Clients need a matching limit to read large znodes. ClickHouse clients may "
+        "send larger multiReads and writes, within limits derived from client.memory_bytes_max "
+        "and storage.segment_bytes.",
     )
     connection_outstanding_max: int = Field(
         1_000,
         ge=1,
         le=1_000_000,
-        description="Unanswered requests of one connection before it is no longer read.",
+        description="Maximum number of in-flight requests per connection. At the limit, the node stops "
+        "reading from the connection.",
     )
     outstanding_max: int = Field(
         50_000,
         ge=1,
         le=10_000_000,
-        description="Unanswered requests in all before connections that have some of them are no "
-        "longer read: 300 connections of depth 160.",
+        description="Maximum number of in-flight requests across all connections. At the limit, the node "
+        "stops reading from connections that have requests in flight. The default allows 300 "
+        "connections with 160 requests each.",
     )
     unsent_bytes_max: int = Field(
         64 * MIB,
         ge=64 * KIB,
         le=4096 * MIB,
-        description="Unread responses and events at which a connection is closed, and the longest "
-        "value or list of names in a response. The names of a million children are about 20 MiB. A whole "
-        "multiRead may be longer, because it is streamed.",
+        description="Maximum size of the unsent responses and watch events of one connection, above which "
+        "it is closed. Also limits the size of one value or child list in a response; a "
+        "million child names take about 20 MiB. A multiRead response may be larger because it "
+        "is streamed.",
     )
     memory_bytes_max: int = Field(
         0,
         ge=0,
         le=1024 * 1024 * MIB,
-        description="Memory for all clients together: watches (up to half), requests that wait for the log (about an "
-        "eighth), unsent responses, partial requests, identities and TLS buffers. Large requests wait while it is "
-        "short. When it runs out, the largest connection of the address that uses most is closed. A million "
-        "watches of short paths take 200 MiB. It is raised to four times `frame_bytes_max` if it is lower. "
-        "At least 4 MiB. 0 uses an eighth of the memory limit, up to 512 MiB.",
+        description="Memory budget shared by all clients: watches (up to half), queued writes (about an "
+        "eighth), unsent responses, partial requests, identities and TLS buffers. Large "
+        "requests wait while memory is low. When it is exhausted, the node closes the largest "
+        "connection from the address that uses the most. A million watches on short paths take "
+        "200 MiB. Must be at least 4 MiB, and is raised to four times client.frame_bytes_max "
+        "if lower. 0 uses an eighth of the memory limit, up to 512 MiB.",
     )
     linearizable_reads: bool = Field(
         False,
-        description="Every read first makes sure that it sees all that was acknowledged anywhere, "
-        "at the cost of a round to the leader. Otherwise a read sees the state of its node, and "
-        "`sync` before it does the same.",
+        description="Make every read observe all acknowledged writes, at the cost of a round trip to the "
+        "leader. If false, reads are served from local state, and clients can call `sync` "
+        "first for the same guarantee.",
     )
     read_only_mode: bool = Field(
         False,
-        description="Serve clients that say they are content with reading while there is no "
-        "leader. ZooKeeper's readonlymode.enabled.",
+        description="Keep serving reads to clients that allow read-only sessions while there is no leader. "
+        "Equivalent to ZooKeeper's readonlymode.enabled.",
     )
     unsent_stall_ms: int = Field(
         30_000,
         ge=100,
         le=3_600_000,
-        description="How long a client may take nothing of what waits for it before it is closed.",
+        description="Close a connection whose client has not read any pending responses for this long.",
     )
 
     @field_validator("memory_bytes_max")
@@ -135,42 +146,49 @@ class Client(Section):
     @field_validator("address")
     @classmethod
     def check_address(cls, value: str) -> str:
-        """It goes into the membership, and from there to all clients."""
+        """Validate the address, which is stored in the membership and advertised to clients."""
         if value and not is_address(value):
             raise ValueError("must look like host:2181")
         return value
 
     @model_validator(mode="after")
     def check_ports(self) -> Self:
-        """There is a way in, and TLS has what it needs."""
+        """Require at least one client port and complete TLS settings."""
         if not self.plaintext and not self.tls_port:
-            raise ValueError("plain is off and tls_port is 0: no client could come in")
+            raise ValueError(
+                "plaintext is false and tls_port is 0, so clients cannot connect: enable one of them"
+            )
         if self.tls_port and not self.tls_certificate:
-            raise ValueError("tls_port needs tls_certificate")
+            raise ValueError("tls_port requires tls_certificate")
         if self.tls_client_auth != "none" and not self.tls_ca:
-            raise ValueError(f"tls_client_auth = {self.tls_client_auth} needs tls_ca")
+            raise ValueError(f"tls_client_auth = {self.tls_client_auth} requires tls_ca")
         if self.plaintext and self.tls_port == self.port:
             raise ValueError("port and tls_port must be different")
         return self
 
 
 class Session(Section):
-    """What a client may ask for as its session's timeout.
+    """Limits on the session timeout that clients can negotiate.
 
-    ZooKeeper allows 2 to 20 ticks; its sample configuration, which is what people run, has a tick
-    of 2 s, hence 4 s and 40 s.
+    The defaults match ZooKeeper's sample configuration: 2 to 20 ticks of 2 s.
     """
 
     min_timeout_ms: int = Field(
-        4_000, ge=100, le=86_400_000, description="Shorter requests are raised to this value."
+        4_000,
+        ge=100,
+        le=86_400_000,
+        description="Minimum session timeout. Shorter requested timeouts are raised to this value.",
     )
     max_timeout_ms: int = Field(
-        40_000, ge=100, le=86_400_000, description="Longer requests are lowered to this value."
+        40_000,
+        ge=100,
+        le=86_400_000,
+        description="Maximum session timeout. Longer requested timeouts are lowered to this value.",
     )
 
     @model_validator(mode="after")
     def check_order(self) -> Self:
-        """The shortest timeout is not above the longest."""
+        """Require that the minimum timeout does not exceed the maximum."""
         if self.min_timeout_ms > self.max_timeout_ms:
             raise ValueError("min_timeout_ms must not be above max_timeout_ms")
         return self
@@ -183,21 +201,20 @@ class FourLetter(Section):
         tuple(
             "apiv conf cons crst dirs envi ftfl isro lgif mntr pfev ruok srst srvr stat uptm wchs".split()
         ),
-        description="Commands that are answered, `*` for all there are: "
-        f"{' '.join(FOUR_LETTER_WORDS)}. ZooKeeper answers `srvr` only; the default is what "
-        "monitoring asks for. Left out are those that print every session or watch (dump, wchc, "
-        "wchp), and those that act: csnp takes a snapshot, clrs frees memory, "
-        "rqld and ydld move leadership. A command "
-        "has no password, so whoever reaches the client port could keep the disk busy and "
-        "leadership moving. `raftkeeper admin` does the same and asks for a token. ClickHouse "
-        "Keeper answers csnp, rqld and ydld to everybody; add them here if your scripts use them. "
-        "The list also applies to the equivalent commands under /commands on the HTTP port.",
+        description="Four-letter commands to enable, or `*` for all: "
+        f"{' '.join(FOUR_LETTER_WORDS)}. ZooKeeper enables only `srvr` by default; this default covers "
+        "common monitoring tools. It excludes commands that list every session or watch (dump, wchc, "
+        "wchp) and commands with side effects: csnp takes a snapshot, clrs releases memory, and "
+        "rqld and ydld transfer leadership. Four-letter commands are unauthenticated, so anyone who can "
+        "reach the client port can run them; the admin API offers the same operations with "
+        "authentication. ClickHouse Keeper enables csnp, rqld and ydld by default, so add them if your "
+        "scripts use them. The list also applies to the equivalent commands under /commands on the HTTP port.",
     )
 
     @field_validator("whitelist", mode="before")
     @classmethod
     def split_words(cls, value: object) -> object:
-        """Environment and flags give one string, `srvr,mntr`."""
+        """Split a comma-separated value from a flag or environment variable, such as `srvr,mntr`."""
         if isinstance(value, str):
             return tuple(word for word in value.replace(",", " ").split() if word)
         return value
@@ -205,10 +222,12 @@ class FourLetter(Section):
     @field_validator("whitelist")
     @classmethod
     def check_words(cls, value: tuple[str, ...]) -> tuple[str, ...]:
-        """Every word is a command of ours."""
+        """Reject unknown commands."""
         for word in value:
             if word != "*" and word not in FOUR_LETTER_WORDS:
-                raise ValueError(f"{word!r} is no command; there are {' '.join(FOUR_LETTER_WORDS)}")
+                raise ValueError(
+                    f"unknown four-letter command {word!r}; supported commands: {' '.join(FOUR_LETTER_WORDS)}"
+                )
         return value
 
 
@@ -226,95 +245,99 @@ DigestAlgorithm = Literal[
 ]
 
 SHA1_BITS: Final = 160
-"""Length of a SHA1 hash. The names of all other algorithms end with theirs."""
+"""Digest size of SHA1. The names of the other algorithms end with their digest size."""
 
 
 class Auth(Section):
-    """Who may do what."""
+    """Client authentication and access control."""
 
     digest_algorithm: DigestAlgorithm = Field(
         "SHA1",
-        description="The hash with which scheme digest makes an id of `user:password`. It must be the same on all "
-        "members, and the one that existing ACLs were made with, or these refuse their owners. `none` "
-        "switches the scheme off. ZooKeeper's DigestAuthenticationProvider.digestAlg and .enabled.",
+        description="Hash algorithm that the digest scheme applies to `user:password`. It must be the same "
+        "on all members and match the algorithm used for existing ACLs, or their owners are "
+        "denied access. `none` disables the scheme. Equivalent to ZooKeeper's "
+        "DigestAuthenticationProvider.digestAlg and .enabled.",
     )
     super_digest: str = Field(
         "",
-        description="`user:base64(HASH(user:password))` of the one who passes every ACL, with the hash "
-        "that digest_algorithm names; empty for nobody. ZooKeeper's superDigest.",
+        description="Digest of the superuser, who bypasses all ACLs, as `user:base64(HASH(user:password))` "
+        "using auth.digest_algorithm. Empty disables it. Equivalent to ZooKeeper's superDigest.",
         json_schema_extra={"secret": True},
     )
     super_subject: str = Field(
         "",
-        description="Subject of the client certificate that passes every ACL, as in the ACLs of "
-        "scheme x509: `CN=admin,O=Example`; empty for nobody. ZooKeeper's "
+        description="Subject of the client certificate that bypasses all ACLs, such as "
+        "`CN=admin,O=Example`. Empty disables it. Equivalent to ZooKeeper's "
         "X509AuthenticationProvider.superUser.",
     )
     sasl_users_file: str = Field(
         "",
-        description="File with the users that log in with a password by SASL (DIGEST-MD5): `user:password`, one in a "
-        "line. It is read again when it changes. ZooKeeper's DigestLoginModule in the section Server of its "
-        "JAAS file.",
+        description="File of SASL DIGEST-MD5 credentials, one `user:password` per line. Reloaded when it "
+        "changes. Equivalent to DigestLoginModule in the Server section of ZooKeeper's JAAS "
+        "file.",
     )
     kerberos_keytab: str = Field(
         "",
-        description="Keytab with the key of `zookeeper/HOST@REALM`, where HOST is the name by which clients reach "
-        "this node. Clients log in by Kerberos then (SASL with GSSAPI). It needs the package gssapi: "
-        "`pip install 'raftkeeper[kerberos]'`.",
+        description="Keytab that enables Kerberos (SASL GSSAPI) authentication of clients. It must contain "
+        "the key for `zookeeper/HOST@REALM`, where HOST is the name that clients use for this "
+        "node. Requires the gssapi package: `pip install 'raftkeeper[kerberos]'`.",
     )
     kerberos_remove_host: bool = Field(
         False,
-        description="ACLs know `hbase/host@REALM` as `hbase@REALM`. Members with different values give a client "
-        "different ids. ZooKeeper's kerberos.removeHostFromPrincipal.",
+        description="Strip the host from Kerberos principals, so that `hbase/host@REALM` matches ACLs as "
+        "`hbase@REALM`. Use the same value on all members. Equivalent to ZooKeeper's "
+        "kerberos.removeHostFromPrincipal.",
     )
     kerberos_remove_realm: bool = Field(
         False,
-        description="ACLs know `hbase@REALM` as `hbase`. Principals of "
-        "other realms keep their whole name. ZooKeeper's kerberos.removeRealmFromPrincipal.",
+        description="Strip the default realm from Kerberos principals, so that `hbase@REALM` matches ACLs "
+        "as `hbase`. Principals in other realms are unchanged. Equivalent to ZooKeeper's "
+        "kerberos.removeRealmFromPrincipal.",
     )
     kerberos_name_rules: str = Field(
         "DEFAULT",
-        description="Rules that make a short name of a principal, such as "
-        "`RULE:[2:$1]s/hbase/hb/ DEFAULT`; the first that fits counts. Host and realm are added to it "
-        "unless they are removed. ZooKeeper's security.auth_to_local.",
+        description="Rules that map a Kerberos principal to a short name, such as `RULE:[2:$1]s/hbase/hb/ "
+        "DEFAULT`. The first matching rule applies. The host and realm are appended unless "
+        "they are configured to be removed. Equivalent to ZooKeeper's security.auth_to_local.",
     )
     super_user: str = Field(
         "",
-        description="Who passes every ACL after a login by SASL, as in ACLs of scheme sasl; empty for nobody. "
-        "ZooKeeper's superUser.",
+        description="SASL user that bypasses all ACLs. Empty disables it. Equivalent to ZooKeeper's superUser.",
     )
     required_schemes: tuple[Literal["digest", "x509", "sasl"], ...] = Field(
         (),
-        description="A client must authenticate by one of these schemes first; its connection is closed when it "
-        "asks for anything else before. Empty: no client has to authenticate. Anybody can make up a "
-        "user and a password of scheme digest, so only x509 and sasl keep strangers out. "
-        "ZooKeeper's enforce.auth.enabled and "
-        "enforce.auth.schemes, and sessionRequireClientSASLAuth.",
+        description="Require clients to authenticate with one of these schemes, and close connections that "
+        "send any other request first. Empty allows unauthenticated clients. The digest scheme "
+        "accepts any user and password, so only x509 and sasl restrict access. Equivalent to "
+        "ZooKeeper's enforce.auth.enabled, enforce.auth.schemes and "
+        "sessionRequireClientSASLAuth.",
     )
     ensemble_names: tuple[str, ...] = Field(
         (),
-        description="What clients may call this ensemble by an auth packet of scheme ensemble. One that names another "
-        "is closed, so it tries its next address. Empty: the scheme is not known. ZooKeeper's "
-        "EnsembleAuthenticationProvider and ensembleAuthName.",
+        description="Names accepted by the `ensemble` authentication scheme. A client that sends a "
+        "different name is disconnected and tries its next server. Empty disables the scheme. "
+        "Equivalent to ZooKeeper's EnsembleAuthenticationProvider and ensembleAuthName.",
     )
-    skip_acl: bool = Field(False, description="Check no ACL at all. ZooKeeper's skipACL.")
+    skip_acl: bool = Field(
+        False, description="Disable all ACL checks. Equivalent to ZooKeeper's skipACL."
+    )
 
     @field_validator("kerberos_name_rules")
     @classmethod
     def check_name_rules(cls, value: str) -> str:
-        """A rule that cannot be read would change who may do what."""
+        """Reject rules that cannot be parsed, since ignoring one would change access rights."""
         parse_rules(value)
         return value
 
     @field_validator("super_digest")
     @classmethod
     def check_digest(cls, value: str, info: ValidationInfo) -> str:
-        """It must be a user, a colon, and a hash of the algorithm's length."""
+        """Require a user name, a colon and a hash of the algorithm's digest size."""
         algorithm = info.data.get("digest_algorithm", "SHA1")
         if not value:
             return value
         if algorithm == "none":
-            raise ValueError("is of no use while auth.digest_algorithm is none")
+            raise ValueError("cannot be used when auth.digest_algorithm is none")
         user, _, encoded = value.partition(":")
         try:
             hashed = b64decode(encoded, validate=True)
@@ -329,30 +352,33 @@ class Auth(Section):
 
 
 class Features(Section):
-    """What ZooKeeper lets an operator switch."""
+    """Optional ZooKeeper features."""
 
     ttl_nodes: bool = Field(
-        True, description="TTL nodes. ZooKeeper's extendedTypesEnabled, which is off there."
+        True,
+        description="Allow TTL znodes. Equivalent to ZooKeeper's extendedTypesEnabled, which defaults to false.",
     )
-    reconfig: bool = Field(False, description="The reconfig request. ZooKeeper's reconfigEnabled.")
+    reconfig: bool = Field(
+        False, description="Allow the reconfig request. Equivalent to ZooKeeper's reconfigEnabled."
+    )
     enforce_quotas: bool = Field(
         False,
-        description="Refuse writes beyond the hard limits of quotas. ZooKeeper's enforceQuota. The "
-        "leader's setting counts, and not before all members run a release that knows of it.",
+        description="Reject writes that exceed a hard quota. The leader's setting applies. Equivalent to "
+        "ZooKeeper's enforceQuota.",
     )
     container_check_interval_ms: int = Field(
         60_000,
         ge=100,
         le=86_400_000,
-        description="How often empty containers and expired TTL nodes are deleted. ZooKeeper's "
-        "znode.container.checkIntervalMs. When it is much shorter, a container may be deleted just "
-        "before its users come back to it.",
+        description="Interval at which empty containers and expired TTL znodes are deleted. With a very "
+        "short interval, a container may be deleted just before it is reused. Equivalent to "
+        "ZooKeeper's znode.container.checkIntervalMs.",
     )
     container_unused_ms: int = Field(
         0,
         ge=0,
         le=365 * 86_400_000,
-        description="How long a container that never had a child is kept; 0 for ever. ZooKeeper's "
-        "znode.container.maxNeverUsedIntervalMs. The leader's setting counts, once all members run a "
-        "release that knows it.",
+        description="Delete a container that has never had a child after this long; 0 keeps it "
+        "indefinitely. The leader's setting applies. Equivalent to ZooKeeper's "
+        "znode.container.maxNeverUsedIntervalMs.",
     )

@@ -1,8 +1,7 @@
-"""The schema of the configuration: one model for the TOML file, the environment and the flags.
+"""Configuration schema, shared by the TOML file, environment variables and flags.
 
-Every key has a default, a range and a sentence that says why; the reference page and
-`raftkeeper server --help` are printed from here. This module reads nothing: see `sources`.
-The serving process must not import it except for annotations: see `handover`.
+The reference page and `raftkeeper server --help` are generated from these models. `sources` loads
+the values. The serving process may import this module only for annotations (see `handover`).
 """
 
 import ipaddress
@@ -17,64 +16,64 @@ from raftkeeper.server.settings.ensemble_sections import Ensemble, Peer
 from raftkeeper.server.settings.section import KIB, MIB, Port, Section
 
 ENTRY_OVERHEAD_BYTES = 64 * KIB
-"""Of an entry beside its requests: headers, and the ids of the client whose request overfilled it, generously."""
+"""Upper bound on the size of an entry excluding its requests: headers, and the identities of the last client."""
 DECISIONS_BYTES_MAX = 128 * KIB
-"""What a leader decides by itself in one entry, where a batch and a request are shorter than that: the engine stops
-at 64 KiB, and the ends of 4,096 sessions may come on top."""
+"""Upper bound on the leader-generated part of an entry. The engine stops at 64 KiB, and may add the expiry of 4,096 sessions.
+"""
 
 
 class Storage(Section):
-    """The log and the snapshots on disk."""
+    """Log storage on disk."""
 
     data_dir: Path = Field(
         Path("data"),
-        description="This node's data folder. No other process may use it. The folder `log` in it may be a "
-        "volume of its own, mounted there.",
+        description="Data directory, used exclusively by this node. A separate volume can be mounted at "
+        "its `log` subdirectory.",
     )
     segment_bytes: int = Field(
         32 * MIB,
         ge=1 * MIB,
         le=4096 * MIB,
         multiple_of=4 * KIB,
-        description="Length of a preallocated segment of the log, two of which lie ready. Longer "
-        "ones mean fewer directory fsyncs, shorter ones give space back sooner. At least four "
-        "times what a batch can be. One write of a ClickHouse client may fill three quarters of a segment, so "
-        "use the same value on all members.",
+        description="Size of a log segment; two spare segments are preallocated. Larger segments need "
+        "fewer directory fsyncs, and smaller ones release disk space sooner. Must be at least "
+        "four times the maximum batch size. A ClickHouse write may fill three quarters of a "
+        "segment, so use the same value on all members.",
     )
     batch_bytes_max: int = Field(
         1 * MIB,
         ge=4 * KIB,
         le=64 * MIB,
-        description="Bytes of requests that share one fsync. More would lengthen the wait of the "
-        "first of them without a gain in throughput.",
+        description="Maximum size of the requests batched into one fsync. Larger batches add latency "
+        "without improving throughput.",
     )
 
 
 class Snapshot(Section):
-    """When the state is written down as a whole, so that the log can be cut."""
+    """Snapshot frequency and retention. Snapshots allow the log to be compacted."""
 
     every_log_bytes: int = Field(
         256 * MIB,
         ge=64 * KIB,
         le=1024 * 1024 * MIB,
-        description="Bytes of log after which a snapshot is taken: a bound on replay at start.",
+        description="Take a snapshot after this many bytes of log. This limits log replay at startup.",
     )
     every_entries: int = Field(
         1_000_000,
         ge=100,
         le=1_000_000_000,
-        description="Log entries after which a snapshot is taken. An entry is a batch.",
+        description="Take a snapshot after this many log entries. Each entry is a batch of requests.",
     )
     retain: int = Field(
         3,
         ge=1,
         le=100,
-        description="Snapshots kept; the log is kept from the oldest of them on, so that each can "
-        "be started from.",
+        description="Number of snapshots to retain. The log is retained back to the oldest one, so the "
+        "node can recover from any of them.",
     )
     on_exit: bool = Field(
         False,
-        description="Take one at SIGTERM. The next start is faster, the stop slower.",
+        description="Take a snapshot on SIGTERM. This slows down shutdown and speeds up the next start.",
     )
 
 
@@ -100,32 +99,38 @@ class Memory(Section):
 
 
 class Log(Section):
-    """What the node says on standard error."""
+    """Logging to standard error, and the audit log."""
 
     level: Literal["debug", "info", "warning", "error"] = Field(
-        "info", description="Least important line that is shown."
+        "info", description="Minimum severity of the messages to log."
     )
     format: Literal["auto", "json", "console"] = Field(
-        "auto", description="`auto` is console at a terminal and JSON otherwise."
+        "auto",
+        description="Log format. `auto` selects `console` on a terminal and `json` otherwise.",
     )
     audit_file: str = Field(
         "",
-        description="File for the audit log: a line for each write of a client of this node, with who it was, in "
-        "ZooKeeper's format. Ten older files of 10 MB are kept beside it. `/dev/stdout` is the standard output. "
-        "No client ever waits for it: while the disk is full or slow, 8 MB of lines wait, and what is more is lost "
-        "and counted in `audit_lines_dropped`. A crash loses the last lines. Empty: there is no audit log. "
-        "ZooKeeper's audit.enable.",
+        description="Audit log file, which records each write through this node and the client's identity "
+        "in ZooKeeper's format. Rotated at 10 MB, keeping ten files; use `/dev/stdout` for "
+        "standard output. Clients never wait for the audit log: up to 8 MB is buffered while "
+        "the disk is full or slow, and further lines are dropped and counted in "
+        "`audit_lines_dropped`. A crash loses the most recent lines. Empty disables the audit "
+        "log. Equivalent to ZooKeeper's audit.enable.",
     )
 
 
 class Http(Section):
     """Metrics, health and ZooKeeper's AdminServer commands."""
 
-    enabled: bool = Field(True, description="Whether to serve HTTP at all.")
+    enabled: bool = Field(True, description="Enable the HTTP server for metrics and health checks.")
     listen: str = Field(
-        "127.0.0.1", description="Address to listen on. There is no password: keep it private."
+        "127.0.0.1",
+        description="Address of the HTTP server. It is unauthenticated, so keep it on a private network.",
     )
-    port: Port = Field(8080, description="Port of ZooKeeper's AdminServer.")
+    port: Port = Field(
+        8080,
+        description="Port of the HTTP server. The default is the same as for ZooKeeper's AdminServer.",
+    )
     allowed_hosts: tuple[str, ...] = Field(
         (),
         description="Additional names that the HTTP and admin ports accept in the Host header when they listen on "
@@ -137,47 +142,53 @@ class Http(Section):
 class Admin(Section):
     """The admin API: membership, leadership, drain, snapshots. See docs/reference/admin-api.md.
 
-    The port opens when there is a way to know who asks: a token file, a client CA, or both.
+    The API is enabled only if a token file or a client CA is configured.
     """
 
     listen: str = Field(
         "127.0.0.1",
-        description="Address to listen on. Beyond loopback use TLS: a token in plain text can be "
-        "read on the way.",
+        description="Address of the admin API. Use TLS on non-loopback addresses, or tokens are sent in plaintext.",
     )
-    port: Port = Field(8081, description="Port of the admin API, beside that of metrics.")
+    port: Port = Field(8081, description="Port of the admin API.")
     token_file: str = Field(
         "",
-        description="File with the tokens that are accepted, one a line, at least 16 characters. "
-        "The same one on all members, so that a request can go to whoever leads. It is read again "
-        "when it changes.",
+        description="File of accepted admin tokens, one per line, each at least 16 characters. Use the "
+        "same file on all members, so that any leader accepts a request. Reloaded when it "
+        "changes.",
     )
     tls_certificate: str = Field(
-        "", description="PEM file with the node's certificate and its chain; empty for plain HTTP."
+        "",
+        description="PEM file with the certificate chain of the admin API. Leave empty for plain HTTP.",
     )
     tls_key: str = Field(
-        "", description="PEM file with its key; empty when it is in the certificate's file."
+        "",
+        description="PEM file with the private key for admin.tls_certificate. Leave empty if the "
+        "certificate file contains the key.",
     )
     tls_client_ca: str = Field(
-        "", description="PEM file with the CA whose client certificates are accepted too."
+        "",
+        description="PEM file with the CA whose client certificates the admin API accepts, in addition to tokens.",
     )
 
-    @computed_field  # type: ignore[prop-decorator]  # so that it is handed over with the rest
+    @computed_field  # type: ignore[prop-decorator]
     @property
     def enabled(self) -> bool:
-        """Whether anybody could pass."""
+        """Whether an authentication method is configured."""
         return bool(self.token_file or self.tls_client_ca)
 
     @model_validator(mode="after")
     def check_tls(self) -> Self:
-        """Client certificates come over TLS only."""
+        """Require TLS when client certificates are configured."""
         if self.tls_client_ca and not self.tls_certificate:
-            raise ValueError("tls_client_ca needs tls_certificate: certificates come over TLS only")
+            raise ValueError("tls_client_ca requires tls_certificate")
         return self
 
 
 class Config(Section):
-    """The whole configuration of a node."""
+    """The complete configuration of a node.
+
+    Derived values are computed fields, so that `handover` serializes them with the settings.
+    """
 
     client: Client = Client()
     session: Session = Session()
@@ -193,31 +204,31 @@ class Config(Section):
     auth: Auth = Auth()
     features: Features = Features()
 
-    @computed_field  # type: ignore[prop-decorator]  # so that it is handed over with the rest
+    @computed_field  # type: ignore[prop-decorator]
     @property
     def record_bytes_max(self) -> int:
-        """The longest log entry without a large write: a full batch, and the request that overfilled it."""
+        """Maximum size of a log entry without a large write: a full batch plus the request that overflowed it."""
         requested = self.storage.batch_bytes_max + self.client.frame_bytes_max
         return max(requested, DECISIONS_BYTES_MAX) + ENTRY_OVERHEAD_BYTES
 
-    @computed_field  # type: ignore[prop-decorator]  # the same
+    @computed_field  # type: ignore[prop-decorator]
     @property
     def large_write_bytes_max(self) -> int:
-        """The longest write of a ClickHouse client. The last quarter of a segment holds the rest of its entry."""
+        """Maximum size of a ClickHouse write. A quarter of the segment is reserved for the rest of its entry."""
         return self.storage.segment_bytes // 4 * 3
 
-    @computed_field  # type: ignore[prop-decorator]  # the same
+    @computed_field  # type: ignore[prop-decorator]
     @property
     def talks_to_members(self) -> bool:
-        """Whether the port for members is opened."""
+        """Whether the peer port is opened."""
         ensemble = self.ensemble
         asked_for = bool(ensemble.members or ensemble.recovery)
         return self.peer.enabled or asked_for or ensemble.join
 
-    @computed_field  # type: ignore[prop-decorator]  # the same
+    @computed_field  # type: ignore[prop-decorator]
     @property
     def open_addresses(self) -> dict[str, str]:
-        """Which part listens where, for the line that says that the node serves."""
+        """The address of each listener, for the `node.serving` log event."""
         client = self.client
         hosts = {"http": self.http.listen, "admin": self.admin.listen, "peer": self.peer.listen}
         return {
@@ -226,32 +237,33 @@ class Config(Section):
             if port
         }
 
-    @computed_field  # type: ignore[prop-decorator]  # the same
+    @computed_field  # type: ignore[prop-decorator]
     @property
     def listed_as(self) -> int:
-        """Which of ensemble.members this node is; 0 when it is none of them."""
+        """This node's ID in ensemble.members, or 0 if it is not listed."""
         if self.ensemble.member:
             return self.ensemble.member
         by_address = {address: number for number, address in self._listed()}
         return by_address.get(self.peer.address, 0)
 
-    @computed_field  # type: ignore[prop-decorator]  # the same
+    @computed_field  # type: ignore[prop-decorator]
     @property
     def peer_address(self) -> str:
-        """Where the others reach this node."""
+        """The address advertised to other members."""
         default = f"{self.peer.listen}:{self.peer.port}"
         return self.peer.address or dict(self._listed()).get(self.ensemble.member, default)
 
-    @computed_field  # type: ignore[prop-decorator]  # the same
+    @computed_field  # type: ignore[prop-decorator]
     @property
     def client_address(self) -> str:
-        """Where clients reach this node; empty where that cannot be told."""
+        """The address advertised to clients, or empty if it cannot be determined."""
         client = self.client
         host = client.listen
         if host in {EVERYWHERE, EVERYWHERE_4} and self.talks_to_members:
             host = self.peer_address.rpartition(":")[0]
             if is_loopback(host.strip("[]")):
-                # On another machine a loopback address is that machine itself, and Curator would connect to it.
+                # Do not advertise a loopback address: Curator on another host would connect to that
+                # host.
                 return client.address
         return client.address or f"{host}:{client.port if client.plaintext else client.tls_port}"
 
@@ -261,34 +273,36 @@ class Config(Section):
 
     @model_validator(mode="after")
     def check_listed(self) -> Self:
-        """A list of members is of use only to a node that knows which of them it is."""
+        """Require unique member addresses and a way to identify this node among them."""
         ensemble = self.ensemble
         if ensemble.members and not ensemble.member and not self.peer.address:
             raise ValueError(
-                "ensemble.members is set, but not which of them this node is: set peer.address to "
-                "its own address, or ensemble.member to its id"
+                "ensemble.members is set, but this node cannot identify itself in the list: "
+                "set peer.address to its own address, or ensemble.member to its ID"
             )
         addresses = [address for _, address in self._listed()]
-        if len(set(addresses)) != len(addresses):
-            raise ValueError("ensemble.members: an address stands twice")
+        for address in addresses:
+            if addresses.count(address) > 1:
+                raise ValueError(f"ensemble.members: duplicate address {address}")
         return self
 
     @model_validator(mode="after")
     def check_peer_authentication(self) -> Self:
-        """Beyond loopback members must prove that they are members: a member can read and change everything."""
+        """Require peer authentication on non-loopback addresses, because a peer has full access to the data."""
         peer = self.peer
         has_proof = peer.secret_file or peer.tls_ca or peer.kerberos_keytab
         if not self.talks_to_members or has_proof or is_loopback(peer.listen):
             return self
         raise ValueError(
-            f"peer.listen is {peer.listen}, and whoever reaches that port could read and change "
-            "everything: make a secret with `raftkeeper make-secret FILE`, put the same file on all members, "
-            "and set peer.secret_file; or use TLS between members (peer.tls_certificate, peer.tls_ca)"
+            f"peer.listen is {peer.listen} but peers are not authenticated, so anyone who can "
+            "reach the port could read and modify all data: create a secret with `raftkeeper "
+            "make-secret FILE`, copy it to all members and set peer.secret_file, or enable TLS "
+            "between members (peer.tls_certificate, peer.tls_ca)"
         )
 
     @model_validator(mode="after")
     def check_required_schemes(self) -> Self:
-        """At least one required scheme must be possible, or no client could connect."""
+        """Require that at least one of the required schemes is enabled."""
         required, client = self.auth.required_schemes, self.client
         asks_for_certificates = client.tls_port and client.tls_client_auth != "none"
         possible = {"x509"} if asks_for_certificates else set()
@@ -298,23 +312,24 @@ class Config(Section):
             possible.add("sasl")
         if required and not possible & set(required):
             raise ValueError(
-                "auth.required_schemes would keep everybody out: x509 needs client.tls_client_auth, "
-                "digest an auth.digest_algorithm, and sasl an auth.sasl_users_file or auth.kerberos_keytab"
+                "none of auth.required_schemes is enabled, so no client could connect: x509 "
+                "requires client.tls_client_auth, digest requires auth.digest_algorithm, and "
+                "sasl requires auth.sasl_users_file or auth.kerberos_keytab"
             )
         return self
 
     @model_validator(mode="after")
     def check_ports(self) -> Self:
-        """No two parts are given the same port: the first to bind would answer for the other."""
+        """Reject two listeners on the same port."""
         taken: dict[int, str] = {}
         for _, name, port in self._ports():
             if port and port in taken:
-                raise ValueError(f"{taken[port]} and {name} are both {port}: each needs its own")
+                raise ValueError(f"{taken[port]} and {name} are both {port}: use different ports")
             taken[port] = name
         return self
 
     def _ports(self) -> list[tuple[str, str, int]]:
-        """(part, setting, port) of those that will be opened; a port of 0 is any, or none."""
+        """Return (listener, setting, port) for each listener. Port 0 means disabled."""
         client = self.client
         ports = [
             ("client", "client.port", client.port if client.plaintext else 0),
@@ -330,17 +345,18 @@ class Config(Section):
 
     @model_validator(mode="after")
     def check_segment(self) -> Self:
-        """A segment holds several of the longest entries."""
+        """Require that a segment holds four entries of the maximum size."""
         if self.storage.segment_bytes < 4 * self.record_bytes_max:
             raise ValueError(
-                f"storage.segment_bytes must be at least {4 * self.record_bytes_max}: four times "
-                "storage.batch_bytes_max and client.frame_bytes_max together"
+                f"storage.segment_bytes must be at least {4 * self.record_bytes_max}: four "
+                "times the sum of storage.batch_bytes_max and client.frame_bytes_max, plus "
+                "overhead"
             )
         return self
 
 
 def is_loopback(listen: str) -> bool:
-    """Whether only this machine can connect to this address. Of names only `localhost` is believed to be such."""
+    """Return whether the address is a loopback address. `localhost` is the only host name that qualifies."""
     try:
         return ipaddress.ip_address(listen).is_loopback
     except ValueError:
@@ -348,7 +364,7 @@ def is_loopback(listen: str) -> bool:
 
 
 def section_models() -> dict[str, type[Section]]:
-    """Each section's name and model, in the order of the reference."""
+    """Return the model of each section by name, in declaration order."""
     models: dict[str, type[Section]] = {}
     for name, field in Config.model_fields.items():
         model = field.annotation

@@ -1,8 +1,8 @@
-"""How a checked configuration reaches the process that serves.
+"""Handover of the validated configuration to the serving process.
 
-The library that checks it costs 18 MB of memory, which a server would hold for as long as it runs.
-So the configuration is checked, written to an anonymous file, and the program replaced (exec, the
-same process id) by one that reads it back as plain values and never loads that library.
+pydantic costs 18 MB of memory for the life of the process. To avoid that, the CLI validates the
+configuration, writes it to an anonymous file and re-executes itself. The new program reads plain
+values and never imports pydantic.
 """
 
 import json
@@ -22,32 +22,39 @@ ALLOCATOR = {
     "MALLOC_MMAP_THRESHOLD_": str(256 * 1024),
     "MALLOC_TRIM_THRESHOLD_": str(1024 * 1024),
 }
-"""How the C library's allocator should give memory back: batches and socket buffers of a megabyte
-leave no holes behind. 10 MB less beside a million znodes, no CPU. It can only be told at the start
-of a program; an operator's own environment outranks it."""
+"""glibc malloc tuning that returns large buffers to the OS, saving 10 MB with a million znodes at no CPU cost.
+
+It takes effect only at exec. Variables already set in the environment take precedence.
+"""
 
 
 def exec_with(config: "Config", verb: str, arguments: Sequence[str]) -> NoReturn:
-    """Replaces this program by one with this verb, which calls `read_config`. `arguments` are for `ps` only."""
+    """Replace this process with one that receives the configuration through `read_config`.
+
+    Args:
+        config: The validated configuration.
+        verb: The internal command that the new program runs.
+        arguments: The original arguments. They are passed only so that `ps` shows them.
+    """
     fd = os.memfd_create("raftkeeper-config", 0)
     os.write(fd, config.model_dump_json().encode())
     os.lseek(fd, 0, os.SEEK_SET)
     os.set_inheritable(fd, True)
     command = [sys.executable, "-m", "raftkeeper", verb, str(fd), *arguments]
-    # Ctrl-C waits until the new program can answer it: see `raftkeeper.__main__`.
+    # Block SIGINT until the new program has installed its handler (see `raftkeeper.__main__`).
     signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGINT})
     environment = {**ALLOCATOR, **os.environ}
     os.execve(sys.executable, command, environment)  # noqa: S606  our own interpreter, no shell
 
 
 def read_config(fd: int) -> "Config":
-    """The configuration that was handed over: the same attributes, already checked."""
+    """Read the configuration that `exec_with` wrote to the file descriptor, and close it."""
     with open(fd, "rb") as file:
         return parse_config(file.read())
 
 
 def parse_config(text: bytes) -> "Config":
-    """The attributes of a configuration from its JSON; what JSON has no type for is restored."""
+    """Parse a serialized configuration into plain namespaces, restoring paths and tuples."""
     plain = json.loads(text, object_hook=lambda fields: SimpleNamespace(**fields))
     plain.storage.data_dir = Path(plain.storage.data_dir)
     plain.four_letter.whitelist = tuple(plain.four_letter.whitelist)

@@ -1,4 +1,4 @@
-"""What the parts of a node take of its configuration, and of the limits of its process."""
+"""Component settings derived from the configuration and the process's resource limits."""
 
 import resource
 from pathlib import Path
@@ -25,7 +25,7 @@ log = get_logger(__name__)
 
 
 def build_transport(config: "Config", clock: SystemClock, scheduler: Scheduler) -> PeerTransport:
-    """The links to other members, as configured."""
+    """Create the peer transport from the configuration."""
     peer = config.peer
     tls = None
     if peer.tls_certificate:
@@ -36,7 +36,8 @@ def build_transport(config: "Config", clock: SystemClock, scheduler: Scheduler) 
             peer_names=peer.tls_names,
         )
     tickets = open_tickets(peer) if peer.kerberos_keytab else None
-    # Without these there always is a secret. That of the user is enough only on loopback, as the configuration checks.
+    # Without TLS or Kerberos a secret is required. The schema allows the per-user default only on
+    # loopback.
     secret_file = (
         None
         if (tls or tickets) and not peer.secret_file
@@ -60,7 +61,7 @@ def build_transport(config: "Config", clock: SystemClock, scheduler: Scheduler) 
 
 
 def open_tickets(peer: "Peer") -> Tickets:
-    """Kerberos between members. Raises NodeError."""
+    """Load the Kerberos credentials for peer authentication, or raise NodeError."""
     try:
         from raftkeeper.server.peers.member_tickets import MemberTickets
 
@@ -69,16 +70,16 @@ def open_tickets(peer: "Peer") -> Tickets:
         )
     except ImportError as error:
         raise NodeError(
-            f"peer.kerberos_keytab needs the package gssapi ({error}): pip install 'raftkeeper[kerberos]'"
+            f"peer.kerberos_keytab requires the gssapi package ({error}): pip install 'raftkeeper[kerberos]'"
         ) from error
     except (OSError, LoginRefused) as error:
         raise NodeError(
-            f"peer.kerberos_keytab has no key of {peer.kerberos_principal}: {error}"
+            f"peer.kerberos_keytab has no key for {peer.kerberos_principal}: {error}"
         ) from error
 
 
 def build_settings(config: "Config") -> EnsembleSettings:
-    """What the driver takes of the configuration."""
+    """Derive the ensemble settings from the configuration and the memory budget."""
     budget = read_budget(config)
     return EnsembleSettings(
         state_bytes_max=budget.state_bytes,
@@ -93,9 +94,13 @@ def build_settings(config: "Config") -> EnsembleSettings:
 
 
 def raise_open_files(connections_max: int) -> int:
-    """Raises the limit of open files as far as needed; the bound on connections that fits it.
+    """Raise the open file limit as far as needed and allowed.
 
-    NodeError when none would fit.
+    Returns:
+        The number of client connections that fit within the limit, at most `connections_max`.
+
+    Raises:
+        NodeError: The limit is too low for a single connection.
     """
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     wanted = connections_max + limits.SPARE_DESCRIPTORS
@@ -106,8 +111,9 @@ def raise_open_files(connections_max: int) -> int:
     fitting = min(connections_max, soft - limits.SPARE_DESCRIPTORS)
     if fitting < 1:
         raise NodeError(
-            f"at most {soft} files may be open (ulimit -n), and the node needs {limits.SPARE_DESCRIPTORS} beside "
-            "those of its clients: raise it to 1024 or more"
+            f"the open file limit (ulimit -n) is {soft}, but the node needs "
+            f"{limits.SPARE_DESCRIPTORS} descriptors in addition to client connections: raise "
+            "it to 1024 or more"
         )
     if fitting < connections_max:
         log.warning("client.connections_max_lowered", configured=connections_max, effective=fitting)

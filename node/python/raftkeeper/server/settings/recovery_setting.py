@@ -1,26 +1,26 @@
-"""`ensemble.recovery`: which forced recovery this ensemble has been through, and who survived it.
+"""Parser for the `ensemble.recovery` setting, which `startup` and `ensemble.bootstrap` act on.
 
-A value only. What follows from it is decided in `startup` and `ensemble.bootstrap`. It has a file of its own because
-the serving process reads it too, and must not load the schema (see `handover`).
+It is a separate module because the serving process needs it and must not load the schema (see
+`handover`).
 """
 
 from dataclasses import dataclass
 
 EPOCH_MAX = (1 << 31) - 1
-"""As many as an integer of the Kubernetes API; nobody recovers so often."""
+"""Largest recovery epoch: the maximum of an int32 field in the Kubernetes API."""
 
 
 @dataclass(frozen=True, slots=True)
 class RecoverySetting:
-    """Data that have not passed this epoch belong to an ensemble that was given up."""
+    """A forced recovery. Data from an earlier epoch belongs to the abandoned ensemble."""
 
     epoch: int
     survivor: str
-    """host:port for members; its data are the beginning of the ensemble that counts."""
+    """Peer address (host:port) of the member whose data seeds the new ensemble."""
 
 
 def parse_recovery(text: str) -> RecoverySetting | None:
-    """From `1@host:2888`; None for ''. ValueError with the right form otherwise."""
+    """Parse a value such as `1@host:2888`. Return None if it is empty; raise ValueError if it is malformed."""
     if not text:
         return None
     epoch, _, survivor = text.partition("@")
@@ -29,6 +29,6 @@ def parse_recovery(text: str) -> RecoverySetting | None:
         raise ValueError(f"{text!r} must look like 1@host:2888")
     if not 1 <= int(epoch) <= EPOCH_MAX or not 1 <= int(port) <= 65535:
         raise ValueError(
-            f"{text!r}: the epoch is a number from 1 to {EPOCH_MAX}, the port one to 65535"
+            f"{text!r}: the epoch must be between 1 and {EPOCH_MAX}, and the port between 1 and 65535"
         )
     return RecoverySetting(int(epoch), survivor)

@@ -1,8 +1,7 @@
-"""What all sections of the configuration have in common: how a value is read, and how a wrong one is described.
+"""Base class for configuration sections, and user-facing validation messages.
 
-The schema's library describes it for programmers ("Input should be a valid integer, unable to parse …"). Here it is
-said for whoever wrote the value. This module must not know any section, nor any source: see `sources`, which adds the
-place.
+pydantic's messages are written for programmers, so this module rewords them. It does not depend on
+any specific section or source; `sources` adds the location of the value.
 """
 
 import json
@@ -20,14 +19,14 @@ Port = Annotated[int, Field(ge=1, le=65535)]
 
 
 class Section(BaseModel):
-    """One `[section]` of the file."""
+    """One `[section]` of the configuration file."""
 
     model_config = ConfigDict(extra="forbid", frozen=True, validate_default=True)
 
     @field_validator("*", mode="before")
     @classmethod
-    def refuse_yes_as_a_number(cls, value: object, info: ValidationInfo) -> object:
-        """To Python `true` is 1, and a port of 1 is what nobody meant by `port = true`."""
+    def reject_bool_as_int(cls, value: object, info: ValidationInfo) -> object:
+        """Reject a boolean for an integer setting; pydantic would read `port = true` as port 1."""
         if isinstance(value, bool) and cls.model_fields[str(info.field_name)].annotation is int:
             raise PydanticCustomError("whole_number", "must be a whole number")
         return value
@@ -35,7 +34,7 @@ class Section(BaseModel):
     @field_validator("*", mode="before")
     @classmethod
     def split_list(cls, value: object, info: ValidationInfo) -> object:
-        """The environment and flags give a list as one string with commas."""
+        """Split a comma-separated list from a flag or environment variable."""
         is_list = get_origin(cls.model_fields[str(info.field_name)].annotation) is tuple
         if is_list and isinstance(value, str):
             return tuple(item.strip() for item in value.split(",") if item.strip())
@@ -43,7 +42,7 @@ class Section(BaseModel):
 
 
 SHOWN_CHARACTERS_MAX = 80
-"""Of a wrong value: as much as tells which one it is, on a line that still fits on a screen."""
+"""Maximum length of an invalid value quoted in an error message."""
 
 _UNITS = {
     "_ms": "milliseconds",
@@ -51,40 +50,40 @@ _UNITS = {
     "_bytes_max": "bytes",
     "_bytes_per_s": "bytes per second",
 }
-"""By the end of a key. People write 4s and 32MiB, so the unit is named."""
+"""Units by key suffix, named in the error for values such as `4s` or `32MiB`."""
 
-_NO_NUMBER = {
+_INTEGER_ERRORS = {
     "int_type",
     "int_parsing",
     "int_parsing_size",
     "int_from_float",
     "finite_number",
-    "whole_number",  # ours, see `Section`
+    "whole_number",  # raised by `Section`
 }
-_NO_LIST = {"tuple_type", "list_type"}
+_LIST_ERRORS = {"tuple_type", "list_type"}
 
 
 def describe_value(model: type[Section], section: str, key: str, item: Mapping[str, Any]) -> str:
-    """The key, what it was given, and what it may be. `item` is an error of pydantic about it."""
-    wrong, allowed = _in_words(model, key, item), allowed_range(model, key)
-    hint = f" (allowed: {allowed})" if allowed and allowed not in wrong else ""
-    shown = f" = {_as_written(item['input'])}"
+    """Format the pydantic error `item` as the key, its value, the problem and the allowed range."""
+    problem, allowed = _describe_problem(model, key, item), allowed_range(model, key)
+    hint = f" (allowed: {allowed})" if allowed and allowed not in problem else ""
+    shown = f" = {_format_value(item['input'])}"
     if _is_secret(model, key):
         shown = ""
     elif len(item["loc"]) > 2:  # an item of a list
-        shown += f" at place {int(item['loc'][2]) + 1}"
-    return f"{section}.{key}{shown}: {wrong}{hint}"
+        shown += f" at position {int(item['loc'][2]) + 1}"
+    return f"{section}.{key}{shown}: {problem}{hint}"
 
 
 def message_of(item: Mapping[str, Any]) -> str:
-    """What a check of ours said."""
+    """Return a validator's message without pydantic's prefix."""
     return str(item["msg"]).removeprefix("Value error, ")
 
 
 def allowed_range(model: type[Section], key: str) -> str:
-    """What a key may be, in words: `1 to 65535`."""
+    """Describe the allowed values of a key, such as `1 to 65535`."""
     described = model.model_json_schema()["properties"][key]
-    described = described.get("items", described)  # for a list: what each of its items may be
+    described = described.get("items", described)  # for a list, describe its items
     if "minimum" in described and "maximum" in described:
         return f"{described['minimum']} to {described['maximum']}"
     if "enum" in described:
@@ -94,12 +93,12 @@ def allowed_range(model: type[Section], key: str) -> str:
     return ""
 
 
-def _in_words(model: type[Section], key: str, item: Mapping[str, Any]) -> str:
+def _describe_problem(model: type[Section], key: str, item: Mapping[str, Any]) -> str:
     kind, bounds = str(item["type"]), item.get("ctx", {})
-    if kind in _NO_NUMBER:
+    if kind in _INTEGER_ERRORS:
         unit = max((end for end in _UNITS if key.endswith(end)), key=len, default="")
         return "must be a whole number" + (f" of {_UNITS[unit]}, without a unit" if unit else "")
-    if kind in _NO_LIST:
+    if kind in _LIST_ERRORS:
         return 'must be a list such as ["a", "b"]'
     if kind in {"bool_type", "bool_parsing"}:
         return "must be true or false"
@@ -113,17 +112,17 @@ def _in_words(model: type[Section], key: str, item: Mapping[str, Any]) -> str:
         case "literal_error":
             return f"must be one of {allowed_range(model, key)}"
         case "string_type":
-            return "must be text in quotes"
+            return "must be a quoted string"
         case "string_too_long":
             return f"must be at most {bounds['max_length']} characters long"
         case "path_type":
-            return "must be a path in quotes"
+            return "must be a quoted path"
         case _:
             return message_of(item)
 
 
-def _as_written(value: object) -> str:
-    """Close to how it stands in the file; a long one by its beginning."""
+def _format_value(value: object) -> str:
+    """Format a value approximately as TOML, truncating long ones."""
     text = str(value) if isinstance(value, date | datetime | time) else _as_json(value)
     return text if len(text) <= SHOWN_CHARACTERS_MAX else f"{text[:SHOWN_CHARACTERS_MAX]}…"
 

@@ -1,7 +1,7 @@
-"""Where a configuration comes from: defaults, then the file, then the environment, then flags.
+"""Configuration loading. In increasing precedence: defaults, the file, environment variables and flags.
 
-Every problem names its place (file and line, variable or flag), what is wrong and what would be
-right; all problems are told at once. Nothing here starts anything or touches the data.
+All problems are reported together, each with its location (file and line, variable or flag).
+Loading has no side effects.
 """
 
 import difflib
@@ -26,7 +26,7 @@ _AT_LINE = re.compile(r"\(at line (\d+), column \d+\)$")
 
 
 class ConfigError(Exception):
-    """The configuration cannot be used. One line per problem."""
+    """The configuration is invalid. The message has one line per problem."""
 
     def __init__(self, problems: Sequence[str]) -> None:
         super().__init__("\n".join(problems))
@@ -35,18 +35,27 @@ class ConfigError(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Setting:
-    """One value, and where it was said."""
+    """One configured value and the file line, variable or flag that set it."""
 
     section: str
     key: str
     value: object
-    place: str
+    origin: str
 
 
 def load_config(
     file: Path | None, environment: Mapping[str, str], flags: Mapping[str, str]
 ) -> Config:
-    """The configuration of these three sources, the later ones first in rank."""
+    """Load and validate the configuration.
+
+    Args:
+        file: The TOML file, if any.
+        environment: Environment variables, which override the file.
+        flags: Values by flag name, which override the environment.
+
+    Raises:
+        ConfigError: A source cannot be read, or has unknown or invalid settings.
+    """
     problems: list[str] = []
     settings: list[Setting] = []
     if file is not None:
@@ -54,23 +63,32 @@ def load_config(
     settings += _from_environment(environment, problems)
     settings += _from_flags(flags, problems)
     values: dict[str, dict[str, object]] = {}
-    places: dict[tuple[str, str], str] = {}
+    origins: dict[tuple[str, str], str] = {}
     for setting in settings:
         values.setdefault(setting.section, {})[setting.key] = setting.value
-        places[(setting.section, setting.key)] = setting.place
-    return validate_settings(values, places, problems)
+        origins[(setting.section, setting.key)] = setting.origin
+    return validate_settings(values, origins, problems)
 
 
 def validate_settings(
     values: dict[str, dict[str, object]],
-    places: dict[tuple[str, str], str],
+    origins: dict[tuple[str, str], str],
     problems: list[str],
 ) -> Config:
-    """The checked configuration. `places` says where each value comes from; `problems` are those found before."""
+    """Validate settings and return the configuration.
+
+    Args:
+        values: Values by section and key.
+        origins: The location of each value, for error messages.
+        problems: Problems found earlier, to report together with any new ones.
+
+    Raises:
+        ConfigError: There is at least one problem.
+    """
     try:
         config = Config.model_validate(values)
     except ValidationError as error:
-        problems.extend(_describe(item, places) for item in error.errors())
+        problems.extend(_describe(item, origins) for item in error.errors())
         raise ConfigError(problems) from error
     if problems:
         raise ConfigError(problems)
@@ -78,17 +96,17 @@ def validate_settings(
 
 
 def flag_name(section: str, key: str) -> str:
-    """The flag of a setting: `--client-port`."""
+    """Return the flag for a setting, such as `--client-port`."""
     return f"--{section}-{key}".replace("_", "-")
 
 
 def variable_name(section: str, key: str) -> str:
-    """The environment variable of a setting: `RAFTKEEPER__CLIENT__PORT`."""
+    """Return the environment variable for a setting, such as `RAFTKEEPER__CLIENT__PORT`."""
     return f"{ENVIRONMENT_PREFIX}{section.upper()}__{key.upper()}"
 
 
 def settings_by_flag() -> dict[str, tuple[str, str]]:
-    """Every flag, and the section and key it sets."""
+    """Map each flag to its section and key."""
     return {
         flag_name(section, key): (section, key)
         for section, model in section_models().items()
@@ -96,7 +114,7 @@ def settings_by_flag() -> dict[str, tuple[str, str]]:
     }
 
 
-# ---- the sources --------------------------------------------------------------------------------
+# ---- sources ----
 
 
 def _from_file(file: Path, problems: list[str]) -> list[Setting]:
@@ -109,26 +127,28 @@ def _from_file(file: Path, problems: list[str]) -> list[Setting]:
         raise ConfigError([f"{file}: is not UTF-8 text"]) from error
     except tomllib.TOMLDecodeError as error:
         if re.search(r"^\s*(tickTime|clientPort|dataDir)\s*=|^\s*<", text, re.MULTILINE):
-            said = (
-                "this is a configuration of ZooKeeper or of another keeper; `raftkeeper check-config "
-                f"{file}` prints the TOML that means the same"
+            reason = (
+                "this looks like a ZooKeeper or Keeper configuration; convert it to TOML with "
+                f"`raftkeeper config translate {file}`"
             )
-            raise ConfigError([f"{file}: {said}"]) from error
+            raise ConfigError([f"{file}: {reason}"]) from error
         line = _AT_LINE.search(str(error))
-        place = f"{file}:{line.group(1)}" if line else str(file)
-        raise ConfigError([f"{place}: this is not TOML: {error}"]) from error
+        origin = f"{file}:{line.group(1)}" if line else str(file)
+        raise ConfigError([f"{origin}: invalid TOML: {error}"]) from error
     lines = _line_numbers(text)
     models = section_models()
     settings: list[Setting] = []
     for section, content in document.items():
-        place = f"{file}:{lines.get((section, ''), lines.get(('', section), 1))}"
+        origin = f"{file}:{lines.get((section, ''), lines.get(('', section), 1))}"
         if section not in models:
-            problems.append(_unknown(place, "section", section, list(models), _all_keys()))
+            problems.append(_unknown(origin, "section", section, list(models), _all_keys()))
         elif not isinstance(content, dict):
-            problems.append(f"{place}: {section} is a section: write [{section}] and its keys")
+            problems.append(
+                f"{origin}: {section} is a section: put its keys under a [{section}] header"
+            )
         else:
             for key, value in content.items():
-                at = f"{file}:{lines.get((section, key), place.rpartition(':')[2])}"
+                at = f"{file}:{lines.get((section, key), origin.rpartition(':')[2])}"
                 if key in models[section].model_fields:
                     settings.append(Setting(section, key, value, at))
                 else:
@@ -138,7 +158,7 @@ def _from_file(file: Path, problems: list[str]) -> list[Setting]:
 
 
 def _from_environment(environment: Mapping[str, str], problems: list[str]) -> list[Setting]:
-    known = {variable_name(*place): place for place in settings_by_flag().values()}
+    known = {variable_name(*origin): origin for origin in settings_by_flag().values()}
     settings: list[Setting] = []
     for name, value in sorted(environment.items()):
         if not name.startswith(ENVIRONMENT_PREFIX):
@@ -163,9 +183,9 @@ def _from_flags(flags: Mapping[str, str], problems: list[str]) -> list[Setting]:
 
 
 def _line_numbers(text: str) -> dict[tuple[str, str], int]:
-    """Where each section and key stands; the TOML parser of the library does not say.
+    """Map each (section, key) to its line number, which tomllib does not report.
 
-    ('', key) is a key above all sections and (section, '') the section's header.
+    ('', key) is a top-level key, and (section, '') is a section header.
     """
     lines: dict[tuple[str, str], int] = {}
     section = ""
@@ -183,27 +203,27 @@ def _line_numbers(text: str) -> dict[tuple[str, str], int]:
     return lines
 
 
-# ---- what is wrong ------------------------------------------------------------------------------
+# ---- error messages ----
 
 
-def _describe(item: Mapping[str, Any], places: dict[tuple[str, str], str]) -> str:
+def _describe(item: Mapping[str, Any], origins: dict[tuple[str, str], str]) -> str:
     location = [str(part) for part in item["loc"]]
     section, key, *_ = [*location, "", ""]
     if not section:
         return message_of(item)
     if not key:
-        involved = [place for (name, _), place in places.items() if name == section]
+        involved = [origin for (name, _), origin in origins.items() if name == section]
         return f"{involved[-1] if involved else section}: [{section}] {message_of(item)}"
-    place = places.get((section, key), section)
-    return f"{place}: {describe_value(section_models()[section], section, key, item)}"
+    origin = origins.get((section, key), section)
+    return f"{origin}: {describe_value(section_models()[section], section, key, item)}"
 
 
 def _all_keys() -> list[str]:
     return [f"{section}.{key}" for section, key in settings_by_flag().values()]
 
 
-def _unknown(place: str, what: str, name: str, near: list[str], everywhere: list[str]) -> str:
-    """Looks in the same section first, then for the same key in another one."""
+def _unknown(origin: str, what: str, name: str, near: list[str], everywhere: list[str]) -> str:
+    """Describe an unknown name, suggesting a close match from its own section or else from another."""
     section, _, key = name.rpartition(".")
     match = difflib.get_close_matches(key, near, n=1, cutoff=0.6)
     if match:
@@ -212,8 +232,8 @@ def _unknown(place: str, what: str, name: str, near: list[str], everywhere: list
         same = [known for known in everywhere if known.rpartition(".")[2] == key]
         close = same or difflib.get_close_matches(name, everywhere, n=1, cutoff=0.5)
         best = close[0] if close else ""
-    hint = f"; did you mean {best}?" if best else f"; there are: {', '.join(near)}"
-    return f"{place}: unknown {what} {name}{hint}"
+    hint = f"; did you mean {best}?" if best else f"; expected one of: {', '.join(near)}"
+    return f"{origin}: unknown {what} {name}{hint}"
 
 
 def _nearest(name: str, known: list[str]) -> str:
