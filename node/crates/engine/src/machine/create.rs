@@ -15,7 +15,7 @@ use super::effects::{Effects, EventKind};
 use super::path;
 use super::quota;
 use super::stat::{self, Kind, TTL_MS_MAX};
-use super::tree::Tree;
+use super::tree::{Tree, data_length};
 
 /// Create modes, as `flags` of the request.
 const EPHEMERAL: i32 = 1;
@@ -139,7 +139,7 @@ impl<'a> Create<'a> {
             return Err(ErrorCode::NO_CHILDREN_FOR_EPHEMERALS);
         }
         if context.enforces_quotas {
-            let bytes = self.data.map_or(0, <[u8]>::len) as i64;
+            let bytes = data_length(self.data);
             if let Err(error) = quota::check(tree, path, 1, bytes) {
                 effects.over_quota = true;
                 return Err(error);

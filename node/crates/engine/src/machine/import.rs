@@ -22,7 +22,7 @@ use super::acl_list::{LIST_BYTES_MAX, RawAcl};
 use super::context::Context;
 use super::effects::{Effects, EventKind};
 use super::stat::Kind;
-use super::tree::Tree;
+use super::tree::{Tree, data_length};
 use super::work::{self, Turn};
 use super::{delete, path, quota};
 
@@ -246,7 +246,7 @@ impl Write<'_> {
         if matches!(Kind::of(parent_meta.owner), Kind::Ephemeral(_)) {
             return Err(ErrorCode::NO_CHILDREN_FOR_EPHEMERALS);
         }
-        self.check_quota(tree, 1, length(self.data), effects)?;
+        self.check_quota(tree, 1, data_length(self.data), effects)?;
         let id = tree.create(parent, path, self.data, &self.meta)?;
         if flags & UPDATE_PARENT != 0 {
             parent_meta.creates = parent_meta.creates.wrapping_add(1);
@@ -286,7 +286,7 @@ impl Write<'_> {
         if has_same_data && meta == before {
             return Ok(Change::None);
         }
-        self.check_quota(tree, 0, length(data) - length(old_data), effects)?;
+        self.check_quota(tree, 0, tree.data_growth(id, data), effects)?;
         tree.replace(id, path, data, &meta)?;
         // As for ordinary requests, a change of only the ACL or the child counters fires no watch.
         let writes = |meta: &Meta| (meta.czxid, meta.mzxid, meta.version);
@@ -330,10 +330,6 @@ fn remove(
         tree.set_child_changes(parent, record.path, &parent_meta);
     }
     Ok(())
-}
-
-fn length(data: Option<&[u8]>) -> i64 {
-    data.map_or(0, <[u8]>::len) as i64
 }
 
 fn put_result(

@@ -40,8 +40,7 @@ impl<'a> SetData<'a> {
             return Err(ErrorCode::NO_AUTH);
         }
         if context.enforces_quotas {
-            let bytes = |data: Option<&[u8]>| data.map_or(0, <[u8]>::len) as i64;
-            let more = bytes(self.data) - bytes(tree.store.data(id));
+            let more = tree.data_growth(id, self.data);
             if let Err(error) = quota::check(tree, self.path, 0, more) {
                 effects.over_quota = true;
                 return Err(error);

@@ -168,7 +168,7 @@ impl Tree {
         self.digest_gains(self.digest_of(digest::of_bytes(path.as_bytes()), data, meta));
         self.digest_child_changes(path, &parent_meta, &after);
         if name == quota::STATS || !self.quotas.is_empty() {
-            quota::on_create(self, path, name, data.map_or(0, <[u8]>::len) as i64);
+            quota::on_create(self, path, name, data_length(data));
         }
         Ok(id)
     }
@@ -223,13 +223,10 @@ impl Tree {
         data: Option<&[u8]>,
         meta: &Meta,
     ) -> Result<(), ErrorCode> {
-        let bytes = |data: Option<&[u8]>| data.map_or(0, <[u8]>::len) as i64;
-        let before = bytes(self.store.data(id));
-        self.admit((bytes(data) - before).max(0) as u64)?;
+        let growth = self.data_growth(id, data);
+        self.admit(growth.max(0) as u64)?;
         self.write(id, path, data, meta)?;
-        if !self.quotas.is_empty() {
-            quota::add(self, path, 0, bytes(data) - before);
-        }
+        self.charge_quota(path, growth);
         Ok(())
     }
 
@@ -242,18 +239,26 @@ impl Tree {
         meta: &Meta,
     ) -> Result<(), ErrorCode> {
         self.admit_replacement(id, data, meta)?;
-        let bytes = |data: Option<&[u8]>| data.map_or(0, <[u8]>::len) as i64;
-        let (before, added) = (self.store.meta(id), bytes(data) - bytes(self.store.data(id)));
+        let (before, growth) = (self.store.meta(id), self.data_growth(id, data));
         self.write(id, path, data, meta)?;
         // The extra use keeps an unchanged ACL from counting as released.
         self.acls.add_use(meta.acl);
         self.forget(id, &before);
         self.know(id, meta, "");
         self.acls.drop_use(meta.acl);
-        if !self.quotas.is_empty() {
-            quota::add(self, path, 0, added);
-        }
+        self.charge_quota(path, growth);
         Ok(())
+    }
+
+    /// Returns the change in bytes if the znode's data is replaced with `data`.
+    pub(super) fn data_growth(&self, id: NodeId, data: Option<&[u8]>) -> i64 {
+        data_length(data) - data_length(self.store.data(id))
+    }
+
+    fn charge_quota(&mut self, path: &str, growth: i64) {
+        if !self.quotas.is_empty() {
+            quota::add(self, path, 0, growth);
+        }
     }
 
     /// Sets the sequence counter and the pzxid of the parent of `child_path` to those in `meta`.
@@ -475,4 +480,9 @@ impl Tree {
         self.commit();
         Ok(true)
     }
+}
+
+/// Returns the length of znode data, counting null as zero.
+pub(super) fn data_length(data: Option<&[u8]>) -> i64 {
+    data.map_or(0, <[u8]>::len) as i64
 }
