@@ -91,7 +91,7 @@ ROWS: dict[str, tuple[Panel, ...]] = {
         Panel("Term", ((f"max(raft_term{NODE})", "term"),), text="Each election raises it."),
         Panel(
             "Entries behind",
-            ((f"raft_member_behind_entries{NODE}", "member {{member}}"),),
+            ((f"raft_member_lag_entries{NODE}", "member {{member}}"),),
             text="Committed entries that a member lacks, as the leader knows.",
         ),
         Panel("Commits", ((rate("commit_count"), "{{pod}}"),), "ops"),

@@ -102,12 +102,12 @@ def test_damaged_member_stays_and_says_so_while_the_others_go_on(
     node.launch()
     wait_until(lambda: bool(node.events("node.data_corrupt")), "it finds the damage")
     status = ensemble.status(number)
-    assert (status["role"], status["ready"]) == ("damaged", False)
-    assert status["damage"] == status["reason"]
-    assert "start it with an empty directory" in status["damage"]
+    assert (status["role"], status["ready"]) == ("corrupt", False)
+    assert status["corruption"] == status["reason"]
+    assert "start it with an empty directory" in status["corruption"]
     assert '"live": true' in node.page("/health/live")
     code, body = node.ready()
-    assert (code, body["reason"]) == (503, status["damage"])
+    assert (code, body["reason"]) == (503, status["corruption"])
     client = KazooClient(ensemble.hosts(*(n for n in ensemble.nodes if n != number)), timeout=10)
     client.start(timeout=20)
     client.create("/after")
@@ -168,8 +168,8 @@ def test_member_that_lost_what_it_acknowledged_says_so_from_the_next_start_on(
     node.launch()
     wait_until(lambda: bool(node.events("node.data_corrupt")), "it stays and says so")
     status = ensemble.status(number)
-    assert status["role"] == "damaged"
-    assert "had acknowledged entry" in status["damage"]
+    assert status["role"] == "corrupt"
+    assert "had acknowledged entry" in status["corruption"]
     node.kill()
     inspected = inspect_folder(data)
     assert inspected.returncode == 1

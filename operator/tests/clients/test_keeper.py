@@ -150,7 +150,7 @@ async def test_every_request_is_one_that_a_real_member_knows(
     done = await client.update(ACCESS, node, fresh("zone"), 1, {"zone": "zone-1"})
     assert done["changed"]
     transfer = client.transfer(ACCESS, node, leaving=1, to=99, operation_id="uid/1/Test/t")
-    assert await refusal(transfer) in {"TRANSFER_REFUSED", "UNKNOWN_MEMBER"}
+    assert await refusal(transfer) in {"TRANSFER_REJECTED", "UNKNOWN_MEMBER"}
     assert (await client.drain(ACCESS, node))["operation"] == "drain"
     assert (await client.undrain(ACCESS, node))["operation"] == "undrain"
     assert "index" in await client.snapshot(ACCESS, node)

@@ -53,8 +53,8 @@ def half_lost(new: str) -> ObservedState:
     state = change_volume(state, f"{new}-x-1", member_id=0, cluster_id="")
     state = change_member(state, 2, active=False, caught_up=False)
     if new == "log":
-        return change_node(state, "x-1", damage="the log is missing")
-    node = make_node(0, state="starting", cluster_id="", incarnation="", damage="no identity")
+        return change_node(state, "x-1", corruption="the log is missing")
+    node = make_node(0, state="starting", cluster_id="", incarnation="", corruption="no identity")
     return change_pod(state, "x-1", node=node)
 
 

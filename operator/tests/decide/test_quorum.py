@@ -52,7 +52,7 @@ def test_voters_that_all_answer_and_elect_nobody_are_named() -> None:
         (change_pod(AWAY, "x-1", trouble="OOM"), "its container does not run: OOM"),
         (change_pod(AWAY, "x-1", terminating=True), "its pod is stopping"),
         (change_pod(AWAY, "x-1", node=None), "it does not answer"),
-        (change_node(AWAY, "x-1", damage="bad CRC"), "its disk is damaged: bad CRC"),
+        (change_node(AWAY, "x-1", corruption="bad CRC"), "its disk is damaged: bad CRC"),
         (change_pod(AWAY, "x-1", node=make_waiting("l")), "its disk was lost and is empty now"),
         (drop_volume(drop_pod(AWAY, "x-1"), "data-x-1"), "its volume is gone"),
         (

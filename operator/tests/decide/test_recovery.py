@@ -222,7 +222,7 @@ def test_recovery_goes_on_if_the_spec_changes() -> None:
         (NodeStatus("starting", 0, "", ""), "again-x-4", False),
         (make_node(5), "again-x-4", True),
         (make_node(5, role="starting"), "again-x-4", True),
-        (make_node(5, damage="rot"), "again-x-4", True),
+        (make_node(5, corruption="rot"), "again-x-4", True),
         (make_node(5, recovery_epoch=1), "uid-x-4", False),
     ],
     ids=[
@@ -262,7 +262,7 @@ def test_survivor_at_work_is_not_disturbed() -> None:
     state = fenced(ordered(lost()), "x-1", "x-2", "x-4")
     busy = change_pod(state, "x-3", uid="again", node=make_node(4, role="starting"))
     assert (decide(busy).action, decide(busy).reason) == (None, "Recovering")
-    for node in (make_node(4, damage="rot"), replace(make_waiting("l"), recovery_epoch=1)):
+    for node in (make_node(4, corruption="rot"), replace(make_waiting("l"), recovery_epoch=1)):
         stuck = change_pod(state, "x-3", uid="again", node=node)
         assert (decide(stuck).action, decide(stuck).reason) == (None, "RecoveryStalled")
 
@@ -270,7 +270,7 @@ def test_survivor_at_work_is_not_disturbed() -> None:
 def test_later_epoch_names_another_survivor() -> None:
     """This helps when the data of the first survivor are damaged."""
     state = fenced(ordered(lost()), "x-1", "x-2")
-    stuck = change_pod(state, "x-3", uid="again", node=make_node(4, damage="rot"))
+    stuck = change_pod(state, "x-3", uid="again", node=make_node(4, corruption="rot"))
     action = decide(asked(stuck, "x-4", epoch=2)).action
     assert isinstance(action, StartRecovery)
     assert (action.epoch, action.survivor) == (2, f"x-4{SUFFIX}")

@@ -128,7 +128,7 @@ def test_member_of_a_failed_zone_is_not_given_up() -> None:
 
 def test_damaged_disk_is_given_up_too() -> None:
     """A damaged disk does not repair itself."""
-    damaged = change_node(change_pod(well(), "x-1", **UNREADY), "x-1", damage="bad CRC")
+    damaged = change_node(change_pod(well(), "x-1", **UNREADY), "x-1", corruption="bad CRC")
     damaged = change_member(damaged, 2, active=False, caught_up=False)
     assert decide(damaged).action == RemoveMember(2, 7)
 

@@ -227,7 +227,7 @@ def test_learner_that_is_not_wanted_any_more_is_given_up() -> None:
 
 def test_learner_whose_disk_is_damaged_is_given_up() -> None:
     """It can never catch up. Its slot gets an empty disk."""
-    state = change_node(learner(caught_up=False), "x-3", damage="the log is missing")
+    state = change_node(learner(caught_up=False), "x-3", corruption="the log is missing")
     assert decide(state).action == RemoveMember(4, 7)
 
 

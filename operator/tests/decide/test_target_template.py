@@ -213,7 +213,7 @@ def test_damaged_disk_where_no_member_lives_is_excused() -> None:
     """It will be deleted. The damaged disk of a member may be the template's fault."""
     state = change_pod(stalled(), "x-2", running=True, trouble="")
     damaged = change_pod(
-        state, "x-2", node=replace(make_node(0), state="starting", damage="rotten")
+        state, "x-2", node=replace(make_node(0), state="starting", corruption="rotten")
     )
     held = stalled_pod(Facts(damaged))
     assert held is not None

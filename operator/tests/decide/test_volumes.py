@@ -103,7 +103,7 @@ def test_disk_that_was_given_up_is_wiped_whatever_is_retained() -> None:
     state = want(without_budget(drop_member(unreachable(), 2)), when_scaled=WhenScaled.RETAIN)
     wiped = DeleteVolume("data-x-1", "uid-data-x-1")
     assert decide(state).action == wiped
-    damaged = change_node(drop_member(well(), 2), "x-1", damage="bad CRC")
+    damaged = change_node(drop_member(well(), 2), "x-1", corruption="bad CRC")
     damaged = want(without_budget(damaged), when_scaled=WhenScaled.RETAIN)
     assert decide(damaged).action == wiped
     set_aside = change_volume(damaged, "data-x-1", retired_ms=LONG_AGO)

@@ -189,6 +189,6 @@ class ModelEnsemble:
         if self.leader_id != leaving or self.before is not None:
             raise Refused("NOT_LEADER")
         if to not in self.up or not self.caught_up(to):
-            raise Refused("TRANSFER_REFUSED")
+            raise Refused("TRANSFER_REJECTED")
         self.leader_id = to
         self.term += 1

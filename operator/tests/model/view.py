@@ -118,11 +118,11 @@ def _see_node(world: "World", pod: ModelPod) -> NodeStatus:
     disk = world.claim_of(pod).disk
     ensembles = (world.ensemble, *world.given_up)
     logged = next((e for e in ensembles if e.cluster_id == disk.cluster_id), None)
-    damage = why_damaged(world.claim_of(pod), world.log_of(pod))
-    empty = "starting" if damage else "waiting"
+    corruption = why_damaged(world.claim_of(pod), world.log_of(pod))
+    empty = "starting" if corruption else "waiting"
     return NodeStatus(
         state="member" if disk.member_id else empty,
-        damage=damage,
+        corruption=corruption,
         feature_level=level_of(pod.revision),
         ensemble_feature_level=world.level_in_use * (disk.member_id in world.ensemble.up),
         member_id=disk.member_id,

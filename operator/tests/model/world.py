@@ -147,8 +147,8 @@ class World:
 
     def is_whole(self, pod: ModelPod) -> bool:
         """Whether the pod's disk is complete, and its release can work with the others."""
-        damage = why_damaged(self.claim_of(pod), self.log_of(pod))
-        return not damage and fits(pod.revision, self.level_in_use)
+        corruption = why_damaged(self.claim_of(pod), self.log_of(pod))
+        return not corruption and fits(pod.revision, self.level_in_use)
 
     def _obey(self, pod: ModelPod) -> None:
         """Carries out `ensemble.recovery`, as a node does before it connects to anybody."""

@@ -175,7 +175,7 @@ CASES: list[tuple[str, ObservedState, str, str]] = [
     ("MemoryHealthy", leaderless(well()), "Unknown", "NoLeader"),
     ("StorageHealthy", well(), "True", "VolumesHealthy"),
     ("StorageHealthy", leaderless(well()), "True", "VolumesHealthy"),
-    ("StorageHealthy", change_node(well(), "x-1", damage="bad CRC"), "False", "VolumeLost"),
+    ("StorageHealthy", change_node(well(), "x-1", corruption="bad CRC"), "False", "VolumeLost"),
     (
         "StorageHealthy",
         change_node(well(), "x-1", member_id=9, incarnation="other"),

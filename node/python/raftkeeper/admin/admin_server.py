@@ -18,8 +18,8 @@ from typing import Any
 
 from aiohttp import web
 
-from raftkeeper.admin.api_messages import Handler, refusals_as_json, refuse
-from raftkeeper.admin.errors import AdminRefusal, Code
+from raftkeeper.admin.api_messages import Handler, error_response, errors_as_json
+from raftkeeper.admin.errors import AdminApiError, Code
 from raftkeeper.admin.http_port import HttpPort
 from raftkeeper.admin.membership_api import MembershipApi
 from raftkeeper.admin.node_access import NodeAccess
@@ -46,7 +46,7 @@ class AdminServer:
         self._token_file = token_file
         self._view = view
         application = build_application(view, self._authenticate)
-        self._port = HttpPort(view, application, "admin", has_password=True)
+        self._port = HttpPort(view, application, "admin", requires_auth=True)
 
     async def start(self, sock: socket.socket) -> None:
         """Start serving on a bound socket.
@@ -76,7 +76,7 @@ class AdminServer:
     def _authenticate(self, request: web.Request) -> None:
         try:
             principal = self._authenticator.check(request)
-        except AdminRefusal:
+        except AdminApiError:
             log.warning("admin.unauthenticated", peer=request.remote, path=request.path)
             raise
         if request.method != "GET":
@@ -98,13 +98,13 @@ def build_application(
     async def authenticated(request: web.Request, handler: Handler) -> web.StreamResponse:
         try:
             authenticate(request)
-        except AdminRefusal as error:
-            return refuse(error)
+        except AdminApiError as error:
+            return error_response(error)
         return await handler(request)
 
     port = NodeAccess(view)
     application = web.Application(
-        client_max_size=BODY_BYTES_MAX, middlewares=[refusals_as_json, authenticated]
+        client_max_size=BODY_BYTES_MAX, middlewares=[errors_as_json, authenticated]
     )
     application.add_routes(
         [*NodeApi(port).routes(), *SnapshotApi(port).routes(), *MembershipApi(port).routes()]
@@ -165,7 +165,7 @@ class Authenticator:
         """Return a description of the caller for the log.
 
         Raises:
-            AdminRefusal: The request has no valid credentials.
+            AdminApiError: The request has no valid credentials.
         """
         subject = _certificate_subject(request)
         if subject:
@@ -175,7 +175,7 @@ class Authenticator:
             token.strip().encode(errors="surrogateescape")
         ):
             return "token"
-        raise AdminRefusal(
+        raise AdminApiError(
             Code.UNAUTHENTICATED,
             "authentication required: provide an admin token or a client certificate",
             "send `Authorization: Bearer <token>` with a token of the node's admin.token_file "

@@ -11,7 +11,7 @@ from typing import Any
 
 from aiohttp import web
 
-from raftkeeper.admin.errors import AdminRefusal, Code
+from raftkeeper.admin.errors import AdminApiError, Code
 from raftkeeper.server.logs import get_logger
 
 log = get_logger(__name__)
@@ -34,9 +34,9 @@ Fields = Mapping[str, tuple[type, object]]
 TIMEOUT_FIELD: Fields = {"timeout_ms": (int, TIMEOUT_MS)}
 
 
-def bad_request(message: str, hint: str = "see docs/reference/admin-api.md") -> AdminRefusal:
+def bad_request(message: str, hint: str = "see docs/reference/admin-api.md") -> AdminApiError:
     """Return the error for a malformed request."""
-    return AdminRefusal(Code.BAD_REQUEST, message, hint)
+    return AdminApiError(Code.BAD_REQUEST, message, hint)
 
 
 async def read_body(request: web.Request, fields: Fields) -> dict[str, Any]:
@@ -53,7 +53,7 @@ async def read_body(request: web.Request, fields: Fields) -> dict[str, Any]:
 
 
 def check_fields(given: Mapping[str, Any], fields: Fields) -> dict[str, Any]:
-    """Return the fields with defaults applied. Raise AdminRefusal for unknown or mistyped ones."""
+    """Return the fields with defaults applied. Raise AdminApiError for unknown or mistyped ones."""
     unknown = sorted(set(given) - set(fields))
     if unknown:
         raise bad_request(
@@ -82,7 +82,7 @@ def config_index_of(request: web.Request) -> int:
     """Return the If-Config-Index header: the membership version that the caller has seen."""
     text = request.headers.get("If-Config-Index")
     if text is None:
-        raise AdminRefusal(
+        raise AdminApiError(
             Code.CONFIG_INDEX_REQUIRED,
             "membership changes require the If-Config-Index header",
             "set If-Config-Index to the config_index returned by /v1/members",
@@ -111,7 +111,7 @@ def is_set(request: web.Request, name: str) -> bool:
 Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]
 
 
-def reply(
+def json_response(
     body: Mapping[str, Any], *, status: int = 200, headers: Mapping[str, str] | None = None
 ) -> web.Response:
     """Return an indented JSON response."""
@@ -123,22 +123,22 @@ def reply(
     )
 
 
-def refuse(error: AdminRefusal) -> web.Response:
+def error_response(error: AdminApiError) -> web.Response:
     """Return the HTTP response for a rejected request."""
     headers = {"WWW-Authenticate": "Bearer"} if error.code is Code.UNAUTHENTICATED else {}
-    return reply(error.as_json(), status=error.code.status, headers=headers)
+    return json_response(error.as_json(), status=error.code.status, headers=headers)
 
 
 @web.middleware
-async def refusals_as_json(request: web.Request, handler: Handler) -> web.StreamResponse:
+async def errors_as_json(request: web.Request, handler: Handler) -> web.StreamResponse:
     """Convert rejections and routing errors to the API's JSON error format."""
     try:
         return await handler(request)
-    except AdminRefusal as error:
-        return refuse(error)
+    except AdminApiError as error:
+        return error_response(error)
     except web.HTTPNotFound:
-        return refuse(
-            AdminRefusal(
+        return error_response(
+            AdminApiError(
                 Code.NOT_FOUND,
                 f"unknown endpoint: {request.method} {request.path}",
                 "see docs/reference/admin-api.md",
@@ -146,8 +146,8 @@ async def refusals_as_json(request: web.Request, handler: Handler) -> web.Stream
         )
     except web.HTTPMethodNotAllowed as error:
         allowed = ", ".join(sorted(error.allowed_methods))
-        return refuse(
-            AdminRefusal(
+        return error_response(
+            AdminApiError(
                 Code.NOT_FOUND,
                 f"unknown endpoint: {request.method} {request.path}",
                 f"allowed methods for this path: {allowed}",
@@ -156,5 +156,5 @@ async def refusals_as_json(request: web.Request, handler: Handler) -> web.Stream
     except web.HTTPException:
         raise
     except Exception as error:
-        log.critical("admin.broken", path=request.path, exc_info=error)
+        log.critical("admin.internal_error", path=request.path, exc_info=error)
         raise

@@ -28,7 +28,7 @@ class Code(Enum):
     NOT_CAUGHT_UP = HTTPStatus.CONFLICT, 3
     LAST_VOTER = HTTPStatus.CONFLICT, 4
     QUORUM_AT_RISK = HTTPStatus.CONFLICT, 5
-    TRANSFER_REFUSED = HTTPStatus.CONFLICT, 6
+    TRANSFER_REJECTED = HTTPStatus.CONFLICT, 6
     OPERATION_ID_REUSED = HTTPStatus.CONFLICT, 7
     FEATURE_LEVEL_TOO_LOW = HTTPStatus.CONFLICT, 8
     MEMBER_UNREACHABLE = HTTPStatus.BAD_GATEWAY
@@ -43,7 +43,7 @@ class Code(Enum):
         return int(value[0] if isinstance(value, tuple) else value)
 
 
-class AdminRefusal(Exception):
+class AdminApiError(Exception):
     """A rejected admin request. Nothing was changed, unless the code is OUTCOME_UNKNOWN."""
 
     def __init__(self, code: Code, message: str, hint: str, **details: object) -> None:
@@ -72,25 +72,25 @@ _REASONS = {
 }
 
 
-def from_change_refused(error: ChangeRefused, config_index: int) -> AdminRefusal:
+def from_change_rejected(error: ChangeRefused, config_index: int) -> AdminApiError:
     """Convert a membership change that Raft rejected to an API error."""
     code, hint = _REASONS[error.reason]
     details: dict[str, object] = {"config_index": config_index}
     if error.member:
         details["member_id"] = error.member
-    return AdminRefusal(code, str(error), hint, **details)
+    return AdminApiError(code, str(error), hint, **details)
 
 
-def not_leader(leader_id: int, address: str = "") -> AdminRefusal:
+def not_leader(leader_id: int, address: str = "") -> AdminApiError:
     """Return NOT_LEADER with the leader's ID and address, or NO_LEADER if `leader_id` is 0."""
     if not leader_id:
-        return AdminRefusal(
+        return AdminApiError(
             Code.NO_LEADER,
             "the ensemble currently has no leader",
             "retry in a few seconds; if this persists, check /v1/status on every member: a "
             "majority of the voters must be running and able to reach each other",
         )
-    return AdminRefusal(
+    return AdminApiError(
         Code.NOT_LEADER,
         f"this member is not the leader; the leader is member {leader_id}",
         "send the request to the leader; `raftkeeper admin --endpoints a,b,c` finds it",
@@ -99,6 +99,6 @@ def not_leader(leader_id: int, address: str = "") -> AdminRefusal:
     )
 
 
-def from_not_leader(error: NotLeader, address: str = "") -> AdminRefusal:
+def from_not_leader(error: NotLeader, address: str = "") -> AdminApiError:
     """Convert Raft's NotLeader exception to an API error."""
     return not_leader(error.leader_id, address)

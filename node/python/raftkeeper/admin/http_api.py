@@ -47,7 +47,7 @@ class HttpApi:
                 web.get("/commands/{name}", self._command),
             ]
         )
-        self._port = HttpPort(view, application, "http", has_password=False)
+        self._port = HttpPort(view, application, "http", requires_auth=False)
 
     async def start(self, sock: socket.socket) -> None:
         """Start serving on a bound socket."""
@@ -120,7 +120,7 @@ async def _send(request: web.Request, body: dict[str, object]) -> web.StreamResp
         if request.transport is not None:
             request.transport.abort()
     except ConnectionResetError:
-        log.debug("http.left_early", path=request.path)
+        log.debug("http.client_disconnected", path=request.path)
     return response
 
 

@@ -14,8 +14,8 @@ from typing import cast
 from aiohttp import web
 
 from raftkeeper.admin.access_policy import check_local_request, is_loopback
-from raftkeeper.admin.api_messages import Handler, refuse
-from raftkeeper.admin.errors import AdminRefusal, Code
+from raftkeeper.admin.api_messages import Handler, error_response
+from raftkeeper.admin.errors import AdminApiError, Code
 from raftkeeper.admin.http_input import ScheduledTransport
 from raftkeeper.server import limits
 from raftkeeper.server.listening import accept, choose_eviction, wait_readable
@@ -30,7 +30,7 @@ class HttpPort:
     """Serves an application on one socket."""
 
     def __init__(
-        self, view: NodeView, application: web.Application, name: str, *, has_password: bool
+        self, view: NodeView, application: web.Application, name: str, *, requires_auth: bool
     ) -> None:
         """Create the listener. `name` is the port's section in the configuration."""
 
@@ -41,10 +41,10 @@ class HttpPort:
         application.middlewares.insert(0, track)
         self._view = view
         self._name = name
-        self._has_password = has_password
+        self._requires_auth = requires_auth
         self._runner = web.AppRunner(application, access_log=None, shutdown_timeout=1.0)
         self._checks_host = False
-        self._lane = Lane.ADMIN if has_password else Lane.HTTP
+        self._lane = Lane.ADMIN if requires_auth else Lane.HTTP
         self._connections: dict[_Connection, asyncio.TimerHandle] = {}
         """Open connections with their idle timers, least recently used first."""
         self._accepting: asyncio.Task[None] | None = None
@@ -100,7 +100,7 @@ class HttpPort:
         error = None if opening.cancelled() else opening.exception()
         # A failed TLS handshake raises OSError. That is a client error and is not logged.
         if error is not None and not isinstance(error, OSError):
-            log.critical("http.accept_broken", port=self._name, exc_info=error)
+            log.critical("http.accept_error", port=self._name, exc_info=error)
 
     async def _handle(self, request: web.Request, handler: Handler) -> web.StreamResponse:
         connection = request.protocol
@@ -115,9 +115,9 @@ class HttpPort:
         async def respond() -> web.StreamResponse:
             if self._checks_host and (reason := self._check_host(request)):
                 hint = "loopback listeners check these headers to prevent DNS rebinding"
-                return refuse(AdminRefusal(Code.FORBIDDEN_HOST, reason, hint))
+                return error_response(AdminApiError(Code.FORBIDDEN_HOST, reason, hint))
             # An unauthenticated request is rejected within this step, so it never benefits from this.
-            connection.is_protected = self._has_password
+            connection.is_protected = self._requires_auth
             return await handler(request)
 
         try:

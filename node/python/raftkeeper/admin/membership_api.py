@@ -25,11 +25,11 @@ from raftkeeper.admin.api_messages import (
     bad_request,
     config_index_of,
     is_set,
+    json_response,
     member_id_of,
     read_body,
-    reply,
 )
-from raftkeeper.admin.errors import AdminRefusal, Code, not_leader
+from raftkeeper.admin.errors import AdminApiError, Code, not_leader
 from raftkeeper.admin.membership_changes import INCARNATION_BYTES, MembershipChanges, NewMember
 from raftkeeper.admin.node_access import NodeAccess
 from raftkeeper.admin.node_api import describe_member
@@ -42,7 +42,7 @@ READ_TIMEOUT_S = 5.0
 
 Result = dict[str, Any]
 
-REMEMBERED_MAX = 1_000
+CACHED_RESULTS_MAX = 1_000
 """Number of completed operations kept for deduplication. Retries arrive within minutes."""
 
 RUNNING_MAX = 32
@@ -54,8 +54,8 @@ ID_LENGTH_MAX = 200
 class MembershipApi:
     """Handles the membership endpoints of one node."""
 
-    def __init__(self, port: NodeAccess) -> None:
-        self._port = port
+    def __init__(self, node: NodeAccess) -> None:
+        self._node = node
         self._operations = OperationIds()
 
     def routes(self) -> list[web.RouteDef]:
@@ -70,21 +70,21 @@ class MembershipApi:
         ]
 
     def changes(self) -> MembershipChanges:
-        port = self._port
-        return MembershipChanges(port, port.operations(), port.discovery())
+        node = self._node
+        return MembershipChanges(node, node.operations(), node.discovery())
 
     async def _members(self, request: web.Request) -> web.Response:
-        port = self._port
+        node = self._node
         if is_set(request, "linearizable"):
-            status = port.status()
+            status = node.status()
             if status.leader_id != status.member_id:
-                addresses = {m.id: m.address for m in port.members()}
+                addresses = {m.id: m.address for m in node.members()}
                 raise not_leader(status.leader_id, addresses.get(status.leader_id, ""))
             try:
-                await port.operations().barrier(timeout_s=READ_TIMEOUT_S)
+                await node.operations().barrier(timeout_s=READ_TIMEOUT_S)
             except (NotLeader, TimeoutError) as error:
                 raise not_leader(0) from error
-        return reply(build_members(port))
+        return json_response(build_members(node))
 
     async def _add(self, request: web.Request) -> web.Response:
         body = await read_body(
@@ -107,7 +107,7 @@ class MembershipApi:
             body.get("priority"),
         )
         index = config_index_of(request)
-        identity = self._port.view.identity
+        identity = self._node.view.identity
         cluster_id = identity.cluster_id if identity is not None else b""
         changes = self.changes()
         return await self._run(
@@ -187,12 +187,12 @@ class MembershipApi:
         operation_id = request.headers.get("Op-Id", "")
         result, replayed = await self._operations.run(operation_id, fingerprint, work)
         log.info("admin.operation", operation_id=operation_id, replayed=replayed, **result)
-        return reply(result, headers={"Op-Replayed": "1"} if replayed else {})
+        return json_response(result, headers={"Op-Replayed": "1"} if replayed else {})
 
 
-def build_members(port: NodeAccess) -> dict[str, Any]:
+def build_members(node: NodeAccess) -> dict[str, Any]:
     """Return the body of GET /v1/members. Only the leader knows the members' progress."""
-    status = port.status()
+    status = node.status()
     rows = [
         {
             **describe_member(member),
@@ -204,7 +204,7 @@ def build_members(port: NodeAccess) -> dict[str, Any]:
             "link_up": member.link_up,
             "ineligible": member.ineligible,
         }
-        for member in port.members()
+        for member in node.members()
     ]
     return {
         "leader_id": status.leader_id,
@@ -212,7 +212,7 @@ def build_members(port: NodeAccess) -> dict[str, Any]:
         "config_index": status.config_index,
         "commit_index": status.commit_index,
         "is_joint": status.is_joint,
-        "next_id": port.next_id(),
+        "next_id": node.next_id(),
         "members": rows,
     }
 
@@ -267,10 +267,10 @@ class OperationIds:
             The result, and whether it was replayed from an earlier request.
 
         Raises:
-            AdminRefusal: The ID is too long or was reused, or too many operations are in progress.
+            AdminApiError: The ID is too long or was reused, or too many operations are in progress.
         """
         if len(operation_id) > ID_LENGTH_MAX:
-            raise AdminRefusal(
+            raise AdminApiError(
                 Code.BAD_REQUEST,
                 f"operation ID is longer than {ID_LENGTH_MAX} characters",
                 "use a short, unique ID, such as a UUID",
@@ -278,14 +278,14 @@ class OperationIds:
         known = self._operations.get(operation_id) if operation_id else None
         if known is not None:
             if known.fingerprint != fingerprint:
-                raise AdminRefusal(
+                raise AdminApiError(
                     Code.OPERATION_ID_REUSED,
                     f"operation ID {operation_id!r} was already used for a different request",
                     "use a new ID for each operation; reuse an ID only to retry",
                 )
             return dict(await asyncio.shield(known.task)), True
         if self._running >= RUNNING_MAX:
-            raise AdminRefusal(
+            raise AdminApiError(
                 Code.TOO_MANY_OPERATIONS,
                 f"{RUNNING_MAX} operations are already in progress",
                 "wait for them to complete, then retry",
@@ -306,7 +306,7 @@ class OperationIds:
     def _on_done(self, operation_id: str, task: "asyncio.Task[Result]") -> None:
         if task.cancelled() or task.exception() is not None:
             self._operations.pop(operation_id, None)
-        while len(self._operations) > REMEMBERED_MAX:
+        while len(self._operations) > CACHED_RESULTS_MAX:
             oldest, operation = next(iter(self._operations.items()))
             if not operation.task.done():
                 break

@@ -9,9 +9,9 @@ from dataclasses import dataclass
 from typing import Any
 
 from raftkeeper.admin.errors import (
-    AdminRefusal,
+    AdminApiError,
     Code,
-    from_change_refused,
+    from_change_rejected,
     from_not_leader,
     not_leader,
 )
@@ -65,7 +65,7 @@ class NewMember:
 class MembershipChanges:
     """Executes membership changes on the leader.
 
-    Every method raises AdminRefusal if this member is not the leader, `config_index` is stale, the
+    Every method raises AdminApiError if this member is not the leader, `config_index` is stale, the
     change is invalid or would endanger the quorum, or it is not committed within `timeout_s`.
     `force` skips the quorum check. Results are the JSON bodies of the admin API.
     """
@@ -83,7 +83,7 @@ class MembershipChanges:
         check_address(new.address)
         check_zone(new.zone or "")
         check_priority(1 if new.priority is None else new.priority)
-        node = None if new.incarnation else await self.ask_node(new.address, cluster_id)
+        node = None if new.incarnation else await self.identify_node(new.address, cluster_id)
         incarnation = node.incarnation if node else new.incarnation
         existing = next((m for m in self._views.members() if m.incarnation == incarnation), None)
         if existing is not None:
@@ -100,7 +100,7 @@ class MembershipChanges:
         except ChangeRefused as error:
             if error.reason is ChangeRefusal.EXISTS:
                 return await self._already_done("add-learner", error.member, timeout_s)
-            raise from_change_refused(error, self._views.status().config_index) from error
+            raise from_change_rejected(error, self._views.status().config_index) from error
         added = next((m for m in self._views.members() if m.incarnation == incarnation), None)
         self._check_committed(committed=added is not None)
         return self._done("add-learner", added.id if added is not None else 0)
@@ -179,7 +179,7 @@ class MembershipChanges:
         self._require_leader()
         now = self._member(member)
         if now is None:
-            raise from_change_refused(
+            raise from_change_rejected(
                 ChangeRefused(ChangeRefusal.UNKNOWN_MEMBER, member),
                 self._views.status().config_index,
             )
@@ -212,14 +212,14 @@ class MembershipChanges:
         except NotLeader as error:
             raise from_not_leader(error, self._address(error.leader_id)) from error
         except TransferRefused as error:
-            raise AdminRefusal(
-                Code.TRANSFER_REFUSED,
+            raise AdminApiError(
+                Code.TRANSFER_REJECTED,
                 str(error),
                 "check in /v1/members that the target is caught up",
             ) from error
         except TimeoutError as error:
-            raise AdminRefusal(
-                Code.TRANSFER_REFUSED,
+            raise AdminApiError(
+                Code.TRANSFER_REJECTED,
                 f"leadership transfer timed out after {timeout_s:g} s; the leader is unchanged",
                 "check in /v1/members that the target is active, then retry",
                 leader_id=self._views.status().leader_id,
@@ -232,7 +232,7 @@ class MembershipChanges:
         if status.leader_id != status.member_id or not status.member_id:
             raise not_leader(status.leader_id, self._address(status.leader_id))
         if settled and (status.is_joint or status.config_index > status.commit_index):
-            raise from_change_refused(ChangeRefused(ChangeRefusal.BUSY), status.config_index)
+            raise from_change_rejected(ChangeRefused(ChangeRefusal.BUSY), status.config_index)
         return status
 
     def _check_quorum(self, voters: set[MemberId], *, force: bool) -> None:
@@ -242,7 +242,7 @@ class MembershipChanges:
         needed = len(voters) // 2 + 1
         if len(live) >= needed or force:
             return
-        raise AdminRefusal(
+        raise AdminApiError(
             Code.QUORUM_AT_RISK,
             f"the change would lose quorum: {needed} of the voters {_format_ids(voters)} must be "
             f"reachable, but the reachable ones are: {_format_ids(live) or 'none'}",
@@ -262,7 +262,7 @@ class MembershipChanges:
         in_use = self._views.status().level_in_use
         reason = why_too_low(node.feature_level, in_use, f"the node at {address}")
         if reason:
-            raise AdminRefusal(
+            raise AdminApiError(
                 Code.FEATURE_LEVEL_TOO_LOW, reason, "install the release that this member runs"
             )
 
@@ -272,25 +272,25 @@ class MembershipChanges:
             return None
         return await self._discovery.discover(address, DISCOVERY_TIMEOUT_S)
 
-    async def ask_node(self, address: str, cluster_id: bytes) -> DiscoveredNode:
+    async def identify_node(self, address: str, cluster_id: bytes) -> DiscoveredNode:
         """Return the node at `address`. Raise unless it is a member or is waiting to be added."""
         node = await self._discover(address)
         if node is None:
-            raise AdminRefusal(
+            raise AdminApiError(
                 Code.MEMBER_UNREACHABLE,
                 f"the new member is unreachable at its peer address {address}",
                 "start the new node first, with an empty data directory, this peer address and "
                 "the same peer.secret_file; or pass the incarnation shown by its /v1/status",
             )
         if node.member_id and node.cluster_id != cluster_id:
-            raise AdminRefusal(
+            raise AdminApiError(
                 Code.WRONG_ROLE,
                 f"the node at {address} belongs to another ensemble, {node.cluster_id.hex()}",
                 "if its data is no longer needed, restart it with an empty data directory",
             )
         if node.member_id and not self._role(node.member_id):
             # The node would keep its old ID and fail every handshake as the new member.
-            raise AdminRefusal(
+            raise AdminApiError(
                 Code.WRONG_ROLE,
                 f"the node at {address} holds the data of member {node.member_id}, which was "
                 "removed from this ensemble; member IDs are never reused",
@@ -303,7 +303,7 @@ class MembershipChanges:
         try:
             await self._change(change, config_index, timeout_s)
         except ChangeRefused as error:
-            raise from_change_refused(error, self._views.status().config_index) from error
+            raise from_change_rejected(error, self._views.status().config_index) from error
 
     async def _change(self, change: Change, config_index: int, timeout_s: float) -> None:
         try:
@@ -311,7 +311,7 @@ class MembershipChanges:
         except NotLeader as error:
             raise from_not_leader(error, self._address(error.leader_id)) from error
         except TimeoutError as error:
-            raise AdminRefusal(
+            raise AdminApiError(
                 Code.OUTCOME_UNKNOWN,
                 f"the change was proposed but not committed within {timeout_s:g} s",
                 "check /v1/members on the leader, or retry with the same Op-Id; retries are idempotent",
@@ -370,7 +370,7 @@ def _format_ids(members: Sequence[MemberId] | set[MemberId]) -> str:
 
 
 def check_address(address: str) -> None:
-    """Raise AdminRefusal unless `address` has the form host:port."""
+    """Raise AdminApiError unless `address` has the form host:port."""
     if not is_address(address):
         raise _bad_request(
             f"{_abbreviate(address)} is not a valid address",
@@ -379,7 +379,7 @@ def check_address(address: str) -> None:
 
 
 def check_zone(zone: str) -> None:
-    """Raise AdminRefusal unless `zone` is empty or a valid zone name."""
+    """Raise AdminApiError unless `zone` is empty or a valid zone name."""
     if len(zone) > ZONE_CHARACTERS_MAX or not zone.isprintable():
         raise _bad_request(
             f"{_abbreviate(zone)} is not a valid zone",
@@ -388,7 +388,7 @@ def check_zone(zone: str) -> None:
 
 
 def check_priority(priority: int) -> None:
-    """Raise AdminRefusal if `priority` is out of range."""
+    """Raise AdminApiError if `priority` is out of range."""
     if not 0 <= priority <= PRIORITY_MAX:
         raise _bad_request(
             f"{_abbreviate(str(priority))} is not a valid priority",
@@ -404,8 +404,8 @@ CHECKS: dict[str, Callable[[Any], None]] = {
 """Validators by field. Only changed fields are validated: a standalone member may have no address."""
 
 
-def _bad_request(message: str, hint: str) -> AdminRefusal:
-    return AdminRefusal(Code.BAD_REQUEST, message, hint)
+def _bad_request(message: str, hint: str) -> AdminApiError:
+    return AdminApiError(Code.BAD_REQUEST, message, hint)
 
 
 def _abbreviate(text: str) -> str:

@@ -7,7 +7,7 @@ deadline. While a node is loading its data or waiting to be added, most calls ra
 from collections.abc import Sequence
 from typing import Protocol
 
-from raftkeeper.admin.errors import AdminRefusal, Code
+from raftkeeper.admin.errors import AdminApiError, Code
 from raftkeeper.raft import Change, Index, MemberId
 from raftkeeper.server.ensemble.bootstrap import DiscoveredNode
 from raftkeeper.server.view import NodeParts, NodeView
@@ -145,10 +145,10 @@ class NodeAccess:
         self.view = view
 
     def parts(self) -> NodeParts:
-        """Return the node's components. Raise AdminRefusal if they have not been created yet."""
+        """Return the node's components. Raise AdminApiError if they have not been created yet."""
         parts = self.view.parts
         if parts is None:
-            raise AdminRefusal(
+            raise AdminApiError(
                 Code.NOT_SERVING,
                 f"this node is not serving: {self.view.not_serving()}",
                 "wait until /v1/status shows it as a member",

@@ -15,8 +15,8 @@ from typing import Any
 from aiohttp import web
 
 from raftkeeper.admin import monitoring
-from raftkeeper.admin.api_messages import TIMEOUT_FIELD, read_body, reply
-from raftkeeper.admin.errors import AdminRefusal
+from raftkeeper.admin.api_messages import TIMEOUT_FIELD, json_response, read_body
+from raftkeeper.admin.errors import AdminApiError
 from raftkeeper.admin.membership_changes import MembershipChanges
 from raftkeeper.admin.node_access import MemberView, NodeAccess
 from raftkeeper.server.ensemble.feature_level import describe_quotas
@@ -32,8 +32,8 @@ API_VERSION = 1
 class NodeApi:
     """Handles the status and drain endpoints of one node."""
 
-    def __init__(self, port: NodeAccess) -> None:
-        self._port = port
+    def __init__(self, node: NodeAccess) -> None:
+        self._node = node
 
     def routes(self) -> list[web.RouteDef]:
         return [
@@ -43,13 +43,13 @@ class NodeApi:
         ]
 
     async def _status(self, _request: web.Request) -> web.Response:
-        return reply(build_status(self._port))
+        return json_response(build_status(self._node))
 
     async def _drain(self, request: web.Request) -> web.Response:
         """Transfer leadership first, so that the node can be stopped once its clients have left."""
         body = await read_body(request, {"leadership": (bool, True), **TIMEOUT_FIELD})
         timeout_s = body["timeout_ms"] / 1000
-        operations = self._port.operations()
+        operations = self._node.operations()
         result: dict[str, Any] = {"operation": "drain", "leadership": ""}
         if body["leadership"]:
             result["leadership"] = await self._transfer_leadership(timeout_s)
@@ -58,32 +58,32 @@ class NodeApi:
                 leadership=body["leadership"], timeout_s=timeout_s
             )
         except TimeoutError:
-            result["clients_left"] = self._port.parts().clients.connected
-        result["leader_id"] = self._port.status().leader_id
+            result["clients_left"] = self._node.parts().clients.connected
+        result["leader_id"] = self._node.status().leader_id
         log.info("admin.drain", **result)
-        return reply(result)
+        return json_response(result)
 
     async def _transfer_leadership(self, timeout_s: float) -> str:
         """Transfer leadership away. Return '' on success, or the reason that it was retained."""
-        status = self._port.status()
+        status = self._node.status()
         if status.leader_id != status.member_id:
             return ""
-        changes = MembershipChanges(self._port, self._port.operations(), None)
+        changes = MembershipChanges(self._node, self._node.operations(), None)
         try:
             await changes.transfer(0, leaving=status.member_id, timeout_s=timeout_s)
-        except AdminRefusal as error:
+        except AdminApiError as error:
             return f"kept: {error}"
         return ""
 
     async def _undrain(self, _request: web.Request) -> web.Response:
-        self._port.operations().undrain()
+        self._node.operations().undrain()
         log.info("admin.undrain")
-        return reply({"operation": "undrain"})
+        return json_response({"operation": "undrain"})
 
 
-def build_status(port: NodeAccess) -> dict[str, Any]:
+def build_status(node: NodeAccess) -> dict[str, Any]:
     """Return the body of GET /v1/status. Most fields are absent until the data is loaded."""
-    view = port.view
+    view = node.view
     identity = view.identity
     report: dict[str, Any] = {
         "api": API_VERSION,
@@ -92,21 +92,21 @@ def build_status(port: NodeAccess) -> dict[str, Any]:
         "uptime_ms": view.uptime_ms,
         "host": view.host_name,
         "identity": {
-            "state": _identity_state(port),
+            "state": _identity_state(node),
             "cluster_id": identity.cluster_id.hex() if identity and identity.member_id else "",
             "member_id": identity.member_id if identity else 0,
             "incarnation": identity.incarnation.hex() if identity else "",
             "recovery_epoch": identity.recovery_epoch if identity else 0,
         },
         "ready": not view.not_serving(),
-        "damage": view.damage,
+        "corruption": view.corruption,
         "reason": view.not_serving(),
-        "client_address": f"{view.config.client.listen}:{view.config.client.port}",
+        "client_address": f"{view.config.client.listen}:{view.config.client.node}",
     }
     parts = view.parts
     if parts is None:
-        return {**report, "role": _role_without_data(port), "leader_id": 0}
-    status = port.status()
+        return {**report, "role": _role_without_data(node), "leader_id": 0}
+    status = node.status()
     index, _, digest = parts.engine.digest()
     return {
         **report,
@@ -118,10 +118,10 @@ def build_status(port: NodeAccess) -> dict[str, Any]:
         "applied_index": status.applied_index,
         "last_index": status.last_index,
         "last_term": parts.core.log.last_term,
-        **_levels(port),
+        **_levels(node),
         "config_index": status.config_index,
-        "config": [describe_member(member) for member in port.members()],
-        "next_id": port.next_id(),
+        "config": [describe_member(member) for member in node.members()],
+        "next_id": node.next_id(),
         "is_joint": status.is_joint,
         "transferring_to": status.transferring,
         "draining": parts.driver.draining,
@@ -130,8 +130,8 @@ def build_status(port: NodeAccess) -> dict[str, Any]:
         "zxid": f"0x{parts.engine.last_zxid:x}",
         "digest": {"index": index, "value": f"{digest:016x}"},
         "clients": parts.clients.connected,
-        "disk": _disk(port, parts),
-        "memory": _memory(port, parts),
+        "disk": _disk(node, parts),
+        "memory": _memory(node, parts),
         "snapshot": {
             "running": parts.snapshotter.running,
             "last_index": parts.snapshotter.last_index,
@@ -155,34 +155,34 @@ def describe_member(member: MemberView) -> dict[str, Any]:
     }
 
 
-def _levels(port: NodeAccess) -> dict[str, Any]:
+def _levels(node: NodeAccess) -> dict[str, Any]:
     """Return the ensemble's feature level and the state of the features that depend on it."""
-    wanted, in_use = port.view.config.features.enforce_quotas, port.status().level_in_use
+    wanted, in_use = node.view.config.features.enforce_quotas, node.status().level_in_use
     return {
         "ensemble_feature_level": in_use,
         "quota_enforcement": describe_quotas(wanted=wanted, in_use=in_use),
     }
 
 
-def _role_without_data(port: NodeAccess) -> str:
-    if port.view.damage:
-        return "damaged"
-    return "waiting" if _is_waiting(port) else "starting"
+def _role_without_data(node: NodeAccess) -> str:
+    if node.view.corruption:
+        return "corrupt"
+    return "waiting" if _is_waiting(node) else "starting"
 
 
-def _is_waiting(port: NodeAccess) -> bool:
-    identity = port.view.identity
+def _is_waiting(node: NodeAccess) -> bool:
+    identity = node.view.identity
     return identity is not None and identity.member_id == 0
 
 
-def _identity_state(port: NodeAccess) -> str:
-    if port.view.identity is None:
+def _identity_state(node: NodeAccess) -> str:
+    if node.view.identity is None:
         return "starting"
-    return "waiting" if _is_waiting(port) else "member"
+    return "waiting" if _is_waiting(node) else "member"
 
 
-def _memory(port: NodeAccess, parts: NodeParts) -> dict[str, Any]:
-    monitor = port.view.memory
+def _memory(node: NodeAccess, parts: NodeParts) -> dict[str, Any]:
+    monitor = node.view.memory
     return {
         **asdict(read_alarm(parts.engine)),
         "capacity_bytes": monitor.budget.state_bytes,
@@ -192,9 +192,9 @@ def _memory(port: NodeAccess, parts: NodeParts) -> dict[str, Any]:
     }
 
 
-def _disk(port: NodeAccess, parts: NodeParts) -> dict[str, Any]:
-    config = monitoring.configuration(port.view)
-    path = port.view.config.storage.data_dir
+def _disk(node: NodeAccess, parts: NodeParts) -> dict[str, Any]:
+    config = monitoring.configuration(node.view)
+    path = node.view.config.storage.data_dir
     return {
         "writes_rejected": parts.writer.full,
         "log_bytes": config["dataLogSize"],

@@ -14,7 +14,7 @@ from raftkeeper.server.write_path.driver_metrics import Histogram
 
 COUNTERS = node_metrics.COUNTERS | frozenset(
     (
-        "session_leases_lapsed "
+        "session_leases_expired "
         "audit_lines_dropped batches_discarded batches_skipped clients_ahead_count connections_shed "
         "reads_aborted reads_streamed reads_suspended writes_too_large "
         "log_lines_suppressed remote_work_seconds_total "
@@ -74,7 +74,7 @@ def _progress(parts: NodeParts) -> Iterator[str]:
         match = {f'{{member="{member}"}}': index for member, index, _ in rows}
         behind = {f'{{member="{member}"}}': lag for member, _, lag in rows}
         yield _family("raft_member_match_index", "gauge", match)
-        yield _family("raft_member_behind_entries", "gauge", behind)
+        yield _family("raft_member_lag_entries", "gauge", behind)
 
 
 def _summary(values: Histogram, divisor: int) -> dict[str, float]:
@@ -143,14 +143,14 @@ OWN = {
     "raft_has_leader": "1 while this member knows a leader",
     "raft_log_first_index": "First index the log still holds",
     "raft_log_last_index": "Last index of the log",
-    "raft_member_behind_entries": "Committed entries that a member lacks",
+    "raft_member_lag_entries": "Committed entries that a member lacks",
     "raft_member_match_index": "Last index that a member has durably",
     "raft_term": "Raft's term",
     "raftkeeper_info": "Version",
     "remote_work_seconds_total": "Loop time spent on commands, HTTP requests, SASL and peer handshakes",
     "remote_work_waiting": "Queued steps of commands, HTTP requests, SASL and peer handshakes",
     "read_only": "1 while this member has no lease and rejects new sessions",
-    "session_leases_lapsed": "Client connections closed because their lease lapsed",
+    "session_leases_expired": "Client connections closed because their lease lapsed",
     "log_stalled": "1 while a log entry has stayed unapplied for five seconds",
     "read_history_bytes": "Memory of old znode values that are kept for long reads",
     "reads_aborted": "Long reads that exceeded the response limit or delayed writes for too long",

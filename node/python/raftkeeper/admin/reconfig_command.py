@@ -28,7 +28,7 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from raftkeeper.admin.errors import AdminRefusal, Code
+from raftkeeper.admin.errors import AdminApiError, Code
 from raftkeeper.admin.membership_changes import MembershipChanges, NewMember, check_address
 from raftkeeper.admin.node_access import MemberView, NodeAccess, Views
 from raftkeeper.raft import NO_MEMBER
@@ -194,7 +194,7 @@ class ReconfigCommand:
                 await self._execute(request)
         except ReconfigError as error:
             return self._reject(BAD_ARGUMENTS, str(error))
-        except AdminRefusal as error:
+        except AdminApiError as error:
             return self._reject(_CODES.get(error.code, SYSTEM_ERROR), f"{error}; {error.hint}")
         except TimeoutError:
             return self._reject(RECONFIG_IN_PROGRESS, f"timed out after {TIMEOUT_S} s")
@@ -203,14 +203,14 @@ class ReconfigCommand:
 
     @staticmethod
     def _reject(code: int, reason: str) -> int:
-        log.warning("reconfig.refused", code=code, reason=reason)
+        log.warning("reconfig.rejected", code=code, reason=reason)
         return code
 
     async def _execute(self, request: Reconfig) -> None:
         """Add new members as learners, wait for them to catch up, then assign all roles atomically."""
         index = self._views.status().config_index
         if request.version not in {-1, index}:
-            raise AdminRefusal(
+            raise AdminApiError(
                 Code.CONFIG_INDEX_STALE,
                 f"the current config version is {index:x}",
                 "read the config again",
@@ -249,7 +249,7 @@ class ReconfigCommand:
                 next_id += 1
             if member is None or member.address != server.address:
                 check_address(server.address)
-                node = await self._changes.ask_node(server.address, self._cluster_id)
+                node = await self._changes.identify_node(server.address, self._cluster_id)
                 if node.member_id != (server.id if member else NO_MEMBER):
                     raise ReconfigError(f"the node at {server.address} is not server.{server.id}")
 
@@ -284,7 +284,7 @@ class ReconfigCommand:
             if not lagging:
                 return
             if waited_s >= deadline_s:
-                raise AdminRefusal(
+                raise AdminApiError(
                     Code.NOT_CAUGHT_UP,
                     f"member {lagging[0]} was added as a learner but has not caught up yet",
                     "retry later",
@@ -295,18 +295,18 @@ class ReconfigCommand:
 
 def open_reconfig(view: NodeView) -> Callable[[bytes, Callable[[int], None]], None]:
     """Return the driver's reconfig handler, which takes a request body and an error code callback."""
-    port = NodeAccess(view)
+    node = NodeAccess(view)
     running: set[asyncio.Task[None]] = set()
 
     async def execute(body: bytes, reply: Callable[[int], None]) -> None:
         code = SYSTEM_ERROR
         try:
-            changes = MembershipChanges(port, port.operations(), port.discovery())
+            changes = MembershipChanges(node, node.operations(), node.discovery())
             identity = view.identity
             cluster_id = identity.cluster_id if identity is not None else b""
-            code = await ReconfigCommand(port, changes, cluster_id).run(body)
+            code = await ReconfigCommand(node, changes, cluster_id).run(body)
         except Exception as error:  # the client must get a response even after an internal error
-            log.critical("reconfig.broken", exc_info=error)
+            log.critical("reconfig.internal_error", exc_info=error)
         finally:
             reply(code)
 

@@ -18,8 +18,8 @@ from typing import Any
 
 from aiohttp import web
 
-from raftkeeper.admin.api_messages import TIMEOUT_FIELD, bad_request, read_body, reply
-from raftkeeper.admin.errors import AdminRefusal, Code
+from raftkeeper.admin.api_messages import TIMEOUT_FIELD, bad_request, json_response, read_body
+from raftkeeper.admin.errors import AdminApiError, Code
 from raftkeeper.admin.node_access import NodeAccess
 from raftkeeper.server.view import NodeParts
 from raftkeeper.storage.layout import SNAPSHOTS, snapshot_position
@@ -36,8 +36,8 @@ _RANGE = re.compile(r"bytes=([0-9]{1,19})-")
 class SnapshotApi:
     """Handles the snapshot endpoints of one node."""
 
-    def __init__(self, port: NodeAccess) -> None:
-        self._port = port
+    def __init__(self, node: NodeAccess) -> None:
+        self._node = node
         self._downloads = 0
 
     def routes(self) -> list[web.RouteDef]:
@@ -49,28 +49,28 @@ class SnapshotApi:
 
     async def _take(self, request: web.Request) -> web.Response:
         body = await read_body(request, dict(TIMEOUT_FIELD))
-        parts = self._port.parts()
+        parts = self._node.parts()
         if not parts.engine.applied_index:
-            raise AdminRefusal(
+            raise AdminApiError(
                 Code.NOT_SERVING,
                 "this node has not applied any entries yet",
                 "wait until /v1/status shows it as ready",
             )
         if not await _take_snapshot(parts, body["timeout_ms"] / 1000):
-            raise AdminRefusal(
+            raise AdminApiError(
                 Code.SNAPSHOT_FAILED,
                 f"the snapshot failed or did not complete within {body['timeout_ms']} ms",
                 "check the node's log for snapshot.failed; for a large tree, retry with a "
                 "higher timeout_ms (a snapshot in progress continues)",
             )
         newest = (await self._names())[0]
-        return reply({**newest, "zxid": f"0x{parts.snapshotter.last_zxid:x}"})
+        return json_response({**newest, "zxid": f"0x{parts.snapshotter.last_zxid:x}"})
 
     async def _list(self, _request: web.Request) -> web.Response:
-        return reply({"snapshots": await self._names()})
+        return json_response({"snapshots": await self._names()})
 
     async def _names(self) -> list[dict[str, Any]]:
-        data = self._port.view.config.storage.data_dir
+        data = self._node.view.config.storage.data_dir
         return [
             {"id": found.id, "index": found.index, "term": found.term, "bytes": found.size}
             for found in await asyncio.to_thread(list_snapshots, data)
@@ -78,7 +78,7 @@ class SnapshotApi:
 
     async def _download(self, request: web.Request) -> web.StreamResponse:
         if self._downloads >= DOWNLOADS_MAX:
-            raise AdminRefusal(
+            raise AdminApiError(
                 Code.TOO_MANY_OPERATIONS,
                 f"{DOWNLOADS_MAX} snapshot downloads are already in progress",
                 "wait for one to complete, or download from another member",
@@ -94,11 +94,11 @@ class SnapshotApi:
             self._downloads -= 1
 
     async def _open(self, wanted: str) -> "OpenSnapshot":
-        data = self._port.view.config.storage.data_dir
+        data = self._node.view.config.storage.data_dir
         snapshot = await asyncio.to_thread(open_snapshot, data, wanted)
         if snapshot is not None:
             return snapshot
-        raise AdminRefusal(
+        raise AdminApiError(
             Code.NOT_FOUND,
             f"snapshot {wanted} not found",
             "list snapshots with GET /v1/snapshot, or take one with POST /v1/snapshot",

@@ -341,7 +341,7 @@ class Node:
 
     async def _stay(
         self,
-        damage: DamagedData,
+        corruption: DamagedData,
         surfaces: list[tuple[HttpSurface, socket.socket]],
         stop: StopRequest,
     ) -> int:
@@ -350,15 +350,17 @@ class Node:
         """
         config = self._config
         if not config.talks_to_members or not (config.admin.enabled or config.http.enabled):
-            raise damage
-        self._view.damage = str(damage)
+            raise corruption
+        self._view.corruption = str(corruption)
         # Its frames hold an engine, which only this thread may drop. Another one may collect garbage at the end.
-        damage.__traceback__ = damage.__cause__ = damage.__context__ = None
+        corruption.__traceback__ = corruption.__cause__ = corruption.__context__ = None
         try:
             for surface, sock in surfaces:
                 await surface.start(sock)
             log.error(
-                "node.data_corrupt", reason=str(damage), effect="it serves nothing until stopped"
+                "node.data_corrupt",
+                reason=str(corruption),
+                effect="it serves nothing until stopped",
             )
             await stop.wait_for_ever()
         finally:

@@ -73,7 +73,7 @@ class NodeView:
     parts: NodeParts | None = None
     stopping: str = ""
     failure: str = ""
-    damage: str = ""
+    corruption: str = ""
     """What is broken in the data folder; the node then only says so."""
     http_connections_evicted: int = 0
     """Sockets of the HTTP and admin ports that came when all places were taken."""
@@ -102,8 +102,8 @@ class NodeView:
 
     def not_serving(self) -> str:
         """Why this node does not serve, '' when it does."""
-        if self.failure or self.damage:
-            return self.failure or self.damage
+        if self.failure or self.corruption:
+            return self.failure or self.corruption
         if self.stopping:
             return self.stopping
         if self.parts is None:

@@ -119,7 +119,7 @@ async def test_status_is_available_without_a_leader(node: AdminNode) -> None:
     assert [member["id"] for member in status["config"]] == [1, 2, 3]
     assert status["config_index"] == 10
     assert (status["last_term"], status["draining"]) == (3, False)
-    assert (status["leader_age_ms"], status["damage"]) == (700, "")
+    assert (status["leader_age_ms"], status["corruption"]) == (700, "")
     assert status["digest"] == {"index": 42, "value": "0000000000d16e57"}
 
 
@@ -171,7 +171,7 @@ async def test_rejected_operation_can_be_retried_with_the_same_id(node: AdminNod
 async def test_oldest_operation_ids_are_evicted(
     node: AdminNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(membership_api, "REMEMBERED_MAX", 2)
+    monkeypatch.setattr(membership_api, "CACHED_RESULTS_MAX", 2)
     ids = membership_api.OperationIds()
 
     async def work() -> dict[str, Any]:

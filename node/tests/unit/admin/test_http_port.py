@@ -27,14 +27,14 @@ QUICK, SLOW = (f"GET /{page} HTTP/1.1\r\nHost: localhost\r\n\r\n".encode() for p
 class Served:
     """An HTTP listener with one route that responds immediately and one that blocks."""
 
-    def __init__(self, *, has_password: bool = True) -> None:
+    def __init__(self, *, requires_auth: bool = True) -> None:
         self.view: NodeView = build_view()
         self.may_respond = asyncio.Event()
         self.waiting: asyncio.Queue[None] = asyncio.Queue()
         """Receives an item for each request that reaches the blocking route."""
         application = web.Application()
         application.add_routes([web.get("/", self._respond), web.get("/slow", self._wait)])
-        self.port = HttpPort(self.view, application, "http", has_password=has_password)
+        self.port = HttpPort(self.view, application, "http", requires_auth=requires_auth)
         self.sock = socket.create_server(("127.0.0.1", 0))
         self.address = self.sock.getsockname()
         self.clients: list[socket.socket] = []
@@ -108,7 +108,7 @@ async def test_unauthenticated_requests_cannot_lock_out_a_probe(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(limits, "HTTP_CONNECTIONS_MAX", 3)
-    served = Served(has_password=False)
+    served = Served(requires_auth=False)
     await served.port.start(served.sock)
     busy = []
     for _ in range(3):

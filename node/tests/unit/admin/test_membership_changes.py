@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from tests.unit.admin.fake_ensemble import CLUSTER, FakeEnsemble, incarnation, member
 
-from raftkeeper.admin.errors import AdminRefusal, Code
+from raftkeeper.admin.errors import AdminApiError, Code
 from raftkeeper.admin.membership_changes import (
     ZONE_CHARACTERS_MAX,
     MembershipChanges,
@@ -34,7 +34,7 @@ async def add(ensemble: FakeEnsemble, number: int, index: int) -> dict[str, Any]
 
 async def code_of(work: Awaitable[Any]) -> str:
     """Await `work`, assert that it is rejected, and return the error code."""
-    with pytest.raises(AdminRefusal) as caught:
+    with pytest.raises(AdminApiError) as caught:
         await work
     assert caught.value.hint
     return caught.value.code.name
@@ -82,7 +82,7 @@ async def test_change_with_a_stale_config_index_is_rejected() -> None:
 
 async def test_follower_rejects_a_change_and_names_the_leader() -> None:
     ensemble = FakeEnsemble(own=1, leader=2)
-    with pytest.raises(AdminRefusal) as caught:
+    with pytest.raises(AdminApiError) as caught:
         await add(ensemble, 7, 10)
     assert caught.value.code.name == "NOT_LEADER"
     assert caught.value.details == {"leader_id": 2, "leader_address": "10.0.0.2:2888"}
@@ -126,7 +126,7 @@ async def test_node_with_the_data_of_a_removed_member_is_not_added() -> None:
     ensemble = FakeEnsemble()
     await changes(ensemble).remove(3, 10, force=False, timeout_s=1)
     ensemble.removed.add(3)
-    with pytest.raises(AdminRefusal, match="member 3, which was removed") as caught:
+    with pytest.raises(AdminApiError, match="member 3, which was removed") as caught:
         await add(ensemble, 3, 11)
     assert caught.value.code.name == "WRONG_ROLE"
     assert "storage.data_dir" in caught.value.hint
@@ -246,9 +246,9 @@ async def test_leadership_transfer_is_idempotent() -> None:
 async def test_transfer_fails_without_a_target_or_on_timeout() -> None:
     alone = FakeEnsemble(membership=Membership.initial([member(1)]))
     work = changes(alone).transfer(0, leaving=0, timeout_s=1)
-    assert await code_of(work) == "TRANSFER_REFUSED"
+    assert await code_of(work) == "TRANSFER_REJECTED"
     hanging = changes(FakeEnsemble(hangs=True)).transfer(2, leaving=0, timeout_s=1)
-    assert await code_of(hanging) == "TRANSFER_REFUSED"
+    assert await code_of(hanging) == "TRANSFER_REJECTED"
 
 
 @pytest.mark.parametrize(
@@ -294,7 +294,7 @@ def test_valid_zones_and_priorities_are_accepted() -> None:
 def test_invalid_member_fields_are_rejected_with_a_short_message(
     check: Callable[[Any], None], value: object
 ) -> None:
-    with pytest.raises(AdminRefusal) as caught:
+    with pytest.raises(AdminApiError) as caught:
         check(value)
     assert caught.value.code is Code.BAD_REQUEST
     assert caught.value.hint

@@ -113,7 +113,7 @@ def test_leader_command_names_the_leader() -> None:
 def test_metrics_report_replication_progress_per_member() -> None:
     page = build_page(view_of(FakeEnsemble(config_index=7))).decode()
     assert 'raft_member_match_index{member="2"} 7.0' in page
-    assert 'raft_member_behind_entries{member="3"} 2.0' in page
+    assert 'raft_member_lag_entries{member="3"} 2.0' in page
     assert 'member="1"' not in page
 
 

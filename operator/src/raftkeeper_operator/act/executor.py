@@ -109,7 +109,7 @@ WAIT_CODES = frozenset(
         "NOT_SERVING",
         "NOT_CAUGHT_UP",
         "QUORUM_AT_RISK",
-        "TRANSFER_REFUSED",
+        "TRANSFER_REJECTED",
         "TOO_MANY_OPERATIONS",
         "MEMBER_UNREACHABLE",
         "WRONG_ROLE",

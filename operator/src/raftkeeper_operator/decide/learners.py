@@ -138,8 +138,8 @@ def _why_given_up(facts: Facts, slot: Slot, learner: Member) -> str:
             return "its pod has another disk now"
         if pod.node.member_id not in {0, learner.id}:
             return f"its disk has the id {pod.node.member_id}, which was removed"
-        if pod.node.damage:
-            return f"its disk is damaged: {pod.node.damage}"
+        if pod.node.corruption:
+            return f"its disk is damaged: {pod.node.corruption}"
     if gone := [volume.name for volume in facts.volumes_at(slot) if facts.is_given_up(volume)]:
         return f"its volume {gone[0]} is lost, or the node that holds it is gone"
     ensemble = facts.state.ensemble

@@ -49,8 +49,8 @@ def why_lost(facts: Facts, member: Member) -> str:
     pod = facts.pod_at(slot)
     if pod is not None and pod.node is not None:
         node = pod.node
-        if node.damage:
-            return f"its disk is damaged: {node.damage}"
+        if node.corruption:
+            return f"its disk is damaged: {node.corruption}"
         if facts.has_other_disk(member):
             return "its disk was lost and is empty now"
         return ""
@@ -107,7 +107,7 @@ def majority_is_lost(facts: Facts) -> bool:
     is_silent = any(v.id not in telling and not why_lost(facts, v) for v in previous)
     if is_silent and len(_remaining(facts, previous)) >= quorum(len(previous)):
         return False
-    candidates = [node for node in nodes if not node.damage]
+    candidates = [node for node in nodes if not node.corruption]
     return bool(previous or nodes) and not any(_can_win(facts, n, nodes) for n in candidates)
 
 

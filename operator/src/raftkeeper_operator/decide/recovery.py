@@ -215,7 +215,7 @@ def _must_restart(facts: Facts, order: RecoveryOrder, pod: Pod) -> bool:
         return was_there
     if node.recovery_epoch >= order.epoch:
         return False
-    is_at_work = pod.name == order.pod and (node.role == "starting" or bool(node.damage))
+    is_at_work = pod.name == order.pod and (node.role == "starting" or bool(node.corruption))
     return was_there or not is_at_work
 
 
@@ -234,8 +234,8 @@ def _still_old(facts: Facts, order: RecoveryOrder) -> tuple[str, ...]:
 def _explain_survivor(facts: Facts, order: RecoveryOrder) -> Plan:
     pod = facts.state.pod(order.pod)
     node = pod.node if pod is not None else None
-    if node is not None and (node.damage or node.state == "waiting"):
-        why = node.damage or "its disk is empty"
+    if node is not None and (node.corruption or node.state == "waiting"):
+        why = node.corruption or "its disk is empty"
         return wait(
             "RecoveryStalled",
             f"recovery {order.epoch}: the data of {order.pod} cannot be used: {why}; raise the epoch "

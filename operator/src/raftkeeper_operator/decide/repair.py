@@ -91,7 +91,7 @@ def _which_half_is_new(facts: Facts, slot: Slot, pod: Pod, old: Member) -> str:
     otherwise.
     """
     volumes = facts.volumes_at(slot)
-    if pod.node is None or not pod.node.damage or len(volumes) < 2:
+    if pod.node is None or not pod.node.corruption or len(volumes) < 2:
         return ""
     new = [volume for volume in volumes if not volume.member_id]
     kept = [volume for volume in volumes if volume.member_id == old.id]
@@ -103,8 +103,8 @@ def _which_half_is_new(facts: Facts, slot: Slot, pod: Pod, old: Member) -> str:
 def _why_out_of_reach(facts: Facts, slot: Slot, pod: Pod) -> tuple[str, int]:
     """Why the disk is unavailable, and since when; '' when it is there, or will be as soon as the pod runs."""
     since_ms = pod.unready_since_ms
-    if pod.node is not None and pod.node.damage:
-        return f"its disk is damaged: {pod.node.damage}", since_ms
+    if pod.node is not None and pod.node.corruption:
+        return f"its disk is damaged: {pod.node.corruption}", since_ms
     stateful_set = facts.state.stateful_set(slot.stateful_set)
     for volume in facts.volumes_at(slot):
         zone = (stateful_set.zone if stateful_set else "") or volume.zone

@@ -92,7 +92,7 @@ def _is_excused(facts: Facts, pod: Pod) -> bool:
         member = ensemble.member(node.member_id)
         if member is None or not member.votes:
             return True
-    if node is not None and node.damage and ensemble is not None and not ensemble.at(pod.name):
+    if node is not None and node.corruption and ensemble is not None and not ensemble.at(pod.name):
         return True
     if facts.obstacle(pod) and pod.revision not in state.revisions.other_requirements:
         return True

@@ -133,7 +133,7 @@ def retained_at(facts: Facts, ensemble: Ensemble, slot: Slot) -> Volume | None:
     volumes, pod = facts.volumes_at(slot), facts.pod_at(slot)
     if pod is not None and not _is_of_removed_member(facts, ensemble, volumes, pod):
         return None
-    is_damaged = pod is not None and pod.node is not None and bool(pod.node.damage)
+    is_damaged = pod is not None and pod.node is not None and bool(pod.node.corruption)
     for volume in volumes:
         if volume.terminating or not facts.volume_is_free(volume, ensemble):
             continue
@@ -165,7 +165,7 @@ def _is_of_removed_member(
     member used it may be deleted too. A disk without an identity belongs to nobody if its slot has no member.
     """
     node = pod.node
-    if node is not None and node.state == "starting" and node.damage:
+    if node is not None and node.state == "starting" and node.corruption:
         return not ensemble.at(pod.name)
     if node is not None and node.state != "starting":
         same = node.cluster_id == ensemble.cluster_id

@@ -49,7 +49,7 @@ ALERTS: Final = (
     ),
     Alert(
         "RaftKeeperMemberLagging",
-        "max by (member) (raft_member_behind_entries{SERIES}) > 10000",
+        "max by (member) (raft_member_lag_entries{SERIES}) > 10000",
         "5m",
         "warning",
         "member {{ $labels.member }} of {CLUSTER} lacks {{ $value }} committed entries",

@@ -101,7 +101,7 @@ class NodeStatus:
     commit_index: int = 0
     config_index: int = 0
     draining: bool = False
-    damage: str = ""
+    corruption: str = ""
     """What is damaged on its disk, if that keeps it from serving."""
     writes_rejected: str = ""
     """Why it accepts no writes (a full disk)."""

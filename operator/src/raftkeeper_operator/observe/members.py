@@ -74,7 +74,7 @@ def read_status(answer: Mapping[str, Any]) -> NodeStatus:
         commit_index=number("commit_index"),
         config_index=number("config_index"),
         draining=bool(answer.get("draining")),
-        damage=text("damage"),
+        corruption=text("corruption"),
         writes_rejected=str(part(answer, "disk", "writes_rejected") or ""),
         diverged=text("diverged"),
         memory_level=str(part(answer, "memory", "level") or ""),

@@ -128,7 +128,7 @@ def _state(state: ObservedState, ensemble: Ensemble, member: Member) -> str:
     pod = state.pod(member.pod)
     if pod is not None and pod.node is not None:
         other_life = pod.node.incarnation not in {"", member.incarnation}
-        if pod.node.damage or other_life:
+        if pod.node.corruption or other_life:
             return "VolumeLost"
         if pod.node.draining:
             return "Retiring"

@@ -28,7 +28,7 @@ REFILL_S = 2.0
 """One more event is allowed after each such interval."""
 NOTE_CHARACTERS_MAX = 1024
 """Limit of the API."""
-REMEMBERED_MAX = 256
+CACHED_RESULTS_MAX = 256
 """Limit for the remembered events of one cluster."""
 
 QUIET = frozenset({"Reconciled", "Hibernated", "Paused"})
@@ -109,7 +109,7 @@ class EventRecorder:
         recorded.refilled = now
         if now - recorded.at.get(about, -REPEAT_S) < REPEAT_S or recorded.tokens < 1:
             return False
-        if len(recorded.at) >= REMEMBERED_MAX:
+        if len(recorded.at) >= CACHED_RESULTS_MAX:
             recorded.at.clear()
         recorded.at[about] = now
         recorded.tokens -= 1

@@ -37,7 +37,7 @@ async def label_members(kube: Kube, seen: Observation) -> None:
                 wanted[labels.VOTER] = "true" if votes else None
             wanted[labels.ROLE] = _role(ensemble, member)
         changes.append(_label(kube, PODS, seen.objects.get(PODS, pod.name), wanted))
-        if node.damage:
+        if node.corruption:
             # One of its volumes may be new, and then it holds no data of this member.
             continue
         for volume in seen.state.volumes_of(pod.stateful_set, pod.ordinal):

@@ -60,8 +60,8 @@ def lost_disks(facts: Facts) -> list[str]:
         volumes = facts.volumes_at(Slot.of(voter.pod))
         gone = [volume for volume in volumes if volume.lost]
         going = [volume for volume in volumes if volume.terminating]
-        if node is not None and node.damage:
-            found.append(f"{voter.pod}: {node.damage}")
+        if node is not None and node.corruption:
+            found.append(f"{voter.pod}: {node.corruption}")
         elif facts.has_other_disk(voter):
             found.append(f"{voter.pod}: another disk than member {voter.id} had")
         elif gone:

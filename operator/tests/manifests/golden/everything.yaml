@@ -335,7 +335,7 @@ spec:
         summary: member {{ $labels.pod }} of default/zoo does not serve
         runbook: docs/runbook/member-down.md
     - alert: RaftKeeperMemberLagging
-      expr: max by (member) (raft_member_behind_entries{namespace="default",raftkeeper_cluster="zoo"})
+      expr: max by (member) (raft_member_lag_entries{namespace="default",raftkeeper_cluster="zoo"})
         > 10000
       for: 5m
       labels:

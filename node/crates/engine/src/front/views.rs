@@ -38,7 +38,7 @@ impl Front {
             ("connection_revalidate_count", all.sessions_revalidated),
             ("large_requests_rejected", all.large_requests_refused),
             ("clients_ahead_count", all.clients_ahead),
-            ("session_leases_lapsed", all.leases_lapsed),
+            ("session_leases_expired", all.leases_lapsed),
             ("throttled_ops", all.throttled),
             ("connections_shed", all.connections_shed),
             ("client_memory_waits", all.memory_waits),
