@@ -24,11 +24,11 @@ from raftkeeper.backup.local_engine import empty_engine
 from raftkeeper.backup.repository import (
     BackupError,
     BackupRecord,
-    Place,
-    open_place,
+    Repository,
+    open_repository,
     read_records,
 )
-from raftkeeper.backup.subtree import copy_into, keep_only
+from raftkeeper.backup.subtree import copy_into, extract_subtree
 from raftkeeper.client.admin import AdminClient, AdminError
 from raftkeeper.client.session import Server
 from raftkeeper.migration.offline.content import ConversionError
@@ -50,7 +50,7 @@ WORK_PREFIX = ".restore-"
 
 
 @dataclass(frozen=True, slots=True)
-class Content:
+class LoadedSnapshot:
     """What a snapshot's file holds, by reading all of it."""
 
     meta: SnapshotMeta
@@ -62,10 +62,10 @@ class Content:
         return int(self.engine.metrics()["znode_count"])
 
 
-def take_backup(
+def create_backup(
     client: AdminClient,
     endpoints: tuple[str, ...],
-    place: Place,
+    repository: Repository,
     *,
     name: str = "",
     timeout_s: float,
@@ -73,8 +73,8 @@ def take_backup(
     path: str = "/",
 ) -> BackupRecord:
     """Of this znode and all below it. Raises BackupError or AdminError; then the place has no new backup."""
-    if name and place.record(name) is not None:
-        raise BackupError(f"there is a backup {name} at {place.url} already")
+    if name and repository.record(name) is not None:
+        raise BackupError(f"there is a backup {name} at {repository.url} already")
     try:
         with TemporaryDirectory(prefix="raftkeeper-backup-", dir=work) as folder:
             file = Path(folder) / "snapshot"
@@ -89,11 +89,11 @@ def take_backup(
                 time.sleep(RETRY_S)
             content = read_snapshot(file)
             if path != "/":
-                file = keep_only(content.engine, content.meta, path, Path(folder) / "part")
+                file = extract_subtree(content.engine, content.meta, path, Path(folder) / "part")
                 content = read_snapshot(file)
                 fetched = {"bytes": file.stat().st_size, "sha256": _sha256(file)}
             record = _describe(name, status, fetched, content, path)
-            place.store(record, file)
+            repository.store(record, file)
     except OSError as error:
         raise BackupError(
             f"{error.filename}: {error.strerror}; the snapshot is kept in --work-dir meanwhile"
@@ -101,7 +101,7 @@ def take_backup(
     return record
 
 
-def read_snapshot(file: Path) -> Content:
+def read_snapshot(file: Path) -> LoadedSnapshot:
     """Every checksum, and then every znode: the engine restores it as a node would."""
     files = RealFiles()
     engine = empty_engine()
@@ -117,7 +117,7 @@ def read_snapshot(file: Path) -> Content:
         raise BackupError(f"this is no backup that could be restored: {error}") from error
     if (engine.applied_index, engine.last_zxid) != (meta.index, meta.zxid):
         raise BackupError(f"{file}: its head is of entry {meta.index}, its content of another")
-    return Content(meta, engine)
+    return LoadedSnapshot(meta, engine)
 
 
 def _decompressed(parts: Iterator[SnapshotMeta | tuple[bytes, int]]) -> Iterator[bytes]:
@@ -157,7 +157,7 @@ def _leads(status: dict[str, Any]) -> bool:
 
 
 def _describe(
-    name: str, status: dict[str, Any], fetched: dict[str, Any], content: Content, path: str
+    name: str, status: dict[str, Any], fetched: dict[str, Any], content: LoadedSnapshot, path: str
 ) -> BackupRecord:
     meta, now = content.meta, datetime.now(UTC)
     return BackupRecord(
@@ -177,7 +177,7 @@ def _describe(
 
 
 @dataclass(frozen=True, slots=True)
-class Target:
+class RestoreTarget:
     """The member to be."""
 
     data_dir: Path
@@ -187,8 +187,12 @@ class Target:
     priority: int = 1
 
 
-def restore_into(
-    target: Target, source: str, environment: Mapping[str, str], *, skip_if_used: bool = False
+def restore_member(
+    target: RestoreTarget,
+    source: str,
+    environment: Mapping[str, str],
+    *,
+    skip_if_used: bool = False,
 ) -> dict[str, Any]:
     """What was restored. BackupError when it was not; then there is no new member."""
     used = _identity_of(target.data_dir)
@@ -199,10 +203,10 @@ def restore_into(
             f"{target.data_dir} belongs to a member already; restore into an empty folder"
         )
     _check_free(target.data_dir)
-    place, name = find_backup(source, environment)
+    repository, name = find_backup(source, environment)
     with _work_folder(target.data_dir) as work:
         file = Path(work) / "snapshot"
-        content = _fetch(place, name, file)
+        content = _fetch(repository, name, file)
         identity = Identity(os.urandom(16), FIRST_MEMBER_ID, os.urandom(16))
         znodes = content.znodes
         try:
@@ -225,36 +229,36 @@ def restore_into(
 
 def find_backup(
     source: str, environment: Mapping[str, str], *, strict: bool = False
-) -> tuple[Place, str]:
+) -> tuple[Repository, str]:
     """The one that is named, or the newest of a place that holds a whole tree. `strict`: as in `read_records`."""
-    place, name = open_place(source, environment)
+    repository, name = open_repository(source, environment)
     if name:
-        return place, name
+        return repository, name
     part = ""
-    for found, record in reversed(read_records(place, strict=strict).items()):
+    for found, record in reversed(read_records(repository, strict=strict).items()):
         if record.path == "/":
-            return place, found
+            return repository, found
         if not part:
-            part = f" of a whole ensemble; the newest of a part, {record.path}, is {place.url}/{found}.snap"
-    raise BackupError(f"there is no backup at {place.url}{part}")
+            part = f" of a whole ensemble; the newest of a part, {record.path}, is {repository.url}/{found}.snap"
+    raise BackupError(f"there is no backup at {repository.url}{part}")
 
 
-def restore_part(
-    source: str, environment: Mapping[str, str], target: Server, path: str, *, replaces: bool
+def restore_subtree(
+    source: str, environment: Mapping[str, str], target: Server, path: str, *, overwrite: bool
 ) -> dict[str, Any]:
     """Copies a znode and all below it into a running ensemble. '' for all that the backup holds.
 
     BackupError when it is not all there.
     """
-    place, name = find_backup(source, environment, strict=replaces)
-    record = place.record(name)
+    repository, name = find_backup(source, environment, strict=overwrite)
+    record = repository.record(name)
     held = record.path if record is not None else "/"
     path = path or held
     if not f"{path}/".startswith(f"{held.rstrip('/')}/"):
         raise BackupError(f"{name} holds only {held} and what is below it")
     with TemporaryDirectory(prefix="raftkeeper-restore-") as folder:
-        content = _fetch(place, name, Path(folder) / "snapshot")
-        copied = copy_into(content.engine, target, path, replaces=replaces)
+        content = _fetch(repository, name, Path(folder) / "snapshot")
+        copied = copy_into(content.engine, target, path, overwrite=overwrite)
     return {"restored": True, "name": name, "path": path, **copied}
 
 
@@ -288,21 +292,21 @@ def _work_folder(data_dir: Path) -> "TemporaryDirectory[str]":
         raise BackupError(f"{data_dir} cannot be written: {error.strerror}") from error
 
 
-def _fetch(place: Place, name: str, file: Path) -> Content:
+def _fetch(repository: Repository, name: str, file: Path) -> LoadedSnapshot:
     """Into a file, checked against its record and by reading it whole."""
-    record = place.record(name)
-    place.fetch(name, file)
+    record = repository.record(name)
+    repository.fetch(name, file)
     if record is not None and _sha256(file) != record.sha256:
         raise BackupError(
-            f"{place.url}/{name}.snap is not what was backed up: its SHA-256 differs from the record"
+            f"{repository.url}/{name}.snap is not what was backed up: its SHA-256 differs from the record"
         )
     content = read_snapshot(file)
     if record is not None and (record.index, record.znodes) != (content.meta.index, content.znodes):
-        raise BackupError(f"{place.url}/{name}.snap and its record do not belong together")
+        raise BackupError(f"{repository.url}/{name}.snap and its record do not belong together")
     return content
 
 
-def _membership(content: Content, identity: Identity, target: Target) -> Membership:
+def _membership(content: LoadedSnapshot, identity: Identity, target: RestoreTarget) -> Membership:
     """This member alone. Ids that the backup's ensemble has given out are not given out again."""
     before = Membership.decode(content.meta.membership)
     me = Member(

@@ -37,7 +37,7 @@ class BackupError(Exception):
     """It cannot be done; the sentence says why and what helps."""
 
 
-class BrokenRecord(BackupError):
+class CorruptRecord(BackupError):
     """The record was read and cannot be parsed. Another try would find the same."""
 
 
@@ -86,13 +86,13 @@ class BackupRecord:
                 raise TypeError("it does not say when it was taken")
             return cls(file_bytes=fields.pop("bytes"), **fields)
         except (ValueError, TypeError, KeyError, AttributeError) as error:
-            raise BrokenRecord(
+            raise CorruptRecord(
                 f"{where} is no record of a backup: {error}. To restore that backup, move the record away and name"
                 " the .snap file"
             ) from error
 
 
-class Place(Protocol):
+class Repository(Protocol):
     """One folder or prefix."""
 
     url: str
@@ -113,17 +113,17 @@ class Place(Protocol):
         """The record first: a file alone is no backup."""
 
 
-def read_records(place: Place, *, strict: bool = False) -> dict[str, BackupRecord]:
+def read_records(repository: Repository, *, strict: bool = False) -> dict[str, BackupRecord]:
     """Of all that are complete, by name; the oldest first. One with a broken record is named on standard error.
 
-    `strict`: it raises BrokenRecord instead, because an older backup must not replace live data unasked.
+    `strict`: it raises CorruptRecord instead, because an older backup must not replace live data unasked.
     """
     found = []
-    for name in place.names():
+    for name in repository.names():
         try:
-            if record := place.record(name):
+            if record := repository.record(name):
                 found.append((name, record))
-        except BrokenRecord as error:
+        except CorruptRecord as error:
             if strict:
                 raise
             print(
@@ -140,7 +140,7 @@ def check_name(name: str) -> str:
     return name
 
 
-def open_place(url: str, environment: Mapping[str, str]) -> tuple[Place, str]:
+def open_repository(url: str, environment: Mapping[str, str]) -> tuple[Repository, str]:
     """The place of an address; and the name, where it ends in that of one backup."""
     if url.startswith("s3://"):
         bucket, _, path = url.removeprefix("s3://").partition("/")
@@ -148,14 +148,16 @@ def open_place(url: str, environment: Mapping[str, str]) -> tuple[Place, str]:
         if not bucket:
             raise BackupError(f"{url!r} names no bucket: s3://bucket/prefix")
         try:
-            return S3Place(S3(S3Access.from_environment(bucket, environment)), bucket, prefix), name
+            return ObjectStoreRepository(
+                S3(S3Access.from_environment(bucket, environment)), bucket, prefix
+            ), name
         except S3Error as error:
             raise BackupError(str(error)) from error
     parts = urlsplit(url)
     if parts.scheme not in {"", "file"} or (parts.scheme == "file" and parts.netloc):
         raise BackupError(f"{url!r} is no place for backups: file:///folder or s3://bucket/prefix")
     folder, name = _split(unquote(parts.path) if parts.scheme else url)
-    return FolderPlace(Path(folder or ".").absolute()), name
+    return DirectoryRepository(Path(folder or ".").absolute()), name
 
 
 def _split(path: str) -> tuple[str, str]:
@@ -165,7 +167,7 @@ def _split(path: str) -> tuple[str, str]:
     return folder + (slash if folder == "" else ""), name.removesuffix(SNAPSHOT)
 
 
-class FolderPlace:
+class DirectoryRepository:
     """A folder, made when the first backup comes."""
 
     def __init__(self, folder: Path) -> None:
@@ -241,7 +243,7 @@ class FolderPlace:
             os.close(fd)
 
 
-class S3Place:
+class ObjectStoreRepository:
     """A prefix of a bucket."""
 
     def __init__(self, store: S3, bucket: str, prefix: str) -> None:

@@ -22,7 +22,7 @@ REACH_S = 30.0
 """How long the ensemble may take to give a session."""
 
 
-def keep_only(engine: Engine, meta: SnapshotMeta, top: str, folder: Path) -> Path:
+def extract_subtree(engine: Engine, meta: SnapshotMeta, top: str, folder: Path) -> Path:
     """Writes a snapshot without the znodes beside `top` and its parents. All fields of the others stay.
 
     The engine deletes them as for a client, so entries are counted that no log has: the result is a backup, and
@@ -73,12 +73,12 @@ def _delete(client: EngineClient, top: str) -> None:
             raise BackupError(f"{path} cannot be left out: {wire.explain(error)}")
 
 
-def copy_into(engine: Engine, target: Server, top: str, *, replaces: bool) -> dict[str, Any]:
+def copy_into(engine: Engine, target: Server, top: str, *, overwrite: bool) -> dict[str, Any]:
     """The znodes of a backup into a running ensemble. BackupError when not all of them are there."""
 
     async def copy() -> dict[str, Any]:
         async with connected_as_superuser(target, REACH_S) as session:
-            option = "" if replaces else "--replace"
+            option = "" if overwrite else "--replace"
             findings = await copy_once(EngineClient(engine), session, top, option)
         if findings.unwritten:
             lines = findings.unwritten.lines()

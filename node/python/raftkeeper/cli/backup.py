@@ -14,16 +14,16 @@ from typing import Annotated, Any
 import typer
 
 from raftkeeper.backup.operations import (
-    Target,
-    restore_into,
-    restore_part,
-    take_backup,
+    RestoreTarget,
+    create_backup,
+    restore_member,
+    restore_subtree,
 )
 from raftkeeper.backup.repository import (
     BackupError,
     BackupRecord,
     check_name,
-    open_place,
+    open_repository,
     read_records,
 )
 from raftkeeper.cli.ensemble import (
@@ -100,21 +100,21 @@ def backup(
     """
 
     def work() -> dict[str, Any]:
-        place, named = open_place(to, os.environ)
+        repository, named = open_repository(to, os.environ)
         addresses = tuple(part.strip() for part in endpoints.split(",") if part.strip())
         token = read_token(token_file, os.environ.get(TOKEN_VARIABLE, ""))
         access = Access(addresses, token, build_tls(ca, certificate, key), timeout_s)
         wanted = name or named
-        record = take_backup(
+        record = create_backup(
             AdminClient(access),
             addresses,
-            place,
+            repository,
             name=check_name(wanted) if wanted else "",
             timeout_s=timeout_s,
             work=work_dir,
             path=path,
         )
-        return {**record.as_json(), "location": f"{place.url}/{record.name}.snap"}
+        return {**record.as_json(), "location": f"{repository.url}/{record.name}.snap"}
 
     tell(work, result, BackupError, AdminError)
 
@@ -159,10 +159,10 @@ def restore(
     def work() -> dict[str, Any]:
         if into:
             server = Server(into, identities_of(auth), build_tls(ca, certificate, key))
-            return restore_part(source, os.environ, server, path, replaces=replace)
+            return restore_subtree(source, os.environ, server, path, overwrite=replace)
         check_address(address)
         settings = load_config(config, os.environ, {})
-        target = Target(
+        target = RestoreTarget(
             data_dir or settings.storage.data_dir,
             address or (settings.peer_address if settings.talks_to_members else ""),
             settings.ensemble.zone,
@@ -170,17 +170,17 @@ def restore(
         )
         if founder_only and (reason := _not_the_founder(settings.listed_as, settings.ensemble)):
             return {"restored": False, "reason": reason}
-        return restore_into(target, source, os.environ, skip_if_used=founder_only)
+        return restore_member(target, source, os.environ, skip_if_used=founder_only)
 
     tell(work, result, BackupError, AdminError)
 
 
 @backups_app.command("list")
-def list_backups(place: PlaceArgument) -> None:
+def list_backups(repository: PlaceArgument) -> None:
     """Every backup that is complete, oldest first, a line of JSON for each."""
 
     def work() -> None:
-        found, _ = open_place(place, os.environ)
+        found, _ = open_repository(repository, os.environ)
         for record in read_records(found).values():
             print(json.dumps(record.as_json()))
 
@@ -189,7 +189,7 @@ def list_backups(place: PlaceArgument) -> None:
 
 @backups_app.command()
 def prune(
-    place: PlaceArgument,
+    repository: PlaceArgument,
     *,
     keep: Annotated[int, typer.Option(help="How many of the newest stay.", min=1)],
     keep_days: Annotated[
@@ -201,9 +201,9 @@ def prune(
     """Delete the old backups of a place."""
 
     def work() -> dict[str, Any]:
-        found, _ = open_place(place, os.environ)
+        found, _ = open_repository(repository, os.environ)
         records = list(read_records(found).values())
-        outdated = choose_outdated(records, keep, timedelta(days=keep_days), datetime.now(UTC))
+        outdated = select_expired(records, keep, timedelta(days=keep_days), datetime.now(UTC))
         for record in outdated:
             if not dry_run:
                 found.delete(record.name)
@@ -220,7 +220,7 @@ def delete(
     """Delete one backup. That it is gone already is no error."""
 
     def work() -> dict[str, Any]:
-        found, name = open_place(backup, os.environ)
+        found, name = open_repository(backup, os.environ)
         if not name:
             raise BackupError(f"{backup!r} names no backup: …/NAME.snap")
         found.delete(name)
@@ -236,7 +236,7 @@ def _not_the_founder(listed_as: int, ensemble: Any) -> str:
     return "" if listed_as == first else f"member {first} bootstraps, and this is not it"
 
 
-def choose_outdated(
+def select_expired(
     records: Sequence[BackupRecord], keep: int, keep_for: timedelta, now: datetime
 ) -> list[BackupRecord]:
     """Oldest first: those beyond the newest `keep` that are older than `keep_for`.

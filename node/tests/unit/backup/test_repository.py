@@ -8,29 +8,29 @@ from pathlib import Path
 import pytest
 from tests.unit.cli.fake_s3 import BUCKET, FakeS3
 
-from raftkeeper.backup.operations import WORK_PREFIX, Target, find_backup, restore_into
+from raftkeeper.backup.operations import WORK_PREFIX, RestoreTarget, find_backup, restore_member
 from raftkeeper.backup.repository import (
     BackupError,
     BackupRecord,
-    Place,
+    Repository,
     check_name,
-    open_place,
+    open_repository,
     read_records,
 )
-from raftkeeper.cli.backup import choose_outdated
+from raftkeeper.cli.backup import select_expired
 from raftkeeper.cli.main import main
 
 RECORD = BackupRecord("20261123T190000Z-42-3", 42, 3, 40, 7, 4, "ab" * 32, "cd" * 16, "t")
 
 
 @pytest.fixture(params=["folder", "bucket"])
-def place(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Place]:
+def repository(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Repository]:
     """An empty one."""
     if request.param == "folder":
-        yield open_place(f"file://{tmp_path}/some/backups", {})[0]
+        yield open_repository(f"file://{tmp_path}/some/backups", {})[0]
         return
     store = FakeS3()
-    yield open_place(f"s3://{BUCKET}/some/backups", store.environment)[0]
+    yield open_repository(f"s3://{BUCKET}/some/backups", store.environment)[0]
     store.close()
 
 
@@ -42,24 +42,26 @@ def file(tmp_path: Path) -> Path:
     return file
 
 
-def test_stored_backup_is_listed_and_fetched(place: Place, file: Path, tmp_path: Path) -> None:
+def test_stored_backup_is_listed_and_fetched(
+    repository: Repository, file: Path, tmp_path: Path
+) -> None:
     """With its record."""
-    assert place.names() == []
-    place.store(RECORD, file)
-    assert place.names() == [RECORD.name]
-    assert place.record(RECORD.name) == RECORD
+    assert repository.names() == []
+    repository.store(RECORD, file)
+    assert repository.names() == [RECORD.name]
+    assert repository.record(RECORD.name) == RECORD
     copy = tmp_path / "copy"
-    place.fetch(RECORD.name, copy)
+    repository.fetch(RECORD.name, copy)
     assert copy.read_bytes() == b"snap"
 
 
 def test_the_newest_is_the_one_that_was_taken_last(tmp_path: Path, file: Path) -> None:
     """Whatever the names begin with, and however they came."""
-    place, _ = open_place(str(tmp_path), {})
+    repository, _ = open_repository(str(tmp_path), {})
     hours = {"weekly-1": "17", "hourly-2": "19", "hourly-1": "18"}
     for name, hour in hours.items():
-        place.store(replace(RECORD, name=name, taken_at=f"2026-11-23T{hour}:00:00Z"), file)
-    assert list(read_records(place)) == ["weekly-1", "hourly-1", "hourly-2"]
+        repository.store(replace(RECORD, name=name, taken_at=f"2026-11-23T{hour}:00:00Z"), file)
+    assert list(read_records(repository)) == ["weekly-1", "hourly-1", "hourly-2"]
     assert find_backup(str(tmp_path), {})[1] == "hourly-2"
 
 
@@ -68,44 +70,46 @@ def test_a_broken_record_is_passed_over_and_named(
     tmp_path: Path, file: Path, broken: bytes, capsys: pytest.CaptureFixture[str]
 ) -> None:
     """The other backups are still of use."""
-    place, _ = open_place(str(tmp_path), {})
+    repository, _ = open_repository(str(tmp_path), {})
     for name in ("a", "b"):
-        place.store(replace(RECORD, name=name), file)
+        repository.store(replace(RECORD, name=name), file)
     (tmp_path / "b.snap.json").write_bytes(broken)
     assert find_backup(str(tmp_path), {})[1] == "a"
     assert "b.snap.json is no record of a backup" in capsys.readouterr().err
     with pytest.raises(BackupError, match="is no record"):
         find_backup(str(tmp_path), {}, strict=True)
     assert main(["backups", "prune", str(tmp_path), "--keep", "1"]) == 0
-    assert place.names() == ["a", "b"]
+    assert repository.names() == ["a", "b"]
 
 
 def test_a_record_of_a_later_release_is_not_passed_over(tmp_path: Path, file: Path) -> None:
     """It is whole, and most likely that of the newest backup."""
-    place, _ = open_place(str(tmp_path), {})
+    repository, _ = open_repository(str(tmp_path), {})
     for name in ("a", "b"):
-        place.store(replace(RECORD, name=name), file)
+        repository.store(replace(RECORD, name=name), file)
     (tmp_path / "b.snap.json").write_bytes(b'{"record": 2}')
     with pytest.raises(BackupError, match="its version is not known here"):
         find_backup(str(tmp_path), {})
 
 
-def test_backup_is_never_replaced(place: Place, file: Path) -> None:
+def test_backup_is_never_replaced(repository: Repository, file: Path) -> None:
     """Two Jobs of one name: the second fails."""
-    place.store(RECORD, file)
+    repository.store(RECORD, file)
     with pytest.raises(BackupError, match="already"):
-        place.store(replace(RECORD, index=43), file)
-    assert place.record(RECORD.name) == RECORD
+        repository.store(replace(RECORD, index=43), file)
+    assert repository.record(RECORD.name) == RECORD
 
 
-def test_deleted_backup_is_gone_and_may_be_deleted_again(place: Place, file: Path) -> None:
+def test_deleted_backup_is_gone_and_may_be_deleted_again(
+    repository: Repository, file: Path
+) -> None:
     """Both of its parts."""
-    place.store(RECORD, file)
-    place.delete(RECORD.name)
-    place.delete(RECORD.name)
-    assert (place.names(), place.record(RECORD.name)) == ([], None)
+    repository.store(RECORD, file)
+    repository.delete(RECORD.name)
+    repository.delete(RECORD.name)
+    assert (repository.names(), repository.record(RECORD.name)) == ([], None)
     with pytest.raises(BackupError):
-        place.fetch(RECORD.name, file.with_name("copy"))
+        repository.fetch(RECORD.name, file.with_name("copy"))
 
 
 def test_what_has_no_record_is_no_backup(tmp_path: Path) -> None:
@@ -113,46 +117,46 @@ def test_what_has_no_record_is_no_backup(tmp_path: Path) -> None:
     (tmp_path / "a.snap").write_bytes(b"")
     (tmp_path / "b.snap.json").write_bytes(RECORD.encode())
     (tmp_path / "c.snap.part").write_bytes(b"")
-    place, _ = open_place(str(tmp_path), {})
-    assert place.names() == []
+    repository, _ = open_repository(str(tmp_path), {})
+    assert repository.names() == []
 
 
 def test_backup_that_found_no_room_leaves_nothing(tmp_path: Path, file: Path) -> None:
     """Its half would be in the way of the next one."""
     part = tmp_path / f"{RECORD.name}.snap.part"
     part.symlink_to("/dev/full")
-    place, _ = open_place(str(tmp_path), {})
+    repository, _ = open_repository(str(tmp_path), {})
     with pytest.raises(BackupError, match="No space left"):
-        place.store(RECORD, file)
+        repository.store(RECORD, file)
     assert not part.is_symlink()
-    place.store(RECORD, file)
-    assert place.names() == [RECORD.name]
+    repository.store(RECORD, file)
+    assert repository.names() == [RECORD.name]
 
 
 def test_record_that_cannot_be_read_is_said(tmp_path: Path) -> None:
     """With its file."""
     (tmp_path / "a.snap.json").write_bytes(b'{"record": 2}')
-    place, _ = open_place(str(tmp_path), {})
+    repository, _ = open_repository(str(tmp_path), {})
     with pytest.raises(BackupError, match=r"a\.snap\.json is no record of a backup"):
-        place.record("a")
+        repository.record("a")
 
 
 def test_address_of_one_backup_is_taken_apart(tmp_path: Path) -> None:
     """Folder or bucket, and the name."""
-    place, name = open_place(f"{tmp_path}/x/a-1.snap", {})
-    assert (place.url, name) == (f"file://{tmp_path}/x", "a-1")
+    repository, name = open_repository(f"{tmp_path}/x/a-1.snap", {})
+    assert (repository.url, name) == (f"file://{tmp_path}/x", "a-1")
     keys = {"AWS_ACCESS_KEY_ID": "k", "AWS_SECRET_ACCESS_KEY": "s"}
-    place, name = open_place("s3://bucket/deep/er/a-1.snap", keys)
-    assert (place.url, name) == ("s3://bucket/deep/er", "a-1")
-    place, name = open_place("s3://bucket", keys)
-    assert (place.url, name) == ("s3://bucket", "")
+    repository, name = open_repository("s3://bucket/deep/er/a-1.snap", keys)
+    assert (repository.url, name) == ("s3://bucket/deep/er", "a-1")
+    repository, name = open_repository("s3://bucket", keys)
+    assert (repository.url, name) == ("s3://bucket", "")
 
 
 @pytest.mark.parametrize("url", ["ftp://a/b", "s3://", "file://host/a"])
 def test_address_of_another_kind_is_refused(url: str) -> None:
     """With the kinds that there are."""
     with pytest.raises(BackupError, match="s3://bucket"):
-        open_place(url, {"AWS_ACCESS_KEY_ID": "k", "AWS_SECRET_ACCESS_KEY": "s"})
+        open_repository(url, {"AWS_ACCESS_KEY_ID": "k", "AWS_SECRET_ACCESS_KEY": "s"})
 
 
 @pytest.mark.parametrize("name", ["", "a/b", "..", "-a", "a b", "ä"])
@@ -171,7 +175,7 @@ def taken(days_ago: float, index: int = 1) -> BackupRecord:
 
 
 def outdated(records: list[BackupRecord], keep: int, days: float = 0) -> list[str]:
-    return [r.name for r in choose_outdated(records, keep, timedelta(days=days), NOW)]
+    return [r.name for r in select_expired(records, keep, timedelta(days=days), NOW)]
 
 
 def test_newest_are_kept_whatever_their_order() -> None:
@@ -199,8 +203,8 @@ def test_backup_without_a_readable_time_is_left_alone() -> None:
 
 def test_a_place_with_parts_only_names_the_newest(tmp_path: Path, file: Path) -> None:
     """It is not taken for a whole ensemble, but whoever wants it learns how to ask for it."""
-    place, _ = open_place(str(tmp_path), {})
-    place.store(replace(RECORD, path="/app"), file)
+    repository, _ = open_repository(str(tmp_path), {})
+    repository.store(replace(RECORD, path="/app"), file)
     with pytest.raises(BackupError, match=rf"of a part, /app, is .*/{RECORD.name}\.snap"):
         find_backup(str(tmp_path), {})
 
@@ -214,10 +218,10 @@ def test_a_disk_that_is_full_is_not_taken_for_that_of_the_backup(
     tmp_path: Path, file: Path
 ) -> None:
     """Room is missing where the copy goes."""
-    place, _ = open_place(str(tmp_path), {})
-    place.store(RECORD, file)
+    repository, _ = open_repository(str(tmp_path), {})
+    repository.store(RECORD, file)
     with pytest.raises(BackupError, match=r"cannot be copied to /dev/full: No space left"):
-        place.fetch(RECORD.name, Path("/dev/full"))
+        repository.fetch(RECORD.name, Path("/dev/full"))
 
 
 def test_a_folder_that_is_in_use_is_left_alone(tmp_path: Path) -> None:
@@ -225,7 +229,7 @@ def test_a_folder_that_is_in_use_is_left_alone(tmp_path: Path) -> None:
     (tmp_path / "letters").write_text("dear")
     assert main(["restore", str(tmp_path / "none.snap"), "--data-dir", str(tmp_path)]) == 1
     with pytest.raises(BackupError, match="is not empty, there is letters: name an empty folder"):
-        restore_into(Target(tmp_path, ""), f"{tmp_path}/none.snap", {})
+        restore_member(RestoreTarget(tmp_path, ""), f"{tmp_path}/none.snap", {})
     assert [path.name for path in tmp_path.iterdir()] == ["letters"]
 
 
@@ -235,7 +239,7 @@ def test_a_restore_that_was_killed_while_data_were_moved_in_begins_anew(tmp_path
     for name in ("lock", "swap", "hard_state"):
         (tmp_path / name).touch()
     with pytest.raises(BackupError, match="No such file"):  # it is the backup that is missing
-        restore_into(Target(tmp_path, ""), f"{tmp_path}/none.snap", {})
+        restore_member(RestoreTarget(tmp_path, ""), f"{tmp_path}/none.snap", {})
 
 
 def test_tries_that_were_killed_leave_nothing_in_the_folder(tmp_path: Path) -> None:
@@ -247,5 +251,5 @@ def test_tries_that_were_killed_leave_nothing_in_the_folder(tmp_path: Path) -> N
     backups.mkdir()
     (backups / "damaged.snap").write_bytes(b"this is no snapshot")
     with pytest.raises(BackupError, match="no backup that could be restored"):
-        restore_into(Target(data, "10.0.0.1:2888"), f"{backups}/damaged.snap", {})
+        restore_member(RestoreTarget(data, "10.0.0.1:2888"), f"{backups}/damaged.snap", {})
     assert list(data.iterdir()) == []

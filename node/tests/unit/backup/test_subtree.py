@@ -12,7 +12,7 @@ from raftkeeper._engine import Engine
 from raftkeeper.backup.local_engine import EngineClient
 from raftkeeper.backup.operations import read_snapshot
 from raftkeeper.backup.repository import BackupError
-from raftkeeper.backup.subtree import copy_into, keep_only
+from raftkeeper.backup.subtree import copy_into, extract_subtree
 from raftkeeper.client import wire
 from raftkeeper.client.session import MigrationError, Server
 from raftkeeper.client.wire import OPEN_ACL, Stat, Znode
@@ -53,7 +53,9 @@ def test_a_part_keeps_every_field(furnished: Engine, tmp_path: Path) -> None:
     user_data = wire.create_request("/zookeeper/db", wire.Znode(b"", wire.OPEN_ACL))
     assert EngineClient(furnished).call(user_data).error == wire.OK
     meta = SnapshotMeta(furnished.applied_index, 1, furnished.last_zxid, b"{}", bytes(16))
-    part = EngineClient(read_snapshot(keep_only(furnished, meta, "/app", tmp_path / "part")).engine)
+    part = EngineClient(
+        read_snapshot(extract_subtree(furnished, meta, "/app", tmp_path / "part")).engine
+    )
     assert names(part, "/") == ["app", "zookeeper"]
     assert names(part, "/zookeeper") == ["config", "quota"]
     assert names(part, "/app/queue") == ["4"]
@@ -65,7 +67,7 @@ def test_what_is_no_part_is_refused(furnished: Engine, tmp_path: Path, path: str
     """Before anything is written."""
     meta = SnapshotMeta(furnished.applied_index, 1, furnished.last_zxid, b"{}", bytes(16))
     with pytest.raises(BackupError, match=path):
-        keep_only(furnished, meta, path, tmp_path / "part")
+        extract_subtree(furnished, meta, path, tmp_path / "part")
     assert not list(tmp_path.iterdir())
 
 
@@ -99,7 +101,7 @@ def test_a_lost_connection_is_no_reason_to_replace(furnished: Engine) -> None:
         thread.start()
         server = Server(f"127.0.0.1:{listener.getsockname()[1]}")
         with pytest.raises(BackupError, match="connection was lost; begin again") as raised:
-            copy_into(furnished, server, "/app", replaces=False)
+            copy_into(furnished, server, "/app", overwrite=False)
         thread.join()
     assert "--replace" not in str(raised.value)
 
