@@ -101,7 +101,7 @@ def build_status(node: NodeAccess) -> dict[str, Any]:
         "ready": not view.not_serving(),
         "corruption": view.corruption,
         "reason": view.not_serving(),
-        "client_address": f"{view.config.client.listen}:{view.config.client.node}",
+        "client_address": f"{view.config.client.listen}:{view.config.client.port}",
     }
     parts = view.parts
     if parts is None:
