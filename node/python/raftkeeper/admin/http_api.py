@@ -23,7 +23,7 @@ from raftkeeper.admin.monitoring import (
     why_not_live,
     why_not_ready,
 )
-from raftkeeper.admin.prometheus import build_page
+from raftkeeper.admin.prometheus import render_metrics
 from raftkeeper.server import limits
 from raftkeeper.server.clients import cut_answer
 from raftkeeper.server.logs import get_logger
@@ -59,7 +59,7 @@ class HttpApi:
 
     async def _metrics(self, _request: web.Request) -> web.Response:
         return web.Response(
-            body=build_page(self._view),
+            body=await render_metrics(self._view),
             headers={"Content-Type": "text/plain; version=0.0.4; charset=utf-8"},
         )
 

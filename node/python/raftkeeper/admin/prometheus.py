@@ -1,10 +1,16 @@
-"""The metrics page, in Prometheus' text: ZooKeeper's names and types, and histograms of our own.
+"""Prometheus metrics: ZooKeeper's names and types, plus our own.
 
-Built anew at each scrape, so nothing is counted twice and a request costs nothing for it. ZooKeeper's latencies are
-summaries, which cannot be added up over nodes; the histograms can.
+Values are read at scrape time, so they add no cost to requests. ZooKeeper exports latencies as
+summaries, which cannot be aggregated across nodes, so they are also exported as histograms.
 """
 
-from collections.abc import Iterator, Mapping
+import asyncio
+from collections.abc import Iterator
+from itertools import accumulate
+
+from prometheus_client import Metric, generate_latest
+from prometheus_client.core import GaugeMetricFamily, HistogramMetricFamily, SummaryMetricFamily
+from prometheus_client.registry import Collector
 
 from raftkeeper.admin import monitoring, node_metrics
 from raftkeeper.admin.monitoring import describe_mode
@@ -23,7 +29,7 @@ COUNTERS = node_metrics.COUNTERS | frozenset(
         "peer_window_waits"
     ).split()
 )
-"""Metrics that only grow: ZooKeeper's counters, and our own."""
+"""The names of all counters: ZooKeeper's and our own."""
 
 DURATIONS = {
     "fsynctime": "log_fsync_seconds",
@@ -33,141 +39,169 @@ DURATIONS = {
     "readlatency": "request_read_latency_seconds",
     "updatelatency": "request_write_latency_seconds",
 }
-"""Names of our own histograms, by the name of ZooKeeper's summary of the same values."""
+"""The name of our histogram for each ZooKeeper summary of the same durations."""
 
 QUANTILES = (0.5, 0.9, 0.99)
 
 
-def build_page(view: NodeView) -> bytes:
-    """The text of /metrics. It takes a millisecond or two, in which nobody else is served."""
-    return "".join(_families(view)).encode()
+FAMILIES_PER_STEP = 16
+"""Number of metric families rendered before yielding to the event loop."""
+
+US_PER_S = 1_000_000
 
 
-def _families(view: NodeView) -> Iterator[str]:
-    has_lease = view.parts is not None and not view.parts.engine.read_only
-    yield _family("serving", "gauge", {"": int(has_lease and not view.not_serving())})
-    labels = f'{{version="{view.version}",mode="{describe_mode(view)}"}}'
-    yield _family("raftkeeper_info", "gauge", {labels: 1})
-    if view.parts is not None:
-        yield from _metrics(view, view.parts)
+class NodeCollector(Collector):
+    """Collects the metrics of one node. It must be used on the event loop's thread."""
+
+    def __init__(self, view: NodeView) -> None:
+        self._view = view
+
+    def collect(self) -> Iterator[Metric]:
+        """Yield the metric families. All scalar values are read at the same time."""
+        view, parts = self._view, self._view.parts
+        has_lease = parts is not None and not parts.engine.read_only
+        yield _scalar("serving", int(has_lease and not view.not_serving()))
+        yield _scalar("raftkeeper_info", 1, version=view.version, mode=describe_mode(view))
+        if parts is None:
+            return
+        metrics = monitoring.read_metrics(parts)
+        summaries = node_metrics.read_summaries(view, parts, metrics)
+        numbers = node_metrics.read_numbers(view, parts, metrics, summaries)
+        progress = _replication_progress(parts)
+        for name, value in {**numbers, **ensemble_metrics(view, parts)}.items():
+            if not isinstance(value, str):
+                yield _scalar(name, value)
+        yield from progress
+        for name, summary in summaries.items():
+            yield _summary(name, *summary)
+        for key, name in DURATIONS.items():
+            yield _histogram(name, summaries[key].values)
+        yield _histogram("snapshot_slice_seconds", parts.snapshotter.slice_times)
 
 
-def _metrics(view: NodeView, parts: NodeParts) -> Iterator[str]:
-    metrics = monitoring.read_metrics(parts)
-    summaries = node_metrics.read_summaries(view, parts, metrics)
-    numbers = node_metrics.read_numbers(view, parts, metrics, summaries)
-    for name, value in {**numbers, **ensemble_metrics(view, parts)}.items():
-        if not isinstance(value, str):
-            yield _family(name, "counter" if name in COUNTERS else "gauge", {"": value})
-    yield from _progress(parts)
-    for name, summary in summaries.items():
-        yield _family(name, "summary", _summary(*summary))
-    for key, name in DURATIONS.items():
-        yield _family(name, "histogram", _histogram(summaries[key].values))
-    yield _family("snapshot_slice_seconds", "histogram", _histogram(parts.snapshotter.slice_times))
+async def render_metrics(view: NodeView) -> bytes:
+    """Return the body of /metrics, yielding to the event loop every few metric families."""
+    chunks = []
+    for count, family in enumerate(NodeCollector(view).collect(), 1):
+        chunk = generate_latest(_SingleFamily(family))
+        if family.type == "counter":
+            # The library appends `_total` to the HELP and TYPE lines of every counter. They have to
+            # match the sample, whose name is fixed by ZooKeeper.
+            chunk = chunk.replace(f"{family.name}_total ".encode(), f"{family.name} ".encode(), 2)
+        chunks.append(chunk)
+        if count % FAMILIES_PER_STEP == 0:
+            await asyncio.sleep(0)
+    return b"".join(chunks)
 
 
-def _progress(parts: NodeParts) -> Iterator[str]:
-    """On the leader, how far each other member is."""
-    rows = member_progress(parts)
-    if rows:
-        match = {f'{{member="{member}"}}': index for member, index, _ in rows}
-        behind = {f'{{member="{member}"}}': lag for member, _, lag in rows}
-        yield _family("raft_member_match_index", "gauge", match)
-        yield _family("raft_member_lag_entries", "gauge", behind)
+class _SingleFamily(Collector):
+    def __init__(self, family: Metric) -> None:
+        self._family = family
+
+    def collect(self) -> list[Metric]:
+        return [self._family]
 
 
-def _summary(values: Histogram, divisor: int) -> dict[str, float]:
-    """Quantiles since the start of the node. As in ZooKeeper there are none before the first value."""
-    samples = {
-        f'{{quantile="{share}"}}': values.quantile(share) / divisor
-        for share in (QUANTILES if values.count else ())
-    }
-    return {**samples, "_count": values.count, "_sum": values.total / divisor}
+def _scalar(name: str, value: float, **labels: str) -> Metric:
+    family = Metric(name, _help(name), "counter" if name in COUNTERS else "gauge")
+    family.add_sample(name, labels, value)
+    return family
 
 
-def _histogram(values: Histogram) -> dict[str, float]:
-    """Microseconds become seconds, as Prometheus has it."""
-    samples: dict[str, float] = {}
-    seen = 0
-    for bound, count in zip(values.bounds, values.counts, strict=False):
-        seen += count
-        samples[f'_bucket{{le="{bound / 1_000_000}"}}'] = seen
-    samples['_bucket{le="+Inf"}'] = values.count
-    return {**samples, "_count": values.count, "_sum": values.total / 1_000_000}
+def _replication_progress(parts: NodeParts) -> list[Metric]:
+    """Return each member's match index and lag. Only the leader has them."""
+    match, lag = (
+        GaugeMetricFamily(name, _help(name), labels=["member"])
+        for name in ("raft_member_match_index", "raft_member_lag_entries")
+    )
+    for member, match_index, lag_entries in member_progress(parts):
+        match.add_metric([str(member)], match_index)
+        lag.add_metric([str(member)], lag_entries)
+    return [match, lag] if match.samples else []
 
 
-def _family(name: str, kind: str, samples: Mapping[str, float]) -> str:
-    """The text of one metric. `samples`: values by what follows the metric's name, a suffix or labels."""
-    text = OWN.get(name, f"ZooKeeper's {name}")
-    lines = "".join([f"{name}{suffix} {float(value)}\n" for suffix, value in samples.items()])
-    return f"# HELP {name} {text}\n# TYPE {name} {kind}\n{lines}"
+def _summary(name: str, values: Histogram, divisor: int) -> Metric:
+    """Return a summary of all values since startup. As in ZooKeeper, an empty one has no quantiles."""
+    family = SummaryMetricFamily(name, _help(name), values.count, values.total / divisor)
+    for rank in QUANTILES if values.count else ():
+        family.add_sample(name, {"quantile": str(rank)}, values.quantile(rank) / divisor)
+    return family
 
 
-OWN = {
-    "apply_seconds": "Loop time to apply committed entries and answer",
-    "audit_lines_dropped": "Lines that the audit log lacks: its disk was full or too slow",
-    "client_memory_waits": "Large requests that had to wait for memory: client.memory_bytes_max",
-    "clients_ahead_count": "Clients that had seen a zxid which is not reached here: the data were set back",
-    "connection_slots_evicted": "Connections that lost their connection or TLS handshake slot to another client",
+def _histogram(name: str, values_us: Histogram) -> Metric:
+    bounds = (str(bound / US_PER_S) for bound in values_us.bounds)
+    buckets = [*zip(bounds, accumulate(values_us.counts), strict=False), ("+Inf", values_us.count)]
+    return HistogramMetricFamily(name, _help(name), buckets, values_us.total / US_PER_S)
+
+
+def _help(name: str) -> str:
+    return HELP.get(name) or f"ZooKeeper's {name}"
+
+
+HELP = {
+    "apply_seconds": "Event loop time spent applying committed entries and responding",
+    "audit_lines_dropped": "Audit records dropped because the disk was full or too slow",
+    "batches_discarded": "Write batches discarded, closing the connections that were waiting for them",
+    "batches_skipped": "Duplicate write batches that were not applied again",
+    "client_memory_waits": "Large requests delayed by client.memory_bytes_max",
+    "clients_ahead_count": "Clients rejected because they had seen a newer zxid than this member has",
+    "connection_slots_evicted": "Connections evicted to free a connection or TLS handshake slot for another client",
     "connections_shed": "Connections closed for client.memory_bytes_max, or because one write caused too many events",
-    "engine_lock_wait_seconds_total": "Time that the loop has waited for threads that serve clients",
-    "ensemble_feature_level": "Feature level in use in the ensemble",
-    "feature_level": "Highest feature level that this member speaks",
-    "batches_discarded": "Batches of writes given up, with the connections that waited",
-    "batches_skipped": "Batches of writes that came twice and counted once",
-    "held_responses_bytes": "Answers that clients have not taken",
-    "held_connections_bytes": "Identities and TLS state of client connections",
-    "held_input_bytes": "Requests that have come in part, or wait until their client takes answers",
-    "held_requests_bytes": "Requests that wait for the log",
-    "held_watches_bytes": "Memory of watches",
-    "http_connections_evicted": "Sockets of the HTTP and admin ports closed because too many were open",
-    "log_block_seconds": "Time from handing entries to the log until they are durable",
-    "log_fsync_seconds": "Time of one fdatasync of the log",
-    "log_lines_suppressed": "Log lines dropped by the rate limit",
-    "raft_election_backoff": "Current multiplier of the election timeout; 1 unless elections failed recently",
+    "engine_lock_wait_seconds_total": "Time that the event loop has waited for the engine lock",
+    "ensemble_feature_level": "Current feature level of the ensemble",
+    "feature_level": "Highest feature level that this member supports",
+    "held_connections_bytes": "Memory used by the identities and TLS state of client connections",
+    "held_input_bytes": "Memory used by partially received requests and requests delayed by backpressure",
+    "held_requests_bytes": "Memory used by requests that are waiting to be committed",
+    "held_responses_bytes": "Memory used by responses that clients have not read yet",
+    "held_watches_bytes": "Memory used by watches",
+    "http_connections_evicted": "HTTP and admin connections closed because of the connection limit",
+    "log_block_seconds": "Time from submitting log entries until they are durable",
     "log_disk_slow": "1 while this member avoids leadership because its disk is much slower than the others",
-    "peer_window_waits": "Times that appends or forwarded writes waited for a peer link's send window",
-    "loop_stalls": "Ticks of the event loop that came more than a second late",
-    "memory_bytes": "Memory of the engine's tables",
+    "log_fsync_seconds": "Duration of fdatasync calls on the log",
+    "log_lines_suppressed": "Log lines dropped by the rate limit",
+    "log_stalled": "1 while a log entry has stayed unapplied for five seconds",
+    "loop_stalls": "Event loop ticks that were more than a second late",
     "memory_alarm": "1 while the ensemble rejects writes that grow the state",
+    "memory_bytes": "Memory used by the engine's data structures",
     "memory_limit_bytes": "Memory limit of this member",
     "memory_pressure": "1 while the measured memory use of this member is close to its limit",
     "memory_rejected_writes_total": "Writes and new sessions that the ensemble rejected for lack of memory",
     "memory_used_bytes": "Unreclaimable memory that counts against the limit of this member",
-    "process_cpu_seconds_total": "Processor time of the process",
-    "process_start_time_seconds": "When the process began, since 1970",
-    "quota_exceeded_count": "Writes that a hard limit of a quota was in the way of",
-    "raft_applied_index": "Last log index applied",
-    "raft_commit_index": "Last log index committed",
-    "raft_has_leader": "1 while this member knows a leader",
-    "raft_log_first_index": "First index the log still holds",
-    "raft_log_last_index": "Last index of the log",
-    "raft_member_lag_entries": "Committed entries that a member lacks",
-    "raft_member_match_index": "Last index that a member has durably",
-    "raft_term": "Raft's term",
-    "raftkeeper_info": "Version",
-    "remote_work_seconds_total": "Loop time spent on commands, HTTP requests, SASL and peer handshakes",
-    "remote_work_waiting": "Queued steps of commands, HTTP requests, SASL and peer handshakes",
-    "read_only": "1 while this member has no lease and rejects new sessions",
-    "session_leases_expired": "Client connections closed because their lease lapsed",
-    "log_stalled": "1 while a log entry has stayed unapplied for five seconds",
+    "peer_window_waits": "Times that appends or forwarded writes waited for a peer link's send window",
+    "process_cpu_seconds_total": "Total user and system CPU time",
+    "process_start_time_seconds": "Start time of the process, in seconds since the Unix epoch",
+    "quota_exceeded_count": "Writes that exceeded a hard quota",
+    "raft_applied_index": "Index of the last applied log entry",
+    "raft_commit_index": "Index of the last committed log entry",
+    "raft_election_backoff": "Current multiplier of the election timeout; 1 unless elections failed recently",
+    "raft_has_leader": "1 if this member knows the leader",
+    "raft_log_first_index": "Index of the oldest retained log entry",
+    "raft_log_last_index": "Index of the newest log entry",
+    "raft_member_lag_entries": "Committed entries that the member has not replicated yet",
+    "raft_member_match_index": "Highest log index known to be durable on the member",
+    "raft_term": "Current Raft term",
+    "raftkeeper_info": "Version and mode of this node, as labels",
     "read_history_bytes": "Memory of old znode values that are kept for long reads",
+    "read_only": "1 while this member has no lease and rejects new sessions",
     "reads_aborted": "Long reads that exceeded the response limit or delayed writes for too long",
     "reads_streamed": "Reads whose response was sent in parts because of its size",
-    "reads_suspended": "Reads that took more than one turn",
-    "request_read_latency_seconds": "Time from a read's frame to its answer",
-    "request_write_latency_seconds": "Time from a write's frame to its answer",
-    "resident_memory_bytes": "Memory of the process",
-    "serving": "1 while the node takes requests",
-    "snapshot_backlog_bytes": "Copy-on-write records of the snapshot in progress",
+    "reads_suspended": "Reads that were split over several scheduler turns",
+    "remote_work_seconds_total": "Event loop time spent on commands, HTTP requests, SASL and peer handshakes",
+    "remote_work_waiting": "Queued steps of commands, HTTP requests, SASL and peer handshakes",
+    "request_read_latency_seconds": "Time from receiving a read request to sending its response",
+    "request_write_latency_seconds": "Time from receiving a write request to sending its response",
+    "resident_memory_bytes": "Resident set size of the process",
+    "serving": "1 while the node is serving requests",
+    "session_leases_expired": "Client connections closed because their lease expired",
+    "snapshot_backlog_bytes": "Memory used by copy-on-write records of the snapshot in progress",
     "snapshot_last_index": "Log index of the last snapshot",
-    "snapshot_seconds": "Time of a whole snapshot",
-    "snapshot_slice_seconds": "Loop time of one slice of a snapshot",
+    "snapshot_seconds": "Duration of snapshots",
+    "snapshot_slice_seconds": "Event loop time spent on one slice of a snapshot",
     "state_bytes": "Size of the replicated state, the same on all members",
     "state_capacity_bytes": "Largest state size that this member can hold",
     "state_limit_bytes": "State size that raises the memory alarm: the smallest capacity of any member",
+    "writes_rejected": "1 while writes are rejected because the log cannot grow",
     "writes_too_large": "Writes that exceeded the size limit of an atomic write",
-    "writes_rejected": "1 while the log cannot grow and writes are answered with an error",
 }
-"""Help texts of the metrics that ZooKeeper does not have."""
+"""Descriptions of the metrics that ZooKeeper does not have."""

@@ -16,7 +16,7 @@ from tests.unit.admin.fake_node import build_view
 from raftkeeper._engine import Engine
 from raftkeeper.admin.http_api import HttpApi
 from raftkeeper.admin.http_commands import COMMANDS
-from raftkeeper.admin.prometheus import COUNTERS, build_page
+from raftkeeper.admin.prometheus import COUNTERS, FAMILIES_PER_STEP, render_metrics
 from raftkeeper.server import limits
 from raftkeeper.server.scheduler import Lane
 from raftkeeper.server.settings import FOUR_LETTER_WORDS
@@ -197,8 +197,8 @@ async def test_alias_response_uses_the_full_command_name(served: tuple[NodeView,
     assert (await fetch(f"{address}/commands/none"))[0] == 404
 
 
-def test_metrics_parse_and_use_zookeeper_names() -> None:
-    page = build_page(build_view()).decode()
+async def test_metrics_parse_and_use_zookeeper_names() -> None:
+    page = (await render_metrics(build_view())).decode()
     # The library's parser appends `_total` to every counter name.
     samples = {
         sample.name.removesuffix("_total"): sample.value
@@ -214,7 +214,7 @@ def test_metrics_parse_and_use_zookeeper_names() -> None:
     assert "# TYPE proposal_count counter" in page
 
 
-def test_monotonic_metrics_are_declared_as_counters() -> None:
+async def test_monotonic_metrics_are_declared_as_counters() -> None:
     view = build_view()
     assert view.parts is not None
     engine = Engine(
@@ -227,7 +227,7 @@ def test_monotonic_metrics_are_declared_as_counters() -> None:
         outstanding_max=1,
     )
     view.parts = replace(view.parts, engine=engine)
-    lines = build_page(view).decode().splitlines()
+    lines = (await render_metrics(view)).decode().splitlines()
     kinds = dict(line.split()[2:] for line in lines if line.startswith("# TYPE"))
     counters = {name for name, kind in kinds.items() if kind == "counter"}
     assert counters == COUNTERS
@@ -236,14 +236,20 @@ def test_monotonic_metrics_are_declared_as_counters() -> None:
         for name in engine.metrics()
         if re.search(r"_count$|^groups_|_rejected$|_expired$", name)
     }
-    gauges = {"watch_count", "znode_count", "ephemerals_count", "auth_failed_count"}
+    gauges = {
+        "writes_rejected",
+        "watch_count",
+        "znode_count",
+        "ephemerals_count",
+        "auth_failed_count",
+    }
     watched = {f"node_{kind}_watch_count" for kind in ("created", "deleted", "changed", "children")}
     assert growing - gauges - watched <= counters
     assert {kinds[name] for name in watched} == {"summary"}
 
 
-def test_latency_histogram_has_cumulative_buckets_in_seconds() -> None:
-    page = build_page(build_view()).decode()
+async def test_latency_histogram_has_cumulative_buckets_in_seconds() -> None:
+    page = (await render_metrics(build_view())).decode()
     lines = [line for line in page.splitlines() if line.startswith("request_read_latency")]
     assert lines == [
         'request_read_latency_seconds_bucket{le="0.0001"} 3.0',
@@ -252,3 +258,12 @@ def test_latency_histogram_has_cumulative_buckets_in_seconds() -> None:
         "request_read_latency_seconds_count 4.0",
         "request_read_latency_seconds_sum 0.0009",
     ]
+
+
+async def test_scrape_yields_to_the_event_loop() -> None:
+    scrape = asyncio.create_task(render_metrics(build_view()))
+    turns = 0
+    while not scrape.done():
+        turns += 1
+        await asyncio.sleep(0)
+    assert turns >= scrape.result().count(b"# TYPE") // FAMILIES_PER_STEP > 1

@@ -10,7 +10,7 @@ from tests.unit.admin.fake_node import build_view
 from raftkeeper.admin.four_letter import FourLetter
 from raftkeeper.admin.http_commands import COMMANDS
 from raftkeeper.admin.monitoring import DRAINING, NO_LEADER, why_not_ready
-from raftkeeper.admin.prometheus import build_page
+from raftkeeper.admin.prometheus import render_metrics
 from raftkeeper.raft import Membership, Role, TimeoutNow, TransferRefused
 from raftkeeper.server.view import NodeView
 
@@ -110,8 +110,8 @@ def test_leader_command_names_the_leader() -> None:
     assert fields == {"is_leader": False, "leader_id": 1, "leader_ip": "10.0.0.1"}
 
 
-def test_metrics_report_replication_progress_per_member() -> None:
-    page = build_page(view_of(FakeEnsemble(config_index=7))).decode()
+async def test_metrics_report_replication_progress_per_member() -> None:
+    page = (await render_metrics(view_of(FakeEnsemble(config_index=7)))).decode()
     assert 'raft_member_match_index{member="2"} 7.0' in page
     assert 'raft_member_lag_entries{member="3"} 2.0' in page
     assert 'member="1"' not in page
