@@ -1,9 +1,10 @@
-"""The Rust engine's bindings for Python (documentation for Python readers; checked by stubtest).
+"""Type stubs and documentation for the Rust extension module. Checked with stubtest.
 
-Calls are few and coarse: whole socket reads and whole batches go in, whole replies come out.
-The engine reads no clock and no random number: time and secrets are passed in.
+Calls are coarse-grained: they take whole socket reads or batches, and return encoded responses. The
+engine never reads a clock or generates random numbers; the caller passes in times and secrets.
+`now_us` is a monotonic clock, and `now_ms` is the wall clock.
 
-An attribute that is `Final` cannot be set from Python. Its value may change.
+Attributes marked `Final` are read-only from Python, but their values can change.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -13,14 +14,14 @@ from typing_extensions import disjoint_base
 
 __version__: str
 
-# ---- the data path -------------------------------------------------------------------------------------------------
+# ---- the data path
 
 @final
 class Engine:
-    """Tree, sessions, watches, connections of one node.
+    """The znode tree, sessions, watches and client connections of one node.
 
-    Python uses it from the event loop's thread only. With a `ClientServer`, threads in Rust use it as well: each call
-    here waits until such a thread has done what it is at, a fraction of a millisecond.
+    Call it only from the event loop thread. The threads of a `ClientServer` share it under a lock,
+    so a call can block for a fraction of a millisecond.
     """
 
     def __new__(
@@ -50,121 +51,160 @@ class Engine:
         held_bytes_max: int = 536870912,
         apply_steps_max: int = ...,
     ) -> Self:
-        """Makes an empty engine; restore a snapshot and apply the log next.
+        """Create an empty engine. Restore a snapshot and apply the log before serving clients.
 
-        `origin` names this process (random u64, from outside): replies go only to requests of this process.
-        `digest_algorithm`, by Java's name, is how scheme digest hashes; "none" refuses the scheme; ValueError
-        for an unknown one. A client without an id of one of `required_schemes` is refused everything, and
-        closed. `ensemble_names`: a client that looks for another one is closed. `container_unused_ms`: how long a
-        container may stay that never had a child, 0 for ever.
-        `zone`: where this node is, for clients that prefer their own.
-        `linearizable_reads` makes every read wait for a barrier, as sync does. `read_only_mode`: see
-        `read_only`. `unsent_bytes_max`: a connection whose requests ask for more answers at once is cut off.
-        `apply_steps_max`: the work of one call of `apply`, in steps of some ten nanoseconds.
+        Args:
+            origin: A random u64 that identifies this process. Only requests with this origin get a
+                response.
+            min_session_timeout_ms: Lower bound for negotiated session timeouts.
+            max_session_timeout_ms: Upper bound for negotiated session timeouts.
+            frame_bytes_max: Maximum size of a client request.
+            batch_bytes_max: Target size of a batch or log entry.
+            connection_outstanding_max: Maximum outstanding requests per connection.
+            outstanding_max: Maximum outstanding requests across all connections.
+            digest_algorithm: Java name of the hash for the `digest` scheme, or "none" to disable
+                it.
+            super_digest: The `digest` ID of the superuser, or empty.
+            required_schemes: If not empty, a client must authenticate with one of these schemes.
+                Otherwise its requests are rejected and it is disconnected.
+            ensemble_names: Names of this ensemble. A client that asks for another is disconnected.
+            skip_acl: Disable ACL checks.
+            sasl_enabled: Accept SASL authentication.
+            reconfig_enabled: Accept reconfig requests from clients.
+            ttl_enabled: Allow TTL znodes.
+            container_unused_ms: Lifetime of a container that never had a child; 0 for unlimited.
+            zone: This node's availability zone, for clients that prefer a local server.
+            member: This node's member ID.
+            linearizable_reads: Make every read wait for a barrier, as `sync` does.
+            read_only_mode: Serve read-only clients while there is no lease. See `read_only`.
+            unsent_bytes_max: Limit on one connection's unsent responses, above which it is aborted.
+            held_bytes_max: Memory budget for all client connections together.
+            apply_steps_max: Work limit for one call of `apply`, in steps of tens of nanoseconds.
+
+        Raises:
+            ValueError: `digest_algorithm` is unknown.
         """
 
     def set_superuser_token(self, secret: bytes, file: str) -> None:
-        """Makes a client a superuser if it authenticates by scheme `token` with these 16 bytes.
+        """Grant superuser rights to clients that authenticate with the `token` scheme.
 
-        `file` is where the caller has stored them. Any client may ask for its name.
+        Args:
+            secret: The 16-byte token.
+            file: Where the caller stored the token. Any client may query this path.
         """
 
-    # -- connections, where there is no `ClientServer`: for the simulator, tests and tools
+    # -- connections without a `ClientServer`, for the simulator, tests and tools
     def connect(self, address: str, now_us: int) -> int:
-        """A client connected from `address`; returns the connection's id, never reused within a run.
+        """Register a client connection and return its ID, which is unique within this process.
 
-        The address comes without its port: it becomes the implicit identity `ip:<address>`.
+        `address` has no port. It becomes the connection's implicit identity, `ip:<address>`.
         """
 
     def feed(self, conn: int, data: bytes, now_us: int) -> bytes:
-        """Takes one socket read; returns the replies that are ready now (may be empty).
+        """Process one socket read and return the responses that are ready, if any.
 
-        Reads that wait for nothing are answered here; writes are gathered for `next_batch`; reads
-        behind a write of the same connection wait for it. `now_us` is a monotonic clock.
-        Look at `pending_work` afterwards. A malformed frame closes its connection, through `take_actions`.
+        Reads are served immediately, unless they follow a write on the same connection. Writes are
+        queued for `next_batch`. A malformed frame closes the connection through `take_actions`.
+        Each call counts as session activity. Check `pending_work` afterwards.
 
-        When the answers are more than a megabyte, or took more than a millisecond, the rest is kept
-        back and the driver is told to stop reading, once: the next call goes on, with b"" if nothing
-        else has come. It is due when there is room for answers. That holds for answers that `apply`
-        makes, too. Input over `connection_outstanding_max` is kept back likewise, and taken up by
-        `apply`.
-
-        Each call is a sign of life of the client, and so is `touch`.
+        After a megabyte of responses or a millisecond of work, the remaining input is buffered and
+        an action tells the caller to stop reading. Call `feed` again, with b"" if necessary, once
+        the socket is writable. The same applies to responses produced by `apply`. Input beyond
+        `connection_outstanding_max` is also buffered, and resumed by `apply`.
         """
 
     def touch(self, conn: int) -> None:
-        """Some of what was written to it has left: it has a client, who takes its answers.
+        """Record session activity because the client has consumed some of its responses.
 
-        What that client says, pings as well, may lie in the socket meanwhile.
+        This keeps the session alive while reading is paused and its pings wait in the socket.
         """
 
     def disconnect(self, conn: int) -> None:
-        """The socket is gone. Watches go with it; the session stays until its deadline."""
+        """Remove a closed connection and its watches. The session remains until it expires."""
 
     pending_work: Final[int]
-    """What the driver should do, as bits.
+    """Bit mask of the work that the driver has to do.
 
-    1: there is something for the log; 2: there are actions, or replies to be written; 4: a barrier can be
-    taken; 8: a client asks for a change of the membership (`take_reconfigs`); 16: a client sent a token of a
-    login (`take_sasl_events`); 32: there is something for the log, and no prompt client is missing in it;
-    64: there is something for the log, and its clients are prompt: they ask again at once when they are answered.
-    On a leader the batches and clients of followers count too.
+    - 1: writes are ready to be proposed.
+    - 2: there are actions to take or responses to send.
+    - 4: a barrier is requested (`take_barrier`).
+    - 8: a client requested a membership change (`take_reconfigs`).
+    - 16: a client sent a SASL token (`take_sasl_events`).
+    - 32: writes are ready, and no prompt client is missing from the batch.
+    - 64: writes are ready, and they are from prompt clients.
+
+    A prompt client sends its next write as soon as it gets a response. On the leader, the batches
+    and clients of followers also count.
     """
     def take_actions(self) -> list[tuple[int, int, str]]:
-        """What is to be done with connections: (conn, action, reason). Write `take_replies` first.
+        """Return the pending connection actions. Send the result of `take_replies` first.
 
-        Actions: 1 close after what is written, 2 abort at once, 3 stop reading, 4 read again.
-        `reason` is for the log, '' for an orderly close.
+        Returns:
+            (connection, action, reason) tuples. The action is 1 (flush and close), 2 (abort), 3
+            (pause reading) or 4 (resume reading). The reason is for logging, and empty for an
+            orderly close.
         """
 
     # -- the log
     def bootstrap_entry(
         self, *, cluster_id: bytes, secret: bytes, first_session: int, now_ms: int
     ) -> bytes:
-        """The first entry of a new cluster.
+        """Return the payload of a new cluster's first entry.
 
-        16 bytes of id, 32 bytes of the secret behind session passwords.
+        Args:
+            cluster_id: 16 random bytes.
+            secret: The 32-byte key from which session passwords are derived.
+            first_session: The first session ID to assign.
+            now_ms: The entry's timestamp.
         """
 
     bootstrapped: Final[bool]
     def take_entry(self, now_ms: int) -> bytes | None:
-        """The payload of `next_entry`, for tools and tests that have neither followers nor a log."""
+        """Return the payload from `next_entry`, for tools and tests that have no followers or log."""
 
     def apply(self, index: int, payload: bytes, now_us: int) -> bool:
-        """Applies one committed entry, in index order, or a part of it; returns whether the entry is finished.
+        """Apply the next committed entry, or part of it.
 
-        One that takes longer than some milliseconds comes back unfinished, so that the loop can do other things.
-        Call it again then, with the same entry and no other.
+        Responses and watch events are queued for `take_replies`.
 
-        Replies and watch events gather for `take_replies`. An empty payload is an entry without
-        requests: those of the Raft core take an index too.
+        Args:
+            index: The entry's log index.
+            payload: The encoded entry. Empty for Raft's own entries, which only advance the index.
+            now_us: The current time.
 
-        Raises EngineError when the payload is not an entry, has a format of another version, or the
-        index is not the next: the node must stop.
+        Returns:
+            True if the entry is fully applied. False if it used up its work limit of a few
+            milliseconds; call again with the same entry.
+
+        Raises:
+            EngineError: The payload is malformed or has an unsupported version, or the index is out
+                of order. The node must stop.
         """
 
     def take_replies(self) -> list[tuple[int, bytes]]:
-        """(conn, bytes) of every connection that has something to be written; one write each."""
+        """Return (connection, bytes) for each connection that has output to send."""
 
     applied_index: Final[int]
-    """The last entry that is finished."""
+    """Index of the last fully applied entry."""
     entry_in_progress: Final[bool]
-    """An entry is applied in part: the state belongs to no index, so `snapshot_begin` is refused."""
+    """True while an entry is partially applied. `snapshot_begin` fails in this state."""
     last_zxid: Final[int]
 
     # -- sessions and housekeeping
     def tick(self, now_us: int) -> None:
-        """Moves the session clock (call it every 100 to 500 ms).
+        """Advance the session clock. Call this every 100 to 500 ms.
 
-        A leader puts sessions past their deadline into its next entry, as one request however many.
-        A tick that comes late moves the clock by one interval only, so a stall of the node
-        expires nobody.
+        The leader adds all expired sessions to its next entry as a single request. A late tick
+        advances the clock by only one interval, so a stalled node does not expire sessions.
         """
 
     def propose_capacities(self, capacities: Sequence[tuple[int, int, bool]]) -> None:
-        """Add (member, largest state size in bytes, under memory pressure) for all members to the next entry.
+        """Add every member's memory capacity to the next entry.
 
-        Does nothing unless this member leads and can write.
+        Does nothing unless this member is the leader and can write.
+
+        Args:
+            capacities: (member ID, maximum state size in bytes, under memory pressure) tuples.
         """
 
     def capacities(self) -> list[tuple[int, int, bool]]:
@@ -186,69 +226,84 @@ class Engine:
         """Return whether `apply` is paused until `snapshot_next` has drained some copy-on-write records."""
 
     def collect(self, now_ms: int) -> bool:
-        """Puts removable containers and outlived TTL nodes into the leader's next entry, a portion of them;
-        whether something is left of this round through all of them.
+        """Propose deleting a limited number of empty containers and expired TTL znodes.
 
-        The state machine checks each again when the entry is applied.
+        The state machine checks each znode again when the entry is applied.
+
+        Returns:
+            True if the current scan has more znodes to examine.
         """
 
     def reject_writes(self, reason: str) -> None:
-        """Answers writes with SYSTEMERROR until told otherwise ('' allows them again).
+        """Fail writes with SYSTEMERROR, or accept them again if `reason` is empty.
 
-        Reads and pings go on; new sessions are closed. What was gathered and not taken is
-        refused too.
+        Writes that are queued but not yet in a batch also fail, and connections that request a new
+        session are closed. Reads and pings are still served.
         """
 
-    # -- batches: what followers forward, and entries made of them
+    # -- batches and entries
     def set_member(self, member: int) -> None:
-        """For a node that learns only later which member it is; before its first client."""
+        """Set the member ID if it was unknown at construction. Call before the first client connects."""
 
     def next_batch(self, pending_bytes_max: int) -> tuple[int, bytes] | None:
-        """The oldest batch of writes of this node's clients: (number, bytes). None while so many bytes are unsettled.
+        """Return the oldest batch of writes from this node's clients.
 
-        Numbers count 1, 2, 3 … and never repeat in a process. The engine keeps a batch until it is settled: applied,
-        or given up. Batches are given up when one before them was lost: the connections that waited are cut off,
-        so that no later write of a session is carried out without an earlier one.
+        The batch stays pending until it is applied or discarded. If a batch is lost, all later ones
+        are discarded and their connections aborted, so that a session's writes are never applied
+        with a gap.
+
+        Returns:
+            (number, encoded batch), or None if there are no writes or `pending_bytes_max` is
+            reached. Numbers start at 1 and are never reused within a process.
         """
 
     pending_batch_count: Final[int]
-    has_own_writes: Final[bool]  # gathered, or in an unsettled batch
+    has_own_writes: Final[bool]  # local writes are queued or in a pending batch
     def pending_batches(self) -> list[tuple[int, bytes]]:
-        """All of them, in order, to be sent again to every new leader and over every new connection to it. A batch that
-        comes twice is applied once, on every node alike. A leader proposes its own ones again when it is elected.
+        """Return all pending batches in order, to resend after a leader change or a reconnect.
+
+        Resending is safe because every member skips duplicates. A newly elected leader proposes its
+        own pending batches again automatically.
         """
 
     def discard_batches(self) -> None:
-        """Drop the unsettled batches, which may still commit, and close the connections that wait for a write."""
+        """Drop the pending batches, which may still commit, and close connections that wait for a write."""
 
     def queue_batch(self, member: int, number: int, data: bytes, is_prompt: bool) -> None:
-        """For the leader: a follower's batch waits for the next entry. One that came before is passed over.
+        """Queue a follower's batch for the leader's next entry. Duplicates are ignored.
 
-        Raises ValueError when it is malformed, or when one before it is missing: drop the link that it came by.
+        Raises:
+            ValueError: The batch is malformed, or an earlier one is missing. Close the peer
+                connection.
         """
 
     def discard_queued_batches(self, member: int) -> None:
-        """Drops the follower's batches that wait. Over a new link it sends all unsettled ones again."""
+        """Drop a follower's queued batches. The follower resends them when it reconnects."""
 
     def next_entry(self, now_ms: int, pending_bytes_max: int) -> tuple[bytes, list[int]] | None:
-        """For the leader: the payload of one entry, and the followers whose clients wait for it. None without any.
+        """Build the leader's next entry from the queued batches, including its own.
 
-        The own `next_batch` joins the batches that wait. The entry has as many of them as fit into `batch_bytes_max`,
-        in order, and one at least. What this engine decided as the leader (expiry, collection) goes along if it fits.
-        The entry's time is `now_ms`; if that clock was put back, time goes on slowly.
+        The entry holds as many batches as fit in `batch_bytes_max`, in order, and at least one.
+        Session expirations and container deletions are added if they fit. Its timestamp is
+        `now_ms`; if the clock was set back, timestamps keep advancing slowly instead.
+
+        Returns:
+            (payload, IDs of the followers whose clients wait for it), or None if nothing is queued.
         """
 
     # -- leadership and session leases
     def set_leader(self, leading: bool, now_us: int) -> None:
-        """This node decides what a leader decides (as a new engine does), or stops to.
+        """Set whether this node is the leader. A new engine is.
 
-        On becoming the leader every session gets its full timeout. Its own unsettled batches wait
-        for the next entry then. What is in no entry yet is dropped when it ceases to be the leader.
+        Becoming the leader restarts every session's timeout and queues this node's pending batches
+        for the next entry. Stepping down drops queued work that is not in an entry yet.
         """
 
     def set_feature_level(self, level: int, *, enforce_quotas: bool) -> None:
-        """The feature level in use: this node builds entries as members of that level read them. With
-        `enforce_quotas` these are refused, by every member alike, where they exceed the hard limit of a quota.
+        """Set the ensemble's feature level, which determines the format of new entries.
+
+        With `enforce_quotas`, new entries tell every member to reject writes that exceed a hard
+        quota.
         """
 
     def require_leases(self, required: bool, now_us: int) -> None:
@@ -261,14 +316,21 @@ class Engine:
     """A lease is running out, so the next report should be sent immediately."""
 
     def merge_touches(self, touches: bytes, now_us: int) -> bytes:
-        """Extend the sessions in a report, and return the grant for it. Raises ValueError if it is malformed.
+        """Extend the sessions in an activity report, and return the lease grant for it.
 
-        The grant is valid only if every entry of earlier terms was applied before this call, and a quorum
-        confirms the leadership after it.
+        The grant is valid only if every entry of earlier terms was applied before this call, and a
+        quorum confirms the leadership after it.
+
+        Raises:
+            ValueError: The report is malformed.
         """
 
     def renew_leases(self, grant: bytes, now_us: int) -> bool:
-        """Apply a grant, and return whether it matches a report in flight. Raises ValueError if it is malformed."""
+        """Apply a lease grant, and return whether it matches a report in flight.
+
+        Raises:
+            ValueError: The grant is malformed.
+        """
 
     def check_leases(self, now_us: int, grace_us: int) -> None:
         """Close idle connections whose lease has lapsed.
@@ -283,138 +345,171 @@ class Engine:
         """Restart the timeout of every session."""
 
     read_only: Final[bool]
-    """This member has no lease, and rejects new sessions. In `read_only_mode` it serves clients that opted in until
-    it has a lease again; their writes and syncs fail with NOT_READ_ONLY."""
+    """True while this member has no lease and rejects new sessions.
 
-    # -- barriers: sync, and reads that must see what others wrote
+    In `read_only_mode` it still serves clients that opted in. Their writes and syncs fail with
+    NOT_READ_ONLY.
+    """
+
+    # -- barriers, for sync and linearizable reads
     def take_barrier(self) -> int | None:
-        """One token for every such request since the last call; to be asked of the Raft core.
+        """Return one token for all requests that asked for a barrier since the last call, or None.
 
-        When the core lost it, ask again with the same token.
+        Request a read index for it from the Raft core. If that request is lost, retry with the same
+        token.
         """
 
     def complete_barrier(self, token: int, index: int) -> None:
-        """What was committed when the token was asked for ends at `index`.
+        """Set the read index for `token` and all earlier tokens.
 
-        What waits for this token or an earlier one is answered once that is applied; look at
-        `pending_work` afterwards.
+        Their requests are served once `index` is applied. Check `pending_work` afterwards.
         """
 
-    # -- comparing, and moving clients away
+    # -- features, digests and draining
     def clickhouse_features(self) -> list[tuple[str, bool]]:
-        """Each feature by ClickHouse Keeper's name, and whether clients may ask for it now."""
+        """Return (name, enabled) for each ClickHouse Keeper feature flag."""
 
     def digest(self) -> tuple[int, int, int]:
-        """(applied index, zxid, 64 bits over tree, ACLs, sessions and batches); costs nothing.
+        """Return (applied index, zxid, 64-bit digest) in constant time.
 
-        Members at the same index have the same. It is kept in snapshots, and `restore_end` checks it.
+        The digest covers the tree, ACLs, sessions and applied batches, and is equal on all members
+        at the same index. Snapshots store it, and `restore_end` verifies it.
         """
 
     def drain(self, count: int) -> int:
-        """Takes no new clients, and asks `count` more to go; how many are left.
+        """Reject new clients, close up to `count` more connections, and return how many remain.
 
-        What they asked is answered before. Sessions live on wherever their clients go.
+        Outstanding requests complete first. Sessions survive, so clients can reconnect to another
+        member.
         """
 
     def undrain(self) -> None:
-        """Takes clients again."""
+        """Accept new clients again."""
 
     # -- snapshots
     def snapshot_begin(self) -> tuple[int, int]:
-        """Freezes the state as it is, at once; returns (applied index, zxid). One at a time."""
+        """Start a copy-on-write snapshot and return its (applied index, zxid).
+
+        Only one snapshot can be in progress.
+
+        Raises:
+            EngineError: An entry is partially applied.
+        """
 
     def snapshot_next(self, bytes_max: int) -> bytes:
-        """The next piece, about `bytes_max` long; empty at the end.
+        """Return the next snapshot chunk of about `bytes_max` bytes, or b"" at the end.
 
-        State changes between two calls do not show.
+        Changes applied since `snapshot_begin` are not included.
         """
 
     def snapshot_abort(self) -> None: ...
     def restore_begin(self) -> None:
-        """Forgets all state, for pieces to come."""
+        """Discard all state and prepare to restore a snapshot."""
 
     def restore_chunk(self, data: bytes) -> None:
-        """One stretch of a snapshot's bytes, cut anywhere. Raises EngineError where it is damaged."""
+        """Restore the next part of a snapshot. Chunks may be split at any byte.
+
+        Raises:
+            EngineError: The snapshot is corrupt.
+        """
 
     def fork_cluster(self, *, cluster_id: bytes, secret: bytes, now_ms: int) -> None:
-        """Makes the state the beginning of another cluster: zxids and session ids go on far above the
-        last, and clients of before are told that their sessions have expired. Before any client
-        connects. Raises EngineError where there is no state, or no further epoch.
+        """Turn the restored state into the initial state of a new cluster.
+
+        Zxids and session IDs jump far ahead, and clients of the old cluster find their sessions
+        expired. Call this before any client connects.
+
+        Raises:
+            EngineError: There is no state, or the zxid epochs are exhausted.
         """
 
     def restore_step(self, znodes: int) -> bool:
-        """After the last piece, where nobody may wait for long: goes on by about so many znodes with
-        what `restore_end` does at once; whether something is left. Raises EngineError like it.
+        """Do the work of `restore_end` for about `znodes` znodes, and return whether more remains.
+
+        Call this after the last chunk to avoid blocking the event loop.
+
+        Raises:
+            EngineError: The snapshot is incomplete or corrupt.
         """
 
     def restore_end(self) -> None:
-        """Checks that everything arrived (counts, parents). Raises EngineError otherwise."""
+        """Finish the restore and verify counts, parent links and the digest.
 
-    # -- views (admin, metrics): plain values, nothing on the hot path
+        Raises:
+            EngineError: The snapshot is incomplete or corrupt.
+        """
+
+    # -- metrics and listings for the admin commands
     def metrics(self) -> dict[str, Any]:
-        """Gauges and counters by ZooKeeper's metric names where they exist.
+        """Return gauges and counters, under ZooKeeper's names where those exist.
 
-        `latency_read_us` and `latency_write_us` are histograms: counts per bucket, one more than
-        the upper bounds in `latency_bounds_us`; their sums are `latency_*_sum_us`. The latencies
-        with ZooKeeper's names are milliseconds.
+        `latency_read_us` and `latency_write_us` are histograms, with one count per bound in
+        `latency_bounds_us` plus an overflow bucket. Their sums are in `latency_*_sum_us`. Latencies
+        with ZooKeeper's names are in milliseconds.
         """
 
     def reset_metrics(self) -> None: ...
-    # Lists are made row by row, as they are iterated over: let others go first now and then.
+    # These iterators are lazy. Yield to the event loop periodically while consuming them.
     def connections(self) -> Iterator[dict[str, Any]]:
-        """What is known of each connection.
+        """Iterate over the statistics of each connection.
 
-        conn, address, port, session, timeout_ms, queued, received, sent, last_op, established_us,
-        last_cxid, last_zxid, last_response_us, last/min/avg/max latency in milliseconds;
-        `last_op` is ZooKeeper's abbreviation.
+        The keys are conn, address, port, session, timeout_ms, queued, received, sent, last_op
+        (ZooKeeper's abbreviation), established_us, last_cxid, last_zxid, last_response_us, and
+        last_latency, min_latency, avg_latency and max_latency in milliseconds.
         """
 
     def reset_connection_metrics(self) -> None: ...
     def sessions(self) -> Iterator[tuple[int, int, int]]:
-        """(session id, timeout ms, ms until it expires)."""
+        """Iterate over (session ID, timeout in ms, ms until expiration)."""
 
     def ephemerals(self) -> Iterator[tuple[int, list[str]]]:
-        """(session id, some of its ephemeral paths); one with many has several rows, in sequence."""
+        """Iterate over (session ID, ephemeral paths). A long list spans several consecutive rows."""
 
     def watches(self) -> Iterator[tuple[int, list[str]]]:
-        """The same of the paths it watches, or none: data watches, as ZooKeeper's wchc dumps them."""
+        """Iterate over (session ID, paths with a data watch), for `wchc`. A list may be partial or empty."""
 
     def watched_paths(self) -> Iterator[tuple[str, list[int]]]:
-        """(path, ids of the sessions that watch it, or none), the same by path."""
+        """Iterate over (path, IDs of the watching sessions), for `wchp`. A list may be partial or empty."""
 
     def watch_counts(self) -> tuple[int, int, int]:
-        """(connections, paths, watches)."""
+        """Return the numbers of watching connections, watched paths and data watches."""
 
     def set_config(self, data: bytes) -> None:
-        """The data of /zookeeper/config as this node serves it; its watches fire when it differs."""
+        """Set the data that this node serves for /zookeeper/config, and trigger its watches if it changed."""
 
-    # -- changes of the membership, asked for by clients (with `reconfig_enabled`)
+    # -- reconfig requests from clients (with `reconfig_enabled`)
     def take_reconfigs(self) -> list[tuple[int, bytes]]:
-        """(conn, body) of the reconfig requests since the last call, whose senders may make them.
+        """Return (connection, body) for each authorized reconfig request since the last call.
 
-        The body is three strings and an i64: joining, leaving, new members, version. The connection
-        takes nothing more until `complete_reconfig`.
+        The body holds three strings and an i64: joining, leaving, new members and version. The
+        connection is blocked until `complete_reconfig`.
         """
 
     def complete_reconfig(self, conn: int, error: int, now_us: int) -> None:
-        """How it ended. 0 is answered with /zookeeper/config as `set_config` has it by now.
+        """Respond to a reconfig request with an error code, or with /zookeeper/config if `error` is 0.
 
-        Look at `pending_work` and `take_replies` afterwards.
+        Check `pending_work` and `take_replies` afterwards.
         """
 
     # -- the audit log
     def set_audit_time(self, time: str, user: str) -> None:
-        """Makes lines from now on, with this time. `user`: who this process runs as."""
+        """Enable audit logging, and set the timestamp and the process's user name for new lines."""
 
     def take_audit_lines(self) -> str:
-        """The lines since the last call. Beyond 8 MiB they are dropped, and counted in `audit_lines_dropped`."""
+        """Return the audit lines since the last call.
 
-    # -- logins of clients by SASL (with `sasl_enabled`)
+        Lines beyond 8 MiB are dropped and counted in `audit_lines_dropped`.
+        """
+
+    # -- SASL authentication (with `sasl_enabled`)
     def take_sasl_events(self) -> list[tuple[int, str | None]]:
         """Return (conn, remote address) for each new token, and (conn, None) for each abandoned exchange."""
 
     def take_sasl_token(self, conn: int) -> bytes | None:
-        """Take a waiting token; None if the connection has closed. Later requests wait until it is answered."""
+        """Return the client's pending token, or None if the connection has closed.
+
+        Later requests on the connection wait for the SASL response.
+        """
 
     def send_sasl_response(
         self,
@@ -425,43 +520,51 @@ class Engine:
         name: str | None = None,
         is_super: bool = False,
     ) -> None:
-        """The client gets this token. With `name` the login has ended, and that is its id of scheme sasl."""
+        """Send a token to the client. If `name` is given, authenticate it with that `sasl` ID."""
 
     def fail_sasl(self, conn: int, now_us: int) -> None:
-        """The client is told that it has failed, and its connection closed."""
+        """Send an authentication failure and close the connection."""
 
-# ---- states of other servers ---------------------------------------------------------------------------------------
+# ---- import and export
 
 @final
 class StateImport:
-    """A state that is made of the files of another server. See `raftkeeper.migration.offline`.
+    """Builds a state from another server's files. See `raftkeeper.migration.offline`.
 
-    `open` a file, hand its content to `take` in pieces, `end` it; after the last file `finish`. EngineError says where
-    in a file, and why, when it is damaged; throw the state away then.
+    For each file, call `open`, then `feed` with its content, then `end`. Call `finish` after the
+    last file. Corrupt input raises EngineError with the offset and the cause; discard the import
+    after that.
     """
 
     def __new__(cls, server: str, *, seed: int, verify_digest: bool = True) -> Self:
-        """`server` chooses the hash of its digests. For the seed see `origin` of an Engine."""
+        """Start an empty import.
+
+        Args:
+            server: The kind of source server, which selects the digest hash.
+            seed: A random u64 that seeds the hash tables.
+            verify_digest: Verify the digests recorded in the source files.
+        """
 
     zxid: int
-    """The last transaction in the state. A snapshot does not say it: set it before its content is taken."""
+    """Zxid of the last imported transaction. Set it before feeding a snapshot, which does not contain it."""
     def begin_empty(self) -> None:
-        """There is no snapshot: the logs begin with the first transaction."""
+        """Start from an empty tree, for logs that have no snapshot."""
 
     def open(self, kind: str) -> None:
-        """Begins a file: "zookeeper snapshot", "zookeeper log"."""
+        """Start reading a file. `kind` is "zookeeper snapshot" or "zookeeper log"."""
 
     def feed(self, data: bytes) -> None: ...
     def end(self) -> str | None:
-        """The file has no more content. Returns what a person should know about it."""
+        """Finish the current file, and return a warning about it, if any."""
 
     def put_acl(self, encoded: bytes) -> int:
-        """For formats that are read in Python. A list in jute becomes the id that its znodes name."""
+        """Register a Jute-encoded ACL and return its ID for use in `put_znodes`."""
 
     def put_znodes(self, znodes: Sequence[tuple[str, bytes | None, tuple[int, ...]]]) -> None:
-        """Many at once, parents before or after their children: (path, data, stat).
+        """Add (path, data, stat) tuples. Parents may come before or after their children.
 
-        The stat is (czxid, mzxid, pzxid, ctime, mtime, version, creates of children, aversion, owner, ACL).
+        The stat is (czxid, mzxid, pzxid, ctime, mtime, version, child creation count, aversion,
+        owner, ACL ID).
         """
 
     def put_session(self, session: int, timeout_ms: int) -> None: ...
@@ -474,36 +577,41 @@ class StateImport:
         zxid: int,
         time_ms: int,
     ) -> int:
-        """Carries out a client's request as our machine does, as that transaction. Identities are (scheme, id).
+        """Execute a client request as transaction `zxid`, with the (scheme, ID) identities in `auth`.
 
-        Returns its error code; for a multi that of the operation that failed.
+        Returns:
+            The request's error code. For a multi, the code of the operation that failed.
         """
 
     def contains(self, path: str) -> bool:
         """Return whether the znode exists."""
 
     def require_zxid(self, zxid: int) -> None:
-        """`finish` refuses a state that does not reach this transaction."""
+        """Make `finish` fail unless the state reaches this zxid."""
 
     def finish(self) -> None:
-        """Checks that the state is whole, and makes it one of ours."""
+        """Verify the imported state and convert it to RaftKeeper's representation.
+
+        Raises:
+            EngineError: The state is incomplete or inconsistent.
+        """
 
     def counts(self) -> dict[str, int]: ...
     def ephemeral_owners(self, limit: int) -> list[tuple[int, int, int]]:
-        """(session, timeout in ms, ephemeral znodes) of the first sessions that have any."""
+        """Return (session ID, timeout in ms, ephemeral count) for up to `limit` sessions with ephemerals."""
 
     def schemes(self) -> list[str]:
-        """Those in the ACLs, in order."""
+        """Return the sorted names of the schemes used in ACLs."""
 
     def fork_cluster(self, *, cluster_id: bytes, secret: bytes, now_ms: int) -> None:
-        """This and what follows: as of an `Engine`."""
+        """Turn the imported state into the initial state of a new cluster. See `Engine.fork_cluster`."""
 
     def snapshot_begin(self) -> tuple[int, int]: ...
     def snapshot_next(self, bytes_max: int) -> bytes: ...
 
 @final
 class ZookeeperSnapshot:
-    """The state of an engine as the pieces of a ZooKeeper snapshot. Nothing may be applied meanwhile."""
+    """Iterator over an engine's state in ZooKeeper's snapshot format. Do not apply entries while iterating."""
 
     def __new__(cls, engine: Engine) -> Self: ...
     @property
@@ -514,31 +622,44 @@ class ZookeeperSnapshot:
     def __next__(self) -> bytes: ...
 
 def uncompress_snappy(block: bytes) -> bytes:
-    """One raw block. ValueError when it is none."""
+    """Decompress one raw Snappy block.
+
+    Raises:
+        ValueError: The block is corrupt or too large.
+    """
 
 @final
 class EngineError(Exception):
-    """The engine refuses to go on: state and input do not fit. Never a client's fault."""
+    """An entry, snapshot or imported file is invalid. Client requests never cause this error."""
 
 def describe_entry(payload: bytes) -> dict[str, Any]:
-    """What a log entry asks for, for people: time_ms, enforces_quotas, and batches of requests.
+    """Decode an entry payload for display.
 
-    A batch has member, run, origin, sequence, requests; a request conn, session, xid, op, and text: one
-    line, without data. Raises EngineError where `apply` would.
+    Returns:
+        A dict with time_ms, enforces_quotas and batches. Each batch has member, run, origin,
+        sequence and requests. Each request has conn, session, xid, op and text, a one-line summary
+        without znode data.
+
+    Raises:
+        EngineError: The payload is malformed or has an unsupported version.
     """
 
-# ---- clients -------------------------------------------------------------------------------------------------------
+# ---- clients
 
 @final
 class TlsConfig:
-    """What a TLS connection of a client begins with."""
+    """TLS configuration for client connections."""
 
     def __new__(cls, *, certificate: bytes, key: bytes, ca: bytes | None, client_auth: str) -> Self:
-        """Of the contents of PEM files. `client_auth`: none, want or need. ValueError says why they cannot be used."""
+        """Build a configuration from PEM data. `client_auth` is "none", "want" or "need".
+
+        Raises:
+            ValueError: A certificate, the key or `client_auth` is invalid.
+        """
 
 @final
 class ClientServer:
-    """The threads that serve clients, on the listening sockets that they are given."""
+    """The I/O threads that serve client connections."""
 
     def __new__(
         cls,
@@ -557,68 +678,88 @@ class ClientServer:
         super_subject: str,
         threads: int = 0,
     ) -> Self:
-        """Owns both sockets from now on. The eventfd `work_fd` is written to when `Engine.pending_work` has something new,
-        `notice_fd` when there are notices or the last client is gone. `now_us` is the clock that `Engine` is told.
-        One engine has one of these, once. `threads`: 0 for as many as fit the machine.
+        """Start the I/O threads. An engine can have only one server in its lifetime.
+
+        Args:
+            engine: The engine that processes requests.
+            plain_fd: The plaintext listening socket. The server takes ownership.
+            tls_fd: The TLS listening socket. The server takes ownership.
+            tls: The configuration for connections on `tls_fd`.
+            work_fd: An eventfd, signaled when `Engine.pending_work` gains a bit.
+            notice_fd: An eventfd, signaled when there are notices or the last client disconnects.
+            now_us: The current time on the clock that is passed to `Engine`.
+            connections_max: Maximum number of connections.
+            connections_per_address_max: Maximum number of connections from one address.
+            unsent_bytes_max: Limit on one connection's unsent responses.
+            unsent_stall_ms: How long a client may go without reading its responses.
+            super_subject: The certificate subject of the superuser, or empty.
+            threads: Number of I/O threads; 0 to choose from the CPU count.
         """
 
     def set_tls(self, config: TlsConfig) -> None:
-        """New connections begin with this one."""
+        """Use this TLS configuration for new connections."""
 
     def admit(self) -> None:
-        """Lets clients in. Without it only four-letter commands are answered."""
+        """Start accepting client sessions. Until then, only four-letter commands are served."""
 
     def disconnect_all(self) -> None:
-        """Closes all clients at once, and lets none in until `admit`."""
+        """Abort all client connections, and reject new ones until `admit` is called."""
 
     connected: Final[int]
-    """How many clients there are."""
+    """Number of connected clients."""
     def deliver(self) -> None:
-        """Sends what the engine has for clients. The threads do so themselves after each use of the engine."""
+        """Send the engine's pending output. The I/O threads also do this after each of their engine calls."""
 
     def take_notices(self) -> list[tuple[str, int, str, str]]:
-        """What happened since the last call: (kind, number of a command, who, what).
+        """Return (kind, command ID, peer, detail) for each event since the last call.
 
-        `refused`, `closed` and `accept_failed` are for the log. `command` wants the answer to a four-letter command,
-        `command_continue` the next piece of it, and `command_canceled` none any more.
+        `refused`, `closed` and `accept_failed` are for logging. `command` requests the output of a
+        four-letter command, `command_continue` requests its next chunk, and `command_canceled`
+        means that the client has disconnected.
         """
 
     def send_command_output(self, command: int, piece: bytes) -> None:
-        """A piece of a command's answer; an empty one is the end."""
+        """Send a chunk of a four-letter command's output. An empty chunk ends it."""
 
     def metrics(self) -> dict[str, int]:
-        """rejected, evicted, idle_timeouts, handshakes, handshakes_failed, handshakes_queued;
-        and engine_lock_wait_us: how long
-        the loop's thread has waited for the engine, in all.
+        """Return the connection counters.
+
+        The keys are rejected, evicted, idle_timeouts, handshakes, handshakes_failed,
+        handshakes_queued and engine_lock_wait_us, the total time that the event loop waited for the
+        engine lock.
         """
 
     def stop_accepting(self) -> None: ...
     def stop_reading(self) -> None:
-        """The engine gets no further request of any client. Sockets that are no clients are closed."""
+        """Stop passing requests to the engine, and close connections that are not client sessions."""
 
     def close_clients(self) -> None:
-        """Closes each client when it has taken its answers."""
+        """Close each client connection once its responses are sent."""
 
     def stop(self) -> None:
-        """Ends the threads, and closes what is open."""
+        """Stop the threads and close all sockets."""
 
 def certificate_dates(certificate: bytes) -> tuple[int, int]:
-    """Seconds since 1970 from which, and until which, a certificate in DER is good. ValueError if it cannot be read."""
+    """Return the start and end of a DER certificate's validity period, in Unix seconds.
 
-# ---- the log --------------------------------------------------------------------------------------------------------
+    Raises:
+        ValueError: The certificate cannot be parsed.
+    """
+
+# ---- the log
 
 _Mark: TypeAlias = tuple[tuple[int, int], tuple[int, int], tuple[int, int], bool]
-"""How far the log was durable: the fields of `storage.hard_state.LogMark`."""
+"""The durable position of the log, as the fields of `storage.hard_state.LogMark`."""
 _DiskWrite: TypeAlias = tuple[int, int, bytes]
 _Record: TypeAlias = tuple[int, int, int, bytes]
-_Place: TypeAlias = tuple[int, int, int, int, int]
+_RecordPosition: TypeAlias = tuple[int, int, int, int, int]
 
 def crc32c(data: bytes, seed: int = 0) -> int: ...
 def encode_mark(mark: _Mark) -> bytes: ...
 def decode_mark(data: bytes) -> _Mark | None: ...
 
 class _Segment(Protocol):
-    """A file that blocks go to: `storage.segments.Segment`."""
+    """The fields of `storage.segments.Segment` that the writer reads."""
 
     fd: int
     sequence: int
@@ -631,28 +772,28 @@ class _HardState(Protocol):
 
 @disjoint_base
 class LogWriter:
-    """Gathers what must become durable, gives it a place in the log, and hands it to the disk.
+    """Buffers log writes, packs them into blocks and submits them to the disk thread.
 
-    One round is under way at a time. What comes meanwhile is the next one.
+    One round of writes is in flight at a time. Writes that arrive meanwhile form the next round.
     """
 
     in_flight: Final[int | None]
-    """The number that the disk is working for; None when it has nothing to do."""
+    """The highest write number in the current round, or None if no round is in flight."""
     idle: Final[bool]
-    """Nothing is under way or waiting: the moment to propose the next batch."""
+    """True if no write is in flight or queued, which is the best time to propose the next batch."""
     available_bytes: Final[int]
-    """Bytes of payload that surely fit now in one more record."""
+    """Payload size that is guaranteed to fit in one more record."""
     full: Final[str]
-    """Why writes should be refused for now; '' when they need not."""
+    """Why writes should be rejected, or empty if the log has space."""
     allocation_error: str
-    """Why the next segment cannot be made; '' when it can. While there is room in this one, the log is not full."""
+    """Why the next segment could not be allocated, or empty. The log is not full until this segment is."""
     needs_segment: Final[bool]
-    """There is no empty segment behind the one that is written to."""
+    """True if no empty segment follows the active one."""
     durable_segment: Final[int]
-    """All blocks before the segment of this sequence are durable."""
+    """Sequence number of a segment before which all blocks are durable."""
     blocks: Final[int]
     bytes_written: Final[int]
-    """Bytes of all blocks since the start."""
+    """Total size of the blocks written since startup."""
     waiting_bytes: Final[int]
 
     def __new__(
@@ -667,9 +808,19 @@ class LogWriter:
         block_bytes_max: int,
         reserve_bytes: int,
     ) -> Self:
-        """`disk` is a `DiskThread` or does what it does. `mark`: (descriptor, offset, the mark as it stands there).
-        `previous`: the checksum of the last block, 0 without one. The log is full when it lacks a next segment and has
-        less than `reserve_bytes` of room.
+        """Create a writer that appends to `segment`.
+
+        Args:
+            disk: A `DiskThread`, or a fake with the same methods.
+            wakeup: An object whose `drain` method `poll` calls.
+            hard_state: Encodes the term and vote as writes to the hard state file.
+            mark: (descriptor of the hard state file, offset of the mark, current mark).
+            previous: Checksum of the last block, or 0 if there is none.
+            segment: The active segment.
+            segment_bytes: Size of a segment.
+            block_bytes_max: Target size of a block.
+            reserve_bytes: The log is full when it has less space than this and no new segment can
+                be allocated.
         """
 
     def write(
@@ -680,87 +831,120 @@ class LogWriter:
         *,
         restart: tuple[int, int] | None = None,
     ) -> None:
-        """Hands over what must become durable; `poll` tells when. Never waits.
+        """Queue a write without blocking. `poll` reports when it is durable.
 
-        In this order: hard state, `restart`, (index, term, kind, payload) records. The driver keeps it bounded: it
-        looks at `available_bytes` before it proposes. `restart` is the (index, term) of another member's snapshot, which
-        is durable: the log begins anew behind it. The snapshot may be of a newer term than the disk knows, and no start
-        accepts a log of such a term. So the hard state goes first. ValueError for a record that fits no segment.
+        The hard state is written first, then `restart`, then the records. That order matters
+        because a snapshot can have a newer term than the stored hard state, and recovery rejects
+        such a log. The caller bounds the queue by checking `available_bytes` before it proposes.
+
+        Args:
+            number: Identifies this write in the result of `poll`.
+            hard_state: The new (term, vote), if changed.
+            records: (index, term, kind, payload) tuples.
+            restart: (index, term) of a durable snapshot from another member. The log restarts after
+                it.
+
+        Raises:
+            ValueError: A record does not fit in a segment.
         """
 
     def poll(self) -> int | None:
-        """To be called when the loop is woken: drains `wakeup`, and looks at what the disk has done. Returns the
-        highest number that became durable by that, and lets go what has gathered.
+        """Collect completed disk jobs and submit the queued writes. Call this after each wakeup.
 
-        Calls two methods of the subclass, which may raise: `_on_disk_failed(text, errno)`, and `_on_segment_needed()`
-        while `needs_segment`.
+        Calls the subclass's `_on_disk_failed(text, errno)` after a failure, and its
+        `_on_segment_needed()` while `needs_segment` is true. Their exceptions propagate.
+
+        Returns:
+            The highest write number that became durable, or None.
         """
 
     def add_segment(self, segment: _Segment) -> None:
-        """An empty one, behind all others."""
+        """Append an empty segment for the log to grow into."""
 
     def sync_mark(self, closed: bool = False) -> None:
-        """Makes the mark of the log's end durable, if it has moved. `closed`: writes all that waits, as far as there is
-        room, and says that nothing comes behind it.
+        """Make the durability mark durable, if it has moved.
+
+        With `closed`, first write the queued records that fit, and record a clean shutdown.
         """
 
     def take_block_positions(self) -> list[tuple[int, int, int, list[tuple[int, int, int]]]]:
-        """Where blocks went since the last call: (sequence of the segment, start, end, (index, term, kind) records)."""
+        """Return the positions of the blocks written since the last call.
 
-def scan_block(data: bytes, offset: int, salt: int) -> tuple[list[_Place], int, int, int] | None:
-    """([(index, term, kind, payload offset, payload length)], offset of the next block, its checksum, the checksum that
-    it names as previous). None where there is no whole block.
+        Each is (segment sequence number, start offset, end offset, [(index, term, kind)]).
+        """
+
+def scan_block(
+    data: bytes, offset: int, salt: int
+) -> tuple[list[_RecordPosition], int, int, int] | None:
+    """Decode the block at `offset`, or return None if there is no valid block.
+
+    Returns:
+        (records, offset of the next block, checksum, checksum of the previous block). Each record
+        is (index, term, kind, payload offset, payload length).
     """
 
 @final
 class DiskThread:
-    """The one thread that writes and fsyncs the log, job by job, and never takes the interpreter lock.
+    """The thread that writes and fsyncs the log. It runs jobs in order, without the GIL.
 
-    When one ends, `notify_fd` (an eventfd) is written to. All that follow a failing one fail alike."""
+    It signals the eventfd `notify_fd` after each job. After one job fails, all later jobs fail too.
+    """
 
     def __new__(cls, notify_fd: int) -> Self: ...
     def write_sync(self, fd: int, offset: int, data: bytes, note: _DiskWrite | None = None) -> int:
-        """pwrite and fdatasync of `data`, then `note`, unsynced. Returns the job's number, from 1."""
+        """Queue a job that writes and syncs `data`, then writes `note` without syncing.
+
+        Returns:
+            The job number, starting at 1.
+
+        Raises:
+            OSError: The thread is closed.
+        """
 
     def done(self) -> tuple[int, str, int]:
-        """(number of the last job that succeeded, '' or the error's text, its errno)."""
+        """Return (number of the last successful job, error message or "", errno)."""
 
     def fsync_us(self) -> list[int]:
-        """Durations of the fsyncs since the last call, µs (bounded; for the histogram)."""
+        """Return a bounded sample of the fsync durations since the last call."""
 
     def close(self) -> None:
-        """Finishes the jobs that it was given, then joins the thread."""
+        """Finish the queued jobs and join the thread."""
 
 @final
 class EventFdWakeup:
-    """Wakes the loop by an eventfd that does not block. The caller owns the descriptor."""
+    """Wakes the event loop through a non-blocking eventfd. The caller owns the descriptor."""
 
     def __new__(cls, fd: int) -> Self: ...
     def notify(self) -> None: ...
     def drain(self) -> None: ...
 
-# ---- the links between members --------------------------------------------------------------------------------------
+# ---- peer connections
 
 def frame_body(body: bytes) -> bytes:
-    """One frame with this body."""
+    """Return `body` prefixed with its length and checksum."""
 
 @final
 class FrameReader:
-    """Cuts what a connection brings into the bodies of frames, and keeps what is not a whole frame yet."""
+    """Splits a byte stream into frame bodies, buffering any incomplete frame."""
 
     bytes_max: int
-    """Of a body. A longer one is refused when its head has come."""
+    """Maximum body size. A larger frame is rejected as soon as its header arrives."""
     def __new__(cls, bytes_max: int) -> Self: ...
     def add(self, data: bytes) -> None: ...
     def next_body(self) -> bytes | None:
-        """None while it is not whole. Raises ValueError for what is no frame; then all that follows is worthless."""
+        """Return the next frame's body, or None if it is incomplete.
+
+        Raises:
+            ValueError: The frame is too large or has a bad checksum. The stream is unusable
+                afterwards.
+        """
 
     def take_rest(self) -> bytes:
-        """What was read and not cut yet, for the next owner of the connection."""
+        """Remove and return the buffered bytes, to hand the connection to another reader."""
 
 @final
 class MessageCodec:
-    """Named tuples as frames, and back. `server/peers/codec.py` has the one that there is."""
+    """Encodes named tuples as frames and decodes them. The only instance is in `server/peers/codec.py`."""
 
     def __new__(
         cls,
@@ -768,28 +952,33 @@ class MessageCodec:
         entry: type,
         payload_checks: Mapping[int, Callable[[bytes], object] | None],
     ) -> Self:
-        """`messages`: number, class, and what each field holds: int, member, mark, bool, bytes, str or entries. An int
-        is not negative and has 63 bits, a mark 64. A message that begins with two members names sender and receiver.
+        """Create a codec for a set of message types.
 
-        Entries become tuples of the class `entry`. `payload_checks` names each kind that an entry may have, and
-        what raises ValueError for a payload that is none of that kind.
+        Args:
+            messages: (type number, class, field types) tuples. A field type is int (63 bits, not
+                negative), member, mark (64 bits), bool, bytes, str or entries. Two leading member
+                fields are the sender and the receiver.
+            entry: The named tuple class for log entries.
+            payload_checks: For each valid entry kind, None or a function that raises ValueError for
+                an invalid payload.
         """
 
     def frame(self, message: tuple[Any, ...]) -> bytes:
-        """One frame with this message."""
+        """Encode a message as one frame."""
 
     def read(self, reader: FrameReader, data: bytes) -> list[Any]:
-        """Takes one socket read, and returns the messages that are whole now, in order.
+        """Consume one socket read and return the complete messages, in order.
 
-        Raises ValueError for what no member sends. Then none of them is returned, and all that follows is worthless.
+        Raises:
+            ValueError: A frame or message is malformed. The stream is unusable afterwards.
         """
 
 @disjoint_base
 class MessageStream:
-    """Messages over one asyncio transport. What is unusual goes to methods of the subclass, which are named below."""
+    """Sends and receives messages over an asyncio transport. The subclass handles exceptional cases."""
 
     ended: bool
-    """Once this is set, nothing is sent, and the rest of a read is not handed on."""
+    """When true, nothing is sent and no further messages are delivered."""
     credit_bytes: int
     """Bytes of `bulk_types` messages that `send` may still write directly. A longer one goes to `_enqueue(frame)`."""
     queued_bytes: int
@@ -798,7 +987,7 @@ class MessageStream:
     sent_bytes: Final[int]
     received_bytes: Final[int]
     received_us: Final[int]
-    """When something came last."""
+    """Time of the last socket read."""
 
     def __new__(
         cls,
@@ -813,51 +1002,67 @@ class MessageStream:
         unsent_bytes_max: int,
         bulk_types: tuple[type, ...],
     ) -> Self:
-        """`route`: sender and receiver of what comes in. `metrics` has the counters `messages_sent`,
-        `messages_received` and `messages_dropped`. Both bounds are for what is sent.
+        """Attach a codec to a transport.
+
+        Args:
+            codec: Encodes and decodes messages.
+            reader: Holds any bytes received before the stream was created.
+            transport: The asyncio transport.
+            handler: Receives messages through `on_message`.
+            metrics: Has the counters `messages_sent`, `messages_received` and `messages_dropped`.
+            now_us: The monotonic clock.
+            route: The expected (sender, receiver) of incoming messages.
+            frame_bytes_max: Maximum size of an outgoing frame.
+            unsent_bytes_max: Unsent bytes above which `send` drops messages.
+            bulk_types: The message classes that are subject to flow control.
         """
 
     def send(self, message: tuple[Any, ...], may_drop: bool = True) -> None:
-        """Drops it when too much is unsent, if it may. A frame that is too long goes to `_on_too_long(length)`."""
+        """Send a message, or drop it if `may_drop` is set and too many bytes are unsent.
 
-    def data_received(self, data: bytes) -> None:
-        """One socket read. Whole messages are handed on in order: to `handler.on_message` if they name `route`, all
-        others to `_on_other_message`. What is no message goes to `_on_malformed(reason)`.
+        An oversized frame is reported to `_on_too_long(length)` instead.
         """
 
-# ---- time -----------------------------------------------------------------------------------------------------------
+    def data_received(self, data: bytes) -> None:
+        """Consume one socket read and deliver the complete messages, in order.
+
+        Messages that match `route` go to `handler.on_message`, and others to `_on_other_message`.
+        Malformed input is reported to `_on_malformed(reason)`.
+        """
+
+# ---- time
 
 def monotonic_us() -> int: ...
 def wall_ms() -> int: ...
 
 @final
 class Histogram:
-    """Counts of values in fixed buckets. Unlike a summary, it can be added up over nodes."""
+    """A fixed-bucket histogram. Unlike a summary, it can be aggregated across nodes."""
 
     bounds: list[int]
     counts: list[int]
-    """How many values are at most each bound, and one more for all above."""
+    """Number of values per bucket, with a final overflow bucket."""
     count: int
     total: int
     last: int
-    """The newest value."""
+    """The most recent value."""
     minimum: int
-    """Exact, as are the others; 0 without any value."""
+    """The smallest value, or 0 if the histogram is empty."""
     maximum: int
 
     def __new__(cls, bounds: Sequence[int]) -> Self: ...
     @staticmethod
     def for_durations() -> Histogram:
-        """For microseconds of disk and loop work: 0.1 ms to 5 s."""
+        """Return a histogram for durations in microseconds, with buckets from 0.1 ms to 5 s."""
 
     def add(self, value: int) -> None: ...
     def begin(self, number: int, now_us: int) -> None:
-        """Begins to time the step of this number. Numbers ascend; only the newest 64 steps are remembered."""
+        """Start timing operation `number`. Numbers must increase, and only the latest 64 timers are kept."""
 
     def end(self, number: int, now_us: int) -> None:
-        """Adds the durations of all steps up to this number."""
+        """Record the durations of all operations up to and including `number`."""
 
     average: Final[float]
-    """The mean of the values, 0 without any."""
+    """The mean of the values, or 0 if the histogram is empty."""
     def quantile(self, share: float) -> int:
-        """The upper bound of the bucket in which this share of the values is reached."""
+        """Return the upper bound of the bucket that contains the given quantile, between 0 and 1."""

@@ -149,7 +149,7 @@ def test_malformed_batch_is_a_value_error(ensemble: Ensemble) -> None:
     """What a peer should not have sent costs the peer its connection, not the node."""
     with pytest.raises(ValueError, match="batch"):
         ensemble.leader.engine.queue_batch(2, 1, b"\x01\x02", False)
-    with pytest.raises(ValueError, match="touches"):
+    with pytest.raises(ValueError, match="activity report"):
         ensemble.leader.engine.merge_touches(b"\x01", 0)
     assert ensemble.leader.engine.take_entry(NOW_MS) is None
 

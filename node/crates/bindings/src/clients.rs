@@ -1,4 +1,4 @@
-//! The bindings of the threads that serve clients: settings and orders in, notices out. They decide nothing.
+//! Bindings for the client I/O threads.
 
 use std::net::TcpListener;
 use std::os::fd::{FromRawFd, RawFd};
@@ -17,7 +17,7 @@ use raftkeeper_client_io::{
 use crate::disk::notify;
 use crate::engine::Engine;
 
-/// (kind, number of a command, who, what)
+/// (kind, command ID, peer address, detail)
 type NoticeRow = (&'static str, u64, String, String);
 
 #[pyclass(frozen, module = "raftkeeper._engine")]
@@ -32,7 +32,11 @@ impl TlsConfig {
             "none" => ClientAuth::None,
             "want" => ClientAuth::Want,
             "need" => ClientAuth::Need,
-            other => return Err(PyValueError::new_err(format!("client_auth: {other:?}"))),
+            other => {
+                return Err(PyValueError::new_err(format!(
+                    "invalid client_auth {other:?}: expected none, want or need"
+                )));
+            }
         };
         let config = raftkeeper_client_io::TlsConfig::new(certificate, key, ca, client_auth);
         Ok(Self(config.map_err(|why| PyValueError::new_err(why.0))?))
@@ -64,7 +68,7 @@ impl ClientServer {
         engine, *, plain_fd, tls_fd, tls, work_fd, notice_fd, now_us, connections_max,
         connections_per_address_max, unsent_bytes_max, unsent_stall_ms, super_subject, threads = 0
     ))]
-    #[allow(clippy::too_many_arguments)] // keywords in Python
+    #[allow(clippy::too_many_arguments)] // keyword arguments in Python
     fn new(
         py: Python<'_>,
         engine: Py<Engine>,
@@ -89,7 +93,7 @@ impl ClientServer {
             unsent_stall_us: unsent_stall_ms * 1000,
             super_subject,
         };
-        // SAFETY: the caller has detached these descriptors from its sockets, and uses them no more.
+        // SAFETY: the caller has detached these descriptors from its sockets and no longer uses them.
         let listener = |fd| unsafe { TcpListener::from_raw_fd(fd) };
         let plain = plain_fd.map(|fd| (listener(fd), false));
         let secure = tls_fd.map(|fd| (listener(fd), true));
@@ -193,10 +197,10 @@ fn to_row(notice: Notice) -> NoticeRow {
     }
 }
 
-/// The seconds since 1970 from which, and until which, a certificate in DER is good.
+/// Returns the start and end of a DER certificate's validity period, in Unix seconds.
 #[pyfunction]
 pub fn certificate_dates(certificate: &[u8]) -> PyResult<(i64, i64)> {
     let read = Certificate::parse(certificate);
-    let read = read.map_err(|_| PyValueError::new_err("the certificate cannot be read"))?;
+    let read = read.map_err(|_| PyValueError::new_err("cannot parse the certificate"))?;
     Ok(read.validity)
 }

@@ -1,4 +1,4 @@
-//! The machine's clocks in the node's units. A write reads them six times, and Python's own need a division each time.
+//! System clocks in the node's units. Each write reads them six times, so this avoids the unit conversion in Python.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -7,7 +7,7 @@ use pyo3::prelude::*;
 #[pyfunction]
 pub fn monotonic_us() -> i64 {
     let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
-    // SAFETY: the call writes one structure, which outlives it. It cannot fail: every Linux has this clock.
+    // SAFETY: `time` outlives the call. `CLOCK_MONOTONIC` is always available on Linux.
     unsafe { libc::clock_gettime(libc::CLOCK_MONOTONIC, &raw mut time) };
     time.tv_sec * 1_000_000 + time.tv_nsec / 1000
 }

@@ -1,4 +1,4 @@
-//! Log entries in words, as Python values: for `raftkeeper inspect`.
+//! Decodes log entries into Python values for `raftkeeper data inspect`.
 
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyList};
@@ -8,7 +8,7 @@ use raftkeeper_engine::machine::describe;
 
 use crate::errors::to_py;
 
-/// What the payload of a log entry asks for. `EngineError` where `apply` would refuse it.
+/// Describes the requests in an entry payload. Raises `EngineError` if it is malformed.
 #[pyfunction]
 pub fn describe_entry<'py>(py: Python<'py>, payload: &[u8]) -> PyResult<Bound<'py, PyDict>> {
     let entry = Entry::decode(payload).map_err(|why| to_py(Refusal::from(why)))?;
@@ -17,13 +17,13 @@ pub fn describe_entry<'py>(py: Python<'py>, payload: &[u8]) -> PyResult<Bound<'p
     out.set_item("enforces_quotas", entry.rules.enforces_quotas)?;
     let batches = PyList::empty(py);
     for batch in entry.batches {
-        batches.append(batch_of(py, batch)?)?;
+        batches.append(describe_batch(py, batch)?)?;
     }
     out.set_item("batches", batches)?;
     Ok(out)
 }
 
-fn batch_of<'py>(py: Python<'py>, mut batch: Batch<'_>) -> PyResult<Bound<'py, PyDict>> {
+fn describe_batch<'py>(py: Python<'py>, mut batch: Batch<'_>) -> PyResult<Bound<'py, PyDict>> {
     let out = PyDict::new(py);
     out.set_item("member", batch.id.member)?;
     out.set_item("run", batch.id.run)?;

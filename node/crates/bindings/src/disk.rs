@@ -1,5 +1,6 @@
-//! The one thread that writes and fsyncs. It takes jobs in order, never the interpreter lock, and
-//! stops for good at the first failure: after a failed fsync nobody knows what the disk holds.
+//! The thread that writes and fsyncs the log. It runs jobs in order and never takes the GIL.
+//!
+//! It stops permanently at the first failure, because the state of a file is unknown after a failed fsync.
 
 use std::collections::VecDeque;
 use std::fs::File;
@@ -15,11 +16,11 @@ use pyo3::exceptions::PyOSError;
 use pyo3::prelude::*;
 use raftkeeper_engine::wal::writer::{Job, Write};
 
-/// Durations kept between two readings; older ones are dropped, as a histogram needs no more.
+/// Limit on the fsync durations buffered between two calls of `fsync_us`.
 const DURATIONS_MAX: usize = 4096;
 
-/// Between two waits the thread runs for some ten microseconds. Where processors are busy it runs the
-/// sooner for asking for no longer slices, and gets no more of them.
+/// Requested scheduler time slice. The thread runs for tens of microseconds at a time, and a short slice gets it
+/// scheduled sooner on a busy CPU without increasing its share.
 const SLICE_NS: u64 = 100_000;
 
 #[derive(Default)]
@@ -27,7 +28,7 @@ struct State {
     queue: VecDeque<Job>,
     issued: u64,
     done: u64,
-    /// Text and errno of the failure that stopped the thread.
+    /// Message and errno of the failure that stopped the thread.
     failure: Option<(String, i32)>,
     closing: bool,
     fsync_us: Vec<u64>,
@@ -40,7 +41,7 @@ struct Shared {
 }
 
 impl Shared {
-    /// Nothing here can panic while it holds the lock, so a poisoned lock is still in order.
+    /// Ignores poisoning: no code panics while it holds the lock.
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -91,14 +92,14 @@ impl DiskThread {
         self.shared.wake.notify_one();
         let thread = self.thread.lock().unwrap_or_else(PoisonError::into_inner).take();
         if let Some(thread) = thread {
-            // A thread that panicked has nothing left to say; `done` tells how far it came.
+            // Ignore a panic in the thread. `done` still reports the last completed job.
             py.detach(|| drop(thread.join()));
         }
     }
 }
 
 impl DiskThread {
-    /// Returns the number of the job. They count from 1.
+    /// Queues a job and returns its number, starting at 1.
     pub fn add(&self, job: Job) -> PyResult<u64> {
         let mut state = self.shared.lock();
         if state.closing {
@@ -109,7 +110,7 @@ impl DiskThread {
         if state.failure.is_none() {
             state.queue.push_back(job);
         }
-        // Unlocked first: the thread that is woken would only run into the lock and sleep again.
+        // Unlock before notifying, so that the thread does not wake up only to block on the lock.
         drop(state);
         self.shared.wake.notify_one();
         Ok(number)
@@ -117,7 +118,7 @@ impl DiskThread {
 }
 
 fn run(shared: &Shared, notify_fd: RawFd) {
-    ask_for_slices(SLICE_NS);
+    request_time_slice(SLICE_NS);
     while let Some(job) = next_job(shared) {
         let outcome = write_and_sync(&job);
         let mut state = shared.lock();
@@ -143,11 +144,10 @@ fn run(shared: &Shared, notify_fd: RawFd) {
     }
 }
 
-/// Of the calling thread. It is a wish: kernels before 6.12 do not know it, and a process that was
-/// given another policy than the normal one keeps that and has no slices.
-fn ask_for_slices(slice_ns: u64) {
-    // SAFETY: the calls change nothing but the calling thread's scheduling, and read a structure that
-    // outlives them and says its own length.
+/// Requests a time slice for the calling thread. Has no effect before Linux 6.12, or under a scheduling policy other
+/// than `SCHED_OTHER`.
+fn request_time_slice(slice_ns: u64) {
+    // SAFETY: the calls only affect this thread's scheduling. `attributes` outlives them and has the correct `size`.
     unsafe {
         let attributes = libc::sched_attr {
             size: size_of::<libc::sched_attr>() as u32,
@@ -163,7 +163,7 @@ fn ask_for_slices(slice_ns: u64) {
     }
 }
 
-/// Waits for a job; `None` when the thread is to end and nothing is left to do.
+/// Waits for the next job. Returns `None` once the thread is closing and the queue is empty.
 fn next_job(shared: &Shared) -> Option<Job> {
     let mut state = shared.lock();
     loop {
@@ -192,14 +192,13 @@ fn write(write: &Write) -> Result<ManuallyDrop<File>> {
     if write.fd < 0 {
         return Err(Error::from_raw_os_error(libc::EBADF));
     }
-    // SAFETY: the descriptor is borrowed from the caller, who keeps it open until the job is done;
-    // ManuallyDrop leaves the closing to him.
+    // SAFETY: the caller keeps the descriptor open until the job is done, and `ManuallyDrop` prevents closing it here.
     let file = ManuallyDrop::new(unsafe { File::from_raw_fd(write.fd) });
     file.write_all_at(&write.data, write.offset)?;
     Ok(file)
 }
 
-/// An eventfd that does not block. The driver owns and watches it.
+/// A non-blocking eventfd, owned and polled by the driver.
 #[pyclass(frozen, module = "raftkeeper._engine")]
 pub struct EventFdWakeup(RawFd);
 
@@ -214,19 +213,18 @@ impl EventFdWakeup {
         notify(self.0);
     }
 
-    /// The read fails only if nobody has notified since the last time.
+    /// Resets the counter. The read fails only if the counter is already zero.
     fn drain(&self) {
         let mut count = 0;
-        // SAFETY: eight bytes that outlive the call.
+        // SAFETY: `count` is eight bytes and outlives the call.
         unsafe { libc::eventfd_read(self.0, &raw mut count) };
     }
 }
 
-/// Wakes whoever watches the eventfd. It can only fail when its counter is full, and then the
-/// watcher is awake anyway.
+/// Signals an eventfd. The write fails only if the counter is saturated, in which case a wakeup is already pending.
 pub fn notify(fd: RawFd) {
     let one = 1u64.to_ne_bytes();
-    // SAFETY: eight bytes that outlive the call.
+    // SAFETY: `one` is eight bytes and outlives the call.
     unsafe {
         libc::write(fd, one.as_ptr().cast(), one.len());
     }

@@ -1,7 +1,7 @@
-//! The class `Engine`: every method hands its arguments to the front and its result back.
+//! The Python `Engine` class, a thin wrapper around `Front`. Its methods are documented in `_engine.pyi`.
 //!
-//! The engine is shared with the threads that serve clients. `with` holds its lock for one call. No Python object can
-//! be used then: making one may run any Python code, which could ask for the lock again. It decides nothing.
+//! The engine is shared with the client I/O threads, and `with` holds its lock for one call. Do not use Python objects
+//! while holding the lock: creating one can run arbitrary Python code, which could try to take the lock again.
 
 use std::sync::Arc;
 
@@ -42,7 +42,7 @@ impl Engine {
         linearizable_reads = false, read_only_mode = false, unsent_bytes_max = 67_108_864,
         held_bytes_max = 536_870_912, apply_steps_max = APPLY_STEPS_MAX
     ))]
-    #[allow(clippy::too_many_arguments, clippy::fn_params_excessive_bools)] // keywords in Python
+    #[allow(clippy::too_many_arguments, clippy::fn_params_excessive_bools)] // keyword arguments in Python
     fn new(
         origin: u64,
         min_session_timeout_ms: i32,
@@ -71,7 +71,7 @@ impl Engine {
         let digest_algorithm = match digest_algorithm {
             "none" => None,
             name => Some(DigestAlgorithm::named(name).ok_or_else(|| {
-                PyValueError::new_err(format!("digest_algorithm: {name:?} is not known"))
+                PyValueError::new_err(format!("unknown digest_algorithm {name:?}"))
             })?),
         };
         let front = Front::new(Config {
@@ -287,8 +287,8 @@ impl Engine {
     ) -> PyResult<()> {
         self.with(|front| front.queue_batch(member, number, data, is_prompt)).map_err(|refused| {
             PyValueError::new_err(match refused {
-                BatchRefused::Malformed => "a batch is malformed",
-                BatchRefused::Gap => "a batch before this one is missing",
+                BatchRefused::Malformed => "malformed batch",
+                BatchRefused::Gap => "batch is out of order: an earlier batch is missing",
             })
         })
     }
@@ -336,12 +336,15 @@ impl Engine {
         now_us: i64,
     ) -> PyResult<Bound<'py, PyBytes>> {
         let grant = self.with(|front| front.merge_touches(touches, now_us));
-        Ok(PyBytes::new(py, &grant.map_err(|_| PyValueError::new_err("touches are malformed"))?))
+        Ok(PyBytes::new(
+            py,
+            &grant.map_err(|_| PyValueError::new_err("malformed session activity report"))?,
+        ))
     }
 
     fn renew_leases(&mut self, grant: &[u8], now_us: i64) -> PyResult<bool> {
         let renewed = self.with(|front| front.renew_leases(grant, now_us));
-        renewed.map_err(|_| PyValueError::new_err("the lease grant is malformed"))
+        renewed.map_err(|_| PyValueError::new_err("malformed lease grant"))
     }
 
     fn take_barrier(&mut self) -> Option<u64> {
@@ -389,7 +392,7 @@ impl Engine {
         self.with(Front::undrain);
     }
 
-    // ---- changes of the membership
+    // ---- reconfiguration
 
     fn take_reconfigs<'py>(&mut self, py: Python<'py>) -> Vec<(u64, Bound<'py, PyBytes>)> {
         let reconfigs = self.with(Front::take_reconfigs).into_iter();
@@ -400,7 +403,7 @@ impl Engine {
         self.with(|front| front.complete_reconfig(conn, error, now_us));
     }
 
-    // ---- logins by SASL
+    // ---- SASL authentication
 
     fn take_sasl_events(&mut self) -> Vec<(u64, Option<String>)> {
         self.with(Front::take_sasl_events)
@@ -453,9 +456,9 @@ impl Engine {
     }
 
     fn snapshot_next<'py>(&mut self, py: Python<'py>, bytes_max: usize) -> Bound<'py, PyBytes> {
-        let mut piece = Vec::with_capacity(bytes_max.min(views::PIECE_RESERVED_MAX));
-        self.with(|front| front.snapshot_next(bytes_max, &mut piece));
-        PyBytes::new(py, &piece)
+        let mut chunk = Vec::with_capacity(bytes_max.min(views::CHUNK_CAPACITY_MAX));
+        self.with(|front| front.snapshot_next(bytes_max, &mut chunk));
+        PyBytes::new(py, &chunk)
     }
 
     fn snapshot_abort(&mut self) {

@@ -1,4 +1,4 @@
-//! The one exception of the engine: state and input do not fit, and the node must stop.
+//! `EngineError`, raised when an entry or snapshot is invalid for the current state.
 
 use pyo3::create_exception;
 use pyo3::exceptions::PyException;
@@ -7,7 +7,7 @@ use raftkeeper_engine::front::Refusal;
 
 create_exception!(raftkeeper._engine, EngineError, PyException);
 
-/// Takes the place of `From`, which neither type allows here.
+/// Converts an engine error to `EngineError`. The orphan rule prevents a `From` implementation.
 pub fn to_py(refusal: Refusal) -> PyErr {
     EngineError::new_err(refusal.0.into_owned())
 }

@@ -1,23 +1,23 @@
-//! A histogram of fixed buckets: it is cheap to fill, and can be added up over nodes, unlike a summary.
+//! A fixed-bucket histogram. Unlike a summary, it can be aggregated across nodes.
 
 use std::collections::VecDeque;
 
 use pyo3::prelude::*;
 
-/// 0.1 ms to 5 s: an fsync below 0.1 ms is as good as none, one above 5 s as bad as it gets.
+/// Bucket bounds from 0.1 ms to 5 s, the useful range for fsync latency.
 const DURATION_BOUNDS_US: [i64; 15] = [
     100, 200, 500, 1_000, 2_000, 5_000, 10_000, 20_000, 50_000, 100_000, 200_000, 500_000,
     1_000_000, 2_000_000, 5_000_000,
 ];
 
-/// More steps than are ever under way. Steps that never end, as on a leader that is cut off, must not add up.
-const BEGUN_MAX: usize = 64;
+/// Limit on running timers. Some never finish, for example on a partitioned leader.
+const TIMERS_MAX: usize = 64;
 
 #[pyclass(module = "raftkeeper._engine")]
 pub struct Histogram {
     #[pyo3(get, set)]
     bounds: Vec<i64>,
-    /// How many values are at most each bound, and one more for all above.
+    /// Number of values per bucket, with a final overflow bucket.
     #[pyo3(get, set)]
     counts: Vec<u64>,
     #[pyo3(get, set)]
@@ -30,8 +30,8 @@ pub struct Histogram {
     minimum: i64,
     #[pyo3(get, set)]
     maximum: i64,
-    /// Steps that are being timed: number and start.
-    begun: VecDeque<(u64, i64)>,
+    /// Running timers as (operation number, start time).
+    timers: VecDeque<(u64, i64)>,
 }
 
 #[pymethods]
@@ -47,7 +47,7 @@ impl Histogram {
             last: 0,
             minimum: 0,
             maximum: 0,
-            begun: VecDeque::new(),
+            timers: VecDeque::new(),
         }
     }
 
@@ -67,18 +67,18 @@ impl Histogram {
     }
 
     fn begin(&mut self, number: u64, now_us: i64) {
-        if self.begun.len() == BEGUN_MAX {
-            self.begun.pop_front();
+        if self.timers.len() == TIMERS_MAX {
+            self.timers.pop_front();
         }
-        self.begun.push_back((number, now_us));
+        self.timers.push_back((number, now_us));
     }
 
     fn end(&mut self, number: u64, now_us: i64) {
-        while let Some(&(first, began_us)) = self.begun.front()
+        while let Some(&(first, started_us)) = self.timers.front()
             && first <= number
         {
-            self.begun.pop_front();
-            self.add(now_us - began_us);
+            self.timers.pop_front();
+            self.add(now_us - started_us);
         }
     }
 

@@ -1,4 +1,4 @@
-//! The engine's bindings for Python: they convert and move bytes, and decide nothing.
+//! The `raftkeeper._engine` extension module. It only converts values; the logic is in the other crates.
 mod clients;
 mod clock;
 mod describe;

@@ -1,4 +1,4 @@
-//! The bindings for the log's blocks and its mark: tuples to records and back. They decide nothing.
+//! Bindings for decoding log blocks and for the durability mark.
 
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
@@ -6,7 +6,7 @@ use raftkeeper_engine::wal::frame;
 use raftkeeper_engine::wal::mark::Mark;
 
 /// (index, term, kind, payload offset, payload length)
-type Place = (u64, u64, u8, usize, usize);
+type RecordPosition = (u64, u64, u8, usize, usize);
 
 #[pyfunction]
 #[pyo3(signature = (data, seed = 0))]
@@ -14,7 +14,7 @@ pub fn crc32c(data: &[u8], seed: u32) -> u32 {
     frame::crc32c(data, seed)
 }
 
-/// (end, last, lost end, closed), as `Mark` has them.
+/// The fields of `Mark`: (end, last, lost end, closed).
 pub type MarkFields = ((u64, u64), (u64, u64), (u64, u64), bool);
 
 pub const fn from_fields((end, last, lost_end, closed): MarkFields) -> Mark {
@@ -32,12 +32,16 @@ pub fn decode_mark(data: &[u8]) -> Option<MarkFields> {
 }
 
 #[pyfunction]
-pub fn scan_block(data: &[u8], offset: usize, salt: u64) -> Option<(Vec<Place>, usize, u32, u32)> {
+pub fn scan_block(
+    data: &[u8],
+    offset: usize,
+    salt: u64,
+) -> Option<(Vec<RecordPosition>, usize, u32, u32)> {
     let block = frame::scan(data, offset, salt)?;
-    let places = block
+    let positions = block
         .records
         .iter()
-        .map(|place| (place.index, place.term, place.kind, place.offset, place.length))
+        .map(|record| (record.index, record.term, record.kind, record.offset, record.length))
         .collect();
-    Some((places, block.next, block.crc, block.previous))
+    Some((positions, block.next, block.crc, block.previous))
 }

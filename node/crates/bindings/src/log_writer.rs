@@ -1,4 +1,4 @@
-//! The binding of the log's writer: entries of Python in, jobs to the disk's thread or to its twin in tests.
+//! Bindings for the log writer. Turns Python entries into jobs for the disk thread, or for a fake disk in tests.
 
 use std::os::fd::RawFd;
 
@@ -12,7 +12,7 @@ use raftkeeper_engine::wal::writer::{self, Entry, Job, Limits, Place, RESTART, S
 use crate::disk::DiskThread;
 use crate::log::{MarkFields, from_fields};
 
-/// What counts here of a `Segment` in Python.
+/// The fields read from a Python `Segment`.
 #[derive(FromPyObject)]
 struct SegmentFields {
     fd: RawFd,
@@ -37,7 +37,7 @@ pub struct LogWriter {
     hard_state_fd: RawFd,
     last_job: u64,
     reserve_bytes: u64,
-    /// Why there is no next segment; '' while that is not known to fail.
+    /// Why the next segment could not be allocated. Empty if allocation has not failed.
     #[pyo3(get, set)]
     allocation_error: String,
 }
@@ -45,7 +45,7 @@ pub struct LogWriter {
 #[pymethods]
 impl LogWriter {
     #[new]
-    #[allow(clippy::too_many_arguments)] // each is another measure or file, and there is one caller
+    #[allow(clippy::too_many_arguments)] // there is only one caller
     fn new(
         disk: Py<PyAny>,
         wakeup: Py<PyAny>,
@@ -95,17 +95,18 @@ impl LogWriter {
         };
         self.log.add(number, hard_state, records).map_err(|(index, _, _, payload)| {
             PyValueError::new_err(format!(
-                "entry {index} fits no segment: {} bytes; raise storage.segment_bytes to the leader's value",
+                "entry {index} ({} bytes) does not fit in a log segment; raise \
+                 storage.segment_bytes to the leader's value",
                 payload.len()
             ))
         })?;
         self.write_waiting(py)
     }
 
-    /// What is rare goes to the subclass: a failure, and the next segment.
+    /// Collects completed jobs. Disk failures and segment allocation are delegated to the subclass.
     fn poll(slf: &Bound<'_, Self>) -> PyResult<Option<u64>> {
         let (py, mut writer) = (slf.py(), slf.borrow_mut());
-        // First: a job that ends from here on wakes the loop again.
+        // Drain first, so that a job that completes after this point wakes the loop again.
         writer.wakeup.call_method0(py, intern!(py, "drain"))?;
         let (done, failure, errno): (u64, String, i32) =
             writer.disk.call_method0(py, intern!(py, "done"))?.extract(py)?;
@@ -124,7 +125,7 @@ impl LogWriter {
     #[pyo3(signature = (closed = false))]
     fn sync_mark(&mut self, py: Python<'_>, closed: bool) -> PyResult<()> {
         if closed {
-            self.log.in_flight = None; // nobody asks for it any more
+            self.log.in_flight = None; // no caller waits for it after closing
             self.write_waiting(py)?;
         }
         match self.log.sync_mark(closed) {
@@ -139,7 +140,7 @@ impl LogWriter {
     }
 
     /// Lets Python collect cycles through the writer. A simulated disk refers to the whole simulation.
-    #[allow(clippy::needless_pass_by_value)] // the signature is that of pyo3
+    #[allow(clippy::needless_pass_by_value)] // signature required by PyO3
     fn __traverse__(&self, visit: PyVisit<'_>) -> Result<(), PyTraverseError> {
         visit.call(&self.disk)?;
         visit.call(&self.wakeup)?;
@@ -201,7 +202,8 @@ impl LogWriter {
 }
 
 impl LogWriter {
-    /// `done`: how many jobs the disk has done.
+    /// Completes finished rounds, given the number of `done` jobs. Returns the highest write number that became
+    /// durable.
     fn advance(&mut self, py: Python<'_>, done: u64) -> PyResult<Option<u64>> {
         let mut durable = None;
         while done >= self.last_job
@@ -223,10 +225,9 @@ impl LogWriter {
     }
 
     fn write_waiting(&mut self, py: Python<'_>) -> PyResult<()> {
-        let jobs = self
-            .log
-            .take_jobs()
-            .map_err(|_| PyValueError::new_err("a block needs records without a gap"))?;
+        let jobs = self.log.take_jobs().map_err(|_| {
+            PyValueError::new_err("log records in a block must have consecutive indexes")
+        })?;
         for job in jobs {
             let is_awaited = job.is_awaited;
             let number = self.send(py, job)?;

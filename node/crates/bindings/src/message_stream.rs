@@ -1,7 +1,7 @@
-//! What each message passes on a link between members: it is framed and written, or cut out and handed on.
+//! The fast path for sending and receiving messages on a peer connection.
 //!
-//! Whatever is not the usual case goes to a method of the subclass, `Link` in `server/peers/link.py`, which decides. A
-//! handler may send or end the link while a message is handed on. So nothing is borrowed during a call into Python.
+//! Exceptional cases are delegated to the Python subclass in `server/peers/link.py`. A handler may send or close the
+//! connection while a message is being delivered, so no borrow is held across a call into Python.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize};
@@ -20,15 +20,15 @@ pub struct MessageStream {
     handler: Py<PyAny>,
     metrics: Py<PyAny>,
     now_us: Py<PyAny>,
-    /// Sender and receiver of what comes in.
+    /// Expected (sender, receiver) of incoming messages.
     route: (u64, u64),
     frame_bytes_max: usize,
     unsent_bytes_max: usize,
     /// The classes of messages that are subject to flow control.
     bulk_types: Py<PyTuple>,
-    /// Bytes of such messages that may be written without asking the subclass.
+    /// Bytes of bulk messages that may be written without going through the subclass's queue.
     credit_bytes: AtomicUsize,
-    /// Bytes that wait in the subclass's queue.
+    /// Bytes in the subclass's queue.
     queued_bytes: AtomicUsize,
     ended: AtomicBool,
     received_us: AtomicI64,
@@ -39,7 +39,7 @@ pub struct MessageStream {
 #[pymethods]
 impl MessageStream {
     #[new]
-    #[allow(clippy::too_many_arguments)] // keywords in Python
+    #[allow(clippy::too_many_arguments)] // keyword arguments in Python
     fn new(
         py: Python<'_>,
         codec: Py<MessageCodec>,
@@ -81,7 +81,7 @@ impl MessageStream {
         }
         let class = message.get_type();
         let is_bulk = stream.bulk_types.bind(py).iter_borrowed().any(|bulk| bulk.is(&class));
-        // Other messages overtake the queue, so a full queue is no reason to drop them.
+        // Other messages bypass the queue, so queued bytes do not count toward their limit.
         let overtaken = if is_bulk { 0 } else { stream.queued_bytes() };
         if may_drop && stream.unsent_bytes(py)? > stream.unsent_bytes_max + overtaken {
             return stream.count(intern!(py, "messages_dropped"), 1);
@@ -183,8 +183,8 @@ impl MessageStream {
         self.sent_bytes.load(Relaxed)
     }
 
-    /// The transport and the handler refer to the link again, so Python's collector has to see them.
-    #[allow(clippy::needless_pass_by_value)] // the signature is that of pyo3
+    /// Lets Python collect the cycles through the transport and the handler.
+    #[allow(clippy::needless_pass_by_value)] // signature required by PyO3
     fn __traverse__(&self, visit: PyVisit<'_>) -> Result<(), PyTraverseError> {
         visit.call(&self.transport)?;
         visit.call(&self.handler)

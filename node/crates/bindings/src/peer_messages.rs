@@ -1,14 +1,13 @@
-//! What members say to each other as bytes: frames, and in each a msgpack row `[number, field, …]`.
+//! Wire format of peer messages. Each frame holds one msgpack array, `[message type, field, …]`.
 //!
 //! ```text
-//! frame = length of the body u32, crc32c of the body u32, body
+//! frame = body length u32, crc32c of the body u32, body
 //! ```
 //!
-//! The numbers of a frame's head are little-endian. The checksum is there because TCP's own is weak, and a
-//! follower would write what it got into its log with a fresh checksum over it.
+//! The header is little-endian. The checksum is needed because TCP's is weak, and a follower would otherwise write
+//! corrupt data to its log under a new, valid checksum.
 //!
-//! Every row is checked field by field: what Python gets has the right types and sane numbers, so that the core
-//! never sees garbage. Whether it is true is Raft's matter. Nothing is decided here.
+//! The decoder checks the type and range of every field, so the Raft core only receives well-formed messages.
 
 use std::collections::HashMap;
 use std::io::{self, Write};
@@ -19,12 +18,12 @@ use pyo3::types::{PyBool, PyBytes, PyInt, PyString, PyTuple, PyType};
 use raftkeeper_engine::wal::frame::crc32c;
 use rmp::{decode, encode};
 
-const HEAD_BYTES: usize = 8;
-/// Room for a frame with a few small writes, so that its buffer need not grow.
+const HEADER_BYTES: usize = 8;
+/// Initial buffer capacity, enough for a frame with a few small writes.
 const SHORT_FRAME_BYTES: usize = 512;
 /// A longer field is copied straight into the frame. A second copy of a large write would delay heartbeats.
 const BUFFERED_FIELD_BYTES_MAX: usize = 256 * 1024;
-/// Of an index, a term, a zxid: one more still fits everywhere.
+/// Upper bound for indexes, terms and zxids, so that adding one cannot overflow a `u64`.
 const COUNT_MAX: u64 = (1 << 63) - 1;
 
 #[pyfunction]
@@ -43,8 +42,8 @@ fn build_frame<'py>(
 ) -> PyResult<Bound<'py, PyBytes>> {
     let long_bytes: usize = long_fields.iter().map(|(_, field)| field.as_bytes().len()).sum();
     let length = u32::try_from(buffered.len() + long_bytes)?;
-    PyBytes::new_with(py, HEAD_BYTES + length as usize, |frame| {
-        let (head, body) = frame.split_at_mut(HEAD_BYTES);
+    PyBytes::new_with(py, HEADER_BYTES + length as usize, |frame| {
+        let (header, body) = frame.split_at_mut(HEADER_BYTES);
         let (mut rest, mut from) = (&mut *body, 0);
         for (offset, field) in long_fields {
             rest.write_all(&buffered[from..*offset])?;
@@ -52,103 +51,105 @@ fn build_frame<'py>(
             from = *offset;
         }
         rest.write_all(&buffered[from..])?;
-        head[..4].copy_from_slice(&length.to_le_bytes());
-        head[4..].copy_from_slice(&crc32c(body, 0).to_le_bytes());
+        header[..4].copy_from_slice(&length.to_le_bytes());
+        header[4..].copy_from_slice(&crc32c(body, 0).to_le_bytes());
         Ok(())
     })
 }
 
-/// Keeps what came over a connection until it is a whole frame.
+/// Buffers received bytes until they form a complete frame.
 #[pyclass(module = "raftkeeper._engine")]
 pub struct FrameReader {
     #[pyo3(get, set)]
     bytes_max: usize,
-    kept: Vec<u8>,
+    buffer: Vec<u8>,
 }
 
 #[pymethods]
 impl FrameReader {
     #[new]
     const fn new(bytes_max: usize) -> Self {
-        Self { bytes_max, kept: Vec::new() }
+        Self { bytes_max, buffer: Vec::new() }
     }
 
     fn add(&mut self, data: &[u8]) {
-        self.kept.extend_from_slice(data);
+        self.buffer.extend_from_slice(data);
     }
 
     fn next_body<'py>(&mut self, py: Python<'py>) -> PyResult<Option<Bound<'py, PyBytes>>> {
         let Some(body) = self.body_at(0)? else { return Ok(None) };
-        let (end, body) = (HEAD_BYTES + body.len(), PyBytes::new(py, body));
-        self.forget(end);
+        let (end, body) = (HEADER_BYTES + body.len(), PyBytes::new(py, body));
+        self.consume(end);
         Ok(Some(body))
     }
 
     fn take_rest<'py>(&mut self, py: Python<'py>) -> Bound<'py, PyBytes> {
-        PyBytes::new(py, &std::mem::take(&mut self.kept))
+        PyBytes::new(py, &std::mem::take(&mut self.buffer))
     }
 }
 
 impl FrameReader {
-    /// The body of the frame that begins there; `None` while the frame is not whole.
+    /// Returns the body of the frame at `start`, or `None` if the frame is incomplete.
     fn body_at(&self, start: usize) -> PyResult<Option<&[u8]>> {
-        let Some((length, rest)) = self.kept[start..].split_first_chunk() else { return Ok(None) };
+        let Some((length, rest)) = self.buffer[start..].split_first_chunk() else {
+            return Ok(None);
+        };
         let Some((crc, rest)) = rest.split_first_chunk() else { return Ok(None) };
         let length = u32::from_le_bytes(*length) as usize;
         if length > self.bytes_max {
-            let most = self.bytes_max;
+            let limit = self.bytes_max;
             return Err(malformed(format!(
-                "a frame of {length} bytes; at most {most} are allowed"
+                "frame of {length} bytes exceeds the limit of {limit} bytes"
             )));
         }
         let Some(body) = rest.get(..length) else { return Ok(None) };
         if crc32c(body, 0) != u32::from_le_bytes(*crc) {
-            return Err(malformed("a frame's checksum does not agree"));
+            return Err(malformed("frame checksum mismatch"));
         }
         Ok(Some(body))
     }
 
-    /// What is left is copied, so that the memory of a long frame goes with the frame.
-    fn forget(&mut self, end: usize) {
+    /// Discards the first `end` bytes. The remainder is copied, to release the memory of a large frame.
+    fn consume(&mut self, end: usize) {
         if end > 0 {
-            self.kept = self.kept[end..].to_vec();
+            self.buffer = self.buffer[end..].to_vec();
         }
     }
 }
 
-/// What a field of a message holds.
+/// The type of a message field.
 #[derive(Clone, Copy)]
 enum Field {
-    /// A number that is counted with.
+    /// An integer up to `COUNT_MAX`.
     Count,
-    /// The id of the sender or the receiver; on the wire it is a count.
+    /// The member ID of the sender or receiver, encoded like `Count`.
     Member,
-    /// A number that is only compared: it has all 64 bits.
+    /// An opaque 64-bit value that is only compared.
     Mark,
     Flag,
     Bytes,
     Text,
-    /// Entries of the log that follow each other. The three fields before them are the term of who sends them,
-    /// and index and term of the entry before the first.
+    /// Consecutive log entries. The three preceding fields must be the sender's term, and the index and term of the
+    /// entry before the first.
     Entries,
 }
 
 /// Index, term, kind, payload.
 const ENTRY: [Field; 4] = [Field::Count, Field::Count, Field::Count, Field::Bytes];
 
-struct Message {
+struct MessageSchema {
     number: u64,
     class: Py<PyType>,
     fields: Vec<Field>,
 }
 
-/// Named tuples as frames, and back.
+/// Encodes named tuples as frames and decodes them.
 #[pyclass(frozen, module = "raftkeeper._engine")]
 pub struct MessageCodec {
-    messages: Vec<Message>,
+    messages: Vec<MessageSchema>,
     entry: Py<PyType>,
     payload_checks: HashMap<u64, Option<Py<PyAny>>>,
-    /// Python's `tuple.__new__`. A named tuple's own `__new__` and `_make` are functions in Python.
+    /// `tuple.__new__`, which is faster than a named tuple's `__new__` or `_make` because those are written in Python.
     new_tuple: Py<PyAny>,
 }
 
@@ -165,8 +166,8 @@ impl MessageCodec {
             .into_iter()
             .map(|(number, class, fields)| {
                 let fields =
-                    fields.iter().map(|name| field_named(name)).collect::<PyResult<_>>()?;
-                Ok(Message { number, class, fields })
+                    fields.iter().map(|name| parse_field_type(name)).collect::<PyResult<_>>()?;
+                Ok(MessageSchema { number, class, fields })
             })
             .collect::<PyResult<_>>()?;
         let new_tuple = py.get_type::<PyTuple>().getattr("__new__")?.unbind();
@@ -174,11 +175,11 @@ impl MessageCodec {
     }
 
     pub fn frame<'py>(&self, message: &Bound<'py, PyTuple>) -> PyResult<Bound<'py, PyBytes>> {
-        let known = self.kind_of(message)?;
+        let schema = self.schema_of(message)?;
         let (mut body, mut long_fields) = (Vec::with_capacity(SHORT_FRAME_BYTES), Vec::new());
-        write_length(&mut body, 1 + known.fields.len())?;
-        encode::write_uint(&mut body, known.number).map_err(io::Error::from)?;
-        write_fields(&mut body, &mut long_fields, &known.fields, message)?;
+        write_length(&mut body, 1 + schema.fields.len())?;
+        encode::write_uint(&mut body, schema.number).map_err(io::Error::from)?;
+        write_fields(&mut body, &mut long_fields, &schema.fields, message)?;
         build_frame(message.py(), &body, &long_fields)
     }
 
@@ -191,58 +192,62 @@ impl MessageCodec {
         reader.add(data);
         let (mut messages, mut end) = (Vec::new(), 0);
         while let Some(body) = reader.body_at(end)? {
-            end += HEAD_BYTES + body.len();
+            end += HEADER_BYTES + body.len();
             messages.push(self.message(py, body)?);
         }
-        reader.forget(end);
+        reader.consume(end);
         Ok(messages)
     }
 }
 
 impl MessageCodec {
-    /// Sender and receiver, if the message names them. Those of Raft do.
+    /// Returns (sender, receiver) if the message has these fields, as Raft messages do.
     pub fn route_of(&self, message: &Bound<'_, PyTuple>) -> PyResult<Option<(u64, u64)>> {
-        let [Field::Member, Field::Member, ..] = self.kind_of(message)?.fields[..] else {
+        let [Field::Member, Field::Member, ..] = self.schema_of(message)?.fields[..] else {
             return Ok(None);
         };
         Ok(Some((message.get_item(0)?.extract()?, message.get_item(1)?.extract()?)))
     }
 
-    fn kind_of(&self, message: &Bound<'_, PyTuple>) -> PyResult<&Message> {
+    fn schema_of(&self, message: &Bound<'_, PyTuple>) -> PyResult<&MessageSchema> {
         let class = message.get_type();
-        let known = self.messages.iter().find(|known| class.is(&known.class));
-        known.ok_or_else(|| PyTypeError::new_err(format!("{class} is no message")))
+        let schema = self.messages.iter().find(|schema| class.is(&schema.class));
+        schema.ok_or_else(|| {
+            PyTypeError::new_err(format!("{class} is not a registered message class"))
+        })
     }
 
     fn message<'py>(&self, py: Python<'py>, body: &[u8]) -> PyResult<Bound<'py, PyAny>> {
         let mut rest = body;
         let (Ok(length), Some(number)) = (decode::read_array_len(&mut rest), read_count(&mut rest))
         else {
-            return Err(malformed("not a row with a number"));
+            return Err(malformed("message is not an array that starts with a type number"));
         };
-        let known = self.messages.iter().find(|known| known.number == number);
-        let known =
-            known.ok_or_else(|| malformed(format!("a message of the unknown number {number}")))?;
-        if length as usize != 1 + known.fields.len() {
-            return Err(malformed(format!("message {number} with {length} fields")));
+        let schema = self.messages.iter().find(|schema| schema.number == number);
+        let schema = schema.ok_or_else(|| malformed(format!("unknown message type {number}")))?;
+        if length as usize != 1 + schema.fields.len() {
+            return Err(malformed(format!(
+                "message type {number} has {length} elements, expected {}",
+                1 + schema.fields.len()
+            )));
         }
-        let mut fields = Vec::with_capacity(known.fields.len());
-        for field in &known.fields {
+        let mut fields = Vec::with_capacity(schema.fields.len());
+        for field in &schema.fields {
             let value = match field {
                 Field::Entries => Some(self.read_entries(py, &fields, &mut rest)?.into_any()),
                 field => read_field(py, *field, &mut rest),
             };
             fields.push(value.ok_or_else(|| {
                 malformed(format!(
-                    "field {} of message {number} has another type or is out of range",
+                    "field {} of message type {number} has the wrong type or is out of range",
                     1 + fields.len()
                 ))
             })?);
         }
         if !rest.is_empty() {
-            return Err(malformed(format!("something behind message {number}")));
+            return Err(malformed(format!("trailing bytes after message type {number}")));
         }
-        self.named(&known.class, PyTuple::new(py, fields)?)
+        self.named_tuple(&schema.class, PyTuple::new(py, fields)?)
     }
 
     fn read_entries<'py>(
@@ -252,12 +257,12 @@ impl MessageCodec {
         rest: &mut &[u8],
     ) -> PyResult<Bound<'py, PyTuple>> {
         let [.., term_max, index, term] = before else {
-            return Err(PyTypeError::new_err("entries need three numbers before them"));
+            return Err(PyTypeError::new_err("an entries field must follow three integer fields"));
         };
         let (term_max, mut index, mut term): (u64, u64, u64) =
             (term_max.extract()?, index.extract()?, term.extract()?);
         let count =
-            decode::read_array_len(rest).map_err(|_| malformed("entries that are no list"))?;
+            decode::read_array_len(rest).map_err(|_| malformed("entries field is not an array"))?;
         let mut entries = Vec::new();
         for _ in 0..count {
             let row = (
@@ -269,25 +274,27 @@ impl MessageCodec {
             );
             let (Some(_), Some(entry_index), Some(entry_term), Some(kind), Some(payload)) = row
             else {
-                return Err(malformed("an entry whose fields have other types"));
+                return Err(malformed("entry is not an array of index, term, kind and payload"));
             };
             index += 1;
             if entry_index != index || !(term..=term_max).contains(&entry_term) {
-                return Err(malformed("entries that do not follow each other"));
+                return Err(malformed("entry index or term is out of sequence"));
             }
             term = entry_term;
             let payload = PyBytes::new(py, payload);
             match self.payload_checks.get(&kind) {
-                None => return Err(malformed(format!("an entry of the unknown kind {kind}"))),
+                None => return Err(malformed(format!("unknown entry kind {kind}"))),
                 Some(None) => {}
                 Some(Some(check)) => drop(check.call1(py, (&payload,))?),
             }
-            entries.push(self.named(&self.entry, (index, term, kind, payload).into_pyobject(py)?)?);
+            entries.push(
+                self.named_tuple(&self.entry, (index, term, kind, payload).into_pyobject(py)?)?,
+            );
         }
         PyTuple::new(py, entries)
     }
 
-    fn named<'py>(
+    fn named_tuple<'py>(
         &self,
         class: &Py<PyType>,
         fields: Bound<'py, PyTuple>,
@@ -296,7 +303,7 @@ impl MessageCodec {
     }
 }
 
-fn field_named(name: &str) -> PyResult<Field> {
+fn parse_field_type(name: &str) -> PyResult<Field> {
     Ok(match name {
         "int" => Field::Count,
         "member" => Field::Member,
@@ -305,7 +312,7 @@ fn field_named(name: &str) -> PyResult<Field> {
         "bytes" => Field::Bytes,
         "str" => Field::Text,
         "entries" => Field::Entries,
-        _ => return Err(PyValueError::new_err(format!("no message has a field of {name:?}"))),
+        _ => return Err(PyValueError::new_err(format!("unknown field type {name:?}"))),
     })
 }
 
@@ -353,7 +360,7 @@ fn write_length(out: &mut Vec<u8>, length: usize) -> PyResult<()> {
     Ok(())
 }
 
-/// The next field, if it is what it must be.
+/// Reads the next field. Returns `None` if it has the wrong type or is out of range.
 fn read_field<'py>(py: Python<'py>, field: Field, rest: &mut &[u8]) -> Option<Bound<'py, PyAny>> {
     Some(match field {
         Field::Count | Field::Member => PyInt::new(py, read_count(rest)?).into_any(),

@@ -1,4 +1,4 @@
-//! A list for the admin side as a Python iterator. Each row is made when Python asks for it.
+//! Lazy Python iterators over connections, sessions and watches, for the admin commands.
 
 use pyo3::IntoPyObjectExt;
 use pyo3::prelude::*;
@@ -8,18 +8,17 @@ use raftkeeper_engine::front::{ConnectionView, Cursor};
 use crate::engine::Engine;
 use crate::views;
 
-/// One row of some list.
 pub enum Row {
-    /// With the port at the client's end.
+    /// A connection and its remote port.
     Connection(ConnectionView, u16),
     Session((i64, i32, i64)),
-    /// A session and some paths.
+    /// A session ID and some of its paths.
     Paths((i64, Vec<String>)),
-    /// A path and some sessions.
+    /// A path and some of the sessions that watch it.
     Watchers((String, Vec<i64>)),
 }
 
-/// The next row; `None` at the end.
+/// Returns the next row, or `None` at the end.
 type Next = fn(&Served, &mut Cursor) -> Option<Row>;
 
 #[pyclass(unsendable, module = "raftkeeper._engine")]

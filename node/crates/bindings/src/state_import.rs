@@ -1,4 +1,4 @@
-//! The classes `StateImport` and `ZookeeperSnapshot`: states from other servers, and for them. They decide nothing.
+//! Bindings for importing another server's data (`StateImport`) and exporting to ZooKeeper (`ZookeeperSnapshot`).
 
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
@@ -12,7 +12,7 @@ use raftkeeper_engine::zookeeper_format::{self, FileReader, ZookeeperExport, for
 
 use crate::engine::Engine;
 use crate::errors::EngineError;
-use crate::views::PIECE_RESERVED_MAX;
+use crate::views::CHUNK_CAPACITY_MAX;
 
 #[pyclass(unsendable, module = "raftkeeper._engine")]
 pub struct StateImport {
@@ -35,7 +35,7 @@ impl StateImport {
 
     fn open(&mut self, kind: &str) -> PyResult<()> {
         let format = format_named(kind)
-            .ok_or_else(|| PyValueError::new_err(format!("format {kind:?} is not known")))?;
+            .ok_or_else(|| PyValueError::new_err(format!("unknown file format {kind:?}")))?;
         self.file = Some(FileReader::new(format));
         Ok(())
     }
@@ -43,12 +43,12 @@ impl StateImport {
     fn feed(&mut self, py: Python<'_>, data: &[u8]) -> PyResult<()> {
         let file = self.file.as_mut().ok_or_else(no_file)?;
         let state = &mut self.state;
-        py.detach(|| file.take(data, state)).map_err(refused)
+        py.detach(|| file.take(data, state)).map_err(to_engine_error)
     }
 
     fn end(&mut self) -> PyResult<Option<String>> {
         let file = self.file.take().ok_or_else(no_file)?;
-        file.end(&mut self.state).map_err(refused)
+        file.end(&mut self.state).map_err(to_engine_error)
     }
 
     fn put_acl(&mut self, encoded: &[u8]) -> PyResult<u32> {
@@ -58,10 +58,10 @@ impl StateImport {
     #[allow(clippy::needless_pass_by_value)] // the extracted arguments own the data
     fn put_znodes(&mut self, znodes: Vec<(String, Option<PyBackedBytes>, Stat)>) -> PyResult<()> {
         for (path, data, stat) in &znodes {
-            let meta = meta_of(*stat);
+            let meta = to_meta(*stat);
             self.state
                 .put(path, data.as_deref(), &meta)
-                .map_err(|what| EngineError::new_err(format!("{path}: {what}")))?;
+                .map_err(|reason| EngineError::new_err(format!("{path}: {reason}")))?;
         }
         Ok(())
     }
@@ -128,16 +128,22 @@ impl StateImport {
         self.state.machine().acl_schemes().into_iter().collect()
     }
 
-    // ---- as of an `Engine`
+    // ---- methods shared with `Engine`
 
     #[pyo3(signature = (*, cluster_id, secret, now_ms))]
     fn fork_cluster(&mut self, cluster_id: &[u8], secret: &[u8], now_ms: i64) -> PyResult<()> {
         let identity = match (cluster_id.try_into(), secret.try_into()) {
             (Ok(cluster_id), Ok(secret)) => ClusterIdentity { cluster_id, secret },
-            _ => return Err(PyValueError::new_err("an id has 16 bytes, and a secret 32")),
+            _ => {
+                return Err(PyValueError::new_err(
+                    "cluster_id must be 16 bytes and secret must be 32 bytes",
+                ));
+            }
         };
-        let succeeded = self.state.machine().fork_cluster(identity, now_ms);
-        succeeded.map_err(|_| EngineError::new_err("the last epoch of zxids is in use"))?;
+        let forked = self.state.machine().fork_cluster(identity, now_ms);
+        forked.map_err(|_| {
+            EngineError::new_err("cannot start a new zxid epoch: the last epoch is in use")
+        })?;
         self.state.keep_sessions();
         Ok(())
     }
@@ -147,13 +153,13 @@ impl StateImport {
     }
 
     fn snapshot_next<'py>(&mut self, py: Python<'py>, bytes_max: usize) -> Bound<'py, PyBytes> {
-        let mut piece = Vec::with_capacity(bytes_max.min(PIECE_RESERVED_MAX));
-        self.state.machine().snapshot_next(bytes_max, &mut piece);
-        PyBytes::new(py, &piece)
+        let mut chunk = Vec::with_capacity(bytes_max.min(CHUNK_CAPACITY_MAX));
+        self.state.machine().snapshot_next(bytes_max, &mut chunk);
+        PyBytes::new(py, &chunk)
     }
 }
 
-/// The pieces of a snapshot for ZooKeeper.
+/// An iterator over the chunks of a snapshot in ZooKeeper's format.
 #[pyclass(unsendable, module = "raftkeeper._engine")]
 pub struct ZookeeperSnapshot {
     engine: Py<Engine>,
@@ -177,10 +183,10 @@ impl ZookeeperSnapshot {
     }
 
     fn __next__<'py>(&mut self, py: Python<'py>) -> Option<Bound<'py, PyBytes>> {
-        let mut piece = Vec::with_capacity(PIECE_RESERVED_MAX);
+        let mut chunk = Vec::with_capacity(CHUNK_CAPACITY_MAX);
         let (mut engine, export) = (self.engine.borrow_mut(py), &mut self.export);
-        engine.with(|front| export.next(front.machine(), PIECE_RESERVED_MAX / 4, &mut piece));
-        (!piece.is_empty()).then(|| PyBytes::new(py, &piece))
+        engine.with(|front| export.next(front.machine(), CHUNK_CAPACITY_MAX / 4, &mut chunk));
+        (!chunk.is_empty()).then(|| PyBytes::new(py, &chunk))
     }
 }
 
@@ -189,13 +195,13 @@ pub fn uncompress_snappy<'py>(py: Python<'py>, block: &[u8]) -> PyResult<Bound<'
     let plain = zookeeper_format::uncompress_snappy(block);
     plain
         .map(|plain| PyBytes::new(py, &plain))
-        .map_err(|_| PyValueError::new_err("a block does not decompress"))
+        .map_err(|_| PyValueError::new_err("corrupt Snappy block"))
 }
 
-/// (czxid, mzxid, pzxid, ctime, mtime, version, creates of children, aversion, owner, ACL)
+/// (czxid, mzxid, pzxid, ctime, mtime, version, child creation count, aversion, owner, ACL)
 type Stat = (i64, i64, i64, i64, i64, i32, i32, i32, i64, u32);
 
-const fn meta_of(stat: Stat) -> Meta {
+const fn to_meta(stat: Stat) -> Meta {
     let (czxid, mzxid, pzxid, ctime, mtime, version, creates, aversion, owner, acl) = stat;
     Meta { czxid, mzxid, pzxid, ctime, mtime, version, creates, aversion, owner, acl }
 }
@@ -204,6 +210,6 @@ fn no_file() -> PyErr {
     PyValueError::new_err("no file is open")
 }
 
-fn refused(damaged: zookeeper_format::Damaged) -> PyErr {
-    EngineError::new_err(damaged.to_string())
+fn to_engine_error(error: zookeeper_format::Damaged) -> PyErr {
+    EngineError::new_err(error.to_string())
 }

@@ -1,11 +1,11 @@
-//! The views of the admin side as Python values. Nothing here is on the hot path.
+//! Converts metrics and connection details to Python dictionaries.
 
 use pyo3::prelude::*;
 use pyo3::types::PyDict;
 use raftkeeper_engine::front::{ConnectionView, Value};
 
-/// Room made at once for a piece of a snapshot, whatever the caller asks for.
-pub const PIECE_RESERVED_MAX: usize = 4 << 20;
+/// Limit on the capacity preallocated for a snapshot chunk.
+pub const CHUNK_CAPACITY_MAX: usize = 4 << 20;
 
 pub fn metrics<'py>(
     py: Python<'py>,
@@ -22,7 +22,7 @@ pub fn metrics<'py>(
     Ok(out)
 }
 
-/// Latencies are milliseconds here, as ZooKeeper prints them; other times are microseconds.
+/// Latencies are in milliseconds, as ZooKeeper prints them. Timestamps are in microseconds.
 pub fn connection<'py>(
     py: Python<'py>,
     view: &ConnectionView,
