@@ -1,7 +1,9 @@
-"""What a stopped node's directory holds, read by the code that a node starts with. It changes nothing.
+"""Read-only inspection of a stopped node's data directory.
 
-Damage ends no inspection: what can be read is shown, and what cannot is said with the way out. The
-verdict is recovery's own: whether a node would start from this.
+The inspector runs the node's own recovery code, so it reaches the same conclusion as a node would
+at startup.
+Corruption does not abort an inspection: the result contains the errors and everything that could
+still be read.
 """
 
 import fcntl
@@ -46,49 +48,49 @@ from raftkeeper.storage.wal import Record, read_entries
 
 
 class InspectionError(Exception):
-    """There is nothing that could be inspected; the sentence says why."""
+    """The directory cannot be inspected: it is not a data directory, or it is in use."""
 
 
 @dataclass(slots=True)
-class SnapshotFound:
-    """One file, whole or damaged."""
+class SnapshotFile:
+    """A snapshot file. If it is corrupt, `meta` is None and `error` holds the reason."""
 
     path: Path
     size: int
     meta: SnapshotMeta | None
-    damage: str = ""
+    error: str = ""
 
 
 @dataclass(slots=True)
 class Inspection:
-    """Everything that was found."""
+    """The result of inspecting a data directory."""
 
     path: Path
     identity: Identity | None = None
     hard_state: SlotState | None = None
     durable_end: LogEnd = UNKNOWN_END
-    snapshots: list[SnapshotFound] = field(default_factory=list)
+    snapshots: list[SnapshotFile] = field(default_factory=list)
     image: LogImage = field(default_factory=LogImage)
     repairs: list[str] = field(default_factory=list)
-    damage: list[str] = field(default_factory=list)
+    errors: list[str] = field(default_factory=list)
     diverged: str = ""
-    """Why a node that starts from this serves nobody before it is healed; '' when it may."""
+    """Why the state has diverged from the ensemble's, or '' if it has not."""
     recovered: Recovered | None = None
-    """What a start would find; None where it finds nothing, or damage."""
+    """The result of recovery, or None if the directory has no data or is corrupt."""
 
     @property
-    def newest(self) -> SnapshotFound | None:
-        """The newest snapshot that is whole."""
+    def newest(self) -> SnapshotFile | None:
+        """The newest valid snapshot."""
         return next((found for found in self.snapshots if found.meta is not None), None)
 
     @property
     def segments(self) -> list[Segment]:
-        """Those with entries, then those that lie ready."""
+        """The segments that hold entries, followed by the preallocated spares."""
         return [*self.image.segments, *self.image.spares]
 
     @property
     def last_index(self) -> int:
-        """Of the log, or of the snapshot where the log has none behind it."""
+        """The last index of the log, or of the newest snapshot if the log is empty."""
         index = self.image.index
         if not index.is_empty:
             return index.last_index
@@ -96,7 +98,7 @@ class Inspection:
 
     @property
     def last_term(self) -> int:
-        """The term of the last entry: with `last_index` it says which member knows most."""
+        """The term of the entry at `last_index`."""
         index = self.image.index
         if not index.is_empty:
             return index.last_term
@@ -104,7 +106,7 @@ class Inspection:
 
     @property
     def membership(self) -> tuple[int, Membership] | None:
-        """The newest that is known, committed or not, and the index where it stands."""
+        """The log index and value of the latest membership, whether committed or not."""
         for index, payload in reversed(self.image.configs):
             return index, Membership.decode(payload)
         if self.newest is not None and self.newest.meta is not None:
@@ -113,15 +115,13 @@ class Inspection:
         return None
 
 
-class _NoMaker(SegmentMaker):
-    """Nothing is made here."""
-
+class _ReadOnlySegmentMaker(SegmentMaker):
     def make(self, sequence: int) -> Segment:
         return Segment(self._directory / segment_name(sequence), -1, sequence, 0, HEADER_BYTES)
 
 
 class Inspector:
-    """Looks at one directory."""
+    """Inspects one data directory."""
 
     def __init__(self, path: Path) -> None:
         self.files = ReadOnlyFiles()
@@ -129,47 +129,56 @@ class Inspector:
         self._store = SnapshotStore(self.files, self._path / SNAPSHOTS, StorageOptions())
 
     def run(self) -> Inspection:
-        """Raises InspectionError when it is no data directory, or a node uses it."""
+        """Lock the directory and read its identity, hard state, snapshots and log.
+
+        Raises:
+            InspectionError: The path is not a data directory, or a running node is using it.
+        """
         path = self._path
         found = Inspection(path)
         self._lock()
         if is_swapping(path):
-            found.damage.append(
-                "other data are taking the place of these, and it is not finished: start the node, or "
-                "run `raftkeeper recover` again, and look then"
+            found.errors.append(
+                "the data directory is being replaced and the swap did not finish; start the "
+                "node or run `raftkeeper data recover` again, then repeat the inspection"
             )
             return found
         try:
             found.identity = read_identity(self.files, path / IDENTITY)
         except StorageError as error:
-            found.damage.append(str(error))
+            found.errors.append(str(error))
             return found
         if found.identity is None:
             if self.files.names(path / LOG) or self.files.names(path / SNAPSHOTS):
-                found.damage.append(f"{path / IDENTITY}: the identity is missing")
+                found.errors.append(f"{path / IDENTITY}: the identity is missing")
                 return found
-            raise InspectionError(f"{path} has no identity: it is no node's data folder, or empty")
+            raise InspectionError(
+                f"{path} is empty or not a data directory: it has no identity file"
+            )
         try:
             check_not_damaged(self.files, path, found.identity)
         except StorageError as error:
-            found.damage.append(str(error))
+            found.errors.append(str(error))
         diverged = read_diverged(self.files, path, found.identity)
         found.diverged = diverged.reason if diverged is not None else ""
         found.snapshots = self._snapshots()
         self._read_hard_state(found)
-        has_begun = found.hard_state is not None and found.hard_state.term > 0
-        if has_begun or self._has_log() or found.snapshots:
+        has_started = found.hard_state is not None and found.hard_state.term > 0
+        if has_started or self._has_log() or found.snapshots:
             self._recover(found, found.identity)
-        # Each repair is noted once, though some files are looked at twice.
+        # Some files are read twice, so remove duplicate repairs.
         found.repairs = list(dict.fromkeys(self.files.repairs))
         return found
 
     def try_state(self, found: Inspection) -> Engine | None:
-        """Builds the state as a start does, in memory, and notes why it cannot be built. That takes
-        as long as a start.
+        """Build the state in memory, which takes as long as starting a node.
+
+        Returns:
+            The loaded engine, or None if the state cannot be built. The reason is appended to
+            `found.errors`.
         """
         recovered = found.recovered
-        if recovered is None or found.damage:
+        if recovered is None or found.errors:
             return None
         engine = empty_engine()
         snapshot = recovered.snapshot
@@ -179,15 +188,15 @@ class Inspector:
             load_state(engine, pieces, self.entries(found, first, recovered.last_index))
             return engine
         except EngineError as error:
-            found.damage.append(
-                f"{self._path}: snapshot and log do not make a state: {error}. {DAMAGE_WAY_OUT}"
+            found.errors.append(
+                f"{self._path}: cannot build the state from the snapshot and log: {error}. {DAMAGE_WAY_OUT}"
             )
         except StorageError as error:
-            found.damage.append(str(error))
+            found.errors.append(str(error))
         return None
 
     def entries(self, found: Inspection, first: int, last: int) -> Iterator[Record]:
-        """The records of the log, as far as they are there."""
+        """Iterate over the log records from `first` to `last`, clamped to the range of the log."""
         index = found.image.index
         if index.is_empty:
             return iter(())
@@ -195,27 +204,27 @@ class Inspector:
         return read_entries(self.files, index, first, last)
 
     def pieces(self, meta: SnapshotMeta) -> Iterator[bytes]:
-        """A snapshot's content, as the engine restores it."""
+        """Iterate over a snapshot's decompressed chunks."""
         return self._store.read(meta)
 
     def _lock(self) -> None:
-        """Kept until the process ends: nobody starts a node on it meanwhile."""
+        """Hold a shared lock until the process exits, so that no node can start on the directory."""
         try:
             self.files.lock(self._path / LOCK)
         except FileNotFoundError as error:
             missing = "it has no lock file" if self._path.exists() else "it does not exist"
-            raise InspectionError(f"{self._path} is not a node's data folder: {missing}") from error
+            raise InspectionError(f"{self._path} is not a data directory: {missing}") from error
         except BlockingIOError as error:
             raise InspectionError(
-                f"a node uses {self._path}: stop it first, or ask it: raftkeeper admin status"
+                f"{self._path} is in use by a running node; stop it first, or use `raftkeeper member status`"
             ) from error
         except OSError as error:
-            raise InspectionError(f"{self._path} cannot be read: {error.strerror}") from error
+            raise InspectionError(f"cannot read {self._path}: {error.strerror}") from error
 
     def _has_log(self) -> bool:
         return any(segment_sequence(name) for name in self.files.names(self._path / LOG))
 
-    def _snapshots(self) -> list[SnapshotFound]:
+    def _snapshots(self) -> list[SnapshotFile]:
         directory = self._path / SNAPSHOTS
         found = []
         for name in self.files.names(directory):
@@ -224,15 +233,15 @@ class Inspector:
             path = directory / name
             size = path.stat().st_size
             try:
-                found.append(SnapshotFound(path, size, check_snapshot(self.files, path)))
+                found.append(SnapshotFile(path, size, check_snapshot(self.files, path)))
             except StorageError as error:
-                found.append(SnapshotFound(path, size, None, str(error)))
+                found.append(SnapshotFile(path, size, None, str(error)))
         return list(reversed(found))
 
     def _recover(self, found: Inspection, identity: Identity) -> None:
-        """As at a start; where that fails, the log as far as it goes."""
+        """Run startup recovery. If it fails, read as much of the log as possible."""
         cluster_id = identity.cluster_id
-        maker = _NoMaker(
+        maker = _ReadOnlySegmentMaker(
             self.files,
             self._path / LOG,
             segment_bytes=HEADER_BYTES,
@@ -249,8 +258,8 @@ class Inspector:
                 config_kind=EntryKind.CONFIG,
             )
         except StorageError as error:
-            if str(error) not in found.damage:
-                found.damage.append(str(error))
+            if str(error) not in found.errors:
+                found.errors.append(str(error))
             self._read_log(found, cluster_id)
             return
         found.hard_state = recovered.hard_state_file.state
@@ -260,10 +269,10 @@ class Inspector:
             config = RaftConfig(identity.member_id, level_max=FEATURE_LEVEL, nonce=0)
             build_core(config, recovered, self._path)
             if recovered.lost is not None:
-                what = f"{recovered.lost.finding}: the other members bring back what is missing"
-                self.files.repairs.append(what)
+                repair = f"{recovered.lost.finding}: the missing entries will be replicated from the other members"
+                self.files.repairs.append(repair)
         except (StorageError, MembershipTooNew) as error:
-            found.damage.append(str(error))
+            found.errors.append(str(error))
 
     def _read_hard_state(self, found: Inspection) -> None:
         try:
@@ -272,8 +281,8 @@ class Inspector:
         except FileNotFoundError:
             pass
         except StorageError as error:
-            if str(error) not in found.damage:
-                found.damage.append(str(error))
+            if str(error) not in found.errors:
+                found.errors.append(str(error))
 
     def _read_log(self, found: Inspection, cluster_id: bytes) -> None:
         scan = LogScan(
@@ -286,39 +295,39 @@ class Inspector:
         try:
             scan.run()
         except StorageError as error:
-            if str(error) not in found.damage:
-                found.damage.append(str(error))
+            if str(error) not in found.errors:
+                found.errors.append(str(error))
         found.image = scan.image
 
 
 def describe_record(record: Record) -> tuple[int, list[str]]:
-    """The wall clock of a record's entry, 0 without one, and a line for each request in it."""
+    """Return an entry's wall-clock time in milliseconds (0 if it has none) and one line per request."""
     _, _, kind, payload = record
     if kind == EntryKind.CONFIG:
         return 0, [describe_membership(Membership.decode(payload))]
     if kind == EntryKind.NOOP or not payload:
-        return 0, ["a new leader's first entry"]
+        return 0, ["no-op entry of a new leader"]
     try:
         entry = describe_entry(payload)
     except EngineError as error:
-        return 0, [f"cannot be read: {error}"]
+        return 0, [f"cannot decode the entry: {error}"]
     lines = []
     for batch in entry["batches"]:
         sender = f"member {batch['member']}" if batch["sequence"] else "leader"
         for request in batch["requests"]:
             session = request["session"] & 0xFFFF_FFFF_FFFF_FFFF
-            who = f"session 0x{session:x} xid {request['xid']}" if session else sender
-            lines.append(f"{who}: {request['text']}")
+            origin = f"session 0x{session:x} xid {request['xid']}" if session else sender
+            lines.append(f"{origin}: {request['text']}")
     return int(entry["time_ms"]), lines
 
 
 def describe_membership(membership: Membership) -> str:
-    """Voters, learners, and those that a joint change removes."""
+    """Format the voters, the learners, and the outgoing voters of a joint configuration."""
     parts = [f"voters {_ids(membership.voters)}"]
     if membership.learners:
         parts.append(f"learners {_ids(membership.learners)}")
     if membership.outgoing:
-        parts.append(f"in place of {_ids(membership.outgoing)}")
+        parts.append(f"outgoing voters {_ids(membership.outgoing)}")
     if membership.level > BASE_LEVEL:
         parts.append(f"feature level {membership.level}")
     return ", ".join(parts)
@@ -329,9 +338,9 @@ def _ids(members: frozenset[int]) -> str:
 
 
 class ReadOnlyFiles(RealFiles):
-    """A data directory for reading only: writes and removals do not happen; `repairs` says what they would have been.
+    """A file layer that records writes, renames and removals in `repairs` instead of performing them.
 
-    So the code that recovers a node can look at its directory, and nothing in it changes.
+    It allows the recovery code to run without modifying the directory.
     """
 
     def __init__(self) -> None:
@@ -339,7 +348,7 @@ class ReadOnlyFiles(RealFiles):
         self._paths: dict[int, Path] = {}
 
     def lock(self, path: Path) -> int:
-        """A shared lock of a file that exists; BlockingIOError while a node holds it."""
+        """Take a shared lock on an existing file. Raises BlockingIOError if a node holds the lock."""
         fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
         try:
             fcntl.flock(fd, fcntl.LOCK_SH | fcntl.LOCK_NB)
@@ -349,10 +358,10 @@ class ReadOnlyFiles(RealFiles):
         return fd
 
     def make_directory(self, path: Path) -> None:
-        """Directories are as they are."""
+        """Do nothing."""
 
     def names(self, directory: Path) -> list[str]:
-        """A folder that is missing has nothing in it."""
+        """List a directory, treating a missing one as empty."""
         return super().names(directory) if directory.is_dir() else []
 
     def open(self, path: Path) -> int:
@@ -361,25 +370,23 @@ class ReadOnlyFiles(RealFiles):
         return fd
 
     def create(self, path: Path) -> int:
-        raise PermissionError(f"{path} would be made")
+        raise PermissionError(f"cannot create {path}: the directory is opened read-only")
 
     def write(self, fd: int, data: bytes, offset: int) -> None:
         path = self._paths[fd]
-        self.repairs.append(
-            f"{path.name}: {len(data)} bytes from byte {offset} on are written anew"
-        )
+        self.repairs.append(f"{path.name}: {len(data)} bytes at offset {offset} will be rewritten")
 
     def preallocate(self, fd: int, length: int) -> None:
-        """Nothing is made here."""
+        """Do nothing."""
 
     def sync(self, fd: int) -> None:
-        """Nothing was written."""
+        """Do nothing."""
 
     def sync_directory(self, directory: Path) -> None:
-        """Nothing was written."""
+        """Do nothing."""
 
     def rename(self, old: Path, new: Path) -> None:
-        self.repairs.append(f"{old.name} becomes {new.name}")
+        self.repairs.append(f"{old.name} will be renamed to {new.name}")
 
     def remove(self, path: Path) -> None:
-        self.repairs.append(f"{path.name} is unfinished and is removed")
+        self.repairs.append(f"{path.name} is incomplete and will be removed")

@@ -1,6 +1,8 @@
-"""Walks a snapshot's tree as a client would: the engine itself restores it and answers the reads.
+"""An in-process engine for reading snapshots.
 
-So what is shown is what would be served. It happens in memory; nothing is logged anywhere.
+The engine restores the snapshot and serves ordinary client requests, so the results match what a
+node would serve.
+Nothing is written to disk.
 """
 
 import asyncio
@@ -13,12 +15,12 @@ from raftkeeper.client import wire
 from raftkeeper.client.session import Reply
 from raftkeeper.server.state.recovered_state import load_state
 
-_ROOM = 1 << 30
+_SIZE_LIMIT_BYTES = 1 << 30
 
 
 @dataclass(frozen=True, slots=True)
 class Znode:
-    """One znode."""
+    """A znode's path, data and main stat fields."""
 
     path: str
     data: bytes
@@ -30,13 +32,13 @@ class Znode:
 
 
 def empty_engine() -> Engine:
-    """One that looks at data and serves nobody: with room for whatever may be in them."""
+    """Create an engine for offline use, with ACL checks disabled and generous size limits."""
     return Engine(
         origin=secrets.randbits(64),
         min_session_timeout_ms=1,
         max_session_timeout_ms=1_000_000,
-        frame_bytes_max=_ROOM,
-        batch_bytes_max=_ROOM,
+        frame_bytes_max=_SIZE_LIMIT_BYTES,
+        batch_bytes_max=_SIZE_LIMIT_BYTES,
         connection_outstanding_max=2,
         outstanding_max=2,
         skip_acl=True,
@@ -44,13 +46,13 @@ def empty_engine() -> Engine:
 
 
 class EngineClient:
-    """The only client of an engine in this process. What it writes is applied there and goes nowhere else."""
+    """The only client of an in-process engine. Its writes are applied immediately and are not replicated."""
 
     def __init__(self, engine: Engine) -> None:
         self._engine = engine
         self._conn = engine.connect("inspect", 0)
         if not engine.bootstrapped:
-            raise ValueError("the snapshot is of a cluster that never began")
+            raise ValueError("the snapshot belongs to an ensemble that was never bootstrapped")
         self._exchange(wire.connect_frame(1_000_000))
 
     @property
@@ -59,25 +61,25 @@ class EngineClient:
         return self._engine.last_zxid
 
     def call(self, request: bytes) -> Reply:
-        """Carried out at once."""
-        answer = self._exchange(wire.buffer(bytes(4) + request))
-        return Reply(int.from_bytes(answer[16:20], "big", signed=True), answer[20:])
+        """Execute one request synchronously."""
+        response = self._exchange(wire.buffer(bytes(4) + request))
+        return Reply(int.from_bytes(response[16:20], "big", signed=True), response[20:])
 
     def ask(self, requests: Sequence[bytes]) -> "asyncio.Future[list[Reply]]":
-        """As a session with a server does."""
+        """Execute the requests and return a completed future, matching the interface of a network session."""
         future = asyncio.get_running_loop().create_future()
         future.set_result([self.call(request) for request in requests])
         return future
 
     def _exchange(self, frame: bytes) -> bytes:
         engine = self._engine
-        answer = engine.feed(self._conn, frame, 0)
+        response = engine.feed(self._conn, frame, 0)
         payload = engine.take_entry(0)
         if payload is not None:
             while not engine.apply(engine.applied_index + 1, payload, 0):
                 pass
-            answer += b"".join(part for _, part in engine.take_replies())
-        return answer
+            response += b"".join(part for _, part in engine.take_replies())
+        return response
 
 
 class SnapshotTree:
@@ -92,23 +94,23 @@ class SnapshotTree:
         self._client = EngineClient(self._engine)
 
     def walk(self) -> Iterator[Znode]:
-        """Every znode, parents first, siblings by name."""
+        """Yield every znode depth-first, with siblings sorted by name."""
         stack = ["/"]
         while stack:
             path = stack.pop()
             yield self._get(path)
-            names = sorted(wire.parse_names(self._ask(wire.GET_CHILDREN, path)), reverse=True)
+            names = sorted(wire.parse_names(self._read(wire.GET_CHILDREN, path)), reverse=True)
             prefix = path if path == "/" else f"{path}/"
             stack.extend(prefix + name for name in names)
 
-    def _ask(self, op: int, path: str) -> bytes:
+    def _read(self, op: int, path: str) -> bytes:
         reply = self._client.call(wire.read_request(op, path))
         if reply.error:
-            raise ValueError(f"{path} is answered with error {reply.error}")
+            raise ValueError(f"reading {path} failed with error {reply.error}")
         return reply.body
 
     def _get(self, path: str) -> Znode:
-        reply = self._ask(wire.GET_DATA, path)
+        reply = self._read(wire.GET_DATA, path)
         stat = wire.parse_stat(reply)
         return Znode(
             path=path,

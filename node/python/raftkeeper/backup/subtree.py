@@ -1,4 +1,4 @@
-"""A part of a backup: a snapshot that is cut down to some znode, and a copy of that part into a running ensemble."""
+"""Subtree backups: extracting a subtree from a snapshot, and copying it into a running ensemble."""
 
 import asyncio
 from dataclasses import replace
@@ -18,25 +18,26 @@ from raftkeeper.storage import SnapshotMeta, StorageOptions
 from raftkeeper.storage.files import RealFiles
 from raftkeeper.storage.snapshots import SnapshotStore
 
-REACH_S = 30.0
-"""How long the ensemble may take to give a session."""
+CONNECT_TIMEOUT_S = 30.0
+"""Time allowed for opening a session on the target ensemble."""
 
 
-def extract_subtree(engine: Engine, meta: SnapshotMeta, top: str, folder: Path) -> Path:
-    """Writes a snapshot without the znodes beside `top` and its parents. All fields of the others stay.
+def extract_subtree(engine: Engine, meta: SnapshotMeta, root: str, directory: Path) -> Path:
+    """Write a snapshot that contains only the subtree at `root` and its ancestors, and return its path.
 
-    The engine deletes them as for a client, so entries are counted that no log has: the result is a backup, and
-    nothing that a member could go on from.
+    The other znodes are removed with ordinary delete requests. This advances the index past any
+    real log entry, so the
+    result is valid as a backup but not as the snapshot of an existing member.
     """
     try:
-        check_path(top)
+        check_path(root)
     except MigrationError as error:
         raise BackupError(str(error)) from error
     client = EngineClient(engine)
-    if client.call(wire.read_request(wire.EXISTS, top)).error != wire.OK:
-        raise BackupError(f"the ensemble has no znode {top}")
+    if client.call(wire.read_request(wire.EXISTS, root)).error != wire.OK:
+        raise BackupError(f"znode {root} does not exist")
     parent = ""
-    for name in top.split("/")[1:]:
+    for name in root.split("/")[1:]:
         for other in _children(client, parent or "/"):
             path = f"{parent}/{other}"
             if other != name:
@@ -45,12 +46,12 @@ def extract_subtree(engine: Engine, meta: SnapshotMeta, top: str, folder: Path) 
     client.call(wire.request(wire.CLOSE_SESSION, b""))
     index, zxid = engine.snapshot_begin()
     meta = replace(meta, index=index, zxid=zxid)
-    folder.mkdir()
-    job = SnapshotStore(RealFiles(), folder, StorageOptions()).begin(meta)
+    directory.mkdir()
+    job = SnapshotStore(RealFiles(), directory, StorageOptions()).begin(meta)
     while piece := engine.snapshot_next(limits.SNAPSHOT_PIECE_BYTES):
         job.add(piece)
     job.finish()
-    (file,) = folder.iterdir()
+    (file,) = directory.iterdir()
     return file
 
 
@@ -58,42 +59,42 @@ def _children(client: EngineClient, path: str) -> list[str]:
     return wire.parse_names(client.call(wire.read_request(wire.GET_CHILDREN, path)).body)
 
 
-def _delete(client: EngineClient, top: str) -> None:
+def _delete(client: EngineClient, root: str) -> None:
     """Delete a subtree, children first, except for the znodes that every server has."""
-    roots = [f"{top}/{name}" for name in _children(client, top)] if top == ZOOKEEPER else [top]
-    waiting = [path for path in roots if path not in {CONFIG, QUOTA}]
-    while waiting:
-        path = waiting[-1]
+    roots = [f"{root}/{name}" for name in _children(client, root)] if root == ZOOKEEPER else [root]
+    pending = [path for path in roots if path not in {CONFIG, QUOTA}]
+    while pending:
+        path = pending[-1]
         error = client.call(wire.delete_request(path)).error
         if error == wire.NOT_EMPTY:
-            waiting += [f"{path}/{name}" for name in _children(client, path)]
+            pending += [f"{path}/{name}" for name in _children(client, path)]
         elif error in (wire.OK, wire.NO_NODE):
-            waiting.pop()
+            pending.pop()
         else:
-            raise BackupError(f"{path} cannot be left out: {wire.explain(error)}")
+            raise BackupError(f"cannot exclude {path} from the backup: {wire.explain(error)}")
 
 
-def copy_into(engine: Engine, target: Server, top: str, *, overwrite: bool) -> dict[str, Any]:
-    """The znodes of a backup into a running ensemble. BackupError when not all of them are there."""
+def copy_into(engine: Engine, target: Server, root: str, *, overwrite: bool) -> dict[str, Any]:
+    """Copy a subtree from `engine` into a running ensemble. Raises BackupError if the copy is incomplete."""
 
     async def copy() -> dict[str, Any]:
-        async with connected_as_superuser(target, REACH_S) as session:
+        async with connected_as_superuser(target, CONNECT_TIMEOUT_S) as session:
             option = "" if overwrite else "--replace"
-            findings = await copy_once(EngineClient(engine), session, top, option)
+            findings = await copy_once(EngineClient(engine), session, root, option)
         if findings.unwritten:
             lines = findings.unwritten.lines()
-            raise BackupError("not everything could be written:\n" + "\n".join(lines))
+            raise BackupError("some znodes could not be written:\n" + "\n".join(lines))
         return {
             "created": findings.created,
             "changed": findings.changed,
             "deleted": findings.deleted,
-            "ephemerals_left_out": len(findings.ephemerals),
+            "ephemerals_skipped": len(findings.ephemerals),
         }
 
     try:
         return asyncio.run(copy())
     except ConnectionLost as error:
-        # No word of --replace: the next try asks for it, if this one has written something.
-        raise BackupError("the connection was lost; begin again with the same command") from error
+        # Do not suggest --replace: the next attempt asks for it only if this one wrote something.
+        raise BackupError("the connection was lost; run the same command again") from error
     except MigrationError as error:
         raise BackupError(str(error)) from error

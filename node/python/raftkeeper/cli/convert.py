@@ -162,8 +162,8 @@ def _load(source: Path) -> Engine:
     inspector = Inspector(source)
     found = inspector.run()
     engine = inspector.try_state(found)
-    if found.damage or engine is None:
-        raise ConversionError("; ".join(found.damage) or f"{source} holds no state")
+    if found.errors or engine is None:
+        raise ConversionError("; ".join(found.errors) or f"{source} holds no state")
     return engine
 
 

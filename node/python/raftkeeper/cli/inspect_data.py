@@ -61,9 +61,9 @@ def inspect(
         print(json.dumps(build_report(found), indent=2))
     else:
         _print_report(found)
-    for damage in found.damage:
+    for damage in found.errors:
         print(f"damaged: {damage}.", file=sys.stderr)
-    if found.damage:
+    if found.errors:
         raise typer.Exit(EXIT_FAILED)
 
 
@@ -107,12 +107,12 @@ def build_report(found: Inspection) -> dict[str, Any]:
                 "term": one.meta.term if one.meta else 0,
                 "zxid": f"0x{one.meta.zxid:x}" if one.meta else "",
                 "installed": one.meta.installed if one.meta else False,
-                "damage": one.damage,
+                "damage": one.error,
             }
             for one in found.snapshots
         ],
         "repairs": found.repairs,
-        "damage": found.damage,
+        "damage": found.errors,
         "diverged": found.diverged,
     }
 
@@ -156,7 +156,7 @@ def _print_report(found: Inspection) -> None:
 
 
 def _judge(found: Inspection) -> str:
-    if found.damage:
+    if found.errors:
         return "a node does not start from this"
     if found.diverged:
         return "a node starts from this, and serves nobody before another's snapshot has healed it"

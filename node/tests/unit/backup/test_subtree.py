@@ -1,4 +1,4 @@
-"""Claims about parts of backups, with engines in this process instead of an ensemble."""
+"""Tests for subtree backups, using in-process engines instead of an ensemble."""
 
 import socket
 import struct
@@ -35,8 +35,8 @@ def stat(client: EngineClient, path: str) -> Stat:
 
 
 @pytest.fixture
-def furnished() -> Engine:
-    """Five children were created below /app/queue, and the last one is left."""
+def populated() -> Engine:
+    """An engine in which five children were created under /app/queue and only the last remains."""
     engine = begun()
     client = EngineClient(engine)
     create(client, "/app", "/app/queue", "/app-two", "/app-two/below", "/other")
@@ -47,14 +47,13 @@ def furnished() -> Engine:
     return engine
 
 
-def test_a_part_keeps_every_field(furnished: Engine, tmp_path: Path) -> None:
-    """Znodes beside it are gone, and its file is a snapshot like any other."""
-    before = stat(EngineClient(furnished), "/app/queue")
+def test_extracted_subtree_preserves_stat_fields(populated: Engine, tmp_path: Path) -> None:
+    before = stat(EngineClient(populated), "/app/queue")
     user_data = wire.create_request("/zookeeper/db", wire.Znode(b"", wire.OPEN_ACL))
-    assert EngineClient(furnished).call(user_data).error == wire.OK
-    meta = SnapshotMeta(furnished.applied_index, 1, furnished.last_zxid, b"{}", bytes(16))
+    assert EngineClient(populated).call(user_data).error == wire.OK
+    meta = SnapshotMeta(populated.applied_index, 1, populated.last_zxid, b"{}", bytes(16))
     part = EngineClient(
-        read_snapshot(extract_subtree(furnished, meta, "/app", tmp_path / "part")).engine
+        read_snapshot(extract_subtree(populated, meta, "/app", tmp_path / "part")).engine
     )
     assert names(part, "/") == ["app", "zookeeper"]
     assert names(part, "/zookeeper") == ["config", "quota"]
@@ -63,17 +62,17 @@ def test_a_part_keeps_every_field(furnished: Engine, tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("path", ["/none", "/zookeeper/quota", "app", "/app/"])
-def test_what_is_no_part_is_refused(furnished: Engine, tmp_path: Path, path: str) -> None:
-    """Before anything is written."""
-    meta = SnapshotMeta(furnished.applied_index, 1, furnished.last_zxid, b"{}", bytes(16))
+def test_invalid_or_missing_subtree_is_rejected(
+    populated: Engine, tmp_path: Path, path: str
+) -> None:
+    meta = SnapshotMeta(populated.applied_index, 1, populated.last_zxid, b"{}", bytes(16))
     with pytest.raises(BackupError, match=path):
-        extract_subtree(furnished, meta, path, tmp_path / "part")
+        extract_subtree(populated, meta, path, tmp_path / "part")
     assert not list(tmp_path.iterdir())
 
 
-async def test_a_copy_replaces_no_data_unasked(furnished: Engine) -> None:
-    """Those of the path itself neither. One without data may be there."""
-    source, target = EngineClient(furnished), superuser(begun())
+async def test_copy_does_not_overwrite_root_data_without_replace(populated: Engine) -> None:
+    source, target = EngineClient(populated), superuser(begun())
     create(target, "/other", data=b"2")
     create(target, "/app-two", data=b"")
     with pytest.raises(MigrationError, match="has /other already, with other data"):
@@ -83,11 +82,10 @@ async def test_a_copy_replaces_no_data_unasked(furnished: Engine) -> None:
     assert (await copy_once(source, target, "/app-two", "--replace")).changed == 1
 
 
-def test_a_lost_connection_is_no_reason_to_replace(furnished: Engine) -> None:
-    """The target may not even have been looked at."""
+def test_connection_loss_does_not_suggest_replace(populated: Engine) -> None:
     with socket.create_server(("127.0.0.1", 0)) as listener:
 
-        def give_a_session_only() -> None:
+        def serve_handshake_only() -> None:
             with listener.accept()[0] as connection:
                 connection.recv(1000)
                 connection.sendall(SESSION)
@@ -97,18 +95,20 @@ def test_a_lost_connection_is_no_reason_to_replace(furnished: Engine) -> None:
                 connection.sendall(wire.buffer(status))
                 connection.recv(1000)
 
-        thread = Thread(target=give_a_session_only)
+        thread = Thread(target=serve_handshake_only)
         thread.start()
         server = Server(f"127.0.0.1:{listener.getsockname()[1]}")
-        with pytest.raises(BackupError, match="connection was lost; begin again") as raised:
-            copy_into(furnished, server, "/app", overwrite=False)
+        with pytest.raises(
+            BackupError, match="connection was lost; run the same command"
+        ) as raised:
+            copy_into(populated, server, "/app", overwrite=False)
         thread.join()
     assert "--replace" not in str(raised.value)
 
 
-async def test_restore_preserves_types_and_never_lowers_a_counter(furnished: Engine) -> None:
+async def test_restore_preserves_types_and_never_lowers_a_counter(populated: Engine) -> None:
     """The parent of the restored path is updated as by an ordinary create."""
-    source, target = EngineClient(furnished), superuser(begun())
+    source, target = EngineClient(populated), superuser(begun())
     create_typed(source, "/app/container")
     create_typed(source, "/app/ttl", ttl_ms=5000)
     root = stat(target, "/")
@@ -122,9 +122,8 @@ async def test_restore_preserves_types_and_never_lowers_a_counter(furnished: Eng
     assert wire.count_creations(queue.cversion, queue.children) == 6
 
 
-async def test_a_copy_makes_the_target_the_same(furnished: Engine) -> None:
-    """Other data are changed and other znodes deleted, but only where that was allowed, and only below the path."""
-    source, target = EngineClient(furnished), superuser(begun())
+async def test_copy_with_replace_mirrors_only_the_subtree(populated: Engine) -> None:
+    source, target = EngineClient(populated), superuser(begun())
     create(target, "/own", "/app", "/app/other", "/app/other/below", data=b"2")
     with pytest.raises(MigrationError, match=r"To go on .* add --replace"):
         await copy_once(source, target, "/app", "--replace")
