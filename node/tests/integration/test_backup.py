@@ -18,7 +18,7 @@ from tests.integration.ensemble_process import wait_until
 from tests.integration.migration_process import AUTH, furnish, read_tree
 from tests.integration.node_process import NodeProcess
 from tests.integration.wire import Wire
-from tests.unit.cli.fake_s3 import BUCKET, FakeS3
+from tests.unit.backup.s3_server import BUCKET, run_s3_server
 
 from harness.cluster.ports import free_port
 from raftkeeper.client.admin import Access, AdminClient
@@ -248,8 +248,7 @@ def test_backups_in_a_bucket_are_taken_listed_restored_and_pruned(
     """The same commands, another place."""
     _, endpoint = single
     place = f"s3://{BUCKET}/main"
-    store = FakeS3()
-    try:
+    with run_s3_server(tmp_path / "s3") as store:
         names = ["b-1", "b-2", "b-3"]
         for name in names:
             run(
@@ -267,11 +266,9 @@ def test_backups_in_a_bucket_are_taken_listed_restored_and_pruned(
         assert restored["name"] == "b-3"
         pruned, _ = run("backups", "prune", place, "--keep", 1, **store.environment)
         assert pruned["deleted"] == ["b-1", "b-2"]
-        assert sorted(store.objects) == ["main/b-3.snap", "main/b-3.snap.json"]
+        assert store.keys() == ["main/b-3.snap", "main/b-3.snap.json"]
         run("backups", "delete", f"{place}/b-3.snap", **store.environment)
-        assert store.objects == {}
-    finally:
-        store.close()
+        assert store.keys() == []
 
 
 @pytest.mark.slow
@@ -297,7 +294,7 @@ def test_init_container_restores_once_and_on_the_founder_only(
     first, _ = run(*command, **bootstrap)
     assert first["restored"]
     again, _ = run(*command, **bootstrap)
-    assert (again["restored"], "holds data already" in again["reason"]) == (False, True)
+    assert (again["restored"], "already contains data" in again["reason"]) == (False, True)
     shutil.rmtree(data)
     data.mkdir()
     _, said = run("restore", backups / "none.snap", "--data-dir", data, code=1)
@@ -317,10 +314,10 @@ def test_altered_backup_is_not_restored(single: tuple[NodeProcess, str], tmp_pat
     file.write_bytes(whole)
     target = tmp_path / "target"
     _, said = run("restore", file, "--data-dir", target, code=1)
-    assert "SHA-256 differs" in said
+    assert "does not match its record" in said
     (backups / f"{made['name']}.snap.json").unlink()
     _, said = run("restore", file, "--data-dir", target, code=1)
-    assert "no backup that could be restored" in said
+    assert "corrupt backup" in said
     assert list(target.iterdir()) == []
 
 

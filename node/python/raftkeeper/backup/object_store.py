@@ -1,329 +1,165 @@
-"""A small client of object stores that speak S3: put, get, list, delete, signed with Signature Version 4.
+"""Access to S3, Google Cloud Storage and Azure Blob Storage, through obstore.
 
-It knows what backups need and no more: keys of one bucket, large files in parts, a bounded number of
-retries. Credentials come from the environment, under the names that every other tool uses.
+obstore finds credentials with each provider's standard chain: environment variables, web identity, and container or
+instance metadata. This module adds timeouts, bounded retries and transfers that use a bounded amount of memory.
 """
 
-import hashlib
-import hmac
-import html
-import http.client
 import os
-import re
-import time
-import urllib.parse
-from collections.abc import Callable, Iterator, Mapping
-from dataclasses import dataclass
-from datetime import UTC, datetime
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from datetime import timedelta
 from pathlib import Path
+from typing import TYPE_CHECKING
+from urllib.parse import urlsplit
 
-from raftkeeper.server.tls import build_client_context
+from obstore.exceptions import BaseError
+from obstore.store import AzureStore, GCSStore, S3Store
 
-PART_BYTES = 64 * 1024 * 1024
-"""Longer files go up in parts of this size: at most 10,000 are allowed, so 640 GB is the bound."""
+if TYPE_CHECKING:
+    from obstore.store import ClientConfig, RetryConfig
 
-PIECE_BYTES = 1024 * 1024
-TIMEOUT_S = 60.0
-"""Of each socket operation: a store that says nothing for a minute is asked again."""
+SCHEMES = ("s3", "gs", "az")
 
-ATTEMPTS_MAX = 4
-PAUSE_FIRST_S = 0.5
-PAGES_MAX = 1000
-"""Of a listing, a thousand keys each."""
+PART_BYTES = 8 * 1024 * 1024
+"""Size of one uploaded part or downloaded range."""
 
-ANSWER_BYTES_MAX = 16 * 1024 * 1024
+PARTS_MAX = 10_000
+"""S3's limit on the parts of one upload. Larger files use larger parts."""
 
-_AGAIN = frozenset((429, 500, 502, 503, 504))
-_EMPTY = hashlib.sha256(b"").hexdigest()
+UPLOAD_CONCURRENCY = 2
+"""Number of parts in flight. Each one is held in memory."""
 
+CONNECT_TIMEOUT = timedelta(seconds=10)
+REQUEST_TIMEOUT = timedelta(seconds=120)
+"""Deadline for one request, which transfers at most one part."""
 
-class S3Error(Exception):
-    """The store refused, or cannot be reached."""
+RETRY: "RetryConfig" = {
+    "max_retries": 3,
+    "retry_timeout": timedelta(minutes=5),
+    "backoff": {
+        "init_backoff": timedelta(milliseconds=500),
+        "max_backoff": timedelta(seconds=4),
+        "base": 2,
+    },
+}
 
+_ENDPOINT_VARIABLES = {
+    "s3": ("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"),
+    "gs": (),
+    "az": ("AZURE_STORAGE_ENDPOINT", "AZURE_ENDPOINT"),
+}
 
-@dataclass(frozen=True, slots=True)
-class S3Access:
-    """Which bucket, and how to prove that one may."""
-
-    bucket: str
-    endpoint: str
-    """With its scheme. The bucket is the first part of the path there."""
-    region: str
-    key_id: str
-    secret: str
-    session_token: str = ""
-    ca_file: str = ""
-
-    @classmethod
-    def from_environment(cls, bucket: str, environment: Mapping[str, str]) -> "S3Access":
-        """S3Error when something is missing."""
-
-        def first(*names: str) -> str:
-            return next((environment[name] for name in names if environment.get(name)), "")
-
-        region = first("AWS_REGION", "AWS_DEFAULT_REGION") or "us-east-1"
-        endpoint = first("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL")
-        access = cls(
-            bucket=bucket,
-            endpoint=endpoint or f"https://s3.{region}.amazonaws.com",
-            region=region,
-            key_id=first("AWS_ACCESS_KEY_ID"),
-            secret=first("AWS_SECRET_ACCESS_KEY"),
-            session_token=first("AWS_SESSION_TOKEN"),
-            ca_file=first("AWS_CA_BUNDLE"),
-        )
-        if not access.key_id or not access.secret:
-            raise S3Error("set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in the environment")
-        if not _is_address(access.endpoint):
-            raise S3Error(f"AWS_ENDPOINT_URL must be http://host:port or https://…: {endpoint!r}")
-        return access
+_MISSING_BUCKET_CODES = ("NoSuchBucket", "ContainerNotFound")
 
 
-def sign(
-    access: S3Access,
-    method: str,
-    path: str,
-    query: Mapping[str, str],
-    headers: Mapping[str, str],
-) -> str:
-    """The Authorization of a request with these headers, whose names are in lower case."""
-    moment = headers["x-amz-date"]
-    day = moment[:8]
-    names = ";".join(sorted(headers))
-    request = "\n".join(
-        [
-            method,
-            path,
-            _query(query),
-            *(f"{name}:{headers[name].strip()}" for name in sorted(headers)),
-            "",
-            names,
-            headers["x-amz-content-sha256"],
-        ]
-    )
-    scope = f"{day}/{access.region}/s3/aws4_request"
-    text = f"AWS4-HMAC-SHA256\n{moment}\n{scope}\n{hashlib.sha256(request.encode()).hexdigest()}"
-    key = f"AWS4{access.secret}".encode()
-    for part in (day, access.region, "s3", "aws4_request"):
-        key = hmac.digest(key, part.encode(), "sha256")
-    signature = hmac.digest(key, text.encode(), "sha256").hex()
-    return (
-        f"AWS4-HMAC-SHA256 Credential={access.key_id}/{scope},"
-        f"SignedHeaders={names},Signature={signature}"
-    )
+class ObjectStoreError(Exception):
+    """The object store is misconfigured or unreachable, or it rejected a request."""
 
 
-class S3:
-    """One bucket."""
+class Bucket:
+    """A bucket (a container, in Azure). Every method raises ObjectStoreError on failure."""
 
-    def __init__(
-        self,
-        access: S3Access,
-        pause: Callable[[float], None] = time.sleep,
-        part_bytes: int = PART_BYTES,
-    ) -> None:
-        self._access = access
-        self._pause = pause
-        self._part_bytes = part_bytes
-        self._place = urllib.parse.urlsplit(access.endpoint)
+    def __init__(self, scheme: str, name: str) -> None:
+        self.url = f"{scheme}://{name}"
+        with self._translate_errors("open", ""):
+            self._store = _open_store(scheme, name)
 
-    def put_file(self, key: str, file: Path) -> None:
-        """In parts when it is long; what has arrived is checked by the store."""
-        size = file.stat().st_size
-        if size <= self._part_bytes:
-            self._ask("PUT", key, body=file.read_bytes())
-            return
-        begun = self._ask("POST", key, {"uploads": ""})
-        upload = _only(rb"<UploadId>(.*?)</UploadId>", begun)
-        try:
-            tags = [
-                self._put_part(key, upload, number, part)
-                for number, part in enumerate(_parts(file, self._part_bytes), start=1)
-            ]
-            listed = "".join(
-                f"<Part><PartNumber>{number}</PartNumber><ETag>{tag}</ETag></Part>"
-                for number, tag in enumerate(tags, start=1)
-            )
-            body = f"<CompleteMultipartUpload>{listed}</CompleteMultipartUpload>".encode()
-            done = self._ask("POST", key, {"uploadId": upload}, body=body)
-            if b"<Error>" in done:  # it is said with status 200, because it takes long
-                raise S3Error(f"{key} was not put together: {_code(done)}")
-        except BaseException as error:
-            try:
-                self._ask("DELETE", key, {"uploadId": upload})
-            except S3Error as left:  # the first error is the one to be told
-                error.add_note(f"its parts stay at the store: {left}")
-            raise
-
-    def put(self, key: str, data: bytes) -> None:
-        """A small object."""
-        self._ask("PUT", key, body=data)
+    def keys(self, prefix: str) -> list[str]:
+        """Return the keys directly under `prefix`, which is empty or ends with a slash."""
+        with self._translate_errors("list", prefix):
+            listing = self._store.list_with_delimiter(prefix or None)
+        return [item["path"] for item in listing["objects"]]
 
     def get(self, key: str) -> bytes | None:
-        """A small object; None when it is not there."""
-        answer: list[bytes] = []
-        return b"".join(answer) if self._fetch(key, answer.append, answer.clear) else None
+        """Return the content of a small object, or None if it does not exist."""
+        with self._translate_errors("read", key):
+            try:
+                return bytes(self._store.get(key).bytes())
+            except FileNotFoundError as error:
+                if any(code in str(error) for code in _MISSING_BUCKET_CODES):
+                    raise
+                return None
 
-    def get_file(self, key: str, target: Path) -> bool:
-        """Into a file; False when it is not there."""
-        with target.open("wb") as file:
-            found = self._fetch(key, file.write, lambda: file.truncate(file.seek(0)))
-            file.flush()
-            os.fsync(file.fileno())
-        return found
+    def put(self, key: str, data: bytes) -> None:
+        """Write a small object atomically."""
+        with self._translate_errors("write", key):
+            self._store.put(key, data, use_multipart=False)
 
-    def keys(self, prefix: str) -> Iterator[str]:
-        """Those that begin so, in order."""
-        query = {"list-type": "2", "prefix": prefix, "encoding-type": "url"}
-        for _ in range(PAGES_MAX):
-            page = self._ask("GET", "", query)
-            for key in re.findall(rb"<Key>(.*?)</Key>", page):
-                yield urllib.parse.unquote_plus(html.unescape(key.decode()))
-            if b"<IsTruncated>true" not in page:
-                return
-            token = _only(rb"<NextContinuationToken>(.*?)</NextContinuationToken>", page)
-            query = {**query, "continuation-token": token}
-        raise S3Error(f"more than {PAGES_MAX} pages of keys begin with {prefix!r}")
+    def download(self, key: str, target: Path, progress: Callable[[int, int], None]) -> None:
+        """Copy an object to a file in ranges, calling `progress(done, total)` after each range."""
+        with self._translate_errors("download", key), target.open("wb") as file:
+            size = self._store.head(key)["size"]
+            for start in range(0, size, PART_BYTES):
+                end = min(start + PART_BYTES, size)
+                file.write(self._store.get_range(key, start=start, end=end))
+                progress(end, size)
+
+    def upload(self, key: str, source: Path, progress: Callable[[int, int], None]) -> None:
+        """Copy a file to an object, which becomes visible only when it is complete."""
+        with self._translate_errors("upload", key), source.open("rb") as file:
+            size = source.stat().st_size
+            part_bytes = max(PART_BYTES, -(-size // PARTS_MAX))
+
+            def parts() -> Iterator[bytes]:
+                while part := file.read(part_bytes):
+                    yield part
+                    progress(file.tell(), size)
+
+            self._store.put(
+                key,
+                parts() if size > part_bytes else b"".join(parts()),
+                use_multipart=size > part_bytes,
+                chunk_size=part_bytes,
+                max_concurrency=UPLOAD_CONCURRENCY,
+            )
 
     def delete(self, key: str) -> None:
-        """Nothing when it is gone already."""
-        self._ask("DELETE", key)
-
-    # ---- requests --------------------------------------------------------------------------------
-
-    def _put_part(self, key: str, upload: str, number: int, part: bytes) -> str:
-        headers: dict[str, str] = {}
-        query = {"partNumber": str(number), "uploadId": upload}
-        self._ask("PUT", key, query, body=part, told=headers)
-        return headers.get("etag", "")
-
-    def _fetch(
-        self,
-        key: str,
-        take: Callable[[bytes], object],
-        restart: Callable[[], object],
-    ) -> bool:
-        """`restart` is called before the first piece of each attempt."""
-
-        def read(response: http.client.HTTPResponse) -> bytes:
-            restart()
-            expected = response.length
-            length = 0
-            while piece := response.read(PIECE_BYTES):
-                take(piece)
-                length += len(piece)
-            if expected is not None and length != expected:
-                raise http.client.IncompleteRead(b"", expected - length)
-            return b"there"
-
-        return bool(self._ask("GET", key, read=read, may_miss=True))
-
-    def _ask(
-        self,
-        method: str,
-        key: str,
-        query: Mapping[str, str] | None = None,
-        *,
-        body: bytes = b"",
-        told: dict[str, str] | None = None,
-        read: Callable[[http.client.HTTPResponse], bytes] | None = None,
-        may_miss: bool = False,
-    ) -> bytes:
-        """The answer; b"" when the object may be missing and is. Tried again when that can help."""
-        pause_s = PAUSE_FIRST_S
-        for attempt in range(1, ATTEMPTS_MAX + 1):
-            connection = self._connect()
+        """Delete an object if it exists."""
+        with self._translate_errors("delete", key):
             try:
-                response = self._send(connection, method, key, query or {}, body)
-                if response.status < 300:
-                    if told is not None:
-                        told.update({name.lower(): value for name, value in response.getheaders()})
-                    return (read or _read_answer)(response)
-                answer = _read_answer(response)
-                if response.status == 404 and may_miss and b"NoSuchBucket" not in answer:
-                    return b""
-                problem = f"{_code(answer)} (HTTP {response.status})"
-                final = response.status not in _AGAIN
-            except (OSError, http.client.HTTPException) as error:
-                problem, final = str(error) or type(error).__name__, False
-            finally:
-                connection.close()
-            if final or attempt == ATTEMPTS_MAX:
-                place = f"{self._access.endpoint}, bucket {self._access.bucket}"
-                raise S3Error(f"{method} of {key or 'the list of keys'} at {place}: {problem}")
-            self._pause(pause_s)
-            pause_s *= 2
-        raise AssertionError("the last attempt returns or raises")
+                self._store.delete(key)
+            except FileNotFoundError as error:
+                if any(code in str(error) for code in _MISSING_BUCKET_CODES):
+                    raise
 
-    def _connect(self) -> http.client.HTTPConnection:
-        host = self._place.hostname or ""
-        if self._place.scheme == "http":
-            return http.client.HTTPConnection(host, self._place.port, timeout=TIMEOUT_S)
+    @contextmanager
+    def _translate_errors(self, action: str, key: str) -> Iterator[None]:
         try:
-            tls = build_client_context(self._access.ca_file or None)
-        except OSError as error:  # what cannot be parsed is one too
-            ca_file = self._access.ca_file
-            raise S3Error(f"AWS_CA_BUNDLE {ca_file!r} cannot be used: {error.strerror}") from error
-        return http.client.HTTPSConnection(host, self._place.port, timeout=TIMEOUT_S, context=tls)
-
-    def _send(
-        self,
-        connection: http.client.HTTPConnection,
-        method: str,
-        key: str,
-        query: Mapping[str, str],
-        body: bytes,
-    ) -> http.client.HTTPResponse:
-        now = datetime.now(UTC)
-        base = self._place.path.rstrip("/")
-        path = urllib.parse.quote(f"{base}/{self._access.bucket}/{key}".rstrip("/"), safe="/-_.~")
-        headers = {
-            "host": self._place.netloc,
-            "x-amz-content-sha256": hashlib.sha256(body).hexdigest() if body else _EMPTY,
-            "x-amz-date": now.strftime("%Y%m%dT%H%M%SZ"),
-        }
-        if self._access.session_token:
-            headers["x-amz-security-token"] = self._access.session_token
-        authorization = sign(self._access, method, path, query, headers)
-        target = f"{path}?{_query(query)}" if query else path
-        connection.request(
-            method, target, body=body or None, headers={**headers, "authorization": authorization}
-        )
-        return connection.getresponse()
+            yield
+        except (BaseError, OSError, ValueError) as error:
+            # obstore appends a multi-line dump of the Rust error.
+            reason = " ".join(str(error).partition("\n\nDebug source:")[0].split())
+            raise ObjectStoreError(f"cannot {action} {self.url}/{key}: {reason}") from error
 
 
-def _query(query: Mapping[str, str]) -> str:
-    quoted = {urllib.parse.quote(k, safe="-_.~"): query[k] for k in query}
-    return "&".join(f"{k}={urllib.parse.quote(quoted[k], safe='-_.~')}" for k in sorted(quoted))
+def _open_store(scheme: str, name: str) -> S3Store | GCSStore | AzureStore:
+    options: ClientConfig = {"connect_timeout": CONNECT_TIMEOUT, "timeout": REQUEST_TIMEOUT}
+    if _endpoint_scheme(scheme) == "http":
+        options["allow_http"] = True
+    if scheme == "gs":
+        return GCSStore(name, client_options=options, retry_config=RETRY)
+    if scheme == "az":
+        return AzureStore(name, client_options=options, retry_config=RETRY)
+    if ca_file := os.environ.get("AWS_CA_BUNDLE"):
+        try:
+            options["root_certificate"] = Path(ca_file).read_bytes()
+        except OSError as error:
+            raise ObjectStoreError(
+                f"cannot read AWS_CA_BUNDLE {ca_file!r}: {error.strerror}"
+            ) from error
+    # Some S3-compatible servers do not implement bulk deletion.
+    return S3Store(name, disable_bulk_delete=True, client_options=options, retry_config=RETRY)
 
 
-def _is_address(endpoint: str) -> bool:
-    try:
-        place = urllib.parse.urlsplit(endpoint)
-        return place.scheme in {"http", "https"} and bool(place.hostname) and place.port != 0
-    except ValueError:  # a port that is no number
-        return False
-
-
-def _parts(file: Path, part_bytes: int) -> Iterator[bytes]:
-    with file.open("rb") as source:
-        while part := source.read(part_bytes):
-            yield part
-
-
-def _read_answer(response: http.client.HTTPResponse) -> bytes:
-    return response.read(ANSWER_BYTES_MAX)
-
-
-def _only(pattern: bytes, answer: bytes) -> str:
-    found = re.search(pattern, answer)
-    if found is None:
-        raise S3Error("the store's answer is not that of S3")
-    return html.unescape(found[1].decode())
-
-
-def _code(answer: bytes) -> str:
-    code = re.search(rb"<Code>(.*?)</Code>", answer)
-    message = re.search(rb"<Message>(.*?)</Message>", answer)
-    told = [found[1].decode(errors="replace") for found in (code, message) if found]
-    return ": ".join(told) or "refused"
+def _endpoint_scheme(scheme: str) -> str:
+    """Validate the custom endpoint and return its URL scheme, or '' if none is configured."""
+    for variable in _ENDPOINT_VARIABLES[scheme]:
+        if endpoint := os.environ.get(variable):
+            with suppress(ValueError):  # the port is not a number
+                url = urlsplit(endpoint)
+                if url.scheme in {"http", "https"} and url.hostname and url.port != 0:
+                    return url.scheme
+            raise ObjectStoreError(
+                f"{variable} must be http://host:port or https://host:port, got {endpoint!r}"
+            )
+    return ""

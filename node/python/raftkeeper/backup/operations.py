@@ -1,20 +1,24 @@
-"""Takes a backup, and restores one.
+"""Creating and restoring backups.
 
-Taking: a consistent snapshot of one member is read whole before it counts, and is put in its place. Any member will do,
-because a snapshot is the state at one zxid. A follower is asked first, so that the leader's disk is left alone.
+A backup is a snapshot from one member, fully verified before it is stored. Any member can provide
+it, because a
+snapshot is the state at a single zxid. Followers are preferred, to keep the load off the leader's
+disk.
 
-Restoring: an empty folder becomes the first member of a new ensemble with that state. Everything is checked before the
-folder is touched. The data lie beside it until they are whole: the identity comes last, so a node never starts on half
-of it, and a second try begins anew.
+A restore turns an empty directory into the first member of a new ensemble. The backup is verified
+first, and the
+identity file is written last, so a node never starts from a partial restore and an interrupted
+restore can be rerun.
 """
 
 import hashlib
 import os
 import shutil
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
@@ -24,7 +28,9 @@ from raftkeeper.backup.local_engine import empty_engine
 from raftkeeper.backup.repository import (
     BackupError,
     BackupRecord,
+    Progress,
     Repository,
+    no_progress,
     open_repository,
     read_records,
 )
@@ -44,18 +50,17 @@ from raftkeeper.storage.layout import IDENTITY
 from raftkeeper.storage.snapshot_file import read_chunks
 
 RETRY_S = 0.5
-"""Between two rounds over the members, while none of them can give a snapshot."""
+"""Delay before retrying when no member could provide a snapshot."""
 
 WORK_PREFIX = ".restore-"
 
 
 @dataclass(frozen=True, slots=True)
 class LoadedSnapshot:
-    """What a snapshot's file holds, by reading all of it."""
+    """A snapshot that has been verified and loaded into memory."""
 
     meta: SnapshotMeta
     engine: Engine
-    """Holds the whole state of the snapshot."""
 
     @property
     def znodes(self) -> int:
@@ -64,45 +69,65 @@ class LoadedSnapshot:
 
 def create_backup(
     client: AdminClient,
-    endpoints: tuple[str, ...],
     repository: Repository,
     *,
     name: str = "",
-    timeout_s: float,
-    work: Path | None = None,
+    work_dir: Path | None = None,
     path: str = "/",
+    progress: Progress = no_progress,
 ) -> BackupRecord:
-    """Of this znode and all below it. Raises BackupError or AdminError; then the place has no new backup."""
+    """Take a snapshot of the ensemble, verify it and store it.
+
+    Args:
+        client: The admin client. Failed snapshot requests are retried until its timeout expires.
+        repository: Where to store the backup.
+        name: The backup name. If empty, it is generated from the time, log index and term.
+        work_dir: Where to keep the snapshot during verification. Defaults to the system's temporary directory.
+        path: Root of the subtree to back up.
+        progress: Receives progress reports.
+
+    Raises:
+        AdminError: No member provided a snapshot.
+        BackupError: The snapshot is corrupt or could not be stored. No backup was added.
+    """
     if name and repository.record(name) is not None:
-        raise BackupError(f"there is a backup {name} at {repository.url} already")
+        raise BackupError(f"backup {name} already exists in {repository.url}")
     try:
-        with TemporaryDirectory(prefix="raftkeeper-backup-", dir=work) as folder:
-            file = Path(folder) / "snapshot"
-            deadline = time.monotonic() + timeout_s
+        with TemporaryDirectory(prefix="raftkeeper-backup-", dir=work_dir) as directory:
+            file = Path(directory) / "snapshot"
+            deadline = time.monotonic() + client.access.timeout_s
             while True:
                 try:
-                    status, fetched = _fetch_from_any(client, endpoints, file)
+                    status, fetched = _fetch_from_any(client, file, progress)
                     break
                 except AdminError:
                     if time.monotonic() > deadline:
                         raise
                 time.sleep(RETRY_S)
-            content = read_snapshot(file)
+            progress("Verifying", 0, 0)
+            snapshot = read_snapshot(file)
             if path != "/":
-                file = extract_subtree(content.engine, content.meta, path, Path(folder) / "part")
-                content = read_snapshot(file)
+                file = extract_subtree(
+                    snapshot.engine, snapshot.meta, path, Path(directory) / "part"
+                )
+                snapshot = read_snapshot(file)
                 fetched = {"bytes": file.stat().st_size, "sha256": _sha256(file)}
-            record = _describe(name, status, fetched, content, path)
-            repository.store(record, file)
+            record = _build_record(name, status, fetched, snapshot, path)
+            repository.store(record, file, progress)
     except OSError as error:
         raise BackupError(
-            f"{error.filename}: {error.strerror}; the snapshot is kept in --work-dir meanwhile"
+            f"{error.filename}: {error.strerror}; use --work-dir to choose another directory "
+            "for the temporary snapshot"
         ) from error
     return record
 
 
 def read_snapshot(file: Path) -> LoadedSnapshot:
-    """Every checksum, and then every znode: the engine restores it as a node would."""
+    """Verify a snapshot's checksums and load it into an engine, as a node would.
+
+    Raises:
+        BackupError: The file is unreadable or corrupt.
+    """
     files = RealFiles()
     engine = empty_engine()
     try:
@@ -112,11 +137,14 @@ def read_snapshot(file: Path) -> LoadedSnapshot:
             assert isinstance(meta, SnapshotMeta)
             load_state(engine, _decompressed(parts))
     except OSError as error:
-        raise BackupError(f"{file} cannot be read: {error.strerror}") from error
+        raise BackupError(f"cannot read {file}: {error.strerror}") from error
     except (StorageError, EngineError) as error:
-        raise BackupError(f"this is no backup that could be restored: {error}") from error
+        raise BackupError(f"corrupt backup: {error}") from error
     if (engine.applied_index, engine.last_zxid) != (meta.index, meta.zxid):
-        raise BackupError(f"{file}: its head is of entry {meta.index}, its content of another")
+        raise BackupError(
+            f"corrupt backup: the header of {file} has index {meta.index} and zxid {meta.zxid:#x}, "
+            f"but the data has index {engine.applied_index} and zxid {engine.last_zxid:#x}"
+        )
     return LoadedSnapshot(meta, engine)
 
 
@@ -130,42 +158,45 @@ def _decompressed(parts: Iterator[SnapshotMeta | tuple[bytes, int]]) -> Iterator
         try:
             yield decompressor.decompress(compressed, max_output_size=raw_length)
         except zstandard.ZstdError as error:
-            raise BackupError(f"a chunk of the snapshot does not decompress: {error}") from error
+            raise BackupError(f"corrupt backup: cannot decompress a chunk: {error}") from error
 
 
 def _fetch_from_any(
-    client: AdminClient, endpoints: tuple[str, ...], file: Path
+    client: AdminClient, file: Path, progress: Progress
 ) -> tuple[dict[str, Any], dict[str, Any]]:
-    """The status of whoever gave it, and what was downloaded."""
+    """Download a new snapshot from any ready member. Return that member's status and the download's metadata."""
+    progress("Taking snapshot", 0, 0)
     statuses = client.statuses()
     problems = {e: s for e, s in statuses.items() if isinstance(s, AdminError)}
     ready = {e: s for e, s in statuses.items() if isinstance(s, dict) and s["ready"]}
-    # A follower first, and of those the one that knows most.
-    for endpoint in sorted(ready, key=lambda e: (_leads(ready[e]), -ready[e]["applied_index"])):
+    # Prefer followers, and among them the most up to date.
+    for endpoint in sorted(ready, key=lambda e: (_is_leader(ready[e]), -ready[e]["applied_index"])):
         try:
             taken = client.take_snapshot(endpoint)
-            return ready[endpoint], client.download(endpoint, str(taken["id"]), file)
+            return ready[endpoint], client.download(
+                endpoint, str(taken["id"]), file, partial(progress, "Downloading")
+            )
         except AdminError as error:
             problems[endpoint] = error
     reasons = [f"{endpoint}: {problem}" for endpoint, problem in problems.items()]
-    reasons += [f"{e} does not serve" for e in endpoints if e not in {*problems, *ready}]
-    raise AdminError("no member gave a snapshot: " + "; ".join(reasons))
+    reasons += [f"{e} is not ready" for e in statuses if e not in {*problems, *ready}]
+    raise AdminError("no member provided a snapshot:" + "; ".join(reasons))
 
 
-def _leads(status: dict[str, Any]) -> bool:
+def _is_leader(status: dict[str, Any]) -> bool:
     return bool(status["leader_id"] == status["identity"]["member_id"])
 
 
-def _describe(
-    name: str, status: dict[str, Any], fetched: dict[str, Any], content: LoadedSnapshot, path: str
+def _build_record(
+    name: str, status: dict[str, Any], fetched: dict[str, Any], snapshot: LoadedSnapshot, path: str
 ) -> BackupRecord:
-    meta, now = content.meta, datetime.now(UTC)
+    meta, now = snapshot.meta, datetime.now(UTC)
     return BackupRecord(
         name=name or f"{now:%Y%m%dT%H%M%SZ}-{meta.index}-{meta.term}",
         index=meta.index,
         term=meta.term,
         zxid=meta.zxid,
-        znodes=content.znodes,
+        znodes=snapshot.znodes,
         file_bytes=int(fetched["bytes"]),
         sha256=str(fetched["sha256"]),
         cluster_id=meta.cluster_id.hex(),
@@ -178,11 +209,11 @@ def _describe(
 
 @dataclass(frozen=True, slots=True)
 class RestoreTarget:
-    """The member to be."""
+    """The data directory and membership details of the member that a restore creates."""
 
     data_dir: Path
     address: str
-    """host:port; '' for a node that will be alone."""
+    """The peer address as host:port, or '' for a standalone node."""
     zone: str = ""
     priority: int = 1
 
@@ -190,125 +221,160 @@ class RestoreTarget:
 def restore_member(
     target: RestoreTarget,
     source: str,
-    environment: Mapping[str, str],
     *,
     skip_if_used: bool = False,
+    progress: Progress = no_progress,
 ) -> dict[str, Any]:
-    """What was restored. BackupError when it was not; then there is no new member."""
-    used = _identity_of(target.data_dir)
-    if used is not None and skip_if_used and not used.is_waiting:
-        return {"restored": False, "reason": f"{target.data_dir} holds data already"}
-    if used is not None:
+    """Restore a backup into an empty data directory, as the first member of a new ensemble.
+
+    Args:
+        target: The member to create.
+        source: URL of a backup, or of a repository to use its newest full backup.
+        skip_if_used: Do nothing, instead of failing, if the directory already belongs to a member.
+        progress: Receives progress reports.
+
+    Returns:
+        A JSON-serializable summary. Its `restored` key is False if the restore was skipped.
+
+    Raises:
+        BackupError: The restore failed, and no member was created.
+    """
+    existing = _read_identity(target.data_dir)
+    if existing is not None and skip_if_used and not existing.is_waiting:
+        return {"restored": False, "reason": f"{target.data_dir} already contains data"}
+    if existing is not None:
         raise BackupError(
-            f"{target.data_dir} belongs to a member already; restore into an empty folder"
+            f"{target.data_dir} already belongs to a member; restore into an empty directory"
         )
-    _check_free(target.data_dir)
-    repository, name = find_backup(source, environment)
-    with _work_folder(target.data_dir) as work:
+    _check_empty(target.data_dir)
+    repository, name = find_backup(source)
+    with _work_directory(target.data_dir) as work:
         file = Path(work) / "snapshot"
-        content = _fetch(repository, name, file)
+        snapshot = _fetch(repository, name, file, progress)
         identity = Identity(os.urandom(16), FIRST_MEMBER_ID, os.urandom(16))
-        znodes = content.znodes
+        znodes = snapshot.znodes
         try:
-            membership = _membership(content, identity, target)
-            begin_in(target.data_dir, content.engine, identity, membership, content.meta.term)
+            membership = _membership(snapshot, identity, target)
+            begin_in(target.data_dir, snapshot.engine, identity, membership, snapshot.meta.term)
         except (StorageError, EngineError) as error:
             raise BackupError(str(error)) from error
     return {
         "restored": True,
         "name": name,
-        "index": content.meta.index,
-        "term": content.meta.term,
-        "zxid": content.meta.zxid,
+        "index": snapshot.meta.index,
+        "term": snapshot.meta.term,
+        "zxid": snapshot.meta.zxid,
         "znodes": znodes,
         "cluster_id": identity.cluster_id.hex(),
         "member_id": identity.member_id,
-        "from_cluster_id": content.meta.cluster_id.hex(),
+        "from_cluster_id": snapshot.meta.cluster_id.hex(),
     }
 
 
-def find_backup(
-    source: str, environment: Mapping[str, str], *, strict: bool = False
-) -> tuple[Repository, str]:
-    """The one that is named, or the newest of a place that holds a whole tree. `strict`: as in `read_records`."""
-    repository, name = open_repository(source, environment)
+def find_backup(source: str, *, strict: bool = False) -> tuple[Repository, str]:
+    """Resolve a URL to the backup that it names, or to the repository's newest full backup.
+
+    `strict` is passed to `read_records`.
+    """
+    repository, name = open_repository(source)
     if name:
         return repository, name
-    part = ""
-    for found, record in reversed(read_records(repository, strict=strict).items()):
+    hint = ""
+    for name, record in reversed(read_records(repository, strict=strict).items()):
         if record.path == "/":
-            return repository, found
-        if not part:
-            part = f" of a whole ensemble; the newest of a part, {record.path}, is {repository.url}/{found}.snap"
-    raise BackupError(f"there is no backup at {repository.url}{part}")
+            return repository, name
+        if not hint:
+            hint = f"; the newest subtree backup (of {record.path}) is {repository.url}/{name}.snap"
+    raise BackupError(f"no full backup found in {repository.url}{hint}")
 
 
 def restore_subtree(
-    source: str, environment: Mapping[str, str], target: Server, path: str, *, overwrite: bool
+    source: str, target: Server, path: str, *, overwrite: bool, progress: Progress = no_progress
 ) -> dict[str, Any]:
-    """Copies a znode and all below it into a running ensemble. '' for all that the backup holds.
+    """Copy a subtree from a backup into a running ensemble.
 
-    BackupError when it is not all there.
+    Args:
+        source: URL of a backup, or of a repository to use its newest full backup.
+        target: The ensemble to write to.
+        path: Root of the subtree, or '' for everything in the backup.
+        overwrite: Allow existing znodes under `path` to be changed or deleted.
+        progress: Receives progress reports.
+
+    Returns:
+        A JSON-serializable summary.
+
+    Raises:
+        BackupError: The subtree was not copied completely.
     """
-    repository, name = find_backup(source, environment, strict=overwrite)
+    repository, name = find_backup(source, strict=overwrite)
     record = repository.record(name)
-    held = record.path if record is not None else "/"
-    path = path or held
-    if not f"{path}/".startswith(f"{held.rstrip('/')}/"):
-        raise BackupError(f"{name} holds only {held} and what is below it")
-    with TemporaryDirectory(prefix="raftkeeper-restore-") as folder:
-        content = _fetch(repository, name, Path(folder) / "snapshot")
-        copied = copy_into(content.engine, target, path, overwrite=overwrite)
+    root = record.path if record is not None else "/"
+    path = path or root
+    if not f"{path}/".startswith(f"{root.rstrip('/')}/"):
+        raise BackupError(f"backup {name} contains only the subtree {root}, not {path}")
+    with TemporaryDirectory(prefix="raftkeeper-restore-") as directory:
+        snapshot = _fetch(repository, name, Path(directory) / "snapshot", progress)
+        progress("Writing znodes", 0, 0)
+        copied = copy_into(snapshot.engine, target, path, overwrite=overwrite)
     return {"restored": True, "name": name, "path": path, **copied}
 
 
-def _identity_of(data_dir: Path) -> Identity | None:
+def _read_identity(data_dir: Path) -> Identity | None:
     try:
         return read_identity(RealFiles(), data_dir / IDENTITY)
     except StorageError as error:
         raise BackupError(str(error)) from error
     except OSError as error:
-        raise BackupError(f"{data_dir} cannot be read: {error.strerror}") from error
+        raise BackupError(f"cannot read {data_dir}: {error.strerror}") from error
 
 
-def _check_free(data_dir: Path) -> None:
-    """As for a conversion: nothing may be there but what a try has left that was cut short."""
+def _check_empty(data_dir: Path) -> None:
+    """Check that the directory is empty, apart from leftovers of an interrupted restore."""
     try:
         check_empty(data_dir, *REMAINS, *(path.name for path in data_dir.glob(f"{WORK_PREFIX}*")))
     except ConversionError as error:
         raise BackupError(str(error)) from error
 
 
-def _work_folder(data_dir: Path) -> "TemporaryDirectory[str]":
-    """On the same volume: it is the one that has room. Those of tries that were killed are removed, or
-    an init container that is killed again and again would fill it.
+def _work_directory(data_dir: Path) -> "TemporaryDirectory[str]":
+    """Create a temporary directory on the data volume, which is known to be large enough.
+
+    Leftovers of interrupted restores are removed first, so that a crash-looping init container
+    cannot fill the volume.
     """
     try:
         data_dir.mkdir(mode=0o700, parents=True, exist_ok=True)
-        for left in data_dir.glob(f"{WORK_PREFIX}*"):
-            shutil.rmtree(left)
+        for leftover in data_dir.glob(f"{WORK_PREFIX}*"):
+            shutil.rmtree(leftover)
         return TemporaryDirectory(prefix=WORK_PREFIX, dir=data_dir)
     except OSError as error:
-        raise BackupError(f"{data_dir} cannot be written: {error.strerror}") from error
+        raise BackupError(f"cannot write to {data_dir}: {error.strerror}") from error
 
 
-def _fetch(repository: Repository, name: str, file: Path) -> LoadedSnapshot:
-    """Into a file, checked against its record and by reading it whole."""
+def _fetch(repository: Repository, name: str, file: Path, progress: Progress) -> LoadedSnapshot:
+    """Download a backup to `file`, verify it against its record, and load it."""
     record = repository.record(name)
-    repository.fetch(name, file)
+    repository.fetch(name, file, progress)
+    progress("Verifying", 0, 0)
     if record is not None and _sha256(file) != record.sha256:
         raise BackupError(
-            f"{repository.url}/{name}.snap is not what was backed up: its SHA-256 differs from the record"
+            f"corrupt backup: the SHA-256 of {repository.url}/{name}.snap does not match its record"
         )
-    content = read_snapshot(file)
-    if record is not None and (record.index, record.znodes) != (content.meta.index, content.znodes):
-        raise BackupError(f"{repository.url}/{name}.snap and its record do not belong together")
-    return content
+    snapshot = read_snapshot(file)
+    if record is not None and (record.index, record.znodes) != (
+        snapshot.meta.index,
+        snapshot.znodes,
+    ):
+        raise BackupError(
+            f"{repository.url}/{name}.snap has index {snapshot.meta.index} and {snapshot.znodes} "
+            f"znodes, but its record has index {record.index} and {record.znodes} znodes"
+        )
+    return snapshot
 
 
-def _membership(content: LoadedSnapshot, identity: Identity, target: RestoreTarget) -> Membership:
-    """This member alone. Ids that the backup's ensemble has given out are not given out again."""
-    before = Membership.decode(content.meta.membership)
+def _membership(snapshot: LoadedSnapshot, identity: Identity, target: RestoreTarget) -> Membership:
+    """Build a single-member membership that does not reuse the old ensemble's member IDs."""
+    before = Membership.decode(snapshot.meta.membership)
     me = Member(
         identity.member_id, identity.incarnation, target.address, target.zone, target.priority
     )

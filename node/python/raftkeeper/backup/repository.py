@@ -1,10 +1,12 @@
-"""Where backups are kept: a folder, or a prefix of a bucket. Each is a file and a record beside it.
+"""Backup repositories: a directory, or a prefix in an object store.
 
-    file:///backups/main        /backups/main        s3://bucket/main
+A backup consists of two files:
+
     20261123T190000Z-42-3.snap        the snapshot, as the node wrote it
-    20261123T190000Z-42-3.snap.json   the record; written last, so what has none is no backup
+    20261123T190000Z-42-3.snap.json   the record, which holds its metadata
 
-The record tells the time. Names may begin with it, or with that of a schedule.
+The record is written last and deleted first, so a partial backup is never listed. Backups are ordered by the time in
+their records, not by name.
 """
 
 import io
@@ -13,41 +15,48 @@ import os
 import re
 import shutil
 import sys
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import asdict, dataclass
+from datetime import datetime, timedelta
+from functools import partial
 from pathlib import Path
-from typing import Any, BinaryIO, Protocol, TypeVar
+from typing import Any, BinaryIO, Protocol
 from urllib.parse import unquote, urlsplit
 
-from raftkeeper.backup.object_store import S3, S3Access, S3Error
+from raftkeeper.backup.object_store import SCHEMES, Bucket, ObjectStoreError
 
 SNAPSHOT, RECORD = ".snap", ".snap.json"
 
 RECORD_VERSION = 1
 
-PIECE_BYTES = 1024 * 1024
-"""Copied at a time."""
-
-T = TypeVar("T")
+COPY_BUFFER_BYTES = 1024 * 1024
 
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,200}")
 
+Progress = Callable[[str, int, int], None]
+"""Progress callback: the current stage, bytes done, and total bytes (0 if unknown)."""
+
+
+def no_progress(_stage: str, _done: int, _total: int) -> None:
+    """Discard a progress report."""
+
 
 class BackupError(Exception):
-    """It cannot be done; the sentence says why and what helps."""
+    """A backup operation failed. The message is written for the user."""
 
 
 class CorruptRecord(BackupError):
-    """The record was read and cannot be parsed. Another try would find the same."""
+    """A backup record cannot be parsed. Retrying does not help."""
 
 
 @dataclass(frozen=True, slots=True)
 class BackupRecord:
-    """What is known of a backup without reading it."""
+    """The metadata of a backup."""
 
     name: str
     index: int
-    """The last log entry in it."""
+    """Index of the last log entry that the backup includes."""
     term: int
     zxid: int
     znodes: int
@@ -55,243 +64,278 @@ class BackupRecord:
     sha256: str
     cluster_id: str
     taken_at: str
-    """UTC, as 2026-11-23T19:00:00Z."""
+    """Creation time in UTC, such as 2026-11-23T19:00:00Z."""
     member_id: int = 0
-    """Who wrote it."""
+    """The member that took the snapshot."""
     version: str = ""
-    """Of RaftKeeper."""
+    """The RaftKeeper version of the member that took the snapshot."""
     path: str = "/"
-    """It holds this znode and all below it."""
+    """Root of the subtree that the backup contains."""
 
     def as_json(self) -> dict[str, Any]:
-        """As it is written and printed."""
         fields = asdict(self)
         file_bytes = fields.pop("file_bytes")
         return {"record": RECORD_VERSION, **fields, "bytes": file_bytes}
 
     def encode(self) -> bytes:
-        """As its file."""
         return json.dumps(self.as_json(), indent=2).encode() + b"\n"
 
     @classmethod
-    def decode(cls, data: bytes, where: str) -> "BackupRecord":
-        """BackupError when it is none."""
+    def decode(cls, data: bytes, location: str) -> "BackupRecord":
+        """Parse a record file.
+
+        Raises:
+            CorruptRecord: The file is malformed.
+            BackupError: The record has an unsupported version.
+        """
         try:
             fields = json.loads(data)
-            if fields.pop("record") != RECORD_VERSION:
+            if (version := fields.pop("record")) != RECORD_VERSION:
                 raise BackupError(
-                    f"{where} is no record of a backup: its version is not known here"
+                    f"{location} has unsupported record version {version}, expected {RECORD_VERSION}; "
+                    "use a newer RaftKeeper release"
                 )
             if not isinstance(fields["taken_at"], str) or not isinstance(fields["index"], int):
-                raise TypeError("it does not say when it was taken")
+                raise TypeError("taken_at must be a string and index an integer")
             return cls(file_bytes=fields.pop("bytes"), **fields)
         except (ValueError, TypeError, KeyError, AttributeError) as error:
             raise CorruptRecord(
-                f"{where} is no record of a backup: {error}. To restore that backup, move the record away and name"
-                " the .snap file"
+                f"{location} is not a valid backup record: {error}. To restore this backup, move the record "
+                "elsewhere and pass the .snap file"
             ) from error
 
 
 class Repository(Protocol):
-    """One folder or prefix."""
+    """A location that stores backups. Every method raises BackupError on failure."""
 
     url: str
 
     def names(self) -> list[str]:
-        """Of the backups that are complete, in the order of the alphabet."""
+        """Return the names of the complete backups, sorted alphabetically."""
 
     def record(self, name: str) -> BackupRecord | None:
-        """None when there is none: the file was put there by other means, or is not there."""
+        """Return a backup's record, or None if it has none."""
 
-    def fetch(self, name: str, target: Path) -> None:
-        """Its bytes, unchecked."""
+    def fetch(self, name: str, target: Path, progress: Progress = no_progress) -> None:
+        """Copy a backup's snapshot to `target` without verifying it."""
 
-    def store(self, record: BackupRecord, file: Path) -> None:
-        """Durable and complete on return. It never replaces a backup of that name."""
+    def store(self, record: BackupRecord, file: Path, progress: Progress = no_progress) -> None:
+        """Store a backup durably. Fails if a backup with the same name exists."""
 
     def delete(self, name: str) -> None:
-        """The record first: a file alone is no backup."""
+        """Delete a backup if it exists."""
+
+
+def open_repository(url: str) -> tuple[Repository, str]:
+    """Open the repository that a URL or local path refers to.
+
+    Returns:
+        The repository, and the backup name if the URL ends in NAME.snap (otherwise '').
+
+    Raises:
+        BackupError: The URL is invalid, or the object store is misconfigured.
+    """
+    parts = urlsplit(url)
+    if parts.scheme in SCHEMES:
+        bucket, _, path = url.partition("://")[2].partition("/")
+        if not bucket:
+            raise BackupError(f"{url!r} has no bucket; expected {parts.scheme}://bucket/prefix")
+        prefix, name = _split_name(path.strip("/"))
+        with _object_store_errors():
+            return ObjectStoreRepository(Bucket(parts.scheme, bucket), prefix.strip("/")), name
+    if parts.scheme not in {"", "file"} or (parts.scheme == "file" and parts.netloc):
+        raise BackupError(
+            f"unsupported backup location {url!r}; expected a directory, file:///directory, "
+            "s3://bucket/prefix, gs://bucket/prefix or az://container/prefix"
+        )
+    directory, name = _split_name(unquote(parts.path) if parts.scheme else url)
+    return DirectoryRepository(Path(directory or ".").absolute()), name
 
 
 def read_records(repository: Repository, *, strict: bool = False) -> dict[str, BackupRecord]:
-    """Of all that are complete, by name; the oldest first. One with a broken record is named on standard error.
+    """Return the records of all complete backups by name, oldest first.
 
-    `strict`: it raises CorruptRecord instead, because an older backup must not replace live data unasked.
+    Args:
+        repository: The repository to list.
+        strict: Raise CorruptRecord for a corrupt record, instead of skipping it with a warning. Use this when falling
+            back to an older backup would overwrite live data.
     """
-    found = []
+    records = []
     for name in repository.names():
         try:
             if record := repository.record(name):
-                found.append((name, record))
+                records.append((name, record))
         except CorruptRecord as error:
             if strict:
                 raise
             print(
-                f"raftkeeper: {name} is passed over, and may be the newest: {error}",
+                f"raftkeeper: skipping {name}, which may be the newest backup: {error}",
                 file=sys.stderr,
             )
-    return dict(sorted(found, key=lambda pair: (pair[1].taken_at, pair[1].index)))
+    return dict(sorted(records, key=lambda pair: (pair[1].taken_at, pair[1].index)))
+
+
+def select_expired(
+    records: Sequence[BackupRecord], keep: int, keep_for: timedelta, now: datetime
+) -> list[BackupRecord]:
+    """Return the backups that are not among the newest `keep` and are older than `keep_for`, oldest first.
+
+    The newest backup never expires, and neither does one whose time cannot be parsed.
+    """
+    dated = [(time, record) for record in records if (time := _parse_time(record)) is not None]
+    dated.sort(key=lambda pair: (pair[0], pair[1].index))
+    surplus = dated[: max(0, len(dated) - max(1, keep))]
+    return [record for time, record in surplus if now - time > keep_for]
 
 
 def check_name(name: str) -> str:
-    """A backup's name: letters, digits, dots, dashes and underscores."""
+    """Return `name`, or raise BackupError if it is not a valid backup name."""
     if not _NAME.fullmatch(name):
-        raise BackupError(f"{name!r} is no name of a backup: letters, digits, '.', '-', '_'")
+        raise BackupError(
+            f"invalid backup name {name!r}: use letters, digits, '.', '-' and '_', starting with a letter or digit"
+        )
     return name
 
 
-def open_repository(url: str, environment: Mapping[str, str]) -> tuple[Repository, str]:
-    """The place of an address; and the name, where it ends in that of one backup."""
-    if url.startswith("s3://"):
-        bucket, _, path = url.removeprefix("s3://").partition("/")
-        prefix, name = _split(path.strip("/"))
-        if not bucket:
-            raise BackupError(f"{url!r} names no bucket: s3://bucket/prefix")
-        try:
-            return ObjectStoreRepository(
-                S3(S3Access.from_environment(bucket, environment)), bucket, prefix
-            ), name
-        except S3Error as error:
-            raise BackupError(str(error)) from error
-    parts = urlsplit(url)
-    if parts.scheme not in {"", "file"} or (parts.scheme == "file" and parts.netloc):
-        raise BackupError(f"{url!r} is no place for backups: file:///folder or s3://bucket/prefix")
-    folder, name = _split(unquote(parts.path) if parts.scheme else url)
-    return DirectoryRepository(Path(folder or ".").absolute()), name
-
-
-def _split(path: str) -> tuple[str, str]:
-    if not path.endswith(SNAPSHOT):
-        return path, ""
-    folder, slash, name = path.rpartition("/")
-    return folder + (slash if folder == "" else ""), name.removesuffix(SNAPSHOT)
-
-
 class DirectoryRepository:
-    """A folder, made when the first backup comes."""
+    """A repository in a local directory, which is created by the first backup."""
 
-    def __init__(self, folder: Path) -> None:
-        self._folder = folder
-        self.url = folder.as_uri()
+    def __init__(self, directory: Path) -> None:
+        self._directory = directory
+        self.url = directory.as_uri()
 
     def names(self) -> list[str]:
-        return _complete(path.name for path in self._listed())
+        try:
+            return _complete_backups(path.name for path in self._directory.iterdir())
+        except FileNotFoundError:
+            return []
+        except OSError as error:
+            raise BackupError(f"cannot read {self._directory}: {error.strerror}") from error
 
     def record(self, name: str) -> BackupRecord | None:
-        path = self._folder / f"{name}{RECORD}"
+        path = self._directory / f"{name}{RECORD}"
         try:
             return BackupRecord.decode(path.read_bytes(), str(path))
         except FileNotFoundError:
             return None
         except OSError as error:
-            raise BackupError(f"{path} cannot be read: {error.strerror}") from error
+            raise BackupError(f"cannot read {path}: {error.strerror}") from error
 
-    def fetch(self, name: str, target: Path) -> None:
-        path = self._folder / f"{name}{SNAPSHOT}"
+    def fetch(self, name: str, target: Path, progress: Progress = no_progress) -> None:
+        path = self._directory / f"{name}{SNAPSHOT}"
+        progress("Copying", 0, 0)
         try:
             shutil.copyfile(path, target)
         except OSError as error:
-            raise BackupError(f"{path} cannot be copied to {target}: {error.strerror}") from error
+            raise BackupError(f"cannot copy {path} to {target}: {error.strerror}") from error
 
-    def store(self, record: BackupRecord, file: Path) -> None:
-        snapshot, told = (self._folder / f"{record.name}{end}" for end in (SNAPSHOT, RECORD))
+    def store(self, record: BackupRecord, file: Path, progress: Progress = no_progress) -> None:
+        record_file = self._directory / f"{record.name}{RECORD}"
+        progress("Copying", 0, 0)
         try:
-            self._folder.mkdir(parents=True, exist_ok=True)
-            if told.exists():
-                raise BackupError(f"there is a backup {record.name} at {self.url} already")
+            self._directory.mkdir(parents=True, exist_ok=True)
+            if record_file.exists():
+                raise BackupError(f"backup {record.name} already exists in {self.url}")
             with file.open("rb") as source:
-                self._put(snapshot, source)
-            self._put(told, io.BytesIO(record.encode()))
+                self._write_atomically(self._directory / f"{record.name}{SNAPSHOT}", source)
+            self._write_atomically(record_file, io.BytesIO(record.encode()))
         except OSError as error:
-            raise BackupError(f"{error.filename or self._folder}: {error.strerror}") from error
+            raise BackupError(f"{error.filename or self._directory}: {error.strerror}") from error
 
     def delete(self, name: str) -> None:
         try:
-            for end in (RECORD, SNAPSHOT):
-                (self._folder / f"{name}{end}").unlink(missing_ok=True)
-                self._sync_folder()
+            for suffix in (RECORD, SNAPSHOT):
+                (self._directory / f"{name}{suffix}").unlink(missing_ok=True)
+                self._sync_directory()
         except OSError as error:
-            raise BackupError(f"{error.filename or self._folder}: {error.strerror}") from error
+            raise BackupError(f"{error.filename or self._directory}: {error.strerror}") from error
 
-    def _put(self, path: Path, source: BinaryIO) -> None:
-        """The file has its name only once it is whole and durable."""
-        part = path.with_name(path.name + ".part")
+    def _write_atomically(self, path: Path, source: BinaryIO) -> None:
+        temporary = path.with_name(path.name + ".part")
         try:
-            with part.open("wb") as copy:
-                shutil.copyfileobj(source, copy, PIECE_BYTES)
+            with temporary.open("wb") as copy:
+                shutil.copyfileobj(source, copy, COPY_BUFFER_BYTES)
                 copy.flush()
                 os.fsync(copy.fileno())
-            part.replace(path)
+            temporary.replace(path)
         except OSError:
-            part.unlink(missing_ok=True)  # on a full disk it would be in the way of the next
+            temporary.unlink(missing_ok=True)  # free the space for the next attempt
             raise
-        self._sync_folder()
+        self._sync_directory()
 
-    def _listed(self) -> list[Path]:
-        try:
-            return list(self._folder.iterdir())
-        except FileNotFoundError:
-            return []
-        except OSError as error:
-            raise BackupError(f"{self._folder} cannot be read: {error.strerror}") from error
-
-    def _sync_folder(self) -> None:
-        fd = os.open(self._folder, os.O_RDONLY | os.O_DIRECTORY)
+    def _sync_directory(self) -> None:
+        fd = os.open(self._directory, os.O_RDONLY | os.O_DIRECTORY)
         try:
             os.fsync(fd)
         finally:
             os.close(fd)
 
 
+@contextmanager
+def _object_store_errors() -> Iterator[None]:
+    try:
+        yield
+    except ObjectStoreError as error:
+        raise BackupError(str(error)) from error
+
+
 class ObjectStoreRepository:
-    """A prefix of a bucket."""
+    """A repository under a prefix in a bucket."""
 
-    def __init__(self, store: S3, bucket: str, prefix: str) -> None:
-        self._store = store
+    def __init__(self, bucket: Bucket, prefix: str) -> None:
+        self._bucket = bucket
         self._prefix = f"{prefix}/" if prefix else ""
-        self.url = f"s3://{bucket}/{prefix}".rstrip("/")
+        self.url = f"{bucket.url}/{prefix}".rstrip("/")
 
+    @_object_store_errors()
     def names(self) -> list[str]:
-        start = len(self._prefix)
-        keys = self._told(lambda: list(self._store.keys(self._prefix)))
-        return _complete(key[start:] for key in keys if "/" not in key[start:])
+        return _complete_backups(key.rpartition("/")[2] for key in self._bucket.keys(self._prefix))
 
+    @_object_store_errors()
     def record(self, name: str) -> BackupRecord | None:
-        data = self._told(lambda: self._store.get(self._key(name, RECORD)))
+        data = self._bucket.get(self._key(name, RECORD))
         return None if data is None else BackupRecord.decode(data, f"{self.url}/{name}{RECORD}")
 
-    def fetch(self, name: str, target: Path) -> None:
-        if not self._told(lambda: self._store.get_file(self._key(name, SNAPSHOT), target)):
-            raise BackupError(f"{self.url}/{name}{SNAPSHOT} is not there")
+    @_object_store_errors()
+    def fetch(self, name: str, target: Path, progress: Progress = no_progress) -> None:
+        self._bucket.download(self._key(name, SNAPSHOT), target, partial(progress, "Downloading"))
 
-    def store(self, record: BackupRecord, file: Path) -> None:
+    @_object_store_errors()
+    def store(self, record: BackupRecord, file: Path, progress: Progress = no_progress) -> None:
         if self.record(record.name) is not None:
-            raise BackupError(f"there is a backup {record.name} at {self.url} already")
-        self._told(lambda: self._store.put_file(self._key(record.name, SNAPSHOT), file))
-        self._told(lambda: self._store.put(self._key(record.name, RECORD), record.encode()))
+            raise BackupError(f"backup {record.name} already exists in {self.url}")
+        self._bucket.upload(self._key(record.name, SNAPSHOT), file, partial(progress, "Uploading"))
+        self._bucket.put(self._key(record.name, RECORD), record.encode())
 
+    @_object_store_errors()
     def delete(self, name: str) -> None:
-        for end in (RECORD, SNAPSHOT):
-            self._told(lambda end=end: self._store.delete(self._key(name, end)))  # type: ignore[misc]
+        for suffix in (RECORD, SNAPSHOT):
+            self._bucket.delete(self._key(name, suffix))
 
-    def _key(self, name: str, end: str) -> str:
-        return f"{self._prefix}{name}{end}"
-
-    @staticmethod
-    def _told(work: Callable[[], T]) -> T:
-        try:
-            return work()
-        except S3Error as error:
-            raise BackupError(str(error)) from error
-        except OSError as error:
-            raise BackupError(f"{error.filename}: {error.strerror}") from error
+    def _key(self, name: str, suffix: str) -> str:
+        return f"{self._prefix}{name}{suffix}"
 
 
-def _complete(found: Iterable[str]) -> list[str]:
-    """Names with both a snapshot and a record."""
-    names = set(found)
+def _split_name(path: str) -> tuple[str, str]:
+    if not path.endswith(SNAPSHOT):
+        return path, ""
+    directory, slash, name = path.rpartition("/")
+    return directory or slash, name.removesuffix(SNAPSHOT)
+
+
+def _complete_backups(file_names: Iterable[str]) -> list[str]:
+    """Return the names of the backups that have both a snapshot and a record."""
+    names = set(file_names)
     return sorted(
         name.removesuffix(RECORD)
         for name in names
         if name.endswith(RECORD) and name.removesuffix(RECORD) + SNAPSHOT in names
     )
+
+
+def _parse_time(record: BackupRecord) -> datetime | None:
+    try:
+        time = datetime.fromisoformat(record.taken_at)
+    except ValueError:
+        return None
+    return time if time.tzinfo is not None else None

@@ -6,7 +6,6 @@ the exit code. With --result that line is written to a file as well, as /dev/ter
 
 import json
 import os
-from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Annotated, Any
@@ -21,10 +20,10 @@ from raftkeeper.backup.operations import (
 )
 from raftkeeper.backup.repository import (
     BackupError,
-    BackupRecord,
     check_name,
     open_repository,
     read_records,
+    select_expired,
 )
 from raftkeeper.cli.ensemble import (
     TOKEN_VARIABLE,
@@ -100,18 +99,16 @@ def backup(
     """
 
     def work() -> dict[str, Any]:
-        repository, named = open_repository(to, os.environ)
+        repository, named = open_repository(to)
         addresses = tuple(part.strip() for part in endpoints.split(",") if part.strip())
         token = read_token(token_file, os.environ.get(TOKEN_VARIABLE, ""))
         access = Access(addresses, token, build_tls(ca, certificate, key), timeout_s)
         wanted = name or named
         record = create_backup(
             AdminClient(access),
-            addresses,
             repository,
             name=check_name(wanted) if wanted else "",
-            timeout_s=timeout_s,
-            work=work_dir,
+            work_dir=work_dir,
             path=path,
         )
         return {**record.as_json(), "location": f"{repository.url}/{record.name}.snap"}
@@ -159,7 +156,7 @@ def restore(
     def work() -> dict[str, Any]:
         if into:
             server = Server(into, identities_of(auth), build_tls(ca, certificate, key))
-            return restore_subtree(source, os.environ, server, path, overwrite=replace)
+            return restore_subtree(source, server, path, overwrite=replace)
         check_address(address)
         settings = load_config(config, os.environ, {})
         target = RestoreTarget(
@@ -170,7 +167,7 @@ def restore(
         )
         if founder_only and (reason := _not_the_founder(settings.listed_as, settings.ensemble)):
             return {"restored": False, "reason": reason}
-        return restore_member(target, source, os.environ, skip_if_used=founder_only)
+        return restore_member(target, source, skip_if_used=founder_only)
 
     tell(work, result, BackupError, AdminError)
 
@@ -180,7 +177,7 @@ def list_backups(repository: PlaceArgument) -> None:
     """Every backup that is complete, oldest first, a line of JSON for each."""
 
     def work() -> None:
-        found, _ = open_repository(repository, os.environ)
+        found, _ = open_repository(repository)
         for record in read_records(found).values():
             print(json.dumps(record.as_json()))
 
@@ -201,7 +198,7 @@ def prune(
     """Delete the old backups of a place."""
 
     def work() -> dict[str, Any]:
-        found, _ = open_repository(repository, os.environ)
+        found, _ = open_repository(repository)
         records = list(read_records(found).values())
         outdated = select_expired(records, keep, timedelta(days=keep_days), datetime.now(UTC))
         for record in outdated:
@@ -220,7 +217,7 @@ def delete(
     """Delete one backup. That it is gone already is no error."""
 
     def work() -> dict[str, Any]:
-        found, name = open_repository(backup, os.environ)
+        found, name = open_repository(backup)
         if not name:
             raise BackupError(f"{backup!r} names no backup: …/NAME.snap")
         found.delete(name)
@@ -234,24 +231,3 @@ def _not_the_founder(listed_as: int, ensemble: Any) -> str:
         return "no ensemble is being bootstrapped (ensemble.members, ensemble.bootstrap)"
     first = min(int(item.partition("=")[0]) for item in ensemble.members)
     return "" if listed_as == first else f"member {first} bootstraps, and this is not it"
-
-
-def select_expired(
-    records: Sequence[BackupRecord], keep: int, keep_for: timedelta, now: datetime
-) -> list[BackupRecord]:
-    """Oldest first: those beyond the newest `keep` that are older than `keep_for`.
-
-    A record whose time cannot be read is kept: a person should look at it.
-    """
-    dated = [(moment, record) for record in records if (moment := _moment(record)) is not None]
-    dated.sort(key=lambda pair: (pair[0], pair[1].index))
-    beyond = dated[: max(0, len(dated) - max(1, keep))]
-    return [record for moment, record in beyond if now - moment > keep_for]
-
-
-def _moment(record: BackupRecord) -> datetime | None:
-    try:
-        moment = datetime.fromisoformat(record.taken_at)
-    except ValueError:
-        return None
-    return moment if moment.tzinfo is not None else None

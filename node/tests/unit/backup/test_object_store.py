@@ -1,172 +1,219 @@
-"""Claims about the client of object stores: signatures, parts, pages, retries, refusals."""
+"""Tests for object store access, against a real S3-compatible server."""
 
-from collections.abc import Iterator
+import json
+import os
+import socket
+import threading
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from datetime import timedelta
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 import pytest
-from tests.unit.cli.fake_s3 import FakeS3
+import trustme
+from tests.unit.backup.s3_server import BUCKET, S3Server, run_s3_server, set_environment
 
-from raftkeeper.backup import object_store as s3
-from raftkeeper.backup.object_store import S3, S3Access, S3Error, sign
+from raftkeeper.backup import object_store
+from raftkeeper.backup.object_store import Bucket, ObjectStoreError
 
-
-@pytest.fixture
-def store() -> Iterator[FakeS3]:
-    """An empty bucket."""
-    store = FakeS3()
-    yield store
-    store.close()
+PART_BYTES = 5 * 1024 * 1024
+KEYS = {"AWS_ACCESS_KEY_ID": "key", "AWS_SECRET_ACCESS_KEY": "secret"}
 
 
-def test_signature_is_that_of_the_published_example() -> None:
-    """GET of an object, from the specification of Signature Version 4."""
-    access = S3Access(
-        bucket="examplebucket",
-        endpoint="https://s3.amazonaws.com",
-        region="us-east-1",
-        key_id="AKIAIOSFODNN7EXAMPLE",
-        secret="wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY",
-    )
-    headers = {
-        "host": "examplebucket.s3.amazonaws.com",
-        "range": "bytes=0-9",
-        "x-amz-content-sha256": "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855",
-        "x-amz-date": "20130524T000000Z",
-    }
-    assert sign(access, "GET", "/test.txt", {}, headers).endswith(
-        "SignedHeaders=host;range;x-amz-content-sha256;x-amz-date,"
-        "Signature=f0e8bdb87c964420e857bd35b5d6ed310bd44f0170aba48dd91039c6036bdb41"
-    )
+@pytest.fixture(autouse=True)
+def _small_limits(monkeypatch: pytest.MonkeyPatch) -> None:
+    delay = timedelta(milliseconds=1)
+    backoff = {"init_backoff": delay, "max_backoff": delay * 2, "base": 2}
+    monkeypatch.setitem(object_store.RETRY, "backoff", backoff)
+    monkeypatch.setattr(object_store, "PART_BYTES", PART_BYTES)
 
 
-def test_objects_come_back_as_they_went(store: FakeS3, tmp_path: Path) -> None:
-    """Small ones, files, and names that need quoting."""
-    client = store.client()
+def ignore_progress(_done: int, _total: int) -> None:
+    pass
+
+
+@contextmanager
+def http_stub(respond: Callable[[str], tuple[int, bytes]]) -> Iterator[tuple[str, list[str]]]:
+    """Serve `respond(request_line)`, and yield the server's URL and the request lines received."""
+    requests: list[str] = []
+
+    class Handler(BaseHTTPRequestHandler):
+        def handle_request(self) -> None:
+            self.rfile.read(int(self.headers.get("Content-Length", "0")))
+            requests.append(self.requestline)
+            status, body = respond(self.requestline)
+            self.send_response(status)
+            self.send_header("Content-Length", str(len(body)))
+            self.send_header("ETag", '"etag"')
+            self.end_headers()
+            self.wfile.write(body)
+
+        do_GET = do_PUT = do_POST = do_DELETE = handle_request  # noqa: N815
+
+        def log_message(self, *_: object) -> None:
+            pass
+
+    with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
+        thread = threading.Thread(target=server.serve_forever, args=(0.01,))
+        thread.start()
+        try:
+            yield f"http://127.0.0.1:{server.server_port}", requests
+        finally:
+            server.shutdown()
+            thread.join()
+
+
+@pytest.mark.usefixtures("s3")
+def test_objects_round_trip(tmp_path: Path) -> None:
+    bucket = Bucket("s3", BUCKET)
     file, copy = tmp_path / "file", tmp_path / "copy"
     file.write_bytes(b"content" * 1000)
-    client.put_file("a/b c+ü.bin", file)
-    client.put("a/small", b"hello")
-    assert client.get_file("a/b c+ü.bin", copy)
+    bucket.upload("a/b c+ü.bin", file, ignore_progress)
+    bucket.put("a/small", b"hello")
+    bucket.put("a/nested/object", b"")
+    bucket.download("a/b c+ü.bin", copy, ignore_progress)
     assert copy.read_bytes() == file.read_bytes()
-    assert list(client.keys("a/")) == ["a/b c+ü.bin", "a/small"]
-    client.delete("a/small")
-    assert client.get("a/small") is None
-    assert not client.get_file("a/small", copy)
+    assert bucket.keys("a/") == ["a/b c+ü.bin", "a/small"]
+    bucket.delete("a/small")
+    assert bucket.get("a/small") is None
+    with pytest.raises(ObjectStoreError, match="cannot download s3://backups/a/small"):
+        bucket.download("a/small", copy, ignore_progress)
 
 
-def test_long_file_goes_up_in_parts(store: FakeS3, tmp_path: Path) -> None:
-    """And is one object in the end."""
-    file = tmp_path / "file"
-    file.write_bytes(bytes(range(256)) * 10)
-    store.client(part_bytes=1000).put_file("long", file)
-    assert store.objects == {"long": file.read_bytes()}
-    assert sum("partNumber" in request for request in store.requests) == 3
-    assert store.parts == {}
+def test_large_file_is_transferred_in_parts(s3: S3Server, tmp_path: Path) -> None:
+    bucket, size = Bucket("s3", BUCKET), 2 * PART_BYTES + 1
+    file, copy = tmp_path / "file", tmp_path / "copy"
+    file.write_bytes(os.urandom(size))
+    reports: list[int] = []
+    bucket.upload("large", file, lambda done, _total: reports.append(done))
+    bucket.download("large", copy, lambda done, _total: reports.append(done))
+    assert reports == [PART_BYTES, 2 * PART_BYTES, size] * 2
+    assert copy.read_bytes() == file.read_bytes()
+    assert s3.keys() == ["large"]
 
 
-def test_upload_that_fails_leaves_no_parts(store: FakeS3, tmp_path: Path) -> None:
-    """They would cost money for ever."""
-    file = tmp_path / "file"
-    file.write_bytes(bytes(2500))
-    store.refused = {"partNumber=3": 403}
-    with pytest.raises(S3Error, match="PUT of long"):
-        store.client(part_bytes=1000).put_file("long", file)
-    assert (store.objects, store.parts) == ({}, {})
-
-
-def test_upload_that_cannot_be_cleaned_up_tells_its_first_error(
-    store: FakeS3, tmp_path: Path
+@pytest.mark.parametrize("failing_part", [1, 4])
+def test_failed_multipart_upload_is_aborted(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path, failing_part: int
 ) -> None:
-    """What went wrong first, and a note that parts stay."""
+    def respond(request: str) -> tuple[int, bytes]:
+        if request.startswith("POST"):
+            return 200, b"<Result><UploadId>upload</UploadId></Result>"
+        return (403 if f"partNumber={failing_part}" in request else 200), b""
+
     file = tmp_path / "file"
-    file.write_bytes(bytes(2500))
-    store.refused = {"partNumber=3": 403, "DELETE": 403}
-    with pytest.raises(S3Error, match="PUT of long") as failed:
-        store.client(part_bytes=1000).put_file("long", file)
-    assert "parts stay at the store" in failed.value.__notes__[0]
+    file.write_bytes(bytes(3 * PART_BYTES + 1))
+    with http_stub(respond) as (url, requests):
+        set_environment(monkeypatch, {**KEYS, "AWS_ENDPOINT_URL": url})
+        with pytest.raises(ObjectStoreError, match=r"cannot upload s3://backups/large: .*403"):
+            Bucket("s3", BUCKET).upload("large", file, ignore_progress)
+    assert any(request.startswith("DELETE /backups/large?uploadId=") for request in requests)
 
 
-def test_answer_that_breaks_off_is_read_anew(store: FakeS3, tmp_path: Path) -> None:
-    """Nothing of the half that came is left, in memory or in a file."""
-    store.objects = {"a": b"0123456789"}
-    store.cut = 1
-    assert store.client().get("a") == b"0123456789"
-    store.cut = 1
-    assert store.client().get_file("a", tmp_path / "copy")
-    assert (tmp_path / "copy").read_bytes() == b"0123456789"
-    assert len(store.requests) == 4
+def test_listing_spans_pages(s3: S3Server) -> None:
+    (s3.bucket_directory / "p").mkdir()
+    for number in range(1010):
+        (s3.bucket_directory / "p" / f"{number:04d}").touch()
+    assert Bucket("s3", BUCKET).keys("p/") == s3.keys()
 
 
-def test_certificates_that_cannot_be_read_are_named() -> None:
-    """Before anything is asked."""
-    access = S3Access("b", "https://127.0.0.1:1", "r", "k", "s", ca_file="/none/ca.pem")
-    with pytest.raises(S3Error, match=r"AWS_CA_BUNDLE '/none/ca\.pem' cannot be used: No such"):
-        S3(access).get("a")
+@pytest.mark.parametrize(("status", "attempts"), [(503, 4), (403, 1)])
+def test_only_transient_errors_are_retried(
+    monkeypatch: pytest.MonkeyPatch, status: int, attempts: int
+) -> None:
+    with http_stub(lambda _: (status, b"")) as (url, requests):
+        set_environment(monkeypatch, {**KEYS, "AWS_ENDPOINT_URL_S3": url})
+        with pytest.raises(ObjectStoreError, match=rf"cannot write s3://backups/a: .*{status}"):
+            Bucket("s3", BUCKET).put("a", b"1")
+    assert len(requests) == attempts
 
 
-def test_listing_goes_over_pages(store: FakeS3) -> None:
-    """All keys, in order."""
-    store.objects = {f"p/{number:02d}": b"" for number in range(10)}
-    assert list(store.client().keys("p/")) == sorted(store.objects)
+def test_unresponsive_server_times_out(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(object_store, "REQUEST_TIMEOUT", timedelta(milliseconds=50))
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        url = f"http://127.0.0.1:{listener.getsockname()[1]}"
+        set_environment(monkeypatch, {**KEYS, "AWS_ENDPOINT_URL": url})
+        with pytest.raises(ObjectStoreError, match="timed out"):
+            Bucket("s3", BUCKET).get("a")
 
 
-def test_trouble_of_the_store_is_tried_again_with_growing_pauses(store: FakeS3) -> None:
-    """A few times; then it is said."""
-    store.failures = [500, 503]
-    store.client().put("a", b"1")
-    assert (store.objects, store.pauses) == ({"a": b"1"}, [0.5, 1.0])
-    store.failures = [500] * s3.ATTEMPTS_MAX
-    with pytest.raises(S3Error, match=r"PUT of a at .*, bucket backups: Broken \(HTTP 500\)"):
-        store.client().put("a", b"2")
+def test_unreachable_server_is_reported_in_one_line(monkeypatch: pytest.MonkeyPatch) -> None:
+    set_environment(monkeypatch, {**KEYS, "AWS_ENDPOINT_URL": "http://127.0.0.1:1"})
+    with pytest.raises(ObjectStoreError, match=r"127\.0\.0\.1:1.*refused") as raised:
+        Bucket("s3", BUCKET).get("a")
+    assert "\n" not in str(raised.value)
 
 
-def test_refusal_is_not_tried_again(store: FakeS3) -> None:
-    """Nobody's rights change within a second."""
-    store.failures = [403]
-    with pytest.raises(S3Error, match="HTTP 403"):
-        store.client().get("a")
-    assert len(store.requests) == 1
+@pytest.mark.usefixtures("s3")
+def test_missing_bucket_is_not_mistaken_for_missing_object() -> None:
+    with pytest.raises(ObjectStoreError, match="NoSuchBucket"):
+        Bucket("s3", "other").get("a")
 
 
-def test_missing_bucket_is_an_error_and_no_missing_object(store: FakeS3) -> None:
-    """A typo must not look like an empty place."""
-    with pytest.raises(S3Error, match="NoSuchBucket"):
-        store.client("other").get("a")
+@pytest.mark.usefixtures("s3")
+def test_wrong_secret_is_rejected(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "wrong")
+    with pytest.raises(ObjectStoreError, match="SignatureDoesNotMatch"):
+        Bucket("s3", BUCKET).put("a", b"1")
 
 
-def test_store_that_is_not_there_is_said() -> None:
-    """After all attempts."""
-    store = FakeS3()
-    client = store.client()
-    store.close()
-    with pytest.raises(S3Error, match="refused"):
-        client.get("a")
-    assert len(store.pauses) == s3.ATTEMPTS_MAX - 1
+def test_credentials_come_from_instance_metadata(
+    s3: S3Server, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    credentials = {"AccessKeyId": "key", "SecretAccessKey": "secret", "Token": "token"}
+    body = json.dumps({**credentials, "Expiration": "2999-01-01T00:00:00Z"}).encode()
+    with http_stub(lambda line: (200, body if "/role " in line else b"role")) as (url, _):
+        set_environment(
+            monkeypatch, {"AWS_ENDPOINT_URL": s3.endpoint, "AWS_METADATA_ENDPOINT": url}
+        )
+        Bucket("s3", BUCKET).put("a", b"1")
+    assert s3.keys() == ["a"]
+
+
+def test_custom_ca_is_trusted(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    ca, pem, ca_file = trustme.CA(), tmp_path / "server.pem", tmp_path / "ca.pem"
+    ca.issue_cert("127.0.0.1").private_key_and_cert_chain_pem.write_to_path(pem)
+    ca.cert_pem.write_to_path(ca_file)
+    with run_s3_server(tmp_path / "s3", "--cert", str(pem), "--key", str(pem)) as server:
+        set_environment(monkeypatch, server.environment)
+        with pytest.raises(ObjectStoreError, match="UnknownIssuer"):
+            Bucket("s3", BUCKET).put("a", b"1")
+        monkeypatch.setenv("AWS_CA_BUNDLE", str(ca_file))
+        Bucket("s3", BUCKET).put("a", b"1")
+        assert server.keys() == ["a"]
 
 
 @pytest.mark.parametrize(
-    ("environment", "problem"),
+    ("variable", "value", "message"),
     [
-        ({}, "AWS_ACCESS_KEY_ID"),
-        (
-            {
-                "AWS_ACCESS_KEY_ID": "k",
-                "AWS_SECRET_ACCESS_KEY": "s",
-                "AWS_ENDPOINT_URL": "minio:9000",
-            },
-            "must be http://host:port",
-        ),
-        (
-            {
-                "AWS_ACCESS_KEY_ID": "k",
-                "AWS_SECRET_ACCESS_KEY": "s",
-                "AWS_ENDPOINT_URL": "http://minio:port",
-            },
-            "must be http://host:port",
-        ),
+        ("AWS_CA_BUNDLE", "/none/ca.pem", r"cannot read AWS_CA_BUNDLE '/none/ca\.pem': No such"),
+        ("AWS_ENDPOINT_URL", "minio:9000", "AWS_ENDPOINT_URL must be http://host:port"),
+        ("AWS_ENDPOINT_URL", "http://minio:port", "AWS_ENDPOINT_URL must be http://host:port"),
     ],
 )
-def test_incomplete_environment_is_said(environment: dict[str, str], problem: str) -> None:
-    """Which variable, and what it must be."""
-    with pytest.raises(S3Error, match=problem):
-        S3Access.from_environment("b", environment)
+def test_invalid_variable_is_named(
+    monkeypatch: pytest.MonkeyPatch, variable: str, value: str, message: str
+) -> None:
+    set_environment(monkeypatch, {**KEYS, variable: value})
+    with pytest.raises(ObjectStoreError, match=message):
+        Bucket("s3", BUCKET)
+
+
+@pytest.mark.parametrize("scheme", ["gs", "az"])
+def test_gcs_and_azure_use_their_own_variables(
+    monkeypatch: pytest.MonkeyPatch, scheme: str
+) -> None:
+    with http_stub(lambda _: (404, b"")) as (url, requests):
+        account = {"gcs_base_url": url, "disable_oauth": True}
+        account |= {"client_email": "", "private_key": "", "private_key_id": ""}
+        variables = {
+            "GOOGLE_SERVICE_ACCOUNT_KEY": json.dumps(account),
+            "GOOGLE_ALLOW_HTTP": "true",
+            "AZURE_STORAGE_ACCOUNT_NAME": "account",
+            "AZURE_STORAGE_ACCOUNT_KEY": "a2V5",
+            "AZURE_STORAGE_ENDPOINT": url,
+        }
+        set_environment(monkeypatch, variables)
+        assert Bucket(scheme, BUCKET).get("a") is None
+    assert requests == ["GET /backups/a HTTP/1.1"]

@@ -68,7 +68,7 @@ async def test_status_shows_every_endpoint_and_those_that_are_down(node: AdminNo
         "of",
         f"{FEATURE_LEVEL}",
     ]
-    assert "cannot ask 127.0.0.1:1: Connection refused" in result.output
+    assert "cannot reach 127.0.0.1:1: Connection refused" in result.output
 
 
 async def test_status_says_why_quotas_do_not_hold_yet(node: AdminNode) -> None:
@@ -220,7 +220,7 @@ async def test_missing_leader_is_told(node: AdminNode) -> None:
         node.ensemble.leader = 3
         other = await run(endpoint(client), node, "members", timeout="0.2")
     assert "NO_LEADER" in nobody.stderr
-    assert "member 3 leads" in other.stderr
+    assert "the leader is member 3" in other.stderr
 
 
 async def test_download_has_its_name_only_when_it_is_whole(node: AdminNode, tmp_path: Path) -> None:
@@ -244,7 +244,7 @@ async def test_damaged_download_leaves_nothing(
     async with serving(node) as client:
         result = await run(endpoint(client), node, "download", str(tmp_path / "backup.snap"))
     assert result.exit_code == 1
-    assert "arrived damaged" in result.stderr
+    assert "is corrupt" in result.stderr
     assert list(tmp_path.glob("backup*")) == []
 
 

@@ -1,4 +1,4 @@
-"""Claims about the admin API's client: what breaks off or is no answer of ours is said, and leaves nothing."""
+"""Tests for the admin API client's error handling and retries."""
 
 import socket
 import threading
@@ -11,64 +11,61 @@ import pytest
 
 from raftkeeper.client.admin import Access, AdminClient, AdminError
 
-HALF_AN_ANSWER = b'HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\n{"identity"'
+TRUNCATED_RESPONSE = b'HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\n{"identity"'
 
 
 @contextmanager
-def answering(answer: bytes) -> Iterator[str]:
-    """The address of somebody who says this to one request, and hangs up."""
+def one_shot_server(response: bytes) -> Iterator[str]:
+    """Yield the address of a server that sends `response` to one request and disconnects."""
     with socket.create_server(("127.0.0.1", 0)) as listener:
 
-        def answer_once() -> None:
+        def respond_once() -> None:
             connection, _ = listener.accept()
             with connection:
                 connection.recv(65_536)
-                connection.sendall(answer)
+                connection.sendall(response)
 
-        thread = threading.Thread(target=answer_once)
+        thread = threading.Thread(target=respond_once)
         thread.start()
         yield f"127.0.0.1:{listener.getsockname()[1]}"
         thread.join()
 
 
-def test_answer_that_breaks_off_is_no_answer() -> None:
-    """With whom it was asked of, and no stack trace."""
-    with answering(HALF_AN_ANSWER) as endpoint:
+def test_truncated_response_is_reported_as_unreachable() -> None:
+    with one_shot_server(TRUNCATED_RESPONSE) as endpoint:
         client = AdminClient(Access((endpoint,), timeout_s=5.0))
-        with pytest.raises(AdminError, match=f"cannot ask {endpoint}") as refused:
+        with pytest.raises(AdminError, match=f"cannot reach {endpoint}") as raised:
             client.ask(endpoint, "GET", "/v1/status")
-    assert refused.value.code == "UNREACHABLE"
+    assert raised.value.code == "UNREACHABLE"
 
 
-@pytest.mark.parametrize("full", [False, True], ids=["breaks off", "finds no room"])
-def test_download_that_fails_leaves_no_file(tmp_path: Path, full: bool) -> None:
-    """Neither under its name nor beside it."""
+@pytest.mark.parametrize("full", [False, True], ids=["truncated", "disk full"])
+def test_failed_download_leaves_no_file(tmp_path: Path, full: bool) -> None:
     if full:
         (tmp_path / "snapshot.part").symlink_to("/dev/full")
-    with answering(HALF_AN_ANSWER) as endpoint:
+    with one_shot_server(TRUNCATED_RESPONSE) as endpoint:
         client = AdminClient(Access((endpoint,), timeout_s=5.0))
-        with pytest.raises(AdminError, match="No space" if full else "arrived damaged"):
+        with pytest.raises(AdminError, match="No space" if full else "is corrupt"):
             client.download(endpoint, "newest", tmp_path / "snapshot")
     assert list(tmp_path.iterdir()) == []
 
 
-def test_other_kind_of_server_is_told_apart() -> None:
-    """A page of somebody else's."""
+def test_non_admin_server_is_detected() -> None:
     page = b"HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\n<html>"
-    with answering(page) as endpoint:
+    with one_shot_server(page) as endpoint:
         client = AdminClient(Access((endpoint,), timeout_s=5.0))
-        with pytest.raises(AdminError, match="no admin API"):
+        with pytest.raises(AdminError, match="not from the admin API"):
             client.ask(endpoint, "GET", "/v1/status")
 
 
-class Member(AdminClient):
-    """A client whose leader refuses with these codes, one after the other, before it carries a change out."""
+class ScriptedClient(AdminClient):
+    """A client whose leader rejects a change with each of the given codes in turn, then accepts it."""
 
-    def __init__(self, *refusals: str) -> None:
+    def __init__(self, *rejections: str) -> None:
         super().__init__(Access(("here",), timeout_s=5.0))
-        self.refusals = list(refusals)
+        self.rejections = list(rejections)
         self.config_index = 7
-        self.asked: list[str] = []
+        self.sent_indexes: list[str] = []
 
     def find_leader(self) -> str:
         return "here"
@@ -84,29 +81,27 @@ class Member(AdminClient):
         if method == "GET":
             self.config_index += 1
             return {"config_index": self.config_index}
-        self.asked.append((headers or {})["If-Config-Index"])
-        if self.refusals:
-            raise AdminError("refused", code=self.refusals.pop(0))
+        self.sent_indexes.append((headers or {})["If-Config-Index"])
+        if self.rejections:
+            raise AdminError("refused", code=self.rejections.pop(0))
         return {}
 
 
-def test_change_for_the_newest_membership_is_asked_again_for_a_newer_one() -> None:
-    """Members note by themselves what all of them can do: nobody has to type the command again for that."""
-    client = Member("CONFIG_INDEX_STALE", "CHANGE_IN_PROGRESS")
+def test_change_without_config_index_is_retried_with_latest_index() -> None:
+    client = ScriptedClient("CONFIG_INDEX_STALE", "CHANGE_IN_PROGRESS")
     client.change("POST", "/v1/members", {}, None)
-    assert client.asked == ["8", "9", "10"]
+    assert client.sent_indexes == ["8", "9", "10"]
 
 
 @pytest.mark.parametrize(
     ("refusals", "index"),
     [(["CONFIG_INDEX_STALE"], 8), (["UNREACHABLE", "CONFIG_INDEX_STALE"], None)],
 )
-def test_change_that_may_be_done_or_was_for_another_membership_is_not_repeated(
-    refusals: list[str], index: int | None
+def test_stale_change_is_not_retried_if_pinned_or_possibly_applied(
+    rejections: list[str], index: int | None
 ) -> None:
-    """Or it would be done twice, or without a look at what it is about."""
-    client = Member(*refusals)
-    with pytest.raises(AdminError) as refused:
+    client = ScriptedClient(*rejections)
+    with pytest.raises(AdminError) as raised:
         client.change("POST", "/v1/members", {}, index)
-    assert refused.value.code == "CONFIG_INDEX_STALE"
-    assert set(client.asked) == {"8"}
+    assert raised.value.code == "CONFIG_INDEX_STALE"
+    assert set(client.sent_indexes) == {"8"}
