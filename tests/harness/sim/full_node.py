@@ -67,11 +67,11 @@ class SnapshotsTwin:
         self._node = node
         self.read = node.data.snapshots.read
 
-    def extract_subtree(
+    def keep_only(
         self, meta: SnapshotMeta, on_done: Callable[[BaseException | None], None]
     ) -> None:
         node = self._node
-        future = node.executor.submit(node.data.snapshots.extract_subtree, meta)
+        future = node.executor.submit(node.data.snapshots.keep_only, meta)
         future.add_done_callback(lambda _: node.loop.soon(on_done, future.exception()))
 
 

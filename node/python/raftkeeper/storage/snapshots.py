@@ -218,7 +218,7 @@ class SnapshotStore:
             self._files.sync_directory(self._directory)
             self._remove_old()
 
-    def extract_subtree(self, meta: SnapshotMeta) -> None:
+    def keep_only(self, meta: SnapshotMeta) -> None:
         """Remove the snapshots that hold diverged state, keeping `meta` and those received after it.
 
         The later ones must stay because the Raft core already knows about them.

@@ -217,7 +217,7 @@ def test_log_that_reaches_over_a_received_snapshot_is_kept() -> None:
     writer.write(1, (4, 1), [(index, 4, 2, b"right") for index in range(1, 61)])
     settle(writer)
     meta = receive(data.snapshots, bytes_of_snapshot(50, 4), 50, 4)
-    data.snapshots.extract_subtree(meta)
+    data.snapshots.keep_only(meta)
     writer.close()
     recovered = follower.open().recover()
     assert (recovered.restart, recovered.first_index, recovered.last_index) == (None, 1, 60)
@@ -229,7 +229,7 @@ def test_keep_only_removes_all_other_snapshots() -> None:
     for index in (40, 70):
         data.snapshots.begin(meta_of(index, 4)).finish()
     meta = receive(data.snapshots, bytes_of_snapshot(50, 4), 50, 4)
-    data.snapshots.extract_subtree(meta)
+    data.snapshots.keep_only(meta)
     newest = data.snapshots.newest()
     assert newest is not None
     assert newest.index == 50
@@ -242,10 +242,10 @@ def test_what_was_received_later_is_kept_too() -> None:
     data, writer = Follower().live()
     first = receive(data.snapshots, bytes_of_snapshot(50, 4), 50, 4)
     receive(data.snapshots, bytes_of_snapshot(90, 4), 90, 4)
-    data.snapshots.extract_subtree(first)
+    data.snapshots.keep_only(first)
     assert data.snapshots.newest_index() == 90
     again = receive(data.snapshots, bytes_of_snapshot(50, 4), 50, 4)
-    data.snapshots.extract_subtree(again)
+    data.snapshots.keep_only(again)
     assert data.snapshots.newest_index() == 50
     writer.close()
 

@@ -214,7 +214,7 @@ def test_one_thread_at_a_time_changes_which_files_are_there() -> None:
         assert other.is_alive()
 
     files.on_remove = on_remove
-    store.extract_subtree(meta_of(7))
+    store.keep_only(meta_of(7))
     other.join(10)
     assert not other.is_alive()
     names = [path.name for path in files.paths()]

@@ -261,7 +261,7 @@ class SnapshotInstaller:
         def on_removed(error: BaseException | None) -> None:
             self._host.guarded(self._on_removed, meta, error)
 
-        self._snapshots.extract_subtree(meta, on_removed)
+        self._snapshots.keep_only(meta, on_removed)
 
     def _on_removed(self, meta: SnapshotMeta, error: BaseException | None) -> None:
         if error is not None:
@@ -330,7 +330,7 @@ class SnapshotsInThread:
         """The engine's pieces of one, in order."""
         return self._store.read(meta)
 
-    def extract_subtree(
+    def keep_only(
         self, meta: SnapshotMeta, on_done: Callable[[BaseException | None], None]
     ) -> None:
         """Removes all others in the background."""
@@ -340,4 +340,4 @@ class SnapshotsInThread:
                 on_done(done.exception())
 
         loop = asyncio.get_running_loop()
-        loop.run_in_executor(None, self._store.extract_subtree, meta).add_done_callback(tell)
+        loop.run_in_executor(None, self._store.keep_only, meta).add_done_callback(tell)

@@ -86,7 +86,7 @@ class Snapshots(Protocol):
     def read(self, meta: SnapshotMeta) -> Iterator[bytes]:
         """The engine's pieces of one, in order."""
 
-    def extract_subtree(
+    def keep_only(
         self, meta: SnapshotMeta, on_done: Callable[[BaseException | None], None]
     ) -> None:
         """Removes all others, in the background: they hold a state that is not the ensemble's. Ends

@@ -100,7 +100,7 @@ class Bench:
 
     # -- snapshots on disk
 
-    def extract_subtree(
+    def keep_only(
         self, meta: SnapshotMeta, on_done: Callable[[BaseException | None], None]
     ) -> None:
         self.kept.append(meta)
@@ -455,7 +455,7 @@ class Store:
         self.error = error
         self.threads: list[int] = []
 
-    def extract_subtree(self, meta: SnapshotMeta) -> None:
+    def keep_only(self, meta: SnapshotMeta) -> None:
         self.threads.append(threading.get_ident())
         if self.error is not None:
             raise self.error
@@ -463,7 +463,7 @@ class Store:
 
 async def _keep_only(store: Any) -> BaseException | None:
     told: asyncio.Future[BaseException | None] = asyncio.get_running_loop().create_future()
-    SnapshotsInThread(store).extract_subtree(meta_of(50), told.set_result)
+    SnapshotsInThread(store).keep_only(meta_of(50), told.set_result)
     async with asyncio.timeout(10):
         return await told
 
