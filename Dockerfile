@@ -1,19 +1,19 @@
-# The two images: `--target node` and `--target operator`.
+# Builds two images: `--target node` and `--target operator`.
 #
-# Nothing is compiled or fetched here: `make wheels` has put every package, pinned by its hash, into
-# dist/wheels. So the build needs no network where the base image has tini already.
-# BASE is any Debian-like image with the Python that the wheels are for (`make images WHEELS_PYTHON=…`).
+# Nothing is compiled or downloaded here. `make wheels` puts every hash-pinned package into
+# dist/wheels, so the build needs no network if the base image includes tini.
+# BASE is any Debian-based image whose Python matches the wheels (`make images WHEELS_PYTHON=…`).
 ARG BASE=python:3.11-slim-bookworm
 
 FROM ${BASE} AS base
 RUN command -v tini >/dev/null \
     || (apt-get update && apt-get install -y --no-install-recommends tini && rm -rf /var/lib/apt/lists/*)
-# A number that no distribution gives to anybody; Kubernetes checks numbers, not names.
+# Kubernetes checks numeric IDs. No distribution assigns 10001 to a system account.
 RUN groupadd --gid 10001 raftkeeper \
     && useradd --uid 10001 --gid 10001 --no-create-home --home-dir /nonexistent --shell /usr/sbin/nologin raftkeeper
 ENV PYTHONUNBUFFERED=1 PYTHONDONTWRITEBYTECODE=1 PATH=/opt/raftkeeper/bin:$PATH
 
-# What is installed is copied out of these two, so that neither pip nor the wheels are shipped.
+# Install in separate stages, so that the final images contain neither pip nor the wheels.
 FROM base AS node-packages
 COPY dist/wheels/node /wheels
 RUN python3 -m venv /opt/raftkeeper \

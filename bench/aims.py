@@ -1,4 +1,4 @@
-"""What the node aims at against ZooKeeper, and how far a run is from it. Values in, values out."""
+"""Performance targets relative to ZooKeeper, and their evaluation against benchmark results."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ P99_SHARE = 0.5
 CPU_SHARE = 1 / 3
 ENSEMBLE_READS_TIMES = 4.0
 ENSEMBLE_WRITES_TIMES = {30: 2.5, 300: 3.0}
-"""By connections: the more there are, the more writes share an entry."""
+"""Write speedups by connection count. More connections allow larger batches."""
 ENSEMBLE_ONE_TIMES = 1.2
 ENSEMBLE_CPU_SHARE = 0.5
 BEHIND_P99_TIMES = 2.0
@@ -23,28 +23,28 @@ MEMORY_SHARE = 0.5
 RESTART_SHARE = 0.5
 
 FEW_CONNECTIONS = 10
-"""With so few, batches are small, and what is aimed at is to be slower in nothing."""
+"""At or below this count batches are small, and the target is only to match ZooKeeper."""
 
 
 @dataclass(frozen=True, slots=True)
 class Verdict:
-    """One aim over all the cells it is about."""
+    """The outcome of one target across the benchmark cells that it applies to."""
 
-    aim: str
+    target: str
     met: int
     cells: int
     worst: str
 
 
-def judge(cells: Sequence[CellResult], million: dict[str, MillionResult]) -> list[Verdict]:
+def evaluate(cells: Sequence[CellResult], million: dict[str, MillionResult]) -> list[Verdict]:
     many = [result for result in cells if result.cell.connections > FEW_CONNECTIONS]
     few = [result for result in cells if result.cell.connections <= FEW_CONNECTIONS]
     reads = [result for result in many if result.cell.op in {"get", "mixed"}]
     writes = [result for result in many if result.cell.op in {"set", "create"}]
     verdicts = [
-        _at_least(f"gets and mixed at least {READS_TIMES} times", reads, READS_TIMES),
-        _at_least(f"sets and creates at least {WRITES_TIMES} times", writes, WRITES_TIMES),
-        _at_least("with 1 and 10 connections at least as many requests", few, 1.0),
+        _at_least(f"gets and mixed: at least {READS_TIMES}x", reads, READS_TIMES),
+        _at_least(f"sets and creates: at least {WRITES_TIMES}x", writes, WRITES_TIMES),
+        _at_least("1 and 10 connections: at least 1x", few, 1.0),
         _at_most("p99 at most half", list(cells), P99_SHARE, p99_share),
         _at_most("CPU per request at most a third", list(cells), CPU_SHARE, cpu_share),
     ]
@@ -66,38 +66,36 @@ def judge(cells: Sequence[CellResult], million: dict[str, MillionResult]) -> lis
     return [verdict for verdict in verdicts if verdict.cells]
 
 
-def judge_ensembles(cells: Sequence[CellResult]) -> list[Verdict]:
-    """Three nodes beside three of ZooKeeper."""
+def evaluate_ensembles(cells: Sequence[CellResult]) -> list[Verdict]:
+    """Evaluate the targets for three-member ensembles."""
     many = [result for result in cells if result.cell.connections > FEW_CONNECTIONS]
-    alone = [result for result in cells if result.cell.connections == 1]
+    single = [result for result in cells if result.cell.connections == 1]
     several = [result for result in cells if result.cell.connections >= FEW_CONNECTIONS]
     reads = [result for result in many if result.cell.op in {"get", "mixed"}]
     writes = [result for result in many if result.cell.op in {"set", "create"}]
     verdicts = [
         _at_least(
-            f"gets and mixed at least {ENSEMBLE_READS_TIMES:g} times", reads, ENSEMBLE_READS_TIMES
+            f"gets and mixed: at least {ENSEMBLE_READS_TIMES:g}x", reads, ENSEMBLE_READS_TIMES
         ),
         *(
             _at_least(
-                f"sets and creates of {connections} connections at least {times:g} times",
+                f"sets and creates, {connections} connections: at least {times:g}x",
                 [result for result in writes if result.cell.connections == connections],
                 times,
             )
             for connections, times in ENSEMBLE_WRITES_TIMES.items()
         ),
-        _at_least(
-            f"with 1 connection at least {ENSEMBLE_ONE_TIMES:g} times", alone, ENSEMBLE_ONE_TIMES
-        ),
+        _at_least(f"1 connection: at least {ENSEMBLE_ONE_TIMES:g}x", single, ENSEMBLE_ONE_TIMES),
         _at_most("CPU per request at most half", several, ENSEMBLE_CPU_SHARE, cpu_share),
     ]
     return [verdict for verdict in verdicts if verdict.cells]
 
 
-def judge_behind(results: dict[str, BehindResult]) -> list[Verdict]:
-    """A member that comes back far behind."""
+def evaluate_catch_up(results: dict[str, BehindResult]) -> list[Verdict]:
+    """Evaluate the targets for a member that is catching up."""
     return [
         _one(
-            f"p99 of the others not doubled while one catches up, {way.title}",
+            f"p99 at most doubles during catch-up, {way.title}",
             p99_times(results[way.title]),
             BEHIND_P99_TIMES,
         )
@@ -107,33 +105,33 @@ def judge_behind(results: dict[str, BehindResult]) -> list[Verdict]:
 
 
 def p99_share(result: CellResult) -> float:
-    """The node's p99 as a share of ZooKeeper's."""
+    """Return RaftKeeper's p99 latency as a fraction of ZooKeeper's."""
     medians = result.medians
     return medians["raftkeeper"].p99_us / max(medians["zookeeper"].p99_us, 1e-9)
 
 
 def cpu_share(result: CellResult) -> float:
-    """The node's CPU time per request as a share of ZooKeeper's."""
+    """Return RaftKeeper's CPU time per request as a fraction of ZooKeeper's."""
     medians = result.medians
     zookeeper = max(medians["zookeeper"].cpu_us_per_request, 1e-9)
     return medians["raftkeeper"].cpu_us_per_request / zookeeper
 
 
-def _at_least(aim: str, cells: Sequence[CellResult], times: float) -> Verdict:
+def _at_least(target: str, cells: Sequence[CellResult], times: float) -> Verdict:
     met = sum(result.times() >= times for result in cells)
     worst = min(cells, key=CellResult.times, default=None)
     text = "" if worst is None else f"{worst.times():.2f} ({worst.cell.title})"
-    return Verdict(aim, met, len(cells), text)
+    return Verdict(target, met, len(cells), text)
 
 
 def _at_most(
-    aim: str, cells: Sequence[CellResult], share: float, of: Callable[[CellResult], float]
+    target: str, cells: Sequence[CellResult], share: float, of: Callable[[CellResult], float]
 ) -> Verdict:
     met = sum(of(result) <= share for result in cells)
     worst = max(cells, key=of, default=None)
     text = "" if worst is None else f"{of(worst):.2f} ({worst.cell.title})"
-    return Verdict(aim, met, len(cells), text)
+    return Verdict(target, met, len(cells), text)
 
 
-def _one(aim: str, value: float, share: float) -> Verdict:
-    return Verdict(aim, int(value <= share), 1, f"{value:.2f}")
+def _one(target: str, value: float, share: float) -> Verdict:
+    return Verdict(target, int(value <= share), 1, f"{value:.2f}")

@@ -1,9 +1,8 @@
-"""A member that a million znodes are missing comes back: how long it takes, and what others notice.
+"""Measures how long a member takes to catch up on a million znodes, and the effect on clients.
 
-The member is stopped while the znodes are created. A node sends it the log as long as that reaches back,
-and a snapshot otherwise: both are measured, and it is looked whether it was that. ZooKeeper chooses for
-itself. Load runs on the other two only, in windows one after the other: some before the member is
-started, those until it has caught up, and some after. It must not decide whether a figure is good.
+The member is stopped while the znodes are created. RaftKeeper is measured twice, catching up from
+the log and from a snapshot; ZooKeeper chooses its own method. The load runs against the other two
+members in consecutive windows before, during and after the catch-up.
 """
 
 from __future__ import annotations
@@ -27,26 +26,26 @@ WINDOW_S = 0.5
 WINDOW_WARM_UP_S = 0.1
 WINDOWS_BEFORE = 8
 WARM_UP_S = {"raftkeeper": 2.0, "zookeeper": 8.0}
-"""A JVM compiles what it has seen often."""
+"""The JVM needs longer, for JIT compilation."""
 CATCH_UP_DEADLINE_S = 120.0
 POLL_S = 0.02
 
 
 @dataclass(frozen=True, slots=True)
-class Way:
-    """How a member that is behind catches up."""
+class Method:
+    """A server type and the way that its lagging member catches up."""
 
     title: str
     kind: str
     environment: Mapping[str, str] = field(default_factory=dict)
     by_snapshot: bool | None = None
-    """None: its own choice."""
+    """None if the server decides."""
 
 
 MIB = 1024 * 1024
-BY_LOG = Way("raftkeeper by log", "raftkeeper", {}, by_snapshot=False)
-"""With its defaults: the znodes take less log than lies between two snapshots."""
-BY_SNAPSHOT = Way(
+BY_LOG = Method("raftkeeper by log", "raftkeeper", {}, by_snapshot=False)
+"""With default settings, the missing entries are still in the log."""
+BY_SNAPSHOT = Method(
     "raftkeeper by snapshot",
     "raftkeeper",
     {
@@ -56,21 +55,21 @@ BY_SNAPSHOT = Way(
     },
     by_snapshot=True,
 )
-"""With snapshots so often that the log is cut from under it while it is away."""
-WAYS = (BY_LOG, BY_SNAPSHOT, Way("zookeeper", "zookeeper"))
+"""Frequent snapshots compact the log past the stopped member's position."""
+METHODS = (BY_LOG, BY_SNAPSHOT, Method("zookeeper", "zookeeper"))
 
 
-class WrongWay(Exception):
-    """It caught up, but not as it was meant to: the figures are of something else."""
+class UnexpectedMethodError(Exception):
+    """The member caught up by a different method than the one being measured."""
 
 
 @dataclass(frozen=True, slots=True)
 class BehindResult:
-    """One ensemble. Windows of load are on the other two members, each half a second."""
+    """The result for one ensemble. Each sample is a half-second window of load on the other members."""
 
     znodes: int
     catch_up_s: float
-    """From the start of its process until it serves, with all that there was at that moment."""
+    """Time from process start until the member has applied everything committed before then."""
     before: list[Sample]
     during: list[Sample]
     after: list[Sample]
@@ -78,7 +77,7 @@ class BehindResult:
 
 @dataclass(frozen=True, slots=True)
 class Others:
-    """Some members of an ensemble, as the load sees them."""
+    """A subset of an ensemble, used as a load target."""
 
     members: Sequence[servers.Peer]
 
@@ -92,30 +91,32 @@ class Others:
 
 
 def median(samples: Sequence[Sample], field: str) -> float:
-    """The middle one of a figure."""
+    """Return the median of one field of the samples."""
     return float(statistics.median(getattr(sample, field) for sample in samples))
 
 
 def p99_times(result: BehindResult) -> float:
-    """The p99 while the member caught up, in times of what it was before."""
+    """Return the ratio of the p99 latency during catch-up to the p99 latency before it."""
     return median(result.during, "p99_us") / median(result.before, "p99_us")
 
 
 def measure(
-    program: Path, directory: Path, plan: Plan, say: Callable[[str], None]
+    program: Path, directory: Path, plan: Plan, log: Callable[[str], None]
 ) -> dict[str, BehindResult]:
-    """One ensemble after the other; a result for each way."""
+    """Measure each catch-up method on a new ensemble."""
     results = {}
-    for way in WAYS:
-        result = results[way.title] = _measure_one(program, directory, way, plan.million_znodes)
-        say(
-            f"{result.znodes:,} znodes behind, {way.title}: caught up in {result.catch_up_s:.1f} s; "
+    for method in METHODS:
+        result = results[method.title] = _measure_one(
+            program, directory, method, plan.million_znodes
+        )
+        log(
+            f"{result.znodes:,} znodes behind, {method.title}: caught up in {result.catch_up_s:.1f} s; "
             + ", ".join(
                 f"p99 {name} {median(samples, 'p99_us') / 1000:.2f} ms "
                 f"at {median(samples, 'per_second'):,.0f}/s"
                 for name, samples in (
                     ("before", result.before),
-                    ("meanwhile", result.during),
+                    ("during", result.during),
                     ("after", result.after),
                 )
             )
@@ -124,53 +125,59 @@ def measure(
     return results
 
 
-def _measure_one(program: Path, directory: Path, way: Way, znodes: int) -> BehindResult:
-    ensemble = servers.make_ensemble(way.kind, directory, environment=way.environment)
+def _measure_one(program: Path, directory: Path, method: Method, znodes: int) -> BehindResult:
+    ensemble = servers.make_ensemble(method.kind, directory, environment=method.environment)
     with ensemble:
-        late = next(one for one in ensemble.members if "Mode: follower" in one.four_letter("srvr"))
-        others = Others([one for one in ensemble.members if one is not late])
-        late.stop()
+        lagging = next(
+            one for one in ensemble.members if "Mode: follower" in one.four_letter("srvr")
+        )
+        others = Others([one for one in ensemble.members if one is not lagging])
+        lagging.stop()
         load.preload(program, others, znodes=znodes, value_bytes=VALUE_BYTES, root=ROOT)
         load.preload(
             program, others, znodes=1000, value_bytes=VALUE_BYTES, root=f"/bench-{VALUE_BYTES}"
         )
-        load.measure(program, others, CELL, warm_up_s=0.1, measured_s=WARM_UP_S[way.kind])
+        load.measure(program, others, CELL, warm_up_s=0.1, measured_s=WARM_UP_S[method.kind])
         before = [_window(program, others) for _ in range(WINDOWS_BEFORE)]
         target = max(map(servers.applied_zxid, others.members))
         started = time.monotonic()
         with ThreadPoolExecutor(1) as waiting:
-            late.launch()
-            caught_up = waiting.submit(_wait_until_there, late, target, started)
+            lagging.launch()
+            caught_up = waiting.submit(_wait_for_zxid, lagging, target, started)
             during = []
             while not caught_up.done():
                 during.append(_window(program, others))
-        _check_way(way, late.directory)
+        _check_method(method, lagging.directory)
         after = [_window(program, others) for _ in range(WINDOWS_BEFORE)]
         return BehindResult(znodes, caught_up.result(), before, during, after)
 
 
-def _check_way(way: Way, directory: Path) -> None:
-    """A snapshot that came from another member has it in its name."""
-    if way.by_snapshot is None:
+def _check_method(method: Method, directory: Path) -> None:
+    """Verify the catch-up method, using the file name suffix of installed snapshots."""
+    if method.by_snapshot is None:
         return
     installed = sorted(path.name for path in directory.rglob("*.installed.snap"))
-    if bool(installed) != way.by_snapshot:
-        raise WrongWay(f"{way.title}: snapshots of other members in {directory}: {installed}")
+    if bool(installed) != method.by_snapshot:
+        raise UnexpectedMethodError(
+            f"{method.title}: unexpected set of installed snapshots in {directory}: {installed}"
+        )
 
 
 def _window(program: Path, others: Others) -> Sample:
     return load.measure(program, others, CELL, warm_up_s=WINDOW_WARM_UP_S, measured_s=WINDOW_S)
 
 
-def _wait_until_there(member: servers.Peer, zxid: int, started: float) -> float:
-    """Seconds since `started` when the member has applied `zxid`."""
+def _wait_for_zxid(member: servers.Peer, zxid: int, started: float) -> float:
+    """Wait until the member has applied `zxid`, and return the seconds since `started`."""
     while True:
         taken_s = time.monotonic() - started
         try:
             if servers.applied_zxid(member) >= zxid:
                 return taken_s
         except OSError:
-            pass  # it does not listen yet
+            pass  # not listening yet
         if taken_s > CATCH_UP_DEADLINE_S:
-            raise TimeoutError(f"not caught up in {taken_s:.0f} s:\n{member.log_tail()}")
+            raise TimeoutError(
+                f"member did not catch up within {taken_s:.0f} s:\n{member.log_tail()}"
+            )
         time.sleep(POLL_S)

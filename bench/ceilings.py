@@ -1,7 +1,8 @@
-"""What bounds a node that has more processors than this machine: `python bench/ceilings.py`.
+"""Estimate the throughput limits of a node with more CPUs: `python bench/ceilings.py`.
 
-Measures what stays serial, and works out how many requests a second it leaves room for. `--write` puts the table into
-docs/internals/performance.md, which explains it. It takes five minutes. Leave the machine alone meanwhile.
+Measures the serial parts of request processing and derives the request rate that they allow.
+`--write` updates the table in docs/internals/performance.md. It takes five minutes and needs an
+idle machine.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ CONNECTIONS = 300
 VALUE_BYTES = 100
 WARM_UP_S = 3.0
 MEASURED_S = 10.0
-PROCESSORS = (4, 16, 64)
+CPU_COUNTS = (4, 16, 64)
 IO_THREADS_MAX = 8
 """`THREADS_MAX` in node/crates/client-io/src/limits.rs."""
 READS, WRITES = ("get", "list"), ("set", "create")
@@ -37,36 +38,38 @@ class Cost:
     """CPU time of one kind of request, in microseconds."""
 
     io_us: float
-    """Of the threads that serve clients, on all nodes."""
+    """Time spent in the client I/O threads, summed over all nodes."""
     locked_us: float
-    """Part of it, and of the loop's, that only one thread of a node can spend at a time."""
+    """Time spent holding the engine lock, which serializes a node's threads."""
     loop_us: float
-    """Of the loop's thread, on the node where it is busiest: the leader."""
+    """Time spent in the event loop of the busiest node, the leader."""
     requests_per_batch: float
 
-    def ceiling(self, nodes: int, processors: int) -> tuple[float, str]:
-        """Requests a second, and what is full then."""
-        io_threads = nodes * min(processors - 1, IO_THREADS_MAX)
+    def ceiling(self, nodes: int, cpus: int) -> tuple[float, str]:
+        """Return the maximum requests per second and the name of the bottleneck."""
+        io_threads = nodes * min(cpus - 1, IO_THREADS_MAX)
         bounds = {"I/O threads": self.io_us / io_threads}
         if self.requests_per_batch:
-            # Each node does all writes.
+            # Every node applies every write.
             bounds |= {"lock": self.locked_us, "loop": self.loop_us}
         else:
             bounds["lock"] = self.locked_us / nodes
-        full = max(bounds, key=lambda name: bounds[name])
-        return 1e6 / bounds[full], full
+        bottleneck = max(bounds, key=lambda name: bounds[name])
+        return 1e6 / bounds[bottleneck], bottleneck
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--write", action="store_true", help="put the table into the page")
+    parser.add_argument(
+        "--write", action="store_true", help="update the table in the documentation"
+    )
     is_written: bool = parser.parse_args().write
     program = load.build()
     build = REPOSITORY / "build"
     build.mkdir(exist_ok=True)
     locked_us = time_under_the_lock()
     head = ["nodes", "request", "I/O thread", "lock", "loop, a batch", "requests in it"]
-    head += [f"{processors} processors" for processors in PROCESSORS]
+    head += [f"{cpus} processors" for cpus in CPU_COUNTS]
     lines = [row(head), row(["---"] * len(head))]
     for nodes, operations in ((1, READS + WRITES), (3, WRITES)):
         with (
@@ -86,7 +89,7 @@ def main() -> None:
 
 
 def time_under_the_lock() -> dict[str, float]:
-    """Microseconds for each kind of request, of the engine alone."""
+    """Return the engine's time per request in microseconds, by operation."""
     command = ["cargo", "run", "--quiet", "--release", "--locked", "--example", "measure_front"]
     command += ["--manifest-path", str(REPOSITORY / "node" / "crates" / "engine" / "Cargo.toml")]
     done = subprocess.run(command, check=True, capture_output=True, text=True)
@@ -95,19 +98,19 @@ def time_under_the_lock() -> dict[str, float]:
 
 
 def measure(program: Path, ensemble: Ensemble, operation: str, locked_us: float) -> Cost:
-    """Loads all nodes, and looks at their threads when the measured time begins and ends."""
-    looks: list[tuple[float, list[dict[str, float]]]] = []
+    """Apply load to all nodes and measure the CPU time of their threads."""
+    readings: list[tuple[float, list[dict[str, float]]]] = []
 
-    def look() -> None:
-        looks.append(
+    def take_reading() -> None:
+        readings.append(
             (applied(ensemble.members[0]), [*map(processes.thread_seconds, ensemble.pids)])
         )
 
     cell = Cell(operation, CONNECTIONS, 1, VALUE_BYTES)
     sample = load.measure(
-        program, ensemble, cell, warm_up_s=WARM_UP_S, measured_s=MEASURED_S, at_edge=look
+        program, ensemble, cell, warm_up_s=WARM_UP_S, measured_s=MEASURED_S, at_edge=take_reading
     )
-    (entries_before, before), (entries_after, after) = looks
+    (entries_before, before), (entries_after, after) = readings
     requests = sample.per_second * MEASURED_S
     io_s, loops_s = 0.0, []
     for old, new in zip(before, after, strict=True):
@@ -124,7 +127,7 @@ def measure(program: Path, ensemble: Ensemble, operation: str, locked_us: float)
 
 
 def applied(node: Peer) -> float:
-    """The index of the newest entry that this node has applied: one for each batch."""
+    """Return the node's applied index, which advances by one per batch."""
     with urllib.request.urlopen(f"http://{node.host}:{node.metrics_port}/metrics") as page:
         found = re.search(r"^raft_applied_index (\S+)$", page.read().decode(), re.MULTILINE)
     assert found is not None
@@ -134,12 +137,12 @@ def applied(node: Peer) -> float:
 def cells(cost: Cost, nodes: int) -> list[str]:
     batch = cost.requests_per_batch
     loop = [f"{cost.loop_us * batch:.0f} µs", f"{batch:.0f}"] if batch else ["", ""]
-    ceilings = [cost.ceiling(nodes, processors) for processors in PROCESSORS]
+    ceilings = [cost.ceiling(nodes, cpus) for cpus in CPU_COUNTS]
     return [
         f"{cost.io_us:.1f} µs",
         f"{cost.locked_us:.2f} µs",
         *loop,
-        *(f"{per_second / 1000:,.0f},000 ({full})" for per_second, full in ceilings),
+        *(f"{per_second / 1000:,.0f},000 ({bottleneck})" for per_second, bottleneck in ceilings),
     ]
 
 

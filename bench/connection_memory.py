@@ -1,8 +1,7 @@
-"""What memory an idle connection costs a node, plain and over TLS: `python bench/connection_memory.py`.
+"""Measure the memory of an idle connection, with and without TLS.
 
-The sessions are opened over loopback, each pings once, and then they are silent. What the node's resident memory has
-grown by is divided by their number. So the session itself and what a handshake leaves behind are in it. What the
-kernel keeps for a socket is not.
+Opens sessions over loopback, pings once on each, and divides the growth of the node's resident
+memory by their number. This includes session and TLS state, but not kernel socket buffers.
 """
 
 import argparse
@@ -19,12 +18,12 @@ from tests.integration.tls_nodes import TlsNode
 from raftkeeper.client import wire
 
 TIMEOUT_MS = 3_600_000
-"""No session expires while others are still opened."""
+"""Long enough that no session expires during the measurement."""
 DEADLINE_S = 60.0
-TOGETHER = 100
-"""Sessions that are opened at once."""
-OWN_FILES = 300
-"""File descriptors that either side needs beside the measured sockets."""
+BATCH_SIZE = 100
+"""Number of sessions opened concurrently."""
+SPARE_FILES = 300
+"""File descriptors that each process needs in addition to the measured sockets."""
 
 
 def main() -> None:
@@ -32,8 +31,10 @@ def main() -> None:
     parser.add_argument("--connections", type=int, default=15_000)
     count: int = parser.parse_args().connections
     _, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
-    if count + OWN_FILES > files_max:
-        sys.exit(f"{count} connections need `ulimit -Hn` of {count + OWN_FILES}; it is {files_max}")
+    if count + SPARE_FILES > files_max:
+        sys.exit(
+            f"{count} connections need `ulimit -Hn` of {count + SPARE_FILES}; it is {files_max}"
+        )
     resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
     print(f"| {count:,} idle connections | before | with them | each |\n| --- | --- | --- | --- |")
     for title, is_tls in (("plain", False), ("TLS 1.3", True)):
@@ -43,10 +44,10 @@ def main() -> None:
 
 
 def measure(count: int, *, is_tls: bool) -> tuple[int, int]:
-    """Resident bytes of a new node, without and with its clients."""
+    """Return the resident bytes of a new node before and after `count` clients connect."""
     settings = {
         "session_max_timeout_ms": TIMEOUT_MS,
-        "client_connections_max": count + OWN_FILES,
+        "client_connections_max": count + SPARE_FILES,
         "client_connections_per_address_max": 0,
     }
     with (
@@ -54,11 +55,11 @@ def measure(count: int, *, is_tls: bool) -> tuple[int, int]:
         TlsNode(Path(directory), **settings) as node,
     ):
         port, context = (node.tls_port, node.context()) if is_tls else (node.port, None)
-        # The first ones make the node load what every other one uses too.
-        clients = open_sessions(port, context, TOGETHER)
+        # Warm up first, so that one-time allocations are not counted.
+        clients = open_sessions(port, context, BATCH_SIZE)
         before = processes.resident_bytes(node.running.pid)
-        for _ in range(count // TOGETHER):
-            clients += open_sessions(port, context, TOGETHER)
+        for _ in range(count // BATCH_SIZE):
+            clients += open_sessions(port, context, BATCH_SIZE)
         after = processes.resident_bytes(node.running.pid)
         for client in clients:
             client.close()
@@ -66,7 +67,7 @@ def measure(count: int, *, is_tls: bool) -> tuple[int, int]:
 
 
 def open_sessions(port: int, context: ssl.SSLContext | None, count: int) -> list[socket.socket]:
-    """Clients with sessions, each of which has pinged. They share the log's fsync."""
+    """Open `count` sessions concurrently, so that they share an fsync, and ping on each."""
     clients = []
     for _ in range(count):
         client = socket.create_connection(("127.0.0.1", port), DEADLINE_S)
@@ -78,7 +79,7 @@ def open_sessions(port: int, context: ssl.SSLContext | None, count: int) -> list
         clients.append(client)
     for client in clients:
         for _ in ("connected", "pong"):
-            # Each frame comes whole: it is short, and has a TLS record of its own.
+            # Each frame is short and has its own TLS record, so one read returns all of it.
             length = int.from_bytes(client.recv(4))
             assert len(client.recv(length)) == length
     return clients

@@ -1,4 +1,4 @@
-"""What thousands of sessions cost that do nothing but ping."""
+"""Measures the CPU and memory cost of idle sessions."""
 
 from __future__ import annotations
 
@@ -13,17 +13,17 @@ import servers
 from plan import Plan
 
 TIMEOUT_MS = 30_000
-"""Each session pings every third of it."""
+"""The session timeout. Each session pings three times per timeout."""
 
 
 @dataclass(frozen=True, slots=True)
 class IdleResult:
-    """One server with all sessions open."""
+    """The result for one server with all sessions open."""
 
     sessions: int
     open_s: float
     cpu_share: float
-    """CPUs in use while the sessions only ping: 0.01 is one per cent of one CPU."""
+    """CPU usage while the sessions are idle, where 1.0 is one full CPU."""
     cpu_us_per_ping: float
     resident_before: int
     resident_with: int
@@ -36,12 +36,12 @@ class IdleResult:
 
 
 def measure(
-    program: Path, directory: Path, plan: Plan, say: Callable[[str], None]
+    program: Path, directory: Path, plan: Plan, log: Callable[[str], None]
 ) -> dict[str, IdleResult]:
     results = {}
     for kind in servers.KINDS:
         results[kind] = _measure_one(program, directory, kind, plan)
-        say(f"{plan.idle_sessions:,} idle sessions on {kind}: {results[kind]}")
+        log(f"{plan.idle_sessions:,} idle sessions on {kind}: {results[kind]}")
     return results
 
 

@@ -1,4 +1,4 @@
-"""Runs the load generator and looks at the server's process while it runs."""
+"""Runs the load generator and measures the servers' CPU time."""
 
 from __future__ import annotations
 
@@ -21,19 +21,19 @@ LOAD_DEADLINE_S = 600.0
 
 
 class Target(Protocol):
-    """What is put under load: one server, an ensemble, or some of its members."""
+    """The servers under load: one server, an ensemble, or some of its members."""
 
     @property
     def address(self) -> str:
-        """`host:port,…`; connections go to each in turn."""
+        """The `host:port,…` list. Connections are distributed round-robin."""
 
     @property
     def pids(self) -> tuple[int, ...]:
-        """Whose CPU time counts."""
+        """The processes whose CPU time is measured."""
 
 
 class LoadError(Exception):
-    """The load generator failed; the message is what it said."""
+    """The load generator failed. The message includes its error output."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,15 +47,15 @@ class Sample:
     max_us: float
     silence_ms: float
     cpu_us_per_request: float
-    """CPU time of the server's process, all threads, user and system; of an ensemble, all processes."""
+    """User and system CPU time, summed over all threads and server processes."""
     server_cpus: float
     load_cpus: float
-    """How many CPUs the load generator used: near 1, it is what holds the server back."""
+    """CPUs used by the load generator. A value near 1 means that it was the bottleneck."""
     errors: int
 
 
 def build() -> Path:
-    """Compiles the generator if it is not compiled yet; returns the program."""
+    """Build the load generator if necessary and return the path of the executable."""
     subprocess.run(
         [
             "cargo",
@@ -82,9 +82,9 @@ def measure(
     measured_s: float,
     at_edge: Callable[[], None] = lambda: None,
 ) -> Sample:
-    """Puts one cell's load on a server whose znodes are there already.
+    """Run one cell's load against preloaded servers.
 
-    `at_edge` is called when the measured time begins, and when it ends.
+    `at_edge` is called at the start and at the end of the measurement window.
     """
     arguments = {
         "op": cell.op,
@@ -104,23 +104,23 @@ def measure(
                 edges.append((servers_s, processes.cpu_seconds(process.pid)))
                 continue
             return _sample(record, edges, measured_s)
-    raise LoadError(f"{cell.title}: the load ended without a result")
+    raise LoadError(f"{cell.title}: the load generator exited without a result")
 
 
 def preload(program: Path, peer: Target, *, znodes: int, value_bytes: int, root: str) -> float:
-    """Creates znodes as fast as the server takes them; returns the seconds it took."""
+    """Create znodes as fast as possible and return the elapsed seconds."""
     arguments = {"znodes": znodes, "value-bytes": value_bytes, "root": root}
     with _running(program, "preload", peer, arguments) as (_, records):
         for record in records:
             return float(record["seconds"])
-    raise LoadError("the preload ended without a result")
+    raise LoadError("the preload exited without a result")
 
 
 @contextmanager
 def idle_sessions(
     program: Path, peer: Peer, *, sessions: int, seconds: float, timeout_ms: int
 ) -> Iterator[Iterator[dict[str, Any]]]:
-    """Sessions that only ping; yields two records: all are open, and the sum at the end."""
+    """Open idle sessions. The iterator yields one record once all are open and one at the end."""
     arguments = {"connections": sessions, "seconds": seconds, "timeout-ms": timeout_ms}
     with _running(program, "idle", peer, arguments) as (_, records):
         yield records

@@ -1,4 +1,4 @@
-"""Describes the machine that a run was made on, so that its figures can be read later."""
+"""Describes the benchmark machine for the report."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ def describe(data_directory: Path) -> dict[str, str]:
         "memory": f"{os.sysconf('SC_PAGE_SIZE') * os.sysconf('SC_PHYS_PAGES') / (1 << 30):.0f} GiB",
         "system": f"{platform.system()} {platform.release()}, Python {platform.python_version()}",
         "disk": _disk(data_directory),
-        "other load": f"load average {os.getloadavg()[0]:.1f} when it began",
+        "other load": f"load average {os.getloadavg()[0]:.1f} at the start",
         "Java": _first_line(["java", "-version"]),
         "ZooKeeper": "3.9.7, -Xmx2g each (4g with one server and many znodes), fsync on",
         "node": f"commit {_first_line(['git', '-C', str(REPOSITORY), 'describe', '--always', '--dirty'])}",

@@ -1,4 +1,4 @@
-"""Memory with a million znodes, and the time until a restarted server answers a read."""
+"""Measures memory usage and restart time with a million znodes."""
 
 from __future__ import annotations
 
@@ -18,32 +18,32 @@ ROOT = "/million"
 VALUE_BYTES = 100
 READ_DEADLINE_S = 60.0
 SETTLE_S = 3.0
-"""A snapshot that the preload set off may still be under way."""
+"""Time for any snapshot triggered by the preload to complete."""
 
 
 @dataclass(frozen=True, slots=True)
 class MillionResult:
-    """One server; memory in bytes, times in seconds."""
+    """The result for one server. Memory is in bytes and times are in seconds."""
 
     znodes: int
     preload_s: float
     resident_empty: int
     resident_full: int
     live_heap: int | None
-    """After a full collection; only for a server in a JVM."""
+    """Heap size after a full garbage collection, or None if the server is not a JVM."""
     restart_after_kill_s: float
     restart_after_stop_s: float
     resident_restarted: int
 
 
 def measure(
-    program: Path, directory: Path, plan: Plan, say: Callable[[str], None]
+    program: Path, directory: Path, plan: Plan, log: Callable[[str], None]
 ) -> dict[str, MillionResult]:
-    """One server after the other: together they would compete for memory."""
+    """Measure the servers sequentially, so that they do not compete for memory."""
     results = {}
     for kind in servers.KINDS:
         results[kind] = _measure_one(program, directory, kind, plan.million_znodes)
-        say(f"{plan.million_znodes:,} znodes on {kind}: {results[kind]}")
+        log(f"{plan.million_znodes:,} znodes on {kind}: {results[kind]}")
     return results
 
 
@@ -72,7 +72,7 @@ def _measure_one(program: Path, directory: Path, kind: str, znodes: int) -> Mill
 
 
 def _start_until_read(peer: servers.Peer, path: str) -> float:
-    """Seconds from the start of the process until a client has read the last znode."""
+    """Start the server and return the seconds until a read of `path` succeeds."""
     started = time.monotonic()
     peer.start()
     with socket.create_connection((peer.host, peer.port), READ_DEADLINE_S) as connection:
@@ -82,7 +82,7 @@ def _start_until_read(peer: servers.Peer, path: str) -> float:
         connection.sendall(_framed(struct.pack(">iii", 1, 4, len(name)) + name + b"\0"))
         error = struct.unpack_from(">i", _read_frame(connection), 12)[0]
     if error != 0:
-        raise LookupError(f"{path} was answered with error {error} after the restart")
+        raise LookupError(f"reading {path} after the restart failed with error {error}")
     return time.monotonic() - started
 
 

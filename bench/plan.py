@@ -1,4 +1,4 @@
-"""What is measured: cells of the comparison, and how long each takes. Values only, no processes."""
+"""Benchmark plans: the workloads to run and their durations."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ OPERATIONS = ("get", "set", "create", "mixed")
 
 @dataclass(frozen=True, slots=True)
 class Cell:
-    """One load; each server gets it in turn."""
+    """One workload in the benchmark matrix."""
 
     op: str
     connections: int
@@ -27,26 +27,26 @@ class Cell:
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """Everything that one run of the bench does."""
+    """The workloads and durations of one benchmark run."""
 
     name: str
     cells: tuple[Cell, ...]
-    """For one server of each kind."""
+    """Workloads for standalone servers."""
     ensemble_cells: tuple[Cell, ...]
-    """For three servers of each kind."""
+    """Workloads for three-member ensembles."""
     turns: int
-    """Measurements of each cell on each server; the median counts."""
+    """Number of measurements per cell and server. The median is reported."""
     warm_up_s: float
     measured_s: float
     server_warm_up_s: float
-    """Load on each server before the first cell: a JVM compiles what it has seen often."""
+    """Duration of the load before the first cell, which lets the JVM's JIT compiler warm up."""
     million_znodes: int
     idle_sessions: int
     idle_s: float
 
 
 def plan_quick() -> Plan:
-    """Two minutes: is anything far off? Its figures are for nobody to quote."""
+    """Return a two-minute smoke test. Its results are too noisy to publish."""
     cells = tuple(Cell(op, 30, depth, 100) for op, depth in product(OPERATIONS, DEPTHS))
     return Plan(
         name="quick",
@@ -63,7 +63,7 @@ def plan_quick() -> Plan:
 
 
 def plan_default() -> Plan:
-    """All connections and depths with 100 bytes; 1 KB with 30 connections. About 15 minutes."""
+    """Return the 15-minute plan: all cells with 100-byte values, and 1 KiB with 30 connections."""
     small = [
         Cell(op, connections, depth, 100)
         for op, connections, depth in product(OPERATIONS, CONNECTIONS, DEPTHS)
@@ -86,7 +86,7 @@ def plan_default() -> Plan:
 
 
 def plan_all() -> Plan:
-    """The whole grid, each cell for longer. About an hour."""
+    """Return the full matrix with longer measurements, which takes about an hour."""
     cells = tuple(
         Cell(op, connections, depth, value_bytes)
         for value_bytes, op, connections, depth in product(

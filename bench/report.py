@@ -1,7 +1,7 @@
-"""Writes what was measured: docs/internals/benchmarks.md for people, docs/internals/benchmarks.json for programs.
+"""Writes benchmark reports as Markdown and JSON.
 
-It writes the figures as they are; an aim that is missed is listed with its figure, never left out. A
-run of some parts only takes the others from the last report, each with the date it was measured.
+A partial run is merged into the previous report in the output directory. Only a complete report is
+published to the documentation; the raw JSON is never committed.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 import behind
-from aims import Verdict, judge, judge_behind, judge_ensembles
+from aims import Verdict, evaluate, evaluate_catch_up, evaluate_ensembles
 from behind import BehindResult
 from idle import IdleResult
 from load import Sample
@@ -24,12 +24,13 @@ from summary import write_summary
 from throughput import CellResult
 
 MIB = 1 << 20
-DOCUMENTS = REPOSITORY / "docs" / "internals"
+PAGE = REPOSITORY / "docs" / "internals" / "benchmarks.md"
+DEFAULT_OUTPUT = REPOSITORY / "build" / "bench-report"
 
 
 @dataclass(frozen=True, slots=True)
 class Measured:
-    """When and of what the figures of one part are."""
+    """When, where and how one part was measured."""
 
     date: str
     command: str
@@ -54,7 +55,7 @@ class Measured:
 
 @dataclass(frozen=True, slots=True)
 class Report:
-    """What there is of each part; `parts` tells of those that were measured."""
+    """Benchmark results. `parts` lists the parts that were measured."""
 
     parts: dict[str, Measured]
     cells: list[CellResult] = field(default_factory=list)
@@ -71,34 +72,34 @@ FIELDS = {
     "million": "million",
     "idle": "idle",
 }
-"""Parts in the order of the report, and where their figures are in it."""
+"""The `Report` field of each part, in report order."""
 
 
 def write(report: Report, directory: Path) -> None:
-    """Both files, and with those of the documents the summary in README.md. Parts that this run has not measured stay
-    as they were.
-    """
+    """Merge `report` into the one in `directory`, and publish the result if it is complete."""
     directory.mkdir(parents=True, exist_ok=True)
     path = directory / "benchmarks.json"
     if path.exists():
-        report = completed(report, read(path.read_text()))
-    (directory / "benchmarks.md").write_text(render_markdown(report))
+        report = merge(report, read(path.read_text()))
+    markdown = render_markdown(report)
+    (directory / "benchmarks.md").write_text(markdown)
     path.write_text(json.dumps(asdict(report), indent=1) + "\n")
-    if directory.resolve() == DOCUMENTS:
+    if directory.resolve() == DEFAULT_OUTPUT and report.parts.keys() == FIELDS.keys():
+        PAGE.write_text(markdown)
         write_summary(report)
 
 
-def completed(new: Report, old: Report) -> Report:
-    """The new parts, and the old ones where there are no new."""
+def merge(new: Report, old: Report) -> Report:
+    """Return `new`, with the parts that it lacks taken from `old`."""
     missing = [part for part in old.parts if part not in new.parts]
-    fields_of_old = {FIELDS[part]: getattr(old, FIELDS[part]) for part in missing}
+    retained = {FIELDS[part]: getattr(old, FIELDS[part]) for part in missing}
     parts = {part: new.parts.get(part) or old.parts.get(part) for part in FIELDS}
     known = {part: measured for part, measured in parts.items() if measured}
-    return replace(new, parts=known, **fields_of_old)
+    return replace(new, parts=known, **retained)
 
 
 def read(text: str) -> Report:
-    """A report as `write` has left it."""
+    """Parse a JSON report."""
     raw = json.loads(text)
     return Report(
         parts={part: Measured(**measured) for part, measured in raw["parts"].items()},
@@ -126,25 +127,25 @@ def _read_behind(raw: dict[str, Any]) -> BehindResult:
 def render_markdown(report: Report) -> str:
     sections = [
         _head(report),
-        _aims("Aims of one node", judge(report.cells, report.million)),
-        _aims(
-            "Aims of three nodes",
-            [*judge_ensembles(report.ensembles), *judge_behind(report.behind)],
+        _targets("Standalone targets", evaluate(report.cells, report.million)),
+        _targets(
+            "Ensemble targets",
+            [*evaluate_ensembles(report.ensembles), *evaluate_catch_up(report.behind)],
         ),
         *_operations("One node", report.cells),
         *_operations("Three nodes", report.ensembles),
         _behind(report.behind),
         _million(report.million),
         _idle(report.idle),
-        _reading(report.parts),
+        _methodology(report.parts),
     ]
     return "\n".join(section for section in sections if section)
 
 
 def _head(report: Report) -> str:
     newest = max(report.parts.values(), key=lambda measured: measured.date)
-    of_parts = {"node", "processor", "other load"}
-    rows = [(name, value) for name, value in newest.machine.items() if name not in of_parts]
+    per_part = {"node", "processor", "other load"}
+    rows = [(name, value) for name, value in newest.machine.items() if name not in per_part]
     measured = [
         (
             part,
@@ -152,27 +153,26 @@ def _head(report: Report) -> str:
             one.machine["processor"],
             f"`{one.command}`",
             one.machine["node"],
-            one.machine.get("other load", "not noted"),
+            one.machine.get("other load", "not recorded"),
         )
         for part, one in report.parts.items()
     ]
     return (
-        "# Benchmarks: RaftKeeper and ZooKeeper, side by side\n\n"
-        "The figures are as measured; an absolute figure holds for this machine and this hour only,\n"
-        "the ratio for somewhat more.\n\n"
-        + _table(("part", "measured on", "processor", "by", "node", "other load"), measured)
+        "# Benchmarks\n\nGenerated by `make bench`. Absolute figures depend on the machine and "
+        "its load; the ratios to\nZooKeeper are more stable.\n\n"
+        + _table(("part", "date", "CPU", "command", "version", "other load"), measured)
         + "\n"
-        + _table(("what", "this machine"), rows)
+        + _table(("environment", "value"), rows)
     )
 
 
-def _aims(title: str, verdicts: Sequence[Verdict]) -> str:
+def _targets(title: str, verdicts: Sequence[Verdict]) -> str:
     if not verdicts:
         return ""
     rows = [
-        (verdict.aim, f"{verdict.met} of {verdict.cells}", verdict.worst) for verdict in verdicts
+        (verdict.target, f"{verdict.met} of {verdict.cells}", verdict.worst) for verdict in verdicts
     ]
-    return f"## {title}\n\n" + _table(("aim", "met in", "worst"), rows)
+    return f"## {title}\n\n" + _table(("target", "cells met", "worst"), rows)
 
 
 def _operations(title: str, cells: Sequence[CellResult]) -> list[str]:
@@ -185,7 +185,7 @@ _CELL_HEADER = (
     "value",
     "node ops/s",
     "ZooKeeper ops/s",
-    "times",
+    "speedup",
     "node p50 / p99 / p99.9 ms",
     "ZooKeeper p50 / p99 / p99.9 ms",
     "CPU µs per request, node / ZooKeeper",
@@ -236,16 +236,16 @@ def _behind(results: dict[str, BehindResult]) -> str:
         )
         for kind, one in results.items()
     ]
-    header = ("ensemble", "caught up in", "p99 before", "p99 meanwhile", "p99 after", "times")
+    header = ("ensemble", "caught up in", "p99 before", "p99 during", "p99 after", "ratio")
     header += ("errors",)
     return (
-        f"## Three nodes: a member comes back {znodes:,} znodes behind\n\n"
+        f"## Three nodes: catching up on {znodes:,} znodes\n\n"
         + _table(header, rows)
-        + f"\nThe load ({behind.CELL.title}) is on the other two. Each p99 is the median of windows of"
-        f" {behind.WINDOW_S:g} s. The member was stopped before the znodes were created and is started"
-        " again; by log with the node's defaults, by snapshot where one is taken every"
-        " 32 MiB of log. It has caught up when it serves with all that there was when it was started."
-        " The column *times* is meanwhile over before.\n"
+        + "\nOne member is stopped while the znodes are created, then restarted. The load "
+        f"({behind.CELL.title}) runs against the other two. Each p99 is the median of "
+        f"{behind.WINDOW_S:g} s windows, and *ratio* is the p99 during catch-up divided by the "
+        "p99 before it. Catch-up by log uses the default settings; catch-up by snapshot takes "
+        "a snapshot every 32 MiB of log.\n"
     )
 
 
@@ -270,7 +270,7 @@ def _million(results: dict[str, MillionResult]) -> str:
         "resident, empty",
         "resident, full",
         "live heap",
-        "creating them",
+        "preload time",
         "restart after SIGKILL until a read",
         "restart after SIGTERM until a read",
     )
@@ -294,31 +294,31 @@ def _idle(results: dict[str, IdleResult]) -> str:
         )
         for kind, one in results.items()
     ]
-    header = ("server", "CPU", "CPU per ping", "resident", "more per session")
-    header += ("ping p99", "opening them", "lost")
+    header = ("server", "CPU", "CPU per ping", "resident", "memory per session")
+    header += ("ping p99", "time to open", "lost")
     return f"## {sessions:,} idle sessions that ping every 10 s\n\n" + _table(header, rows)
 
 
-def _reading(parts: dict[str, Measured]) -> str:
+def _methodology(parts: dict[str, Measured]) -> str:
     turns = [
-        f"- {part}: each figure is the median of {one.turns} turns of {one.measured_s:g} s after"
-        f" {one.warm_up_s:g} s of warm-up; the servers take turns cell by cell. Both were under load"
-        f" for {one.server_warm_up_s:g} s before the first cell.\n"
+        f"- {part}: each figure is the median of {one.turns} runs of {one.measured_s:g} s, "
+        f"after {one.warm_up_s:g} s of warm-up. The servers alternate within each cell, and "
+        f"both were under load for {one.server_warm_up_s:g} s before the first cell.\n"
         for part, one in parts.items()
         if part in {"throughput", "ensemble"}
     ]
     return (
-        "## How it was measured\n\n"
+        "## Methodology\n\n"
         + "".join(turns)
-        + "- A closed loop: every connection keeps *depth* requests outstanding, so a slow server is"
-        " asked less. Latency is counted from the moment a request is put into the send buffer.\n"
-        "- mixed: create 1 %, delete 1 %, set 8 %, get 45 %, list 45 % of 100 children whose names"
-        " have 50 bytes. Gets and sets choose among 1,000 znodes.\n"
-        "- All servers and the load share the machine's processors; all sync every batch to the"
-        " same disk. ZooKeeper runs with its defaults except for the heap and the limit of connections.\n"
-        "- Three nodes: connections go to each of the three in turn, leader or not.\n"
-        "- CPU is that of the server's process, user and system, all threads; of three, the sum.\n"
-        "- How long writes stand still when the leader goes is in [failover.md](failover.md).\n"
+        + "- The load is a closed loop: every connection keeps *depth* requests in flight, so a slower"
+        " server receives fewer. Latency is measured from when a request enters the send buffer.\n"
+        "- The mixed workload is 1% create, 1% delete, 8% set, 45% get and 45% list (100 children with"
+        " 50-byte names). Gets and sets choose among 1,000 znodes.\n"
+        "- The servers and the load generator share the machine's CPUs and disk, with fsync enabled."
+        " ZooKeeper uses its defaults, except for the heap size and the connection limit.\n"
+        "- With three nodes, connections are spread evenly over the leader and the followers.\n"
+        "- CPU is user and system time, summed over all threads and server processes.\n"
+        "- Write unavailability after a leader failure is measured in [failover.md](failover.md).\n"
     )
 
 

@@ -1,7 +1,7 @@
-"""`make bench`: RaftKeeper and ZooKeeper side by side on this machine, one server each and three each.
+"""Compare RaftKeeper with ZooKeeper, standalone and as three-member ensembles (`make bench`).
 
-Prints what it measures as it goes, and writes docs/internals/benchmarks.md and docs/internals/benchmarks.json (not with
---quick: two minutes are for finding out whether anything is far off, not for figures to quote).
+Writes the report to build/bench-report. A complete report also updates docs/internals/benchmarks.md
+and the summary in README.md.
 """
 
 from __future__ import annotations
@@ -33,14 +33,14 @@ PARTS: dict[str, Callable[[Path, Path, Plan, Callable[[str], None]], Any]] = {
     "million": million.measure,
     "idle": idle.measure,
 }
-"""What can be measured by itself, in the order in which it is."""
+"""The benchmarks that can be selected with --only, in execution order."""
 WIDTH_WITHOUT_TERMINAL = 160
 
 
 def main() -> int:
     arguments = _arguments()
     plan = _plan(arguments)
-    # Without a terminal the tables would be cut to 80 columns.
+    # Rich would truncate the tables to 80 columns when the output is not a terminal.
     console = Console() if sys.stdout.isatty() else Console(width=WIDTH_WITHOUT_TERMINAL)
     directory: Path = arguments.directory
     directory.mkdir(parents=True, exist_ok=True)
@@ -48,23 +48,23 @@ def main() -> int:
     program = load.build()
     started = time.monotonic()
 
-    def say(line: str) -> None:
+    def log(line: str) -> None:
         console.print(
             f"[{time.monotonic() - started:6.1f} s] {line}", markup=False, highlight=False
         )
 
-    asked = [part for part in PARTS if part in (arguments.only or PARTS)]
+    selected = [part for part in PARTS if part in (arguments.only or PARTS)]
     described = machine.describe(directory)
     command = shlex.join(["python", "bench/run.py", *sys.argv[1:]])
     parts: dict[str, report.Measured] = {}
     figures: dict[str, Any] = {}
-    for part in asked:
+    for part in selected:
         date = time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime())
-        figures[report.FIELDS[part]] = PARTS[part](program, directory, plan, say)
+        figures[report.FIELDS[part]] = PARTS[part](program, directory, plan, log)
         parts[part] = report.Measured.by(plan, date=date, command=command, machine=described)
     result = report.Report(parts=parts, **figures)
     console.print(Markdown(report.render_markdown(result)))
-    if arguments.output:
+    if not arguments.quick:
         report.write(result, arguments.output)
         console.print(f"written to {arguments.output}")
     return 0
@@ -79,27 +79,27 @@ def _plan(arguments: argparse.Namespace) -> Plan:
 def _arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
     size = parser.add_mutually_exclusive_group()
-    size.add_argument("--quick", action="store_true", help="two minutes, nothing is written")
-    size.add_argument("--all", action="store_true", help="the whole grid (about an hour)")
+    size.add_argument(
+        "--quick", action="store_true", help="run a two-minute smoke test and write no report"
+    )
+    size.add_argument("--all", action="store_true", help="run the full matrix (about an hour)")
     parser.add_argument(
-        "--only", action="append", choices=PARTS, help="only this part (may be repeated)"
+        "--only", action="append", choices=PARTS, help="run only this benchmark (repeatable)"
     )
     parser.add_argument(
         "--directory",
         type=Path,
         default=REPOSITORY / "build" / "bench",
-        help="where the servers keep their data: on the disk that is to be measured",
+        help="data directory for the servers, on the disk to be measured",
     )
     parser.add_argument(
         "--output",
         type=Path,
-        help="where the report goes (docs/internals; none with --quick or --only), other parts kept as they are",
+        default=report.DEFAULT_OUTPUT,
+        help="report directory; any other than the default leaves the documentation unchanged",
     )
     arguments = parser.parse_args()
     arguments.directory = arguments.directory.resolve()
-    whole = not arguments.quick and not arguments.only
-    if arguments.output is None and whole:
-        arguments.output = REPOSITORY / "docs" / "internals"
     return arguments
 
 

@@ -1,7 +1,4 @@
-"""The two sides of the comparison: nodes of this checkout and ZooKeeper, alone or three, same settings.
-
-Both write to the same disk with fsync on. How each is started is the compatibility suite's knowledge.
-"""
+"""Creates the servers to compare. Both types use the same disk, with fsync enabled."""
 
 from __future__ import annotations
 
@@ -18,17 +15,17 @@ from harness.cluster import PEERS, Ensemble, Peer, PeerSettings, RaftKeeper, app
 __all__ = ["Ensemble", "Peer", "PeerSettings", "RaftKeeper", "applied_zxid"]
 
 KINDS = ("raftkeeper", "zookeeper")
-"""The order of the turns, and of the columns."""
+"""The server types, in measurement and column order."""
 
 HEAP = "2g"
 HEAP_LARGE = "4g"
-"""For a million znodes, so that the collector is not what is measured."""
+"""Heap size for a million znodes, large enough that garbage collection does not dominate."""
 
 JCMD_DEADLINE_S = 60.0
 
 
 def make(kind: str, directory: Path, *, port: int | None = None, java_heap: str = HEAP) -> Peer:
-    """A server of that kind that keeps its data in `directory/kind`; not started yet."""
+    """Return an unstarted server whose data is in `directory/kind`."""
     return PEERS[kind](
         PeerSettings(java_heap=java_heap), directory=_emptied(directory / kind), port=port
     )
@@ -37,7 +34,7 @@ def make(kind: str, directory: Path, *, port: int | None = None, java_heap: str 
 def make_ensemble(
     kind: str, directory: Path, *, environment: Mapping[str, str] | None = None
 ) -> Ensemble:
-    """Three servers of that kind, each with its data in `directory/kind-3/N`; not started yet."""
+    """Return an unstarted three-member ensemble whose data is in `directory/kind-3/N`."""
     own = _emptied(directory / f"{kind}-3")
     settings = PeerSettings(java_heap=HEAP, environment=environment or {})
     return Ensemble(PEERS[kind], settings, directory=own)
@@ -49,7 +46,7 @@ def _emptied(directory: Path) -> Path:
 
 
 def live_heap_bytes(pid: int) -> int:
-    """Bytes of live objects in a JVM: a class histogram collects garbage first."""
+    """Return the size of a JVM's live objects. The class histogram forces a full collection."""
     done = subprocess.run(
         ["jcmd", str(pid), "GC.class_histogram"],
         capture_output=True,

@@ -1,4 +1,4 @@
-"""The figures in README.md: a few of each part, for a person who has five minutes."""
+"""Generates the benchmark summary in README.md."""
 
 from __future__ import annotations
 
@@ -27,21 +27,21 @@ MIB = 1 << 20
 
 
 def write_summary(report: Report, readme: Path = README) -> None:
-    """Puts it between the marks."""
+    """Replace the text between the README's markers with the summary of `report`."""
     before, _, rest = readme.read_text().partition(BEGIN)
     _, _, after = rest.partition(END)
     readme.write_text(f"{before}{BEGIN}\n{make_summary(report)}\n{END}{after}")
 
 
 def make_summary(report: Report) -> str:
-    """One node with all that was measured of it, and three."""
+    """Return the summary tables in Markdown."""
     one = _find(report.cells)
-    lines = [HEAD.format("one node, 30 connections with one / 16 requests at a time, 100 bytes")]
+    lines = [HEAD.format("one node, 30 connections, 1 / 16 requests in flight, 100 bytes")]
     lines += [
-        _row(f"{name} a second", *(_rates(one, op, kind) for kind in KINDS))
+        _row(f"{name} per second", *(_rates(one, op, kind) for kind in KINDS))
         for op, name in OPERATIONS.items()
     ]
-    lines.append(_row("sets a second, a single connection", *_singles(one)))
+    lines.append(_row("sets per second, one connection", *_singles(one)))
     million, idle = report.million, report.idle
     lines += [
         _row(
@@ -50,7 +50,7 @@ def make_summary(report: Report) -> str:
             f"{(million['zookeeper'].live_heap or 0) / MIB:.0f} MiB of live heap",
         ),
         _row(
-            "restart with 1,000,000 znodes, until a read",
+            "restart with 1,000,000 znodes, to the first read",
             *(f"{million[kind].restart_after_kill_s:.1f} s" for kind in KINDS),
         ),
         _row(
@@ -62,14 +62,12 @@ def make_summary(report: Report) -> str:
         ),
     ]
     three = _find(report.ensembles)
-    lines.append(
-        "\n" + HEAD.format("three nodes, 30 connections with one request at a time, 100 bytes")
-    )
+    lines.append("\n" + HEAD.format("three nodes, 30 connections, 1 request in flight, 100 bytes"))
     lines += [
-        _row(f"{name} a second", *(_round(three[op, 30, 1][kind]) for kind in KINDS))
+        _row(f"{name} per second", *(_round(three[op, 30, 1][kind]) for kind in KINDS))
         for op, name in OPERATIONS.items()
     ]
-    lines.append(_row("sets a second, a single connection", *_singles(three)))
+    lines.append(_row("sets per second, one connection", *_singles(three)))
     return "".join(lines)
 
 
@@ -77,7 +75,7 @@ Found = dict[tuple[str, int, int], dict[str, Sample]]
 
 
 def _find(results: list[CellResult]) -> Found:
-    """By operation, connections and depth, with 100 bytes."""
+    """Index the results for 100-byte values by operation, connections and depth."""
     cells: list[tuple[Cell, dict[str, Sample]]] = [(one.cell, one.medians) for one in results]
     return {
         (cell.op, cell.connections, cell.depth): medians
@@ -95,7 +93,7 @@ def _singles(found: Found) -> list[str]:
 
 
 def _round(sample: Sample) -> str:
-    """Three digits: more would change with each run."""
+    """Format the throughput with three significant digits; further digits are noise."""
     return f"{float(f'{sample.per_second:.3g}'):,.0f}"
 
 

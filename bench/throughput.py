@@ -1,4 +1,4 @@
-"""Throughput and latency, cell by cell: the servers take turns, so what drifts hits both alike."""
+"""Measures throughput and latency. The servers alternate, so that drift affects both equally."""
 
 from __future__ import annotations
 
@@ -15,36 +15,36 @@ from plan import VALUE_BYTES, Cell, Plan
 Server = servers.Peer | servers.Ensemble
 
 ZNODES = 1000
-"""Gets and sets choose among these; few enough to be in every cache of both servers."""
+"""Size of the working set, small enough to fit in both servers' caches."""
 
 
 @dataclass(frozen=True, slots=True)
 class CellResult:
-    """Medians over the turns, and the turns themselves, by server."""
+    """The samples of one cell and their medians, by server type."""
 
     cell: Cell
     medians: dict[str, Sample]
     turns: dict[str, list[Sample]]
 
     def times(self) -> float:
-        """How many times ZooKeeper's throughput the node has."""
+        """Return the ratio of RaftKeeper's throughput to ZooKeeper's."""
         return self.medians["raftkeeper"].per_second / self.medians["zookeeper"].per_second
 
 
 def measure(
-    program: Path, directory: Path, plan: Plan, say: Callable[[str], None]
+    program: Path, directory: Path, plan: Plan, log: Callable[[str], None]
 ) -> list[CellResult]:
-    """Starts a server of each kind, warms them up, and measures all cells of the plan."""
+    """Measure the plan's cells on one standalone server of each type."""
     peers = {kind: servers.make(kind, directory) for kind in servers.KINDS}
-    return _measure_cells(program, peers, plan.cells, plan, say)
+    return _measure_cells(program, peers, plan.cells, plan, log)
 
 
 def measure_ensembles(
-    program: Path, directory: Path, plan: Plan, say: Callable[[str], None]
+    program: Path, directory: Path, plan: Plan, log: Callable[[str], None]
 ) -> list[CellResult]:
-    """The same with three servers of each kind, and the plan's cells for them."""
+    """Measure the plan's ensemble cells on one ensemble of each type."""
     peers = {kind: servers.make_ensemble(kind, directory) for kind in servers.KINDS}
-    return _measure_cells(program, peers, plan.ensemble_cells, plan, say)
+    return _measure_cells(program, peers, plan.ensemble_cells, plan, log)
 
 
 def _measure_cells(
@@ -52,7 +52,7 @@ def _measure_cells(
     peers: Mapping[str, Server],
     cells: Sequence[Cell],
     plan: Plan,
-    say: Callable[[str], None],
+    log: Callable[[str], None],
 ) -> list[CellResult]:
     results = []
     try:
@@ -62,7 +62,7 @@ def _measure_cells(
         for number, cell in enumerate(cells, 1):
             result = _measure_cell(program, peers, cell, plan)
             results.append(result)
-            say(f"{number}/{len(cells)} {cell.title}: {_in_short(result)}")
+            log(f"{number}/{len(cells)} {cell.title}: {_in_short(result)}")
     finally:
         for peer in peers.values():
             peer.close()
@@ -101,7 +101,7 @@ def _in_short(result: CellResult) -> str:
 
 
 def _median(samples: list[Sample]) -> Sample:
-    """Each figure's own median; of errors, the sum: none of them may hide."""
+    """Return the median of each field. Errors are summed, so that none is hidden."""
     values = {
         field.name: statistics.median(getattr(sample, field.name) for sample in samples)
         for field in fields(Sample)

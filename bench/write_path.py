@@ -1,8 +1,8 @@
-"""What the control path of a write costs: `python bench/write_path.py [--nodes 3] [--clients 1] [--calls]`.
+"""Measure the CPU cost of a write: `python bench/write_path.py [--nodes 3] [--clients 1] [--calls]`.
 
-Nodes of one thread without system calls (`harness.memory_nodes`) set znodes, one request of each client at
-a time. Printed is the CPU time from the requests to their answers, on all nodes together: the tenth percentile of
-many samples, which holds on a busy machine too. `--calls` counts the functions of a write in place of that.
+Runs in-memory nodes (`harness.memory_nodes`) in one thread, with one request in flight per client.
+Prints the tenth percentile of the CPU time summed over all nodes, which is stable on a busy
+machine. With `--calls`, counts the Python function calls instead.
 """
 
 import argparse
@@ -22,7 +22,7 @@ WARM_UP_WRITES = 300
 
 
 class Clients:
-    """Each sets a znode of its own, at the leader."""
+    """Clients of the leader that each update their own znode."""
 
     def __init__(self, nodes: Nodes, count: int) -> None:
         self._nodes = nodes
@@ -40,7 +40,7 @@ class Clients:
             self._requests.append((node, conn, wire.request_frame(2, wire.SET_DATA, body)))
 
     def write(self) -> None:
-        """One write of each."""
+        """Complete one write per client."""
         for node, conn, request in self._requests:
             node.feed(conn, request)
         self._nodes.settle()

@@ -1,7 +1,7 @@
-"""Writes the Grafana dashboard of the operator's chart from the table below (`make dashboard`).
+"""Generates the Grafana dashboard of the operator's chart (`make dashboard`).
 
-A table can be read and reviewed; the thousand lines of JSON that Grafana wants cannot. What it writes is
-committed, and a test compares the two and looks for every figure's name where it is made.
+The panel definitions below are easier to review than Grafana's JSON. A test checks that the
+committed JSON is current and that every metric in it exists.
 """
 
 import json
@@ -15,14 +15,14 @@ TARGET = Path(__file__).parent.parent / "charts/raftkeeper-operator/files/dashbo
 PANELS_PER_ROW = 3
 COLUMNS = 24
 HEIGHT = 8
-# The labels of one cluster's series: Prometheus' own, and the one that our ServiceMonitor adds.
+# Label selectors for one cluster. The ServiceMonitor adds `raftkeeper_cluster`.
 NODE = '{namespace="$namespace",raftkeeper_cluster="$cluster"}'
 OPERATOR = '{namespace="$namespace",cluster="$cluster"}'
 
 
 @dataclass(frozen=True)
 class Panel:
-    """One graph: its queries with their legends."""
+    """A time series panel. Each query is a PromQL expression and its legend."""
 
     title: str
     queries: tuple[tuple[str, str], ...]
@@ -46,20 +46,23 @@ def quantile(share: float, name: str) -> str:
 ROWS: dict[str, tuple[Panel, ...]] = {
     "Cluster": (
         Panel(
-            "Serving", ((f"serving{NODE}", "{{pod}}"),), "bool", "1 while a member takes requests."
+            "Serving",
+            ((f"serving{NODE}", "{{pod}}"),),
+            "bool",
+            "1 while the member is serving requests.",
         ),
         Panel(
             "Voters",
             (
                 (f"raftkeeper_operator_cluster_voters{OPERATOR}", "committed"),
-                (f"raftkeeper_operator_cluster_voters_desired{OPERATOR}", "wanted"),
+                (f"raftkeeper_operator_cluster_voters_desired{OPERATOR}", "desired"),
             ),
         ),
         Panel(
-            "Plan blocked for",
+            "Time blocked",
             ((f"raftkeeper_operator_plan_blocked_seconds{OPERATOR}", "{{reason}}"),),
             "s",
-            "How long the operator's next step has been waiting. The runbook has a page for each reason.",
+            "How long the operator's next step has been blocked. The runbook has a page for each reason.",
         ),
     ),
     "Clients": (
@@ -67,15 +70,15 @@ ROWS: dict[str, tuple[Panel, ...]] = {
         Panel("Connections", ((f"num_alive_connections{NODE}", "{{pod}}"),)),
         Panel("Sessions", ((f"global_sessions{NODE}", "{{pod}}"),)),
         Panel(
-            "Read latency, 99 %",
+            "Read latency (p99)",
             ((quantile(0.99, "request_read_latency_seconds"), "{{pod}}"),),
             "s",
         ),
         Panel(
-            "Write latency, 50 % and 99 %",
+            "Write latency (p50, p99)",
             (
-                (quantile(0.5, "request_write_latency_seconds"), "50 % {{pod}}"),
-                (quantile(0.99, "request_write_latency_seconds"), "99 % {{pod}}"),
+                (quantile(0.5, "request_write_latency_seconds"), "p50 {{pod}}"),
+                (quantile(0.99, "request_write_latency_seconds"), "p99 {{pod}}"),
             ),
             "s",
         ),
@@ -86,17 +89,17 @@ ROWS: dict[str, tuple[Panel, ...]] = {
             "Leader",
             ((f'raftkeeper_info{NODE[:-1]},mode="leader"}}', "{{pod}}"),),
             "short",
-            "The member that leads.",
+            "The current leader.",
         ),
-        Panel("Term", ((f"max(raft_term{NODE})", "term"),), text="Each election raises it."),
+        Panel("Term", ((f"max(raft_term{NODE})", "term"),), text="Increases with each election."),
         Panel(
-            "Entries behind",
+            "Replication lag",
             ((f"raft_member_lag_entries{NODE}", "member {{member}}"),),
-            text="Committed entries that a member lacks, as the leader knows.",
+            text="Committed entries that each member has not replicated, as reported by the leader.",
         ),
         Panel("Commits", ((rate("commit_count"), "{{pod}}"),), "ops"),
-        Panel("fsync of the log, 99 %", ((quantile(0.99, "log_fsync_seconds"), "{{pod}}"),), "s"),
-        Panel("Apply, 99 %", ((quantile(0.99, "apply_seconds"), "{{pod}}"),), "s"),
+        Panel("Log fsync duration (p99)", ((quantile(0.99, "log_fsync_seconds"), "{{pod}}"),), "s"),
+        Panel("Apply duration (p99)", ((quantile(0.99, "apply_seconds"), "{{pod}}"),), "s"),
     ),
     "Data and process": (
         Panel("Znodes", ((f"znode_count{NODE}", "{{pod}}"),)),
@@ -123,22 +126,22 @@ ROWS: dict[str, tuple[Panel, ...]] = {
             ((f"max(memory_alarm{NODE})", "alarm"), (f"memory_pressure{NODE}", "pressure {{pod}}")),
         ),
         Panel(
-            "Late ticks of the event loop",
+            "Event loop stalls",
             ((rate("loop_stalls"), "{{pod}}"),),
-            text="More than none: too little CPU.",
+            text="Any stall suggests that the member needs more CPU.",
         ),
-        Panel("Snapshots, 99 %", ((quantile(0.99, "snapshot_seconds"), "{{pod}}"),), "s"),
+        Panel("Snapshot duration (p99)", ((quantile(0.99, "snapshot_seconds"), "{{pod}}"),), "s"),
         Panel(
-            "Writes refused",
+            "Writes rejected",
             ((f"writes_rejected{NODE}", "{{pod}}"),),
             "bool",
             "1 while a member's volume is full.",
         ),
     ),
     "Operator": (
-        Panel("Leading replica", (("raftkeeper_operator_leader", "{{pod}}"),), "bool"),
+        Panel("Active replica", (("raftkeeper_operator_leader", "{{pod}}"),), "bool"),
         Panel(
-            "Effects",
+            "Actions",
             (
                 (
                     operator_rate("raftkeeper_operator_actions_total", "action, result"),
@@ -162,7 +165,7 @@ ROWS: dict[str, tuple[Panel, ...]] = {
 
 
 def build_dashboard() -> dict[str, Any]:
-    """What Grafana imports."""
+    """Return the dashboard's JSON model."""
     panels: list[dict[str, Any]] = []
     height = 0
     for title, row in ROWS.items():
@@ -178,8 +181,8 @@ def build_dashboard() -> dict[str, Any]:
         )
         height += 1
         width = COLUMNS // PANELS_PER_ROW
-        for place, panel in enumerate(row):
-            across, down = place % PANELS_PER_ROW, place // PANELS_PER_ROW
+        for index, panel in enumerate(row):
+            across, down = index % PANELS_PER_ROW, index // PANELS_PER_ROW
             position = {"x": across * width, "y": height + down * HEIGHT, "w": width, "h": HEIGHT}
             panels.append(_graph(panel, len(panels) + 1, position))
         height += -(-len(row) // PANELS_PER_ROW) * HEIGHT
@@ -217,12 +220,12 @@ def _graph(panel: Panel, number: int, position: dict[str, int]) -> dict[str, Any
         "options": {"legend": {"displayMode": "list", "placement": "bottom"}},
         "targets": [
             {
-                "refId": chr(ord("A") + place),
+                "refId": chr(ord("A") + index),
                 "datasource": source,
                 "expr": expression,
                 "legendFormat": legend,
             }
-            for place, (expression, legend) in enumerate(panel.queries)
+            for index, (expression, legend) in enumerate(panel.queries)
         ],
     }
 
@@ -243,7 +246,7 @@ def _variable(name: str, query: str) -> dict[str, Any]:
 
 
 def written() -> str:
-    """The file."""
+    """Return the contents of dashboard.json."""
     return json.dumps(build_dashboard(), indent=1) + "\n"
 
 

@@ -1,6 +1,6 @@
-"""Writes install.yaml: the CRDs, a namespace and the operator, for `kubectl apply` (`make install-yaml`).
+"""Generates install.yaml from the Helm charts (`make install-yaml`).
 
-It is what `helm template` makes of the charts, so it needs Helm. A test compares where Helm is there.
+A test checks that the committed file is current, if Helm is installed.
 """
 
 import argparse
@@ -23,7 +23,7 @@ metadata:
 
 
 def render(helm: str) -> str:
-    """The text of the file."""
+    """Return the contents of install.yaml."""
     parts = [HEADER]
     for chart, release in (
         ("raftkeeper-crds", "raftkeeper-crds"),
@@ -32,7 +32,7 @@ def render(helm: str) -> str:
         command = [helm, "template", release, f"charts/{chart}", "--namespace", NAMESPACE]
         made = subprocess.run(command, cwd=ROOT, check=True, capture_output=True, text=True).stdout
         lines = [line.rstrip() for line in made.splitlines() if not line.startswith("# Source:")]
-        # The objects are applied by kubectl, and nothing but Helm may claim to be Helm.
+        # kubectl applies these objects, so they must not be labeled as managed by Helm.
         parts.append(
             "\n".join(lines).replace("managed-by: Helm", "managed-by: kubectl").rstrip() + "\n"
         )
