@@ -12,15 +12,15 @@ from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
-import behind
-from aims import Verdict, evaluate, evaluate_catch_up, evaluate_ensembles
-from behind import BehindResult
+import catch_up
+from catch_up import CatchUpResult
 from idle import IdleResult
 from load import Sample
 from million import MillionResult
 from plan import Cell, Plan
 from servers import REPOSITORY
 from summary import write_summary
+from targets import Verdict, evaluate, evaluate_catch_up, evaluate_ensembles
 from throughput import CellResult
 
 MIB = 1 << 20
@@ -60,7 +60,7 @@ class Report:
     parts: dict[str, Measured]
     cells: list[CellResult] = field(default_factory=list)
     ensembles: list[CellResult] = field(default_factory=list)
-    behind: dict[str, BehindResult] = field(default_factory=dict)
+    behind: dict[str, CatchUpResult] = field(default_factory=dict)
     million: dict[str, MillionResult] = field(default_factory=dict)
     idle: dict[str, IdleResult] = field(default_factory=dict)
 
@@ -119,9 +119,9 @@ def _read_cell(raw: dict[str, Any]) -> CellResult:
     )
 
 
-def _read_behind(raw: dict[str, Any]) -> BehindResult:
+def _read_behind(raw: dict[str, Any]) -> CatchUpResult:
     windows = {name: [Sample(**one) for one in raw[name]] for name in ("before", "during", "after")}
-    return BehindResult(raw["znodes"], raw["catch_up_s"], **windows)
+    return CatchUpResult(raw["znodes"], raw["catch_up_s"], **windows)
 
 
 def render_markdown(report: Report) -> str:
@@ -218,7 +218,7 @@ def _latencies(sample: object) -> str:
     return " / ".join(f"{getattr(sample, name) / 1000:.2f}" for name in names)
 
 
-def _behind(results: dict[str, BehindResult]) -> str:
+def _behind(results: dict[str, CatchUpResult]) -> str:
     if not results:
         return ""
     znodes = next(iter(results.values())).znodes
@@ -227,11 +227,11 @@ def _behind(results: dict[str, BehindResult]) -> str:
             kind,
             f"{one.catch_up_s:.1f} s",
             *(
-                f"{behind.median(samples, 'p99_us') / 1000:.2f} ms"
-                f" at {behind.median(samples, 'per_second'):,.0f}/s"
+                f"{catch_up.median(samples, 'p99_us') / 1000:.2f} ms"
+                f" at {catch_up.median(samples, 'per_second'):,.0f}/s"
                 for samples in (one.before, one.during, one.after)
             ),
-            f"{behind.p99_times(one):.2f}",
+            f"{catch_up.p99_times(one):.2f}",
             str(sum(sample.errors for sample in one.before + one.during + one.after)),
         )
         for kind, one in results.items()
@@ -242,8 +242,8 @@ def _behind(results: dict[str, BehindResult]) -> str:
         f"## Three nodes: catching up on {znodes:,} znodes\n\n"
         + _table(header, rows)
         + "\nOne member is stopped while the znodes are created, then restarted. The load "
-        f"({behind.CELL.title}) runs against the other two. Each p99 is the median of "
-        f"{behind.WINDOW_S:g} s windows, and *ratio* is the p99 during catch-up divided by the "
+        f"({catch_up.CELL.title}) runs against the other two. Each p99 is the median of "
+        f"{catch_up.WINDOW_S:g} s windows, and *ratio* is the p99 during catch-up divided by the "
         "p99 before it. Catch-up by log uses the default settings; catch-up by snapshot takes "
         "a snapshot every 32 MiB of log.\n"
     )

@@ -14,7 +14,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-import behind
+import catch_up
 import idle
 import load
 import machine
@@ -29,7 +29,7 @@ from servers import REPOSITORY
 PARTS: dict[str, Callable[[Path, Path, Plan, Callable[[str], None]], Any]] = {
     "throughput": throughput.measure,
     "ensemble": throughput.measure_ensembles,
-    "behind": behind.measure,
+    "behind": catch_up.measure,
     "million": million.measure,
     "idle": idle.measure,
 }

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
-from behind import BY_LOG, BY_SNAPSHOT, BehindResult, p99_times
+from catch_up import BY_LOG, BY_SNAPSHOT, CatchUpResult, p99_times
 from million import MillionResult
 from throughput import CellResult
 
@@ -91,7 +91,7 @@ def evaluate_ensembles(cells: Sequence[CellResult]) -> list[Verdict]:
     return [verdict for verdict in verdicts if verdict.cells]
 
 
-def evaluate_catch_up(results: dict[str, BehindResult]) -> list[Verdict]:
+def evaluate_catch_up(results: dict[str, CatchUpResult]) -> list[Verdict]:
     """Evaluate the targets for a member that is catching up."""
     return [
         _one(

@@ -64,7 +64,7 @@ class UnexpectedMethodError(Exception):
 
 
 @dataclass(frozen=True, slots=True)
-class BehindResult:
+class CatchUpResult:
     """The result for one ensemble. Each sample is a half-second window of load on the other members."""
 
     znodes: int
@@ -95,14 +95,14 @@ def median(samples: Sequence[Sample], field: str) -> float:
     return float(statistics.median(getattr(sample, field) for sample in samples))
 
 
-def p99_times(result: BehindResult) -> float:
+def p99_times(result: CatchUpResult) -> float:
     """Return the ratio of the p99 latency during catch-up to the p99 latency before it."""
     return median(result.during, "p99_us") / median(result.before, "p99_us")
 
 
 def measure(
     program: Path, directory: Path, plan: Plan, log: Callable[[str], None]
-) -> dict[str, BehindResult]:
+) -> dict[str, CatchUpResult]:
     """Measure each catch-up method on a new ensemble."""
     results = {}
     for method in METHODS:
@@ -125,7 +125,7 @@ def measure(
     return results
 
 
-def _measure_one(program: Path, directory: Path, method: Method, znodes: int) -> BehindResult:
+def _measure_one(program: Path, directory: Path, method: Method, znodes: int) -> CatchUpResult:
     ensemble = servers.make_ensemble(method.kind, directory, environment=method.environment)
     with ensemble:
         lagging = next(
@@ -149,7 +149,7 @@ def _measure_one(program: Path, directory: Path, method: Method, znodes: int) ->
                 during.append(_window(program, others))
         _check_method(method, lagging.directory)
         after = [_window(program, others) for _ in range(WINDOWS_BEFORE)]
-        return BehindResult(znodes, caught_up.result(), before, during, after)
+        return CatchUpResult(znodes, caught_up.result(), before, during, after)
 
 
 def _check_method(method: Method, directory: Path) -> None:
