@@ -34,7 +34,7 @@ from raftkeeper.server.state.recovered_state import load_state
 from raftkeeper.storage import StorageError, snapshot_file
 from raftkeeper.storage.files import RealFiles
 
-FILE_HEAD = snapshot_file.encode_head(snapshot_file.SnapshotMeta(1, 1, 1, b"{}", bytes(16)))
+FILE_HEAD = snapshot_file.encode_header(snapshot_file.SnapshotMeta(1, 1, 1, b"{}", bytes(16)))
 
 
 @contextmanager
@@ -61,7 +61,7 @@ def run_file(data: bytes) -> None:
     summary = snapshot_file.Summary()
     summary.add(content)
     summary.chunks = summary.raw_bytes = len(chunks)
-    read(content + summary.tail())
+    read(content + summary.trailer())
 
 
 def file_seeds() -> Iterator[bytes]:

@@ -16,7 +16,7 @@ from raftkeeper.storage.data_faults import DataFault, write_fault
 from raftkeeper.storage.files import RealFiles
 from raftkeeper.storage.hard_state import MARK_OFFSET, LogMark
 from raftkeeper.storage.identity import read_identity
-from raftkeeper.storage.layout import DAMAGED_MARK, IDENTITY
+from raftkeeper.storage.layout import CORRUPT_MARKER, IDENTITY
 from raftkeeper.storage.segments import HEADER_BYTES
 
 pytestmark = pytest.mark.slow
@@ -164,7 +164,7 @@ def test_member_that_lost_what_it_acknowledged_says_so_from_the_next_start_on(
     (failed,) = node.events("node.failed")
     assert failed["level"] == "error"
     assert "had acknowledged entry" in failed["reason"]
-    assert "let it join anew" in failed["reason"]
+    assert "restart the member with an empty one" in failed["reason"]
     node.launch()
     wait_until(lambda: bool(node.events("node.data_corrupt")), "it stays and says so")
     status = ensemble.status(number)
@@ -179,8 +179,8 @@ def test_member_that_lost_what_it_acknowledged_says_so_from_the_next_start_on(
 def test_majority_that_takes_its_disks_for_damaged_comes_back_with_everything(
     ensemble: AdminEnsemble,
 ) -> None:
-    """As the runbook says: the files `damaged` go, and nothing else was changed."""
-    marks = [node.directory / "data" / DAMAGED_MARK for node in ensemble.nodes.values()]
+    """As the runbook says: the files `corrupt` go, and nothing else was changed."""
+    marks = [node.directory / "data" / CORRUPT_MARKER for node in ensemble.nodes.values()]
     for node, mark in zip(ensemble.nodes.values(), marks, strict=True):
         node.kill()
         identity = read_identity(RealFiles(), mark.with_name(IDENTITY))

@@ -144,7 +144,7 @@ def test_survivor_is_recovered_and_the_old_disks_are_fenced(ensemble: AdminEnsem
         assert said["recovered"]
         assert said["from_cluster_id"] == old_cluster != said["cluster_id"]
         assert (said["from_member_id"], said["member_id"]) == (survivor, 4)
-        assert Path(said["old_data"]) == data(ensemble, survivor) / "given-up-1"
+        assert Path(said["old_data"]) == data(ensemble, survivor) / "discarded-1"
         assert int(said["zxid_after"], 16) > seen_by_clients
         again, _ = run(*command(ensemble, survivor))
         assert not again["recovered"]
@@ -179,7 +179,7 @@ def test_survivor_is_recovered_and_the_old_disks_are_fenced(ensemble: AdminEnsem
         node.launch()
         wait_until(lambda: ensemble.waits(back), "the old disk waits")
         assert node.events("data.set_aside")
-        assert (data(ensemble, back) / "given-up-1/identity").exists()
+        assert (data(ensemble, back) / "discarded-1/identity").exists()
         assert identity(ensemble, back)["recovery_epoch"] == 1
         load.wait_for(len(load.acknowledged) + 20)
 
@@ -266,7 +266,7 @@ def _damaged(ensemble: AdminEnsemble) -> list[object]:
     ("ask", "code", "words"),
     [
         (_unacknowledged, 2, "--acknowledge-data-loss"),
-        (command, 1, "another process uses this data directory"),
+        (command, 1, "the data directory is locked by another process"),
         (_nowhere, 1, "is no node's data folder"),
         (_no_epoch, 2, "the epoch must be between 1"),
         (_damaged, 1, "recover the member that knows most of the others"),
@@ -280,5 +280,5 @@ def test_what_may_not_be_recovered_is_refused_and_left_as_it_is(
     arguments = ask(ensemble, 1) if ask is command else ask(ensemble)
     _, said = run(*arguments, code=code)
     assert words in said
-    assert not (data(ensemble, 1) / "given-up-1").exists()
+    assert not (data(ensemble, 1) / "discarded-1").exists()
     assert not (ensemble.directory / "nowhere").exists()

@@ -201,7 +201,7 @@ def test_damage_is_told_with_its_place_and_the_way_out(folder: Path) -> None:
     result = inspect_folder(folder)
     assert result.returncode == 1
     assert f"{segment} at byte" in result.stderr
-    assert "let it join anew" in result.stderr
+    assert "restart the member with an empty one" in result.stderr
     found = report(folder)
     assert found["log"]["last_index"] >= 1
     assert "create /before" in inspect_folder(folder, "--log").stdout
@@ -226,7 +226,7 @@ def test_damaged_identity_and_hard_state_are_told(folder: Path) -> None:
     flip(folder / "hard_state", 4096 + 10)
     found = report(folder)
     assert found["damage"]
-    assert "term and vote are damaged" in found["damage"][0]
+    assert "term and vote are corrupt" in found["damage"][0]
     assert found["log"]["last_index"] > 0
     flip(folder / "identity", 10)
     result = inspect_folder(folder)

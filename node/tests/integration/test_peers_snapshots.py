@@ -36,7 +36,7 @@ class Disk:
     def newest(self) -> "Disk | None":
         return self if self.content else None
 
-    def put_damaged_aside(self) -> None:
+    def quarantine_corrupt(self) -> None:
         self.looked_at += 1
         self.content = self.before or self.content
 

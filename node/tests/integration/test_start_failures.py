@@ -33,7 +33,7 @@ def test_second_process_on_the_same_data_is_told(tmp_path: Path) -> None:
     (tmp_path / "second").mkdir()
     with NodeProcess(tmp_path) as first:
         second = NodeProcess(tmp_path / "second", storage_data_dir=tmp_path / "data")
-        assert "another process uses this data directory" in fail(second)
+        assert "the data directory is locked by another process" in fail(second)
         assert first.ready()[0] == 200
 
 

@@ -353,7 +353,7 @@ class CoreNode:
             self.loop.soon(self._look_at_snapshot)
 
     def _look_at_snapshot(self) -> None:
-        self.data.snapshots.put_damaged_aside()
+        self.data.snapshots.quarantine_corrupt()
         self._snapshot_index = self.data.snapshots.newest_index()
         self.take_snapshot()
 

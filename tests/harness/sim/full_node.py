@@ -199,7 +199,7 @@ class FullNode:
 
     def look_at_snapshot(self) -> None:
         """Somebody could not use the newest one, or there is none that is new enough."""
-        self.data.snapshots.put_damaged_aside()
+        self.data.snapshots.quarantine_corrupt()
         self._snapshot_index = self.data.snapshots.newest_index()
         self.take_snapshot()
 

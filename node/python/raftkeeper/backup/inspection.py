@@ -18,14 +18,14 @@ from raftkeeper.raft import BASE_LEVEL, EntryKind, Membership, MembershipTooNew,
 from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
 from raftkeeper.server.state.recovered_state import build_core, load_state
 from raftkeeper.storage import (
-    DAMAGE_WAY_OUT,
+    CORRUPTION_HINT,
     Identity,
     Recovered,
     SnapshotMeta,
     StorageError,
     StorageOptions,
 )
-from raftkeeper.storage.data_directory import check_not_damaged, read_diverged
+from raftkeeper.storage.data_directory import check_not_corrupt, read_diverged
 from raftkeeper.storage.directory_swap import is_swapping
 from raftkeeper.storage.files import RealFiles
 from raftkeeper.storage.hard_state import UNKNOWN_END, HardStateFile, LogEnd, SlotState
@@ -42,7 +42,7 @@ from raftkeeper.storage.layout import (
 )
 from raftkeeper.storage.log_scan import LogImage, LogScan
 from raftkeeper.storage.recovery import recover
-from raftkeeper.storage.segments import HEADER_BYTES, Segment, SegmentMaker
+from raftkeeper.storage.segments import HEADER_BYTES, Segment, SegmentAllocator
 from raftkeeper.storage.snapshots import SnapshotStore, check_snapshot
 from raftkeeper.storage.wal import Record, read_entries
 
@@ -115,7 +115,7 @@ class Inspection:
         return None
 
 
-class _ReadOnlySegmentMaker(SegmentMaker):
+class _ReadOnlySegmentMaker(SegmentAllocator):
     def make(self, sequence: int) -> Segment:
         return Segment(self._directory / segment_name(sequence), -1, sequence, 0, HEADER_BYTES)
 
@@ -156,7 +156,7 @@ class Inspector:
                 f"{path} is empty or not a data directory: it has no identity file"
             )
         try:
-            check_not_damaged(self.files, path, found.identity)
+            check_not_corrupt(self.files, path, found.identity)
         except StorageError as error:
             found.errors.append(str(error))
         diverged = read_diverged(self.files, path, found.identity)
@@ -189,7 +189,7 @@ class Inspector:
             return engine
         except EngineError as error:
             found.errors.append(
-                f"{self._path}: cannot build the state from the snapshot and log: {error}. {DAMAGE_WAY_OUT}"
+                f"{self._path}: cannot build the state from the snapshot and log: {error}. {CORRUPTION_HINT}"
             )
         except StorageError as error:
             found.errors.append(str(error))
@@ -254,7 +254,7 @@ class Inspector:
                 self._path,
                 cluster_id=cluster_id,
                 snapshots=self._store,
-                maker=maker,
+                allocator=maker,
                 config_kind=EntryKind.CONFIG,
             )
         except StorageError as error:

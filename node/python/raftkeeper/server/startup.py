@@ -29,14 +29,14 @@ from raftkeeper.server.state.forced_recovery import (
 )
 from raftkeeper.server.state.recovered_state import build_core, restore_in_steps
 from raftkeeper.storage import (
-    DAMAGE_WAY_OUT,
+    CORRUPTION_HINT,
     DataDirectory,
     Identity,
     Recovered,
     SnapshotMeta,
     StorageError,
     StorageOptions,
-    give_up_data,
+    discard_data,
 )
 from raftkeeper.storage.foreign_data import describe_foreign_data
 
@@ -99,7 +99,7 @@ def lock_data(config: "Config") -> DataDirectory:
     order = parse_recovery(config.ensemble.recovery)
     if order is not None and order.survivor != config.peer_address:
         try:
-            aside = give_up_data(config.storage.data_dir, _build_options(config), order.epoch)
+            aside = discard_data(config.storage.data_dir, _build_options(config), order.epoch)
         except StorageError as error:
             raise _as_node_error(error) from error
         if aside is not None:
@@ -255,18 +255,18 @@ def mark_data_damaged(directory: DataDirectory, lost: AcknowledgedEntryLost) -> 
         f"{lost}; where most members say so, the runbook, disk-lost, has the way that loses nothing"
     )
     try:
-        directory.mark_damaged(reason)
+        directory.mark_corrupt(reason)
     except StorageError as error:
         log.error(
             "node.corruption_marker_failed",
             reason=str(error),
             effect="the next start finds out anew",
         )
-    return DamagedData(f"{directory.path}: {reason}. {DAMAGE_WAY_OUT}")
+    return DamagedData(f"{directory.path}: {reason}. {CORRUPTION_HINT}")
 
 
 def _as_node_error(error: StorageError) -> NodeError:
-    return DamagedData(str(error)) if error.is_damage else NodeError(str(error))
+    return DamagedData(str(error)) if error.is_corruption else NodeError(str(error))
 
 
 async def _restore(engine: Engine, directory: DataDirectory, snapshot: SnapshotMeta) -> None:

@@ -9,14 +9,14 @@ appends with `Writer.write` and `Writer.poll`, and periodically calls `SnapshotS
 
 from raftkeeper.storage.data_directory import DataDirectory
 from raftkeeper.storage.data_faults import DataFault
-from raftkeeper.storage.directory_swap import DirectorySwap, give_up_data
+from raftkeeper.storage.directory_swap import DirectorySwap, discard_data
 from raftkeeper.storage.identity import Identity
 from raftkeeper.storage.recovery import Recovered
 from raftkeeper.storage.snapshot_file import SnapshotMeta
 from raftkeeper.storage.snapshot_transfer import IncomingSnapshot, SnapshotFile
 from raftkeeper.storage.snapshots import SnapshotJob, SnapshotStore
 from raftkeeper.storage.storage_errors import (
-    DAMAGE_WAY_OUT,
+    CORRUPTION_HINT,
     StorageError,
     StorageFailed,
     StorageFull,
@@ -26,7 +26,7 @@ from raftkeeper.storage.wal import Record
 from raftkeeper.storage.writer import Writer
 
 __all__ = [
-    "DAMAGE_WAY_OUT",
+    "CORRUPTION_HINT",
     "DataDirectory",
     "DataFault",
     "DirectorySwap",
@@ -43,5 +43,5 @@ __all__ = [
     "StorageFull",
     "StorageOptions",
     "Writer",
-    "give_up_data",
+    "discard_data",
 ]

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from raftkeeper.storage.files import Files
 from raftkeeper.storage.hard_state import UNKNOWN_END, LogEnd, LogMark
-from raftkeeper.storage.layout import damaged, segment_sequence
+from raftkeeper.storage.layout import quarantine_path, segment_sequence
 from raftkeeper.storage.log_scan import LogImage, LogScan
 from raftkeeper.storage.storage_errors import StorageError
 
@@ -39,7 +39,7 @@ def read_needed(
             image = scan.run()
         except StorageError as corruption:
             first = first or corruption
-            if not corruption.is_damage or not snapshot_index:
+            if not corruption.is_corruption or not snapshot_index:
                 raise first from None
             begin = scan.find_next(corruption)
             continue
@@ -55,7 +55,9 @@ def _reaches(image: LogImage, snapshot_index: int, mark: LogMark) -> bool:
     return image.index.first_index <= snapshot_index + 1
 
 
-def set_aside(files: Files, directory: Path, corruption: StorageError, begin: LogEnd) -> None:
+def quarantine_segments(
+    files: Files, directory: Path, corruption: StorageError, begin: LogEnd
+) -> None:
     """Rename the segments before `begin` to `*.corrupt`, oldest first so that a crash leaves no gap."""
     old = [
         name
@@ -63,7 +65,7 @@ def set_aside(files: Files, directory: Path, corruption: StorageError, begin: Lo
         if (segment_sequence(name) or begin.segment) < begin.segment
     ]
     for name in old:
-        files.rename(directory / name, damaged(directory / name))
+        files.rename(directory / name, quarantine_path(directory / name))
         files.sync_directory(directory)
     _log.warning(
         "%s. The newest snapshot covers this part of the log, so no data is lost. Check the disk%s",

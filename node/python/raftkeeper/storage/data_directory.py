@@ -6,30 +6,30 @@ from concurrent.futures import Executor, ThreadPoolExecutor
 from pathlib import Path
 
 from raftkeeper._engine import DiskThread, EventFdWakeup
-from raftkeeper.storage.data_faults import DataFault, drop_fault, read_fault, write_fault
+from raftkeeper.storage.data_faults import DataFault, read_fault, remove_fault, write_fault
 from raftkeeper.storage.directory_swap import DirectorySwap, finish_swap
-from raftkeeper.storage.files import Files, RealFiles, translated
+from raftkeeper.storage.files import Files, RealFiles, translate_os_errors
 from raftkeeper.storage.identity import Identity, read_identity, write_identity
 from raftkeeper.storage.layout import (
-    DAMAGED_MARK,
+    CORRUPT_MARKER,
     DIVERGED,
     HARD_STATE,
     IDENTITY,
     LOCK,
     LOG,
     SNAPSHOTS,
-    SUCCESSOR,
+    STAGING,
     segment_sequence,
 )
 from raftkeeper.storage.recovery import (
     Recovered,
-    go_on_with_what_is_left,
+    prepare_log_for_writing,
     recover,
     remove_outdated_spares,
 )
-from raftkeeper.storage.segments import SegmentMaker
+from raftkeeper.storage.segments import SegmentAllocator
 from raftkeeper.storage.snapshots import SnapshotStore
-from raftkeeper.storage.storage_errors import DAMAGE_WAY_OUT, StorageError
+from raftkeeper.storage.storage_errors import CORRUPTION_HINT, StorageError
 from raftkeeper.storage.storage_options import StorageOptions
 from raftkeeper.storage.wal import Record, read_entries
 from raftkeeper.storage.writer import Disk, Wakeup, Writer
@@ -89,7 +89,7 @@ class DataDirectory:
         """
         files = files or RealFiles()
         path = path.absolute()
-        with translated(path, "opening the data directory"):
+        with translate_os_errors(path, "opening the data directory"):
             for directory in (path, path / LOG, path / SNAPSHOTS):
                 files.make_directory(directory)
             try:
@@ -101,7 +101,7 @@ class DataDirectory:
                     "Stop that process, or choose another directory",
                 ) from None
         try:
-            with translated(path, "finishing an interrupted data replacement"):
+            with translate_os_errors(path, "finishing an interrupted data replacement"):
                 finish_swap(files, path, options.segment_bytes, random_bytes)
             identity = read_identity(files, path / IDENTITY)
             if identity is None:
@@ -109,7 +109,7 @@ class DataDirectory:
                 if not restoring:
                     _check_not_half_restored(files, path)
             else:
-                check_not_damaged(files, path, identity)
+                check_not_corrupt(files, path, identity)
         except BaseException:
             files.close(lock_fd)
             raise
@@ -133,28 +133,28 @@ class DataDirectory:
         """
         if self.identity is not None and not self.identity.may_become(identity):
             raise ValueError(f"{self.path} already belongs to {self.identity}")
-        with translated(self.path, "creating the data directory"):
+        with translate_os_errors(self.path, "creating the data directory"):
             write_identity(self._files, self.path / IDENTITY, identity)
         self.identity = identity
 
-    def mark_damaged(self, reason: str) -> None:
+    def mark_corrupt(self, reason: str) -> None:
         """Durably mark the data as corrupt, so that later starts fail with `reason`."""
-        path, identity = self.path / DAMAGED_MARK, self._known_identity
-        with translated(path, "marking the data as corrupt"):
+        path, identity = self.path / CORRUPT_MARKER, self._known_identity
+        with translate_os_errors(path, "marking the data as corrupt"):
             write_fault(self._files, path, identity.incarnation, DataFault(reason))
 
     def mark_diverged(self, fault: DataFault) -> None:
         """Durably record that the state built from this data has diverged from the other members."""
         path, identity = self.path / DIVERGED, self._known_identity
-        with translated(path, "marking the state as diverged"):
+        with translate_os_errors(path, "marking the state as diverged"):
             write_fault(self._files, path, identity.incarnation, fault)
         self.diverged = fault
 
     def mark_healed(self) -> None:
         """Remove the divergence marker. Call this only after every file that holds the diverged state is gone."""
         if self.diverged is not None:
-            with translated(self.path / DIVERGED, "removing the divergence marker"):
-                drop_fault(self._files, self.path / DIVERGED)
+            with translate_os_errors(self.path / DIVERGED, "removing the divergence marker"):
+                remove_fault(self._files, self.path / DIVERGED)
             self.diverged = None
 
     def recover(self) -> Recovered:
@@ -168,13 +168,13 @@ class DataDirectory:
         """
         identity = self._known_identity
         self.snapshots.cluster_id = identity.cluster_id
-        with translated(self.path, "recovering the data directory"):
+        with translate_os_errors(self.path, "recovering the data directory"):
             self._recovered = recover(
                 self._files,
                 self.path,
                 cluster_id=identity.cluster_id,
                 snapshots=self.snapshots,
-                maker=self._maker(),
+                allocator=self._allocator(),
                 config_kind=_CONFIG_KIND,
             )
         return self._recovered
@@ -194,7 +194,7 @@ class DataDirectory:
 
     def prepare_swap(self) -> DirectorySwap:
         """Create a staging area for replacement data. It has no effect until `replace` is called."""
-        with translated(self.path, "staging the replacement data"):
+        with translate_os_errors(self.path, "staging the replacement data"):
             return DirectorySwap(self._files, self.path, self._options)
 
     def replace(self, swap: DirectorySwap, identity: Identity, term: int) -> Path:
@@ -211,7 +211,7 @@ class DataDirectory:
         Raises:
             StorageError: A file operation failed.
         """
-        with translated(self.path, "replacing the data"):
+        with translate_os_errors(self.path, "replacing the data"):
             swap.commit(identity, term)
             old_data = finish_swap(
                 self._files, self.path, self._options.segment_bytes, self._random_bytes
@@ -246,8 +246,8 @@ class DataDirectory:
         recovered, self._recovered = self._recovered, None
         if recovered is None:
             raise ValueError("start_writer() must be called exactly once after recover()")
-        with translated(self.path, "truncating the log"):
-            go_on_with_what_is_left(self._files, recovered)
+        with translate_os_errors(self.path, "truncating the log"):
+            prepare_log_for_writing(self._files, recovered)
             remove_outdated_spares(self._files, recovered.log.spares, self._options.segment_bytes)
         writer = Writer(
             self._files,
@@ -255,7 +255,7 @@ class DataDirectory:
             self._options,
             log=recovered.log,
             hard_state=recovered.hard_state_file,
-            maker=self._maker(),
+            allocator=self._allocator(),
             disk=disk or DiskThread(notify_fd),
             executor=executor or ThreadPoolExecutor(1, thread_name_prefix="raftkeeper-files"),
             wakeup=wakeup or EventFdWakeup(notify_fd),
@@ -274,8 +274,8 @@ class DataDirectory:
             raise ValueError(f"{self.path} has no identity yet; create it first")
         return self.identity
 
-    def _maker(self) -> SegmentMaker:
-        return SegmentMaker(
+    def _allocator(self) -> SegmentAllocator:
+        return SegmentAllocator(
             self._files,
             self.path / LOG,
             segment_bytes=self._options.segment_bytes,
@@ -284,11 +284,11 @@ class DataDirectory:
         )
 
 
-def check_not_damaged(files: Files, path: Path, identity: Identity) -> None:
+def check_not_corrupt(files: Files, path: Path, identity: Identity) -> None:
     """Raise StorageError if an earlier run marked this directory as corrupt."""
-    fault = read_fault(files, path / DAMAGED_MARK, identity.incarnation)
+    fault = read_fault(files, path / CORRUPT_MARKER, identity.incarnation)
     if fault is not None:
-        raise StorageError(path / LOG, fault.reason, DAMAGE_WAY_OUT)
+        raise StorageError(path / LOG, fault.reason, CORRUPTION_HINT)
 
 
 def read_diverged(files: Files, path: Path, identity: Identity | None) -> DataFault | None:
@@ -298,7 +298,7 @@ def read_diverged(files: Files, path: Path, identity: Identity | None) -> DataFa
 
 def _check_not_half_restored(files: Files, path: Path) -> None:
     try:
-        files.names(path / SUCCESSOR)
+        files.names(path / STAGING)
     except FileNotFoundError:
         return
     raise StorageError(
@@ -316,5 +316,5 @@ def _check_untouched(files: Files, path: Path) -> None:
         raise StorageError(
             path / IDENTITY,
             f"the identity file is missing, but {data_files[0]} exists",
-            DAMAGE_WAY_OUT,
+            CORRUPTION_HINT,
         )

@@ -57,7 +57,7 @@ def read_fault(files: Files, path: Path, incarnation: bytes) -> DataFault | None
     return DataFault(value["reason"], tuple(value["members"]))
 
 
-def drop_fault(files: Files, path: Path) -> None:
+def remove_fault(files: Files, path: Path) -> None:
     """Remove a fault marker durably."""
     files.remove(path)
     files.sync_directory(path.parent)

@@ -20,26 +20,33 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from pathlib import Path
 
-from raftkeeper.storage.files import Files, RealFiles, opened, read_whole, replace_file, translated
+from raftkeeper.storage.files import (
+    Files,
+    RealFiles,
+    opened,
+    read_whole,
+    replace_file,
+    translate_os_errors,
+)
 from raftkeeper.storage.hard_state import HardStateFile
 from raftkeeper.storage.identity import Identity, read_identity, write_identity
 from raftkeeper.storage.layout import (
-    DAMAGED_MARK,
+    CORRUPT_MARKER,
+    DISCARDED,
     DIVERGED,
-    GIVEN_UP,
     HARD_STATE,
     IDENTITY,
     LOCK,
     LOG,
     SNAPSHOTS,
-    SUCCESSOR,
+    STAGING,
     SWAP,
     segment_sequence,
     snapshot_position,
 )
-from raftkeeper.storage.segments import SegmentMaker
+from raftkeeper.storage.segments import SegmentAllocator
 from raftkeeper.storage.snapshots import SnapshotStore
-from raftkeeper.storage.storage_errors import DAMAGE_WAY_OUT, StorageError
+from raftkeeper.storage.storage_errors import CORRUPTION_HINT, StorageError
 from raftkeeper.storage.storage_options import StorageOptions
 
 _log = logging.getLogger("raftkeeper.storage")
@@ -54,7 +61,7 @@ class DirectorySwap:
     def __init__(self, files: Files, root: Path, options: StorageOptions) -> None:
         self._files = files
         self._root = root
-        self._staging = root / SUCCESSOR
+        self._staging = root / STAGING
         files.make_directory(self._staging / SNAPSHOTS)
         for directory in (self._staging, self._staging / SNAPSHOTS):
             for name in _files_in(files, directory):  # left by an interrupted attempt
@@ -99,7 +106,7 @@ def finish_swap(
     _move_in(files, root, segment_bytes, random_bytes)
     files.remove(root / SWAP)
     files.sync_directory(root)
-    for directory in (root / SUCCESSOR / SNAPSHOTS, root / SUCCESSOR):
+    for directory in (root / STAGING / SNAPSHOTS, root / STAGING):
         with suppress(OSError):  # a leftover empty directory is harmless
             files.remove_directory(directory)
     if old_dir:
@@ -112,7 +119,7 @@ def is_swapping(root: Path) -> bool:
     return (root / SWAP).exists()
 
 
-def give_up_data(
+def discard_data(
     path: Path,
     options: StorageOptions,
     epoch: int,
@@ -139,7 +146,7 @@ def give_up_data(
     """
     files = files or RealFiles()
     path = path.absolute()
-    with translated(path, "discarding the old data"):
+    with translate_os_errors(path, "discarding the old data"):
         for directory in (path, path / LOG, path / SNAPSHOTS):
             files.make_directory(directory)
         try:
@@ -197,22 +204,22 @@ def _move_out(files: Files, root: Path, old_dir: Path) -> None:
 def _move_in(
     files: Files, root: Path, segment_bytes: int, random_bytes: Callable[[int], bytes]
 ) -> None:
-    staging = root / SUCCESSOR
+    staging = root / STAGING
     identity = read_identity(files, staging / IDENTITY) or read_identity(files, root / IDENTITY)
     if identity is None:
         raise StorageError(
-            staging / IDENTITY, "the identity file of the staged data is missing", DAMAGE_WAY_OUT
+            staging / IDENTITY, "the identity file of the staged data is missing", CORRUPTION_HINT
         )
     has_segments = any(segment_sequence(name) for name in files.names(root / LOG))
     if not identity.is_waiting and not has_segments:
-        maker = SegmentMaker(
+        allocator = SegmentAllocator(
             files,
             root / LOG,
             segment_bytes=segment_bytes,
             cluster_id=identity.cluster_id,
             random_bytes=random_bytes,
         )
-        files.close(maker.make(1).fd)
+        files.close(allocator.make(1).fd)
     for name in _files_in(files, staging / SNAPSHOTS):
         files.rename(staging / SNAPSHOTS / name, root / SNAPSHOTS / name)
     files.sync_directory(root / SNAPSHOTS)
@@ -225,7 +232,7 @@ def _move_in(
 def _old_data(files: Files, root: Path) -> Iterable[Path]:
     """Yield the old files. The identity comes first, because no node starts on the rest once it has moved."""
     existing = set(files.names(root))
-    for name in (IDENTITY, HARD_STATE, DAMAGED_MARK, DIVERGED):
+    for name in (IDENTITY, HARD_STATE, CORRUPT_MARKER, DIVERGED):
         if name in existing:
             yield root / name
     for name in files.names(root / LOG):
@@ -240,7 +247,7 @@ def _free_name(files: Files, root: Path, identity: Identity) -> str:
     """Return an unused `discarded-*` name. An epoch needs another if its data is later discarded as corrupt."""
     number, epoch = 1, identity.recovery_epoch
     while True:
-        name = f"{GIVEN_UP}-{epoch}" if number == 1 else f"{GIVEN_UP}-{epoch}-{number}"
+        name = f"{DISCARDED}-{epoch}" if number == 1 else f"{DISCARDED}-{epoch}-{number}"
         if not _files_in(files, root / name) and not _files_in(files, root / LOG / name):
             return name
         number += 1
@@ -256,7 +263,7 @@ def _files_in(files: Files, directory: Path) -> list[str]:
 
 
 def _write_stage(files: Files, root: Path, old_dir: str, stage: str) -> None:
-    body = json.dumps({"aside": old_dir, "stage": stage}).encode()
+    body = json.dumps({"old_dir": old_dir, "stage": stage}).encode()
     replace_file(files, root / SWAP, body + b"\n")
 
 
@@ -264,18 +271,18 @@ def _read_stage(files: Files, root: Path) -> tuple[str, str]:
     path = root / SWAP
     try:
         value = json.loads(read_whole(files, path))
-        old_dir, stage = value["aside"], value["stage"]
+        old_dir, stage = value["old_dir"], value["stage"]
     except (ValueError, KeyError, TypeError) as error:
         raise StorageError(
-            path, f"cannot parse the swap file: {error!r}", DAMAGE_WAY_OUT
+            path, f"cannot parse the swap file: {error!r}", CORRUPTION_HINT
         ) from error
-    if not (old_dir.startswith(GIVEN_UP) or (not old_dir and stage == _IN)) or stage not in {
+    if not (old_dir.startswith(DISCARDED) or (not old_dir and stage == _IN)) or stage not in {
         _OUT,
         _IN,
     }:
         raise StorageError(
             path,
             f"the swap file has an invalid stage {stage!r} or directory {old_dir!r}",
-            DAMAGE_WAY_OUT,
+            CORRUPTION_HINT,
         )
     return old_dir, stage

@@ -157,7 +157,7 @@ def replace_file(files: Files, path: Path, data: bytes) -> None:
 
 
 @contextmanager
-def translated(path: Path, action: str) -> Iterator[None]:
+def translate_os_errors(path: Path, action: str) -> Iterator[None]:
     """Convert an OSError into StorageFull or StorageError, with a message that names the failed `action`."""
     try:
         yield

@@ -48,7 +48,7 @@ from raftkeeper import _engine
 from raftkeeper._engine import crc32c, encode_mark
 from raftkeeper.storage.files import Files, replace_file
 from raftkeeper.storage.layout import FORMAT_VERSION, SECTOR_BYTES
-from raftkeeper.storage.storage_errors import DAMAGE_WAY_OUT, StorageError
+from raftkeeper.storage.storage_errors import CORRUPTION_HINT, StorageError
 
 _log = logging.getLogger("raftkeeper.storage")
 
@@ -80,16 +80,16 @@ class LogPosition(NamedTuple):
     index: int  # type: ignore[assignment]
 
 
-NOTHING = LogPosition(0, 0)
+EMPTY_LOG = LogPosition(0, 0)
 
 
 class LogMark(NamedTuple):
     """The record of how much of the log is durable."""
 
     end: LogEnd = UNKNOWN_END
-    last: LogPosition = NOTHING
+    last: LogPosition = EMPTY_LOG
     """The last entry before `end`."""
-    lost_end: LogPosition = NOTHING
+    lost_end: LogPosition = EMPTY_LOG
     """The last acknowledged entry that the disk has lost. Kept until the log reaches that position again."""
     closed: bool = False
     """True after a clean shutdown, which guarantees that nothing was written after `end`."""
@@ -156,7 +156,9 @@ class HardStateFile:
         state = max((slot for slot in slots if slot is not None), default=None)
         if state is None:
             files.close(fd)
-            raise StorageError(path, "both copies of the term and vote are corrupt", DAMAGE_WAY_OUT)
+            raise StorageError(
+                path, "both copies of the term and vote are corrupt", CORRUPTION_HINT
+            )
         for offset, slot in zip(SLOT_OFFSETS, slots, strict=True):
             if slot != state:
                 _log.warning("%s: repairing the copy of the term and vote at byte %d", path, offset)

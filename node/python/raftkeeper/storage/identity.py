@@ -12,7 +12,7 @@ from pathlib import Path
 from raftkeeper._engine import crc32c
 from raftkeeper.storage.files import Files, read_whole, replace_file
 from raftkeeper.storage.layout import FORMAT_VERSION
-from raftkeeper.storage.storage_errors import DAMAGE_WAY_OUT, StorageError
+from raftkeeper.storage.storage_errors import CORRUPTION_HINT, StorageError
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,7 +68,7 @@ def read_identity(files: Files, path: Path) -> Identity | None:
         return None
     body, _, checksum = data.partition(b"\n")
     if checksum != f"crc32c {crc32c(body):08x}\n".encode():
-        raise StorageError(path, "checksum mismatch in the identity file", DAMAGE_WAY_OUT)
+        raise StorageError(path, "checksum mismatch in the identity file", CORRUPTION_HINT)
     value = json.loads(body)
     if value["version"] != FORMAT_VERSION:
         raise StorageError(

@@ -25,15 +25,15 @@ LOCK = "lock"
 SUPERUSER_TOKEN = "superuser-token"  # noqa: S105  a file name
 IDENTITY = "identity"
 HARD_STATE = "hard_state"
-DAMAGED_MARK = "damaged"
+CORRUPT_MARKER = "corrupt"
 DIVERGED = "diverged"
 LOG = "log"
 SNAPSHOTS = "snapshots"
-SUCCESSOR = "successor"
+STAGING = "staging"
 SWAP = "swap"
-GIVEN_UP = "given-up"
-UNFINISHED = ".tmp"
-DAMAGED = ".damaged"
+DISCARDED = "discarded"
+TEMPORARY_SUFFIX = ".tmp"
+CORRUPT_SUFFIX = ".corrupt"
 
 FORMAT_VERSION = 1
 """The format version of all files. A node rejects a directory with any other version."""
@@ -69,14 +69,14 @@ def snapshot_position(name: str) -> tuple[int, int, bool] | None:
 
 
 def is_unfinished(name: str) -> bool:
-    return name.endswith(UNFINISHED)
+    return name.endswith(TEMPORARY_SUFFIX)
 
 
-def damaged(path: Path) -> Path:
+def quarantine_path(path: Path) -> Path:
     """Return the quarantine path of a corrupt file. The node never reads it again."""
-    return path.with_name(path.name + DAMAGED)
+    return path.with_name(path.name + CORRUPT_SUFFIX)
 
 
-def aside(path: Path) -> Path:
+def temporary_path(path: Path) -> Path:
     """Return the path under which a file is written before it is renamed into place."""
-    return path.with_name(path.name + UNFINISHED)
+    return path.with_name(path.name + TEMPORARY_SUFFIX)

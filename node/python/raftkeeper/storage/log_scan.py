@@ -30,7 +30,7 @@ from raftkeeper.storage.layout import (
 )
 from raftkeeper.storage.log_index import LogIndex
 from raftkeeper.storage.segments import HEADER_BYTES, Segment, open_segment
-from raftkeeper.storage.storage_errors import DAMAGE_WAY_OUT, LOST_END_WAY_OUT, StorageError
+from raftkeeper.storage.storage_errors import CORRUPTION_HINT, TRUNCATED_LOG_HINT, StorageError
 
 _log = logging.getLogger("raftkeeper.storage")
 
@@ -111,7 +111,7 @@ class LogScan:
                 image.torn[0].path,
                 image.torn[1],
             )
-            cut_torn(self._files, image)
+            zero_torn_block(self._files, image)
         return image
 
     def find_next(self, corruption: StorageError) -> LogEnd:
@@ -149,7 +149,7 @@ class LogScan:
                 raise StorageError(
                     self._directory / segment_name(expected),
                     "log segment is missing",
-                    DAMAGE_WAY_OUT,
+                    CORRUPTION_HINT,
                 )
         for sequence in sequences:
             path = self._directory / segment_name(sequence)
@@ -171,7 +171,7 @@ class LogScan:
             raise StorageError(
                 first.path.with_name(segment_name(first.sequence - 1)),
                 "log segment is missing",
-                DAMAGE_WAY_OUT,
+                CORRUPTION_HINT,
             )
 
     def _scan_segment(self, segment: Segment) -> int:
@@ -268,12 +268,12 @@ class LogScan:
             segment.path,
             "the log is corrupt or truncated here, but was durable up to byte "
             f"{self._durable_end.offset} of segment {self._durable_end.segment}",
-            LOST_END_WAY_OUT,
+            TRUNCATED_LOG_HINT,
             offset=offset,
         )
 
 
-def cut_torn(files: Files, image: LogImage) -> None:
+def zero_torn_block(files: Files, image: LogImage) -> None:
     """Overwrite the torn block, if any, with zeros."""
     if image.torn is not None:
         segment, offset, end = image.torn
@@ -282,4 +282,4 @@ def cut_torn(files: Files, image: LogImage) -> None:
 
 
 def _corruption(segment: Segment, offset: int, problem: str) -> StorageError:
-    return StorageError(segment.path, problem, DAMAGE_WAY_OUT, offset=offset)
+    return StorageError(segment.path, problem, CORRUPTION_HINT, offset=offset)

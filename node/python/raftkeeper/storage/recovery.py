@@ -8,22 +8,22 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from raftkeeper._engine import encode_mark
-from raftkeeper.storage.covered_corruption import read_needed, set_aside
+from raftkeeper.storage.covered_corruption import quarantine_segments, read_needed
 from raftkeeper.storage.files import Files
 from raftkeeper.storage.hard_state import (
+    EMPTY_LOG,
     MARK_OFFSET,
-    NOTHING,
     HardStateFile,
     LogEnd,
     LogMark,
     LogPosition,
 )
 from raftkeeper.storage.layout import HARD_STATE, LOG, SNAPSHOTS
-from raftkeeper.storage.log_scan import LogImage, LogScan, cut_torn
-from raftkeeper.storage.segments import Segment, SegmentMaker, remove_segments
+from raftkeeper.storage.log_scan import LogImage, LogScan, zero_torn_block
+from raftkeeper.storage.segments import Segment, SegmentAllocator, remove_segments
 from raftkeeper.storage.snapshot_file import SnapshotMeta
 from raftkeeper.storage.snapshots import SnapshotStore
-from raftkeeper.storage.storage_errors import DAMAGE_WAY_OUT, StorageError
+from raftkeeper.storage.storage_errors import CORRUPTION_HINT, StorageError
 
 _log = logging.getLogger("raftkeeper.storage")
 
@@ -66,12 +66,12 @@ def recover(
     *,
     cluster_id: bytes,
     snapshots: SnapshotStore,
-    maker: SegmentMaker,
+    allocator: SegmentAllocator,
     config_kind: int,
 ) -> Recovered:
     """Return the durable state of the directory `root`. Raise StorageError if it is corrupt or inconsistent."""
     snapshots.remove_unfinished()
-    snapshot, corruption = snapshots.newest_good(cluster_id)
+    snapshot, corruption = snapshots.newest_valid(cluster_id)
     snapshot_index = snapshot.index if snapshot else 0
     hard_state = _find_hard_state(files, root)
     mark = hard_state.mark if hard_state else LogMark()
@@ -91,8 +91,8 @@ def recover(
         hard_state = _make_hard_state(files, root, is_new=not image.segments and snapshot is None)
     if not image.segments:
         if skipped is None and (snapshot is not None or hard_state.state.term > 0):
-            raise StorageError(root / LOG, "the log is missing", DAMAGE_WAY_OUT)
-        image.segments.append(maker.make(max(1, begin.segment)))
+            raise StorageError(root / LOG, "the log is missing", CORRUPTION_HINT)
+        image.segments.append(allocator.make(max(1, begin.segment)))
     if corruption is not None:
         _check_log_covers_snapshot(corruption, image, snapshot_index)
     is_short = image.ends_early is not None or skipped is not None
@@ -101,7 +101,7 @@ def recover(
         is_short = True
     fits = _check_consistency(root, image, snapshot, hard_state.state.term, is_short=is_short)
     if skipped is not None:
-        set_aside(files, root / LOG, skipped, begin)
+        quarantine_segments(files, root / LOG, skipped, begin)
     if snapshot is not None and snapshot.installed and snapshot.term > hard_state.state.term:
         _adopt_term(files, root, hard_state, snapshot)
     _sync_all(files, root, image, hard_state)
@@ -141,7 +141,7 @@ def _build_result(
     )
 
 
-def go_on_with_what_is_left(files: Files, recovered: Recovered) -> None:
+def prepare_log_for_writing(files: Files, recovered: Recovered) -> None:
     """Prepare the log for appends. If it is truncated, move the mark back to its end and record what was lost."""
     image, hard_state = recovered.log, recovered.hard_state_file
     mark = hard_state.mark._replace(closed=False)
@@ -154,7 +154,7 @@ def go_on_with_what_is_left(files: Files, recovered: Recovered) -> None:
         files.sync(hard_state.fd)
         hard_state.mark = mark
     if image.ends_early is not None:
-        cut_torn(files, image)
+        zero_torn_block(files, image)
 
 
 def remove_outdated_spares(files: Files, spares: list[Segment], segment_bytes: int) -> None:
@@ -171,8 +171,8 @@ def remove_outdated_spares(files: Files, spares: list[Segment], segment_bytes: i
 def _find_last(image: LogImage, snapshot: SnapshotMeta | None) -> LogPosition:
     """Return the position of the last entry in the snapshot or the log."""
     index = image.index
-    in_snapshot = LogPosition(snapshot.term, snapshot.index) if snapshot else NOTHING
-    in_log = NOTHING if index.is_empty else LogPosition(index.last_term, index.last_index)
+    in_snapshot = LogPosition(snapshot.term, snapshot.index) if snapshot else EMPTY_LOG
+    in_log = EMPTY_LOG if index.is_empty else LogPosition(index.last_term, index.last_index)
     return max(in_log, in_snapshot)
 
 
@@ -194,7 +194,7 @@ def _find_hard_state(files: Files, root: Path) -> HardStateFile | None:
 def _make_hard_state(files: Files, root: Path, *, is_new: bool) -> HardStateFile:
     path = root / HARD_STATE
     if not is_new:
-        raise StorageError(path, "the term and vote are missing", DAMAGE_WAY_OUT)
+        raise StorageError(path, "the term and vote are missing", CORRUPTION_HINT)
     HardStateFile.create(files, path)
     return HardStateFile.open(files, path)
 
@@ -215,7 +215,7 @@ def _check_log_covers_snapshot(
         raise StorageError(
             corruption.path,
             f"the snapshot is corrupt, {older}, and the log begins at entry {begins}",
-            DAMAGE_WAY_OUT,
+            CORRUPTION_HINT,
             offset=corruption.offset,
         ) from corruption
     _log.warning(
@@ -264,11 +264,11 @@ def _check_consistency(
     if image.restart_index > snapshot_index:
         # This member has already acknowledged that snapshot to its leader.
         problem = f"the snapshot covering entry {image.restart_index} is missing"
-        raise StorageError(root / SNAPSHOTS, problem, DAMAGE_WAY_OUT)
+        raise StorageError(root / SNAPSHOTS, problem, CORRUPTION_HINT)
     if index.is_empty:
         if snapshot is not None and not (snapshot.installed or is_short):
             raise StorageError(
-                root / LOG, f"the log up to entry {snapshot.index} is missing", DAMAGE_WAY_OUT
+                root / LOG, f"the log up to entry {snapshot.index} is missing", CORRUPTION_HINT
             )
         return image.restart_index == snapshot_index
     last_term = index.term_at(index.last_index)
@@ -276,14 +276,14 @@ def _check_consistency(
         raise StorageError(
             root / HARD_STATE,
             f"the stored term {term} is older than the log's last term {last_term}",
-            DAMAGE_WAY_OUT,
+            CORRUPTION_HINT,
         )
     if index.first_index > snapshot_index + 1:
         raise StorageError(
             root / LOG,
             f"entries {snapshot_index + 1} to {index.first_index - 1} are neither in a snapshot"
             " nor in the log",
-            DAMAGE_WAY_OUT,
+            CORRUPTION_HINT,
         )
     if snapshot is None:
         return True
@@ -298,6 +298,6 @@ def _check_consistency(
             root / LOG,
             f"the log does not contain the snapshot's last entry (index {snapshot.index}, term "
             f"{snapshot.term})",
-            DAMAGE_WAY_OUT,
+            CORRUPTION_HINT,
         )
     return True

@@ -19,8 +19,8 @@ from pathlib import Path
 
 from raftkeeper._engine import crc32c
 from raftkeeper.storage.files import Files
-from raftkeeper.storage.layout import FORMAT_VERSION, SECTOR_BYTES, aside, segment_name
-from raftkeeper.storage.storage_errors import DAMAGE_WAY_OUT, StorageError
+from raftkeeper.storage.layout import FORMAT_VERSION, SECTOR_BYTES, segment_name, temporary_path
+from raftkeeper.storage.storage_errors import CORRUPTION_HINT, StorageError
 from raftkeeper.storage.storage_options import ZERO_CHUNK_BYTES, ZERO_WRITE_BYTES
 
 HEADER_BYTES = SECTOR_BYTES
@@ -51,7 +51,7 @@ class Segment:
             self.fd = CLOSED
 
 
-class SegmentMaker:
+class SegmentAllocator:
     """Creates zero-filled segments. This is slow, so it runs on the files thread."""
 
     def __init__(
@@ -82,7 +82,7 @@ class SegmentMaker:
         """
         files = self._files
         path = self._directory / segment_name(sequence)
-        temporary = aside(path)
+        temporary = temporary_path(path)
         salt = int.from_bytes(self._random_bytes(8), "little")
         fd = files.create(temporary)
         try:
@@ -125,7 +125,7 @@ def _check_header(
     """Verify the header and return the segment's salt and size."""
     header = files.read(fd, HEADER_BYTES, 0)
     if len(header) != HEADER_BYTES or crc32c(header[:-4]) != int.from_bytes(header[-4:], "little"):
-        raise StorageError(path, "the segment header is corrupt", DAMAGE_WAY_OUT, offset=0)
+        raise StorageError(path, "the segment header is corrupt", CORRUPTION_HINT, offset=0)
     magic, version, named, salt, size, cluster = _HEADER.unpack_from(header)
     if (magic, version) != (_MAGIC, FORMAT_VERSION):
         raise StorageError(
@@ -143,7 +143,7 @@ def _check_header(
         raise StorageError(
             path,
             f"the segment's file name or size does not match its header (sequence {named}, {size} bytes)",
-            DAMAGE_WAY_OUT,
+            CORRUPTION_HINT,
             offset=0,
         )
     return salt, size

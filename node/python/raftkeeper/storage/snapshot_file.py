@@ -21,12 +21,12 @@ import zstandard
 from raftkeeper._engine import crc32c
 from raftkeeper.storage.files import Files
 from raftkeeper.storage.layout import FORMAT_VERSION
-from raftkeeper.storage.storage_errors import DAMAGE_WAY_OUT, StorageError
+from raftkeeper.storage.storage_errors import CORRUPTION_HINT, StorageError
 from raftkeeper.storage.storage_options import SNAPSHOT_PIECE_BYTES_MAX
 
-_HEAD = struct.Struct("<4sIII")
+_HEADER = struct.Struct("<4sIII")
 _CHUNK = struct.Struct("<III")
-_TAIL = struct.Struct("<IQQQI")
+_TRAILER = struct.Struct("<IQQQI")
 _MAGIC = b"RKSN"
 
 
@@ -63,15 +63,15 @@ class Summary:
         self.file_bytes += len(data)
         self.crc = crc32c(data, self.crc)
 
-    def tail(self) -> bytes:
-        body = _TAIL.pack(0, self.chunks, self.raw_bytes, self.file_bytes, self.crc)
+    def trailer(self) -> bytes:
+        body = _TRAILER.pack(0, self.chunks, self.raw_bytes, self.file_bytes, self.crc)
         return body + crc32c(body).to_bytes(4, "little")
 
 
-TAIL_BYTES = len(Summary().tail())
+TRAILER_BYTES = len(Summary().trailer())
 
 
-def encode_head(meta: SnapshotMeta) -> bytes:
+def encode_header(meta: SnapshotMeta) -> bytes:
     body = json.dumps(
         {
             "index": meta.index,
@@ -83,7 +83,7 @@ def encode_head(meta: SnapshotMeta) -> bytes:
             "installed": meta.installed,
         }
     ).encode()
-    return _HEAD.pack(_MAGIC, FORMAT_VERSION, len(body), crc32c(body)) + body
+    return _HEADER.pack(_MAGIC, FORMAT_VERSION, len(body), crc32c(body)) + body
 
 
 def encode_chunk(compressed: bytes, raw_length: int) -> bytes:
@@ -106,11 +106,11 @@ def read_chunks(files: Files, fd: int, path: Path) -> Iterator[SnapshotMeta | tu
         summary.add(data)
         return data
 
-    yield _read_head(path, take(_HEAD.size), take)
+    yield _read_header(path, take(_HEADER.size), take)
     while True:
         offset = summary.file_bytes
-        head = files.read(fd, _CHUNK.size, offset)
-        length, raw_length, crc = _CHUNK.unpack(head) if len(head) == _CHUNK.size else (0, 0, 0)
+        header = files.read(fd, _CHUNK.size, offset)
+        length, raw_length, crc = _CHUNK.unpack(header) if len(header) == _CHUNK.size else (0, 0, 0)
         if not length:
             break
         if max(length, raw_length) > SNAPSHOT_PIECE_BYTES_MAX:
@@ -120,13 +120,13 @@ def read_chunks(files: Files, fd: int, path: Path) -> Iterator[SnapshotMeta | tu
                 f"a snapshot chunk has an invalid length of {max(length, raw_length)} bytes",
             )
         data = take(_CHUNK.size + length)[_CHUNK.size :]
-        if crc32c(data, crc32c(head[:8])) != crc:
+        if crc32c(data, crc32c(header[:8])) != crc:
             raise _corruption(path, offset, "checksum mismatch in a snapshot chunk")
         summary.chunks += 1
         summary.raw_bytes += raw_length
         yield data, raw_length
-    tail = files.read(fd, TAIL_BYTES + 1, summary.file_bytes)
-    if tail != summary.tail():
+    trailer = files.read(fd, TRAILER_BYTES + 1, summary.file_bytes)
+    if trailer != summary.trailer():
         raise _corruption(
             path, summary.file_bytes, "the snapshot trailer does not match the contents"
         )
@@ -143,8 +143,8 @@ def decompress_frame(frame: bytes, bytes_max: int) -> bytes:
     return zstandard.ZstdDecompressor().decompress(frame, max_output_size=bytes_max)
 
 
-def _read_head(path: Path, head: bytes, take: Callable[[int], bytes]) -> SnapshotMeta:
-    magic, version, length, crc = _HEAD.unpack(head)
+def _read_header(path: Path, header: bytes, take: Callable[[int], bytes]) -> SnapshotMeta:
+    magic, version, length, crc = _HEADER.unpack(header)
     if magic != _MAGIC:
         raise _corruption(path, 0, "the file is not a RaftKeeper snapshot")
     if version != FORMAT_VERSION:
@@ -181,4 +181,4 @@ def _decode_meta(body: bytes) -> SnapshotMeta:
 
 
 def _corruption(path: Path, offset: int, problem: str) -> StorageError:
-    return StorageError(path, problem, DAMAGE_WAY_OUT, offset=offset)
+    return StorageError(path, problem, CORRUPTION_HINT, offset=offset)

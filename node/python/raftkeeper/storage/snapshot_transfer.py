@@ -8,9 +8,9 @@ after it is verified and durable. These calls block: run them on a worker thread
 from pathlib import Path
 from typing import Protocol
 
-from raftkeeper.storage.files import Files, translated
+from raftkeeper.storage.files import Files, translate_os_errors
 from raftkeeper.storage.snapshot_file import SnapshotMeta
-from raftkeeper.storage.storage_errors import DAMAGE_WAY_OUT, StorageError
+from raftkeeper.storage.storage_errors import CORRUPTION_HINT, StorageError
 from raftkeeper.storage.storage_options import SNAPSHOT_SYNC_BYTES
 
 
@@ -63,9 +63,9 @@ class IncomingSnapshot:
             raise StorageError(
                 self._path,
                 f"the snapshot is larger than the announced {self._size} bytes",
-                DAMAGE_WAY_OUT,
+                CORRUPTION_HINT,
             )
-        with translated(self._path, "receiving a snapshot"):
+        with translate_os_errors(self._path, "receiving a snapshot"):
             self._files.write(self._fd, data, self.offset)
             self.offset += len(data)
             if self.offset - self._synced_bytes >= SNAPSHOT_SYNC_BYTES:
@@ -83,9 +83,9 @@ class IncomingSnapshot:
             raise StorageError(
                 self._path,
                 f"the snapshot is truncated: received {self.offset} of {self._size} bytes",
-                DAMAGE_WAY_OUT,
+                CORRUPTION_HINT,
             )
-        with translated(self._path, "storing a received snapshot"):
+        with translate_os_errors(self._path, "storing a received snapshot"):
             self._files.sync(self._fd)
             self.close()
             return self._owner.accept(self._path, self._index, self._term)

@@ -19,24 +19,24 @@ from pathlib import Path
 
 import zstandard
 
-from raftkeeper.storage.files import Files, opened, translated
+from raftkeeper.storage.files import Files, opened, translate_os_errors
 from raftkeeper.storage.layout import (
-    aside,
-    damaged,
     is_unfinished,
+    quarantine_path,
     snapshot_name,
     snapshot_position,
+    temporary_path,
 )
 from raftkeeper.storage.snapshot_file import (
     SnapshotMeta,
     Summary,
     decompress_frame,
     encode_chunk,
-    encode_head,
+    encode_header,
     read_chunks,
 )
 from raftkeeper.storage.snapshot_transfer import IncomingSnapshot, SnapshotFile
-from raftkeeper.storage.storage_errors import DAMAGE_WAY_OUT, StorageError
+from raftkeeper.storage.storage_errors import CORRUPTION_HINT, StorageError
 from raftkeeper.storage.storage_options import SNAPSHOT_SYNC_BYTES, StorageOptions
 
 _log = logging.getLogger("raftkeeper.storage")
@@ -70,7 +70,7 @@ class SnapshotStore:
         self._received: list[str] = []
         """The file names of the snapshots that this process received, oldest first."""
 
-    def newest_good(self, cluster_id: bytes) -> tuple[SnapshotMeta | None, StorageError | None]:
+    def newest_valid(self, cluster_id: bytes) -> tuple[SnapshotMeta | None, StorageError | None]:
         """Find the newest snapshot that passes verification, logging and skipping corrupt ones.
 
         Skipping is safe, because recovery fails unless the log covers everything after the returned
@@ -83,13 +83,13 @@ class SnapshotStore:
         Raises:
             StorageError: A snapshot does not belong to `cluster_id`.
         """
-        damaged = None
+        corruption = None
         for position in self._positions():
             try:
                 meta = self._check(position)
             except StorageError as error:
                 _log.error("%s. Skipping this snapshot", error)
-                damaged = damaged or error
+                corruption = corruption or error
                 continue
             if meta.cluster_id != cluster_id:
                 raise StorageError(
@@ -97,8 +97,8 @@ class SnapshotStore:
                     "this snapshot belongs to another cluster",
                     "Restore this member's own files; never mix files from different data directories",
                 )
-            return meta, damaged
-        return None, damaged
+            return meta, corruption
+        return None, corruption
 
     def read(self, meta: SnapshotMeta) -> Iterator[bytes]:
         """Yield the decompressed chunks of a snapshot in order.
@@ -116,7 +116,7 @@ class SnapshotStore:
                     piece = decompress_frame(compressed, raw_length)
                 except zstandard.ZstdError as error:
                     raise StorageError(
-                        path, f"cannot decompress a snapshot chunk: {error}", DAMAGE_WAY_OUT
+                        path, f"cannot decompress a snapshot chunk: {error}", CORRUPTION_HINT
                     ) from error
                 yield piece
 
@@ -134,7 +134,7 @@ class SnapshotStore:
         if newest is not None and newest.index >= meta.index:
             raise ValueError(f"a snapshot at entry {newest.index} already exists")
         path = self._directory / snapshot_name(meta.index, meta.term, installed=meta.installed)
-        with translated(path, "creating a snapshot"):
+        with translate_os_errors(path, "creating a snapshot"):
             return SnapshotJob(self, self._files, path, meta)
 
     def newest(self) -> SnapshotFile | None:
@@ -148,7 +148,7 @@ class SnapshotStore:
         """Return the index of the newest snapshot, or 0 if there is none."""
         return next((position.index for position in self._positions()), 0)
 
-    def put_damaged_aside(self) -> None:
+    def quarantine_corrupt(self) -> None:
         """Verify snapshots from the newest down to the first valid one, and rename corrupt ones to `*.corrupt`."""
         for position in self._positions():
             try:
@@ -158,7 +158,7 @@ class SnapshotStore:
             except StorageError as error:
                 _log.error("%s. Quarantining this snapshot; another one will be used", error)
                 with self._lock, suppress(FileNotFoundError):
-                    self._files.rename(position.path, damaged(position.path))
+                    self._files.rename(position.path, quarantine_path(position.path))
                     self._files.sync_directory(self._directory)
                 continue
             return
@@ -177,7 +177,7 @@ class SnapshotStore:
         Raises:
             StorageError: The file cannot be created.
         """
-        path = aside(self._directory / snapshot_name(index, term, installed=True))
+        path = temporary_path(self._directory / snapshot_name(index, term, installed=True))
         offset = 0
         if self._part == (index, term, size):
             with suppress(FileNotFoundError), opened(self._files, self._files.open(path)) as fd:
@@ -185,7 +185,7 @@ class SnapshotStore:
         else:
             self._remove_part()
             self._part = (index, term, size)
-        with translated(path, "receiving a snapshot"):
+        with translate_os_errors(path, "receiving a snapshot"):
             return IncomingSnapshot(self, self._files, path, self._part, offset)
 
     def accept(self, part: Path, index: int, term: int) -> SnapshotMeta:
@@ -195,7 +195,7 @@ class SnapshotStore:
             raise StorageError(
                 part,
                 "the received snapshot's index, term or cluster ID differs from what was announced",
-                DAMAGE_WAY_OUT,
+                CORRUPTION_HINT,
             )
         name = snapshot_name(index, term, installed=True)
         with self._lock:
@@ -209,7 +209,7 @@ class SnapshotStore:
                 self._remove_old()
         return replace(meta, installed=True)
 
-    def put_in_place(self, written: Path, path: Path, is_wanted: Callable[[], bool]) -> None:
+    def publish(self, written: Path, path: Path, is_wanted: Callable[[], bool]) -> None:
         """Rename a finished snapshot into place, unless it was canceled. Called by `SnapshotJob.finish`."""
         with self._lock:
             if not is_wanted():
@@ -271,13 +271,13 @@ class SnapshotStore:
         if size:
             with suppress(OSError):  # the next start removes it
                 name = snapshot_name(index, term, installed=True)
-                self._files.remove(aside(self._directory / name))
+                self._files.remove(temporary_path(self._directory / name))
 
     def _check(self, position: _Position) -> SnapshotMeta:
         meta = check_snapshot(self._files, position.path)
         if (meta.index, meta.term) != (position.index, position.term):
             raise StorageError(
-                position.path, "the snapshot's file name does not match its header", DAMAGE_WAY_OUT
+                position.path, "the snapshot's file name does not match its header", CORRUPTION_HINT
             )
         return replace(meta, installed=meta.installed or position.installed)
 
@@ -300,14 +300,14 @@ class SnapshotJob:
         self._store = store
         self._files = files
         self._path = path
-        self._temporary = aside(path)
+        self._temporary = temporary_path(path)
         self._compressor = zstandard.ZstdCompressor(level=_ZSTD_LEVEL)
         self._summary = Summary()
         self._synced_bytes = 0
         self._canceled = False
         self._fd: int | None = files.create(self._temporary)
         try:
-            self._write(encode_head(meta))
+            self._write(encode_header(meta))
         except OSError:
             self.abandon()
             raise
@@ -322,7 +322,7 @@ class SnapshotJob:
         Raises:
             StorageError: The write failed.
         """
-        with translated(self._path, "writing a snapshot"):
+        with translate_os_errors(self._path, "writing a snapshot"):
             self._write(encode_chunk(self._compressor.compress(piece), len(piece)))
         self._summary.chunks += 1
         self._summary.raw_bytes += len(piece)
@@ -334,14 +334,14 @@ class SnapshotJob:
             StorageError: A file operation or the verification failed, or the job was canceled.
         """
         files = self._files
-        with translated(self._path, "finishing a snapshot"):
-            files.write(self._open_fd, self._summary.tail(), self._summary.file_bytes)
+        with translate_os_errors(self._path, "finishing a snapshot"):
+            files.write(self._open_fd, self._summary.trailer(), self._summary.file_bytes)
             files.sync(self._open_fd)
             self._close()
             check_snapshot(files, self._temporary)
-            self._store.put_in_place(self._temporary, self._path, lambda: not self._canceled)
+            self._store.publish(self._temporary, self._path, lambda: not self._canceled)
 
-    def give_up(self) -> None:
+    def cancel(self) -> None:
         """Prevent the snapshot from being renamed into place. Thread-safe; `abandon` must still be called."""
         self._canceled = True
 

@@ -6,15 +6,13 @@ from pathlib import Path
 class StorageError(Exception):
     """The data directory is unusable in its current state, so the node must not start or must stop."""
 
-    def __init__(
-        self, path: Path, problem: str, way_out: str, *, offset: int | None = None
-    ) -> None:
+    def __init__(self, path: Path, problem: str, hint: str, *, offset: int | None = None) -> None:
         where = str(path) if offset is None else f"{path} at byte {offset}"
         self.finding = f"{where}: {problem}"
         """The location and description of the problem, without the hint."""
-        super().__init__(f"{self.finding}. {way_out}")
+        super().__init__(f"{self.finding}. {hint}")
         self.path = path
-        self.is_damage = way_out in {DAMAGE_WAY_OUT, LOST_END_WAY_OUT}
+        self.is_corruption = hint in {CORRUPTION_HINT, TRUNCATED_LOG_HINT}
         """Whether the files are corrupt, so that a restart would fail in the same way."""
         self.offset = offset
 
@@ -27,7 +25,7 @@ class StorageFull(StorageError):
     """Disk space or file descriptors ran out. No data was lost, and the operation can be retried."""
 
 
-DAMAGE_WAY_OUT = (
+CORRUPTION_HINT = (
     "The file was modified outside RaftKeeper, or the disk corrupted it. Run `raftkeeper "
     "inspect` to see what is intact. If the volume or a copy of it still has the original "
     "file, restore that file. Otherwise, if the other members are healthy, keep a copy of this "
@@ -36,7 +34,7 @@ DAMAGE_WAY_OUT = (
     "which loses later writes"
 )
 
-LOST_END_WAY_OUT = (
+TRUNCATED_LOG_HINT = (
     "The missing writes were acknowledged to clients, and no other member has them. No files "
     "were changed. Run `raftkeeper inspect` to see what is intact. If the volume or a copy of "
     "it still has the original log files, restore them. Otherwise run `raftkeeper recover` to "

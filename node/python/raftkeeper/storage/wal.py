@@ -9,11 +9,11 @@ from collections import deque
 from collections.abc import Iterator
 
 from raftkeeper._engine import LogWriter, scan_block
-from raftkeeper.storage.files import Files, opened, translated
+from raftkeeper.storage.files import Files, opened, translate_os_errors
 from raftkeeper.storage.log_index import LogIndex
 from raftkeeper.storage.log_scan import LogImage
 from raftkeeper.storage.segments import CLOSED, Segment
-from raftkeeper.storage.storage_errors import DAMAGE_WAY_OUT, StorageError
+from raftkeeper.storage.storage_errors import CORRUPTION_HINT, StorageError
 
 Record = tuple[int, int, int, bytes]
 """A log record: (index, term, kind, payload). The Raft core's `Entry` has the same shape."""
@@ -124,7 +124,7 @@ def _read_extent(files: Files, index: LogIndex, first: int, last: int) -> list[R
         raise KeyError(f"entry {first} is not in the log")
     segment = extent.segment
     with (
-        translated(segment.path, "reading the log"),
+        translate_os_errors(segment.path, "reading the log"),
         opened(files, files.open(segment.path)) as fd,
     ):
         data = files.read(fd, extent.end - extent.start, extent.start)
@@ -138,7 +138,7 @@ def _read_extent(files: Files, index: LogIndex, first: int, last: int) -> list[R
             raise StorageError(
                 segment.path,
                 "a log block is corrupt",
-                DAMAGE_WAY_OUT,
+                CORRUPTION_HINT,
                 offset=extent.start + offset,
             )
         locations, offset, _, _ = block

@@ -21,7 +21,7 @@ from raftkeeper._engine import LogWriter
 from raftkeeper.storage.files import NO_DESCRIPTOR, DiskWrite, Files, is_shortage
 from raftkeeper.storage.hard_state import MARK_OFFSET, HardStateFile
 from raftkeeper.storage.log_scan import LogImage
-from raftkeeper.storage.segments import Segment, SegmentMaker, remove_segments
+from raftkeeper.storage.segments import Segment, SegmentAllocator, remove_segments
 from raftkeeper.storage.storage_errors import StorageFailed
 from raftkeeper.storage.storage_options import BLOCK_BYTES_MAX, StorageOptions
 from raftkeeper.storage.wal import Record, Wal
@@ -93,7 +93,7 @@ class Writer(LogWriter):
         *,
         log: LogImage,
         hard_state: HardStateFile,
-        maker: SegmentMaker,
+        allocator: SegmentAllocator,
         disk: Disk,
         executor: Executor,
         wakeup: Wakeup,
@@ -102,7 +102,7 @@ class Writer(LogWriter):
         self._directory = directory
         self._wal = Wal(files, log, self)
         self._hard_state = hard_state
-        self._maker = maker
+        self._allocator = allocator
         self._disk = disk
         self._executor = executor
         self._wakeup = wakeup
@@ -195,7 +195,7 @@ class Writer(LogWriter):
     def _make_spare(self) -> None:
         if self._making is None and self.needs_segment and self._failure is None:
             self._wal.follow()  # closes any segment that has filled up
-            self._making = self._submit(self._maker.make, self._wal.next_sequence)
+            self._making = self._submit(self._allocator.make, self._wal.next_sequence)
 
     def _remove(self) -> None:
         if self._removing is None and self._to_remove and self._failure is None:

@@ -208,7 +208,7 @@ def test_restore_does_not_touch_non_empty_directory(tmp_path: Path) -> None:
 
 
 def test_restore_can_be_rerun_after_interrupted_swap(tmp_path: Path) -> None:
-    (tmp_path / "successor").mkdir()
+    (tmp_path / "staging").mkdir()
     for name in ("lock", "swap", "hard_state"):
         (tmp_path / name).touch()
     with pytest.raises(BackupError, match="No such file"):  # it gets as far as the missing backup

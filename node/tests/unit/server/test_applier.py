@@ -41,7 +41,7 @@ class Bench:
     def read(self, first: int, last: int) -> Iterator[tuple[int, int, int, bytes]]:
         if self.refuses:
             self.refuses -= 1
-            raise StorageFull(Path("log"), "too many open files", "Raise the limit")
+            raise StorageFull(Path("log"), "too many open files", "Raise the open file limit")
         self.reads.append((first, last))
         return (self.read_one(index) for index in range(first, last + 1))
 

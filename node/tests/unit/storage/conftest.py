@@ -1,9 +1,9 @@
 """What tests of storage share."""
 
 import pytest
-from tests.unit.storage.log_bench import LogBench
+from tests.unit.storage.log_fixture import LogFixture
 
 
 @pytest.fixture
-def bench() -> LogBench:
-    return LogBench()
+def bench() -> LogFixture:
+    return LogFixture()

@@ -9,8 +9,8 @@ from tests.unit.storage.restartable_directory import CLUSTER, ROOT, DirectoryLiv
 
 from harness.faulty_files import CountingWakeup, FaultyDisk, InlineExecutor
 from raftkeeper.storage import Recovered, SnapshotMeta, StorageError
-from raftkeeper.storage.hard_state import MARK_OFFSET, NOTHING
-from raftkeeper.storage.layout import damaged, segment_name, segment_sequence
+from raftkeeper.storage.hard_state import EMPTY_LOG, MARK_OFFSET
+from raftkeeper.storage.layout import quarantine_path, segment_name, segment_sequence
 
 LAST = 14
 """Entries of 1,400 bytes; five fit into a segment."""
@@ -87,7 +87,7 @@ def test_damage_that_a_snapshot_covers_stops_no_start(
     assert recovered.lost is None
     assert "nothing is lost" in caplog.text
     for sequence in aside:
-        assert damaged(member.path(sequence)) in member.files.paths()
+        assert quarantine_path(member.path(sequence)) in member.files.paths()
     assert not set(aside) & set(member.segments())
     for index in (LAST + 1, LAST + 2):
         _, writer = member.live()
@@ -168,7 +168,7 @@ def test_log_that_has_lost_its_end_says_so(member: Member, hurt: Callable[[Membe
         _, writer = member.live()
         writer.write(1, None, [(index, 1, 2, b"again")])
         settle(writer)
-    assert member.recover().lost_end == NOTHING
+    assert member.recover().lost_end == EMPTY_LOG
 
 
 def test_log_that_ends_before_its_snapshot_goes_on_behind_it(member: Member) -> None:

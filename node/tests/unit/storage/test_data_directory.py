@@ -57,7 +57,7 @@ def test_a_second_process_is_told_in_one_line(tmp_path: Path) -> None:
         [sys.executable, "-c", code, str(tmp_path)], capture_output=True, text=True, check=True
     ).stdout
     assert said == (
-        f"{tmp_path}: another process uses this data directory."
+        f"{tmp_path}: the data directory is locked by another process."
         " Stop it, or choose another directory\n"
     )
     data.close()

@@ -7,7 +7,7 @@ from tests.unit.storage.restartable_directory import ROOT, DirectoryLives
 
 from harness.faulty_files import FaultyFiles, Survival
 from raftkeeper.storage import StorageError
-from raftkeeper.storage.data_faults import DataFault, drop_fault, read_fault, write_fault
+from raftkeeper.storage.data_faults import DataFault, read_fault, remove_fault, write_fault
 
 PATH = Path("/data/diverged")
 LIFE = b"i" * 16
@@ -26,7 +26,7 @@ def test_fault_is_read_as_it_was_written(files: FaultyFiles) -> None:
     write_fault(files, PATH, LIFE, DataFault("it differs", (1, 3)))
     files = files.after_crash(Survival.LOST, rng=None)  # type: ignore[arg-type]
     assert read_fault(files, PATH, LIFE) == DataFault("it differs", (1, 3))
-    drop_fault(files, PATH)
+    remove_fault(files, PATH)
     files = files.after_crash(Survival.LOST, rng=None)  # type: ignore[arg-type]
     assert read_fault(files, PATH, LIFE) is None
 
@@ -50,13 +50,13 @@ def test_no_start_on_damaged_data() -> None:
     """As with any other damage, with the reason and the way out."""
     lives = DirectoryLives(member_id=2)
     data, writer = lives.live()
-    data.mark_damaged("the log ends at entry 4")
+    data.mark_corrupt("the log ends at entry 4")
     writer.close()
     for _ in range(2):
         with pytest.raises(StorageError, match="the log ends at entry 4") as caught:
             lives.open()
-        assert caught.value.is_damage
-    lives.files.remove(ROOT / "damaged")
+        assert caught.value.is_corruption
+    lives.files.remove(ROOT / "corrupt")
     lives.open()
 
 

@@ -22,7 +22,7 @@ from raftkeeper.storage import (
     SnapshotMeta,
     StorageError,
     StorageOptions,
-    give_up_data,
+    discard_data,
 )
 from raftkeeper.storage.files import RealFiles
 from raftkeeper.storage.identity import read_identity
@@ -111,10 +111,10 @@ def test_replaced_data_are_kept_whole_beside_the_new_ones() -> None:
     furnish(files)
     opened = files.open_count
     aside = replace_data(files)
-    assert aside == ROOT / "given-up-1"
+    assert aside == ROOT / "discarded-1"
     assert find_state(files) == "new"
     check_kept(files, aside)
-    assert not any("successor" in path.parts for path in files.paths())
+    assert not any("staging" in path.parts for path in files.paths())
     assert not any(path.name == "swap" for path in files.paths())
     assert files.open_count == opened
 
@@ -124,9 +124,9 @@ def test_faults_on_the_old_data_go_with_them() -> None:
     files = FaultyFiles()
     furnish(files)
     directory = open_data(files)
-    directory.mark_damaged("its disk has lost entries")
+    directory.mark_corrupt("its disk has lost entries")
     directory.close()
-    aside = give_up_data(ROOT, OPTIONS, 1, files=files, random_bytes=bytes)
+    aside = discard_data(ROOT, OPTIONS, 1, files=files, random_bytes=bytes)
     assert aside is not None
     assert files.names(ROOT) == ["identity"]
     with pytest.raises(StorageError, match="its disk has lost entries"):
@@ -162,7 +162,7 @@ def test_crash_at_any_step_leaves_the_old_data_or_the_new_and_a_second_try_succe
         if state == "old":
             replace_data(files)
             assert find_state(files) == "new"
-        check_kept(files, ROOT / "given-up-1")
+        check_kept(files, ROOT / "discarded-1")
     assert states == {"old", "new"}
 
 
@@ -189,7 +189,7 @@ def test_stage_that_a_killed_process_has_left_is_durable_before_it_is_followed()
                 find_state(files)
             files = files.after_crash(Survival.LOST, random.Random(0))
             if find_state(files) == "new":
-                check_kept(files, ROOT / "given-up-1")
+                check_kept(files, ROOT / "discarded-1")
 
 
 def test_log_on_another_volume_is_kept_on_it() -> None:
@@ -205,16 +205,16 @@ def test_log_on_another_volume_is_kept_on_it() -> None:
     furnish(files)
     replace_data(files)
     assert find_state(files) == "new"
-    assert ROOT / "log/given-up-1/00000000000000000001.log" in files.paths()
-    assert ROOT / "given-up-1/identity" in files.paths()
+    assert ROOT / "log/discarded-1/00000000000000000001.log" in files.paths()
+    assert ROOT / "discarded-1/identity" in files.paths()
 
 
 def test_given_up_directory_is_an_empty_one_that_remembers_the_epoch() -> None:
     """With another life of its disk, so that nobody takes it for the member it was."""
     files = FaultyFiles()
     furnish(files)
-    assert give_up_data(ROOT, OPTIONS, 3, files=files) == ROOT / "given-up-3"
-    check_kept(files, ROOT / "given-up-3")
+    assert discard_data(ROOT, OPTIONS, 3, files=files) == ROOT / "discarded-3"
+    check_kept(files, ROOT / "discarded-3")
     files = files.copy()
     directory = open_data(files)
     identity = directory.identity
@@ -227,7 +227,7 @@ def test_given_up_directory_is_an_empty_one_that_remembers_the_epoch() -> None:
     directory.close()
     files = files.copy()
     before = files.paths()
-    assert give_up_data(ROOT, OPTIONS, 3, files=files) is None, "it has passed this epoch"
+    assert discard_data(ROOT, OPTIONS, 3, files=files) is None, "it has passed this epoch"
     assert files.paths() == before
 
 
@@ -241,7 +241,7 @@ def test_damaged_data_are_given_up_as_whole_ones(name: str) -> None:
     files.rot(path, 5, 3)
     if name == "hard_state":
         files.rot(path, 4096 + 5, 3)
-    assert give_up_data(ROOT, OPTIONS, 1, files=files) == ROOT / "given-up-1"
+    assert discard_data(ROOT, OPTIONS, 1, files=files) == ROOT / "discarded-1"
     files = files.copy()
     directory = open_data(files)
     assert directory.identity is not None
@@ -253,23 +253,23 @@ def test_data_damaged_after_the_epoch_do_not_overwrite_those_given_up_in_it() ->
     """A damaged identity does not say which epoch it has passed."""
     files = FaultyFiles()
     furnish(files)
-    assert give_up_data(ROOT, OPTIONS, 1, files=files) == ROOT / "given-up-1"
+    assert discard_data(ROOT, OPTIONS, 1, files=files) == ROOT / "discarded-1"
     files = files.copy()
     files.rot(ROOT / "identity", 5, 1)
-    assert give_up_data(ROOT, OPTIONS, 1, files=files) == ROOT / "given-up-1-2"
-    check_kept(files, ROOT / "given-up-1")
+    assert discard_data(ROOT, OPTIONS, 1, files=files) == ROOT / "discarded-1-2"
+    check_kept(files, ROOT / "discarded-1")
 
 
 def test_empty_directory_has_nothing_to_give_up() -> None:
     """New ones, and those that wait; the latter pass the epoch as they are."""
     files = FaultyFiles()
-    assert give_up_data(ROOT, OPTIONS, 1, files=files) is None
+    assert discard_data(ROOT, OPTIONS, 1, files=files) is None
     files = files.copy()
     directory = open_data(files)
     directory.create(Identity.waiting(b"w" * 16))
     directory.close()
     files = files.copy()
-    assert give_up_data(ROOT, OPTIONS, 1, files=files) is None
+    assert discard_data(ROOT, OPTIONS, 1, files=files) is None
     assert read_identity(files, ROOT / "identity") == Identity.waiting(b"w" * 16, 1)
 
 
@@ -296,7 +296,7 @@ def test_swap_that_cannot_be_read_stops_the_start() -> None:
     files = FaultyFiles()
     furnish(files)
     files = files.copy()
-    for content in (b"{", b"[]", b'{"aside": "../x", "stage": "in"}'):
+    for content in (b"{", b"[]", b'{"old_dir": "../x", "stage": "in"}'):
         fd = files.create(ROOT / "swap")
         files.write(fd, content, 0)
         files.close(fd)

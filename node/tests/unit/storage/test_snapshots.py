@@ -61,9 +61,9 @@ def take(store: SnapshotStore, index: int) -> None:
 
 def test_a_snapshot_reads_back_as_it_was_taken(store: SnapshotStore) -> None:
     """What is of it, and every piece."""
-    assert store.newest_good(CLUSTER) == (None, None)
+    assert store.newest_valid(CLUSTER) == (None, None)
     take(store, 7)
-    meta, damage = store.newest_good(CLUSTER)
+    meta, damage = store.newest_valid(CLUSTER)
     assert (meta, damage) == (meta_of(7), None)
     assert list(store.read(meta)) == PIECES
 
@@ -71,7 +71,7 @@ def test_a_snapshot_reads_back_as_it_was_taken(store: SnapshotStore) -> None:
 def test_a_snapshot_keeps_the_index_of_its_membership(store: SnapshotStore) -> None:
     """It stands for the membership; all members must mean the same by it."""
     store.begin(replace(meta_of(7), config_index=3)).finish()
-    assert store.newest_good(CLUSTER) == (replace(meta_of(7), config_index=3), None)
+    assert store.newest_valid(CLUSTER) == (replace(meta_of(7), config_index=3), None)
 
 
 def test_a_head_of_an_earlier_release_is_read(files: FaultyFiles, store: SnapshotStore) -> None:
@@ -82,8 +82,8 @@ def test_a_head_of_an_earlier_release_is_read(files: FaultyFiles, store: Snapsho
     summary = Summary()
     summary.add(head)
     fd = files.create(ROOT / snapshot_name(7, 3, installed=False))
-    files.write(fd, head + summary.tail(), 0)
-    assert store.newest_good(CLUSTER) == (meta_of(7), None)
+    files.write(fd, head + summary.trailer(), 0)
+    assert store.newest_valid(CLUSTER) == (meta_of(7), None)
 
 
 def test_every_flipped_bit_and_every_cut_is_noticed(
@@ -95,21 +95,21 @@ def test_every_flipped_bit_and_every_cut_is_noticed(
     whole = bytes(content)
     for at in range(len(whole)):
         content[at] ^= 1 << (at % 8)
-        found, damage = store.newest_good(CLUSTER)
+        found, damage = store.newest_valid(CLUSTER)
         assert found is None
         assert damage is not None
         content[at] = whole[at]
     for length in range(0, len(whole), 7):
         content[:] = whole[:length]
-        found, damage = store.newest_good(CLUSTER)
+        found, damage = store.newest_valid(CLUSTER)
         assert found is None
         assert damage is not None
     content[:] = whole + b"\0"
-    found, damage = store.newest_good(CLUSTER)
+    found, damage = store.newest_valid(CLUSTER)
     assert found is None
     assert damage is not None
     content[:] = whole
-    assert store.newest_good(CLUSTER) == (meta_of(7), None)
+    assert store.newest_valid(CLUSTER) == (meta_of(7), None)
 
 
 def test_a_damaged_snapshot_is_passed_over(
@@ -119,7 +119,7 @@ def test_a_damaged_snapshot_is_passed_over(
     take(store, 7)
     take(store, 9)
     files.content(files.paths()[-1])[30] ^= 1
-    found, damage = store.newest_good(CLUSTER)
+    found, damage = store.newest_valid(CLUSTER)
     assert found == meta_of(7)
     assert damage is not None
     assert damage.path.name.startswith(f"{9:020d}")
@@ -132,10 +132,10 @@ def test_a_renamed_snapshot_or_one_of_another_cluster_is_refused(
     """A stale state must not pass for a newer one."""
     take(store, 7)
     with pytest.raises(StorageError, match="another cluster"):
-        store.newest_good(b"another cluster!")
+        store.newest_valid(b"another cluster!")
     path = files.paths()[0]
     files.rename(path, path.with_name(path.name.replace("7", "8", 1)))
-    found, damage = store.newest_good(CLUSTER)
+    found, damage = store.newest_valid(CLUSTER)
     assert found is None
     assert "renamed" in str(damage)
 
@@ -172,7 +172,7 @@ def test_no_space_is_said_and_leaves_nothing_behind(
     """It can be tried again later."""
     job = store.begin(meta_of(7))
     files.capacity_bytes = files.used_bytes + 100
-    with pytest.raises(StorageFull, match="Free some space"):
+    with pytest.raises(StorageFull, match="Free some disk space"):
         job.add(random.Random(2).randbytes(5000))
     job.abandon()
     job.abandon()
@@ -190,7 +190,7 @@ def test_a_snapshot_that_was_given_up_gets_no_name(
     take(store, 7)
     job = store.begin(meta_of(9))
     job.add(b"wrong")
-    job.give_up()
+    job.cancel()
     with pytest.raises(StorageError, match="given up"):
         job.finish()
     job.abandon()
@@ -229,7 +229,7 @@ def test_a_failed_fsync_leaves_no_snapshot(files: FaultyFiles, store: SnapshotSt
     with pytest.raises(StorageError, match="finishing a snapshot failed"):
         job.finish()
     job.abandon()
-    assert store.newest_good(CLUSTER) == (None, None)
+    assert store.newest_valid(CLUSTER) == (None, None)
 
 
 def test_a_long_snapshot_is_synced_on_the_way(files: FaultyFiles, store: SnapshotStore) -> None:
@@ -248,14 +248,14 @@ def test_a_damaged_snapshot_is_put_aside_and_the_one_before_stands_in(
     """Kept under another name, durably; one that is whole stays."""
     take(store, 7)
     take(store, 9)
-    store.put_damaged_aside()
+    store.quarantine_corrupt()
     assert store.newest_index() == 9
     path = max(files.paths())
     files.rot(path, 40, 3)
-    store.put_damaged_aside()
+    store.quarantine_corrupt()
     assert store.newest_index() == 7
     after = files.after_crash(Survival.LOST, random.Random(1))
-    assert [path.name for path in after.paths()][1].endswith(".snap.damaged")
+    assert [path.name for path in after.paths()][1].endswith(".snap.corrupt")
     take(store, 9)
     assert store.newest_index() == 9
 

@@ -3,7 +3,7 @@
 import random
 
 import pytest
-from tests.unit.storage.log_bench import LOG, LogBench
+from tests.unit.storage.log_fixture import LOG, LogFixture
 
 from harness.faulty_files import Crashed, Survival
 from raftkeeper.storage.segments import remove_segments
@@ -12,15 +12,15 @@ from raftkeeper.storage.storage_errors import StorageError
 BIG = b"x" * 1200
 
 
-def test_a_block_that_fits_exactly_stays_in_its_segment(bench: "LogBench") -> None:
+def test_a_block_that_fits_exactly_stays_in_its_segment(bench: "LogFixture") -> None:
     """One byte more goes to the next."""
     for payload, sequence in ((4096 - 1024 - 56, 1), (4096 - 1024 - 55, 2)):
-        bench = LogBench()
+        bench = LogFixture()
         bench.append((1, 1, 2, b""))
         assert bench.append((2, 1, 2, bytes(payload)))[0] == sequence
 
 
-def test_only_segments_below_the_index_are_purged(bench: "LogBench") -> None:
+def test_only_segments_below_the_index_are_purged(bench: "LogFixture") -> None:
     """The one being written stays whatever is asked."""
     for index in range(1, 8):
         bench.append((index, 1, 2, BIG))
@@ -36,7 +36,7 @@ def test_only_segments_below_the_index_are_purged(bench: "LogBench") -> None:
 def test_a_crash_while_purging_leaves_no_gap_in_the_numbers(step: int) -> None:
     """Whatever removals have reached the disk."""
     for seed in range(20):
-        bench = LogBench()
+        bench = LogFixture()
         for index in range(1, 8):
             bench.append((index, 1, 2, BIG))
         segments = bench.wal.detach_purgeable(6)
@@ -47,7 +47,7 @@ def test_a_crash_while_purging_leaves_no_gap_in_the_numbers(step: int) -> None:
         assert bench.open().last_index == 7
 
 
-def test_purged_entries_are_not_readable(bench: "LogBench") -> None:
+def test_purged_entries_are_not_readable(bench: "LogFixture") -> None:
     """A reader on its way hears it, too."""
     for index in range(1, 8):
         bench.append((index, 1, 2, BIG))
@@ -61,7 +61,7 @@ def test_purged_entries_are_not_readable(bench: "LogBench") -> None:
         list(bench.wal.read(7, 8))
 
 
-def test_the_tail_that_is_kept_is_bounded_in_bytes(bench: "LogBench") -> None:
+def test_the_tail_that_is_kept_is_bounded_in_bytes(bench: "LogFixture") -> None:
     """An entry may be hundreds of kilobytes, so their number says little."""
     assert bench.wal.before_tail(7, 0) == 0
     for index in range(1, 8):
@@ -75,7 +75,7 @@ def test_the_tail_that_is_kept_is_bounded_in_bytes(bench: "LogBench") -> None:
     assert bench.wal.before_tail(7, 100 * extent_bytes) == 4
 
 
-def test_rot_is_noticed_when_entries_are_read(bench: "LogBench") -> None:
+def test_rot_is_noticed_when_entries_are_read(bench: "LogFixture") -> None:
     """And said with file and offset, not served."""
     bench.append((1, 1, 2, b"a"))
     sequence, offset = bench.append((2, 1, 2, b"b"))
@@ -84,7 +84,9 @@ def test_rot_is_noticed_when_entries_are_read(bench: "LogBench") -> None:
         list(bench.wal.read(1, 2))
 
 
-def test_durable_entries_are_readable_while_the_next_block_is_under_way(bench: "LogBench") -> None:
+def test_durable_entries_are_readable_while_the_next_block_is_under_way(
+    bench: "LogFixture",
+) -> None:
     """The block behind them has its place already, and nothing in it."""
     bench.append((1, 1, 2, b"a"))
     bench.disk.manual = True

@@ -8,7 +8,7 @@ from concurrent.futures import Executor
 from pathlib import Path
 
 import pytest
-from tests.unit.storage.log_bench import end_of
+from tests.unit.storage.log_fixture import end_of
 
 from harness.faulty_files import (
     CountingWakeup,
@@ -25,7 +25,7 @@ from raftkeeper.storage import (
     StorageOptions,
     Writer,
 )
-from raftkeeper.storage.hard_state import NOTHING, HardStateFile, LogMark
+from raftkeeper.storage.hard_state import EMPTY_LOG, HardStateFile, LogMark
 from raftkeeper.storage.storage_options import BLOCK_BYTES_MAX
 
 SMALL = StorageOptions(segment_bytes=8192, record_bytes_max=1500)
@@ -211,7 +211,7 @@ def test_mark_follows_each_block_without_an_fsync_of_its_own() -> None:
     assert bench.files.steps == before + 3  # the block, its fsync, the mark
     files = bench.files.after_crash(Survival.KILLED, random.Random(0))
     mark = HardStateFile.open(files, Path("/data/hard_state")).mark
-    assert mark == (end_of(bench.writer._wal), (2, 4), NOTHING, False)
+    assert mark == (end_of(bench.writer._wal), (2, 4), EMPTY_LOG, False)
 
 
 def test_mark_never_says_more_than_is_durable() -> None:
@@ -258,7 +258,7 @@ def test_writer_that_is_closed_leaves_its_last_block_known() -> None:
         bench.writer.poll()
     end = end_of(bench.writer._wal)
     bench.writer.close()
-    assert mark_on_disk(bench) == (end, (1, 2), NOTHING, True)
+    assert mark_on_disk(bench) == (end, (1, 2), EMPTY_LOG, True)
 
 
 def test_a_record_waits_for_a_segment_that_is_still_being_made() -> None:

@@ -19,10 +19,10 @@ from raftkeeper.storage.layout import (
     LOCK,
     LOG,
     SNAPSHOTS,
-    SUCCESSOR,
+    STAGING,
     SUPERUSER_TOKEN,
     SWAP,
-    UNFINISHED,
+    TEMPORARY_SUFFIX,
     is_unfinished,
     segment_sequence,
     snapshot_position,
@@ -34,7 +34,7 @@ JUTE_MAXBUFFER_DEFAULT = 0xFFFFF
 JUTE_HEADROOM_BYTES = 1024
 """For the headers of a request or response that carries the znode."""
 
-REMAINS = (LOCK, SUPERUSER_TOKEN, LOG, SNAPSHOTS, SUCCESSOR, SWAP, SWAP + UNFINISHED)
+REMAINS = (LOCK, SUPERUSER_TOKEN, LOG, SNAPSHOTS, STAGING, SWAP, SWAP + TEMPORARY_SUFFIX)
 """What a conversion or a restore leaves that was cut short. The next one begins anew."""
 
 LOST_FOUND = "lost+found"

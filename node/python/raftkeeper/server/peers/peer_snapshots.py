@@ -77,7 +77,7 @@ class Snapshots(Protocol):
     def newest(self) -> SnapshotFile | None:
         """The newest, open; None when there is none."""
 
-    def put_damaged_aside(self) -> None:
+    def quarantine_corrupt(self) -> None:
         """Reads the newest, and lets another stand in for it if it is damaged."""
 
     def receive(self, index: int, term: int, size: int) -> IncomingSnapshot:
@@ -155,7 +155,7 @@ class SnapshotServer:
             if file is not None and self._sent.pop(member_id, None) == (file.index, file.term):
                 # Whoever asks for the same again could not use what it got.
                 self._thread.submit(file.close)
-                await loop.run_in_executor(self._thread, self._snapshots.put_damaged_aside)
+                await loop.run_in_executor(self._thread, self._snapshots.quarantine_corrupt)
                 file = await loop.run_in_executor(self._thread, self._snapshots.newest)
             if file is None or file.index < covers_index:
                 self._on_missing()

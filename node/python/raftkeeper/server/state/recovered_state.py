@@ -18,7 +18,7 @@ from raftkeeper.raft import (
     RaftCore,
 )
 from raftkeeper.server import limits
-from raftkeeper.storage import DAMAGE_WAY_OUT, Record, Recovered, StorageError
+from raftkeeper.storage import CORRUPTION_HINT, Record, Recovered, StorageError
 
 
 def initial_state_from(recovered: Recovered) -> InitialState:
@@ -46,7 +46,7 @@ def build_core(config: RaftConfig, recovered: Recovered, path: Path) -> RaftCore
         core = RaftCore(config, initial_state_from(recovered))
     except InvariantBroken as broken:
         what = f"its files contradict each other, for it does not hold that {broken}"
-        raise StorageError(path, what, DAMAGE_WAY_OUT) from broken
+        raise StorageError(path, what, CORRUPTION_HINT) from broken
     check_not_alone(core, recovered)
     return core
 

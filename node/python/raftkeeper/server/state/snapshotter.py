@@ -88,7 +88,7 @@ class Snapshotter:
         if self._task is not None and not self._task.done():
             self._task.cancel()
         if self._job is not None:
-            self._job.give_up()  # its thread may be finishing it right now
+            self._job.cancel()  # its thread may be finishing it right now
 
     def follow_install(self, meta: SnapshotMeta) -> None:
         """Another member's snapshot has become this member's newest."""

@@ -155,7 +155,7 @@ def test_recovered_data_are_recovered_again_in_a_later_epoch(directory: DataDire
     assert second.member_id == first.member_id + 1
     assert second.zxid_after > first.zxid_after > 1 << 32 > first.zxid
     assert second.index == first.index
-    assert second.old_data == ROOT / "given-up-3"
+    assert second.old_data == ROOT / "discarded-3"
     assert second.from_cluster_id == first.cluster_id
 
 

@@ -340,7 +340,7 @@ class Noted:
 
     def mark_diverged(self, fault: DataFault) -> None:
         if self.is_full:
-            raise StorageFull(Path("/data"), "no space", "Free some space")
+            raise StorageFull(Path("/data"), "no space", "Free some disk space")
         self.diverged = fault
 
     def mark_healed(self) -> None:

@@ -113,7 +113,7 @@ class Job:
             raise OSError("given up")
         self.closed = self.in_place = True
 
-    def give_up(self) -> None:
+    def cancel(self) -> None:
         self.given_up = True
 
     def abandon(self) -> None:
@@ -220,7 +220,7 @@ async def test_a_broken_invariant_ends_the_node() -> None:
 async def test_one_for_another_member_waits_after_a_failure() -> None:
     """Whoever needs one asks every few seconds, and a full disk is written full only so often."""
     bench = Bench()
-    bench.newest_error = StorageError(Path("x"), "no space", "Free some space")
+    bench.newest_error = StorageError(Path("x"), "no space", "Free some disk space")
     assert not await bench.snapshotter.take(DEADLINE_S)
     bench.newest_error = None
     bench.snapshotter.start_for_another()

@@ -7,7 +7,7 @@ from harness.faulty_files import CountingWakeup, FaultyDisk, FaultyFiles
 from raftkeeper._engine import LogWriter
 from raftkeeper.storage.hard_state import MARK_OFFSET, UNKNOWN_END, HardStateFile, LogEnd
 from raftkeeper.storage.log_scan import LogImage, LogScan
-from raftkeeper.storage.segments import SegmentMaker
+from raftkeeper.storage.segments import SegmentAllocator
 from raftkeeper.storage.wal import Record, Wal
 
 LOG = Path("/log")
@@ -30,21 +30,21 @@ class BareWriter(LogWriter):
         """The bench makes it before the next block."""
 
 
-class LogBench:
+class LogFixture:
     """Writes blocks straight to the disk and scans what is there."""
 
     def __init__(self) -> None:
         self.files = FaultyFiles()
         self.files.make_directory(LOG)
         salts = random.Random(1)
-        self.maker = SegmentMaker(
+        self.allocator = SegmentAllocator(
             self.files,
             LOG,
             segment_bytes=SEGMENT_BYTES,
             cluster_id=CLUSTER,
             random_bytes=salts.randbytes,
         )
-        self.maker.make(1)
+        self.allocator.make(1)
         HardStateFile.create(self.files, HARD_STATE)
         self.wal = self.open()
 
@@ -74,7 +74,7 @@ class LogBench:
     def append(self, *records: Record) -> tuple[int, int]:
         """One block; (segment's sequence, offset) of it."""
         if self.log.needs_segment:
-            self.wal.add_spare(self.maker.make(self.wal.next_sequence))
+            self.wal.add_spare(self.allocator.make(self.wal.next_sequence))
         before = self.log.bytes_written
         self.log.write(1, None, records)
         self.log.poll()
