@@ -1,31 +1,37 @@
-"""The Raft core: what one member decides, as a pure machine without clock, disk, network or loop.
+"""The Raft core: one member's consensus logic, as a pure state machine with no clock, disk, network or event loop.
 
-`examples/raft_in_memory.py` drives three of them in a few lines. The files, from the inside to the outside:
+`examples/raft_in_memory.py` runs three cores in a few lines. The main modules, from the bottom up:
 
-    state       what all roles share: term and vote, log, membership, messages to be sent
-    follower    candidate    leader (with replication, reads, transfer): each owns what only it needs
-    elections   when term and role change, and whom this member votes for
-    core        RaftCore: the calls of the driver, and the Ready that comes out
+    state       state shared by all roles: term, vote, log, membership and outgoing messages
+    follower, candidate, leader (with replication, reads and transfer): the state and behavior of
+    each role
+    elections   term and role transitions, and the voting rules
+    core        `RaftCore`: the driver's API, which produces a `Ready`
 
-How to drive it:
+To drive a core:
 
-1.  Read the disk: hard state, newest snapshot, log. Put it into an `InitialState`, build `RaftCore`.
-2.  On a new cluster's bootstrap members, and only there, call `bootstrap` with the first membership.
-3.  Call `tick` at a steady pace. Randomness comes from you: `set_election_timeout` at the start and
-    whenever a Ready says `reset_election_timeout`, up to `longest_timeout_ticks`; `RaftConfig.nonce` at each start.
-4.  Give what peers say to `step`, and a broken connection to `leader_unreachable`.
-5.  Call `propose` with the payload of one entry: a batch. Only a leader can do this; others raise `NotLeader`.
-    `may_propose` says it before.
-6.  While `may_have_ready`, take `ready()`, and do what it holds in the order that `Ready` says. It includes to call
-    `persisted` and `applied`.
-7.  Ask `read_index` for a linearizable read; the grant or the failure comes in a later Ready.
-8.  After a durable snapshot, purge the log, then call `compact` with the index purged to; mind
-    `first_needed_index`.
-9.  `change` the membership and `transfer` leadership when a person or an operator asks for it. On a
-    leader, `mark_ineligible` who should not get it.
+1.  Load the hard state, the newest snapshot and the log into an `InitialState`, and construct
+   `RaftCore`.
+2.  On the bootstrap members of a new ensemble only, call `bootstrap` with the initial membership.
+3.  Call `tick` at a fixed interval. The driver supplies all randomness: a new `RaftConfig.nonce`
+   for each start, and
+    `set_election_timeout` (up to `longest_timeout_ticks`) at startup and on each
+    `Ready.reset_election_timeout`.
+4.  Pass peer messages to `step`, and report broken connections to `leader_unreachable`.
+5.  Call `propose` with each batch while `may_propose` is true.
+6.  While `may_have_ready` is true, call `ready` and process the result in the order that `Ready`
+   documents, including
+    the calls to `persisted` and `applied`.
+7.  Call `read_index` for a linearizable read. A later Ready reports the grant or the failure.
+8.  Once a snapshot is durable, purge the log, preferably not past `first_needed_index`, and call
+   `compact`.
+9.  Call `change` and `transfer` on an administrator's request. On the leader, call
+   `mark_ineligible` for followers
+    that should not receive leadership.
 
-Nothing here may import a clock, randomness, a loop, a socket, the log of the process or the engine: the
-simulator runs this very code.
+This package must not import clocks, randomness, asyncio, sockets, logging or the engine, so that
+the simulator can run
+it unmodified.
 """
 
 from raftkeeper.raft.checks import check_core

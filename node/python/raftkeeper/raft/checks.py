@@ -1,10 +1,12 @@
-"""The invariants of a whole core, by number.
+"""Numbered invariants of a whole core.
 
-`check_core` reads everything, so it is too slow for every message in production. There the core checks only
-what it is about to rely on. The simulator and the tests call `check_core` after every step.
+`check_core` is too slow to run on every message in production, where the core checks only what it
+is about to rely on.
+The simulator and the tests call it after every step.
 
-A number is the name of an invariant, and says nothing about order. 12 to 15 are about the log alone, so they
-stand in `RaftLog.check`. All others are here. The next new one is 29.
+The numbers are stable identifiers and imply no order. Invariants 12 to 15 concern only the log and
+are in
+`RaftLog.check`. The next free number is 29.
 """
 
 from raftkeeper.raft.core import RaftCore
@@ -13,7 +15,7 @@ from raftkeeper.raft.messages import NO_MEMBER, Role
 
 
 def check_core(core: RaftCore) -> None:
-    """Every property of one member's core."""
+    """Raise InvariantViolation unless the core satisfies every invariant."""
     _check_indexes(core)
     _check_role(core)
     _check_leader(core)
@@ -24,23 +26,23 @@ def check_core(core: RaftCore) -> None:
 def _check_indexes(core: RaftCore) -> None:
     log = core.log
     invariant(core.applied_index <= core.commit_index, "1: only committed entries are applied")
-    invariant(core.commit_index <= log.last_index, "2: only entries of the log are committed")
-    invariant(core.persisted_index <= log.last_index, "3: only entries of the log are durable")
+    invariant(core.commit_index <= log.last_index, "2: commit_index is within the log")
+    invariant(core.persisted_index <= log.last_index, "3: persisted_index is within the log")
     invariant(core.applied_index <= core.persisted_index, "4: only durable entries are applied")
-    invariant(log.first_index <= log.last_index + 1, "5: the log has no negative length")
-    invariant(core.applied_index >= log.first_index - 1, "6: nothing unapplied is compacted")
+    invariant(log.first_index <= log.last_index + 1, "5: the log length is not negative")
+    invariant(core.applied_index >= log.first_index - 1, "6: only applied entries are compacted")
     invariant(
         core.applied_index <= core.applying_index <= min(core.commit_index, core.persisted_index),
-        "25: only what is committed and durable is given out to be applied",
+        "25: only committed, durable entries are passed to the driver to apply",
     )
-    invariant((log.term_at(log.last_index) or 0) <= core.term, "7: no entry is of a term to come")
+    invariant((log.term_at(log.last_index) or 0) <= core.term, "7: no entry has a future term")
     invariant(
         log.first_index <= log.first_cached <= core.persisted_index + 1,
-        "16: what is not durable is in memory",
+        "16: entries that are not durable are cached",
     )
     invariant(
         core.persisted_index <= core.persisting_index <= log.last_index,
-        "26: only what was given out for the disk is durable",
+        "26: only entries passed to the driver are durable",
     )
 
 
@@ -49,7 +51,8 @@ def _check_role(core: RaftCore) -> None:
     is_leader = role is Role.LEADER
     is_candidate = role in (Role.PRE_CANDIDATE, Role.CANDIDATE)
     invariant(
-        is_leader == (core.leader_id == me), "8: the leader, and nobody else, takes itself for it"
+        is_leader == (core.leader_id == me),
+        "8: leader_id is this member exactly when it is the leader",
     )
     invariant(
         role not in (Role.CANDIDATE, Role.LEADER) or core.vote == me,
@@ -57,26 +60,31 @@ def _check_role(core: RaftCore) -> None:
     )
     invariant(
         not is_candidate or core.leader_id == NO_MEMBER,
-        "10: a candidate knows no leader",
+        "10: a candidate has no leader",
     )
     invariant(core.term > 0 or core.vote == NO_MEMBER, "11: there is no vote in term 0")
-    invariant(is_leader == (core.leader is not None), "17: a leadership ends with its term")
-    invariant(is_candidate == (core.candidate is not None), "24: an election ends with its role")
+    invariant(
+        is_leader == (core.leader is not None), "17: leader state exists only in the leader role"
+    )
+    invariant(
+        is_candidate == (core.candidate is not None),
+        "24: candidate state exists only in a candidate role",
+    )
     invariant(
         core.may_propose == (is_leader and not core.transferee),
-        "28: a leader proposes unless it hands over",
+        "28: a leader accepts proposals unless a transfer is in progress",
     )
 
 
 def _check_ready(core: RaftCore) -> None:
-    """The driver asks for no Ready while `may_have_ready` is false. What is not announced would wait for a tick."""
+    """Check that pending work sets `may_have_ready`. Otherwise the driver would not see it until the next tick."""
     leader = core.leader
     has_reads = (
         leader.reads.waiting and leader.has_committed_in_term
         if leader
         else core.follower.reads.waiting
     )
-    waits = (
+    has_work = (
         core.messages
         or core.messages_after_persist
         or core.persisting_index < core.log.last_index
@@ -91,7 +99,7 @@ def _check_ready(core: RaftCore) -> None:
         or (leader is not None and leader.appends_due)
     )
     invariant(
-        core.may_have_ready or not waits, "27: the driver is told of everything that waits for it"
+        core.may_have_ready or not has_work, "27: may_have_ready is set whenever work is pending"
     )
 
 
@@ -99,20 +107,25 @@ def _check_leader(core: RaftCore) -> None:
     leader = core.leader
     if leader is None:
         return
-    invariant(core.log.last_term == core.term, "18: a leader's last entry is of its own term")
+    invariant(core.log.last_term == core.term, "18: a leader's last entry is from its own term")
     leaving = leader.followers.keys() - core.members
-    invariant(core.members <= leader.followers.keys(), "19: a leader replicates to all others")
-    invariant(not leaving or leader.change_open, "20: and nobody else but those that are leaving")
+    invariant(
+        core.members <= leader.followers.keys(), "19: a leader replicates to all other members"
+    )
+    invariant(
+        not leaving or leader.change_open,
+        "20: a leader replicates to a non-member only during its removal",
+    )
     for member, progress in leader.followers.items():
         invariant(
             leader.match.get(member, 0) == progress.match_index,
-            f"21: what counts for member {member} is what it has said",
+            f"21: the quorum match index of member {member} equals its progress",
         )
         invariant(
             0 <= progress.match_index < progress.next_index <= core.last_index + 1,
-            f"22: what member {member} gets next continues what it has",
+            f"22: next_index of member {member} is after match_index and within the log",
         )
         invariant(
             progress.in_flight <= core.config.window_count,
-            f"23: what is under way to member {member} is bounded",
+            f"23: the messages in flight to member {member} fit in the window",
         )

@@ -1,7 +1,7 @@
-"""RaftCore: one member's decisions. Calls go in, one `Ready` comes out; nothing suspends.
+"""`RaftCore`, the driver's interface to one member. No call blocks.
 
-This file takes the calls of the driver, gives each message to the role that it is for, and keeps account of what
-the driver was given. It must not know time, randomness, disk or network.
+This module dispatches messages to the current role and tracks what has been passed to the driver in
+each `Ready`.
 """
 
 from collections.abc import Iterable
@@ -44,64 +44,72 @@ from raftkeeper.raft.ready import Ready, SnapshotMeta
 
 
 class RaftCore(Elections):
-    """One member. Others only read its attributes; `raftkeeper.raft` says how to drive it."""
+    """One Raft member. Callers must treat its attributes as read-only. See `raftkeeper.raft` for how to drive it."""
 
     __slots__ = (
-        "_given_hard_state",
-        "_given_membership",
-        "_given_soft_state",
         "_persisted_number",
         "_ready_number",
+        "_reported_hard_state",
+        "_reported_membership",
+        "_reported_soft_state",
         "may_have_ready",
     )
 
     def __init__(self, config: RaftConfig, initial: InitialState) -> None:
         super().__init__(config, initial)
         self.may_have_ready = False
-        """False: the next Ready is empty. Most calls always set it. `persisted` and replies to appends set it only
-        when there may be work, because most of them change nothing.
+        """False only if the next Ready would be empty.
+
+        Most calls set this unconditionally; `persisted` and append replies, which usually change
+        nothing, set it only when there may be work.
         """
-        # What the driver has been given already.
-        self._given_hard_state = initial.hard_state
-        self._given_soft_state = SoftState(self.role, self.leader_id)
-        self._given_membership = self.membership
+        # The values most recently reported to the driver.
+        self._reported_hard_state = initial.hard_state
+        self._reported_soft_state = SoftState(self.role, self.leader_id)
+        self._reported_membership = self.membership
         self._ready_number = 0
-        """Of the newest Ready with anything for the disk."""
+        """The number of the latest Ready that contained something to persist."""
         self._persisted_number = 0
 
-    # -- what can be read, beside the fields of `RaftState` and `Elections`
+    # Queries
 
     @property
     def transferee(self) -> MemberId:
-        """To whom leadership is on its way, or NO_MEMBER."""
+        """The target of the leadership transfer in progress, or NO_MEMBER."""
         return self.leader.transfer.to if self.leader else NO_MEMBER
 
     @property
     def preferred_leader(self) -> MemberId:
-        """On the leader: a voter that should lead instead and could at once, or NO_MEMBER."""
+        """On the leader, a more preferred voter that can take over immediately. Otherwise NO_MEMBER."""
         return self.leader.transfer.find_preferred() if self.leader else NO_MEMBER
 
     def find_transferee(self) -> MemberId:
-        """On the leader: the best of those that could take over at once, even if this one is preferred to
-        it; or NO_MEMBER.
+        """Return the best voter that can take over from this leader immediately, or NO_MEMBER.
+
+        Unlike `preferred_leader`, the result may be less preferred than this member.
         """
         return self.leader.transfer.find_transferee() if self.leader else NO_MEMBER
 
     @property
     def first_needed_index(self) -> Index:
-        """The first entry that a living follower may still need: better not to be purged."""
+        """The first entry that an active follower may still need. Purging it would force a snapshot transfer."""
         return self.leader.find_first_needed_index() if self.leader else self.last_index + 1
 
     def followers(self) -> tuple[FollowerStatus, ...]:
+        """Return the replication status of each follower, or an empty tuple if this member is not the leader."""
         return self.leader.list_followers() if self.leader else ()
 
-    # -- calls of the driver
+    # Driver API
 
     def bootstrap(self, membership: Membership) -> None:
-        """Bootstraps an ensemble: the first entry of an empty log says who belongs to it.
+        """Bootstrap an ensemble by appending its initial membership to an empty log.
 
-        Always of term 1, even if the hard state has outlived the entry in a crash: of a later one
-        it would look newer than what the other initial members have committed since.
+        The entry always has term 1, even if a crash left a later term in the hard state. With a
+        later term it would appear newer than entries that the other initial members have committed
+        since.
+
+        Raises:
+            InvariantViolation: The log is not empty.
         """
         invariant(
             self.log.last_index == 0, "only a member with an empty log bootstraps an ensemble"
@@ -112,7 +120,7 @@ class RaftCore(Elections):
         self.memberships.append(1, membership)
 
     def tick(self) -> None:
-        """One unit of the driver's clock went by."""
+        """Advance the logical clock by one tick."""
         self.may_have_ready = True
         if self.leader_id != NO_MEMBER:
             self.backoff.tick_with_leader(self.election_ticks)
@@ -124,16 +132,17 @@ class RaftCore(Elections):
             self._become_follower(self.term, NO_MEMBER)
 
     def set_election_timeout(self, ticks: int) -> None:
+        """Set the randomized election timeout. See `longest_timeout_ticks` for its range."""
         self.follower.timer.timeout_ticks = ticks
 
     def campaign(self) -> None:
-        """Stands for election without waiting for a timeout."""
+        """Start an election without waiting for the timeout. Does nothing on the leader."""
         self.may_have_ready = True
         if self.leader is None:
             self._campaign()
 
     def leader_unreachable(self, member: MemberId) -> None:
-        """The connection to `member` broke. If it leads, this member does not wait for the election timeout."""
+        """Report a broken connection to `member`. If it is the leader, campaign before the election timeout."""
         self.may_have_ready = True
         if member == self.leader_id and self.role is Role.FOLLOWER:
             self._campaign_soon()
@@ -150,13 +159,21 @@ class RaftCore(Elections):
             self.leader.followers[member].ticks_silent = 0
 
     def step(self, message: Message) -> None:
-        """A message of a peer arrived. Raises InvalidMessage."""
+        """Process a message from a peer.
+
+        Raises:
+            InvalidMessage: No correct member sends this message. The caller should close the
+                connection.
+            AcknowledgedEntryLost: The message shows that this member's disk lost an acknowledged
+                entry.
+            MembershipTooNew: The message contains a membership that this version does not support.
+        """
         if message.to != self.config.member_id:
             return
         had_ready, self.may_have_ready = self.may_have_ready, True
         if message.term != self.term and not self._accepts_term(message):
             return
-        # The most frequent ones first.
+        # Ordered by frequency.
         match message:
             case Append():
                 self._hear_leader(message.sender)
@@ -198,12 +215,25 @@ class RaftCore(Elections):
     def propose(
         self, payload: bytes, awaited_by: Iterable[MemberId] = (), *, in_stream: bool = False
     ) -> Index:
-        """Puts one batch into the log. Earlier ones need not be durable yet.
+        """Append a batch to the leader's log, without waiting for earlier entries to be durable.
 
-        `in_stream`: another one is about to follow. Then followers hear of commits with its append, and only those in
-        `awaited_by`, whose clients wait for this batch, hear at once. `release_notices` ends that.
+        Args:
+            payload: The encoded batch. Opaque to Raft.
+            awaited_by: Followers whose clients are waiting for this batch. They are notified as
+                soon as it commits.
+            in_stream: True if another proposal follows shortly. Commit notices for the other
+                followers are then
+                piggybacked on the next append, until `release_notices` is called.
+
+        Returns:
+            The index of the new entry. It is not committed yet, and may be lost if leadership
+            changes.
+
+        Raises:
+            NotLeader: This member is not the leader.
+            TransferInProgress: A leadership transfer is in progress.
         """
-        leader = self.leader or self._refuse()
+        leader = self.leader or self._raise_not_leader()
         if leader.transfer.to:
             raise TransferInProgress(self.leader_id, leader.transfer.to)
         self.may_have_ready = True
@@ -218,44 +248,86 @@ class RaftCore(Elections):
         return index
 
     def release_notices(self) -> None:
-        """No append has come soon enough: every follower hears now what is committed."""
+        """Send the commit notices that `propose(in_stream=True)` deferred. Call this if no further proposal came."""
         if self.leader is not None and self.leader.holds_notices:
             self.leader.release_notices()
             self.may_have_ready = True
 
     def change(self, change: Change, config_index: Index) -> Index:
-        """Begins a change of the membership that `config_index` stands for."""
+        """Propose a membership change.
+
+        Args:
+            change: The requested change.
+            config_index: The index of the membership that the change is based on.
+
+        Returns:
+            The index of the change's first entry. A change of voters takes a second entry, appended
+            automatically.
+
+        Raises:
+            NotLeader: This member is not the leader.
+            ChangeRejected: The change is stale or invalid, or another one is in progress.
+        """
         self.may_have_ready = True
-        return (self.leader or self._refuse()).propose_change(change, config_index)
+        return (self.leader or self._raise_not_leader()).propose_change(change, config_index)
 
     def transfer(self, to: MemberId = NO_MEMBER) -> None:
-        """Hands leadership over, to the most preferred member if none is named."""
+        """Start a leadership transfer. Proposals are rejected until it completes or times out.
+
+        Args:
+            to: The target voter, or NO_MEMBER to choose the best available one.
+
+        Raises:
+            NotLeader: This member is not the leader.
+            TransferRejected: There is no valid target, or a transfer to another member is in
+                progress.
+        """
         self.may_have_ready = True
-        (self.leader or self._refuse()).transfer.begin(to)
+        (self.leader or self._raise_not_leader()).transfer.begin(to)
 
     def mark_ineligible(self, member: MemberId, ineligible: str) -> None:
-        """A follower has said why it should not lead for now; '' when it may. This leader then prefers
-        others to take over, but `transfer` to that very member still works.
+        """Record that a follower should not be chosen as a transfer target. An explicit `transfer` still works.
+
+        Args:
+            member: The follower.
+            ineligible: The reason that it reported, or '' if it is eligible again.
         """
         if self.leader is not None:
             self.leader.mark_ineligible(member, ineligible)
 
     def read_index(self, token: int) -> None:
-        """Asks for a linearizable read; the token comes back in a Ready, perhaps much later."""
+        """Request a linearizable read.
+
+        Args:
+            token: Identifies the read. It is returned exactly once, in `Ready.reads` or
+                `Ready.reads_failed`.
+
+        Raises:
+            NotLeader: No leader is known.
+        """
         if self.leader_id == NO_MEMBER:
             raise NotLeader(NO_MEMBER)
         self.may_have_ready = True
         (self.leader or self.follower).reads.waiting.append(token)
 
     def entries_read(self, disk_read: DiskRead, entries: Iterable[Entry]) -> None:
-        """The entries of a `Ready.disk_reads`, or the first of them; none if they cannot be read."""
+        """Complete a read from `Ready.disk_reads`.
+
+        Args:
+            disk_read: The request.
+            entries: The requested entries or a prefix of them. If empty, the read is retried after
+                a heartbeat.
+        """
         self.may_have_ready = True
         if self.leader is not None:
             self.leader.on_entries_read(disk_read, entries)
 
     def install_snapshot(self, meta: SnapshotMeta) -> bool:
-        """The fetched snapshot is durable. True: the state machine is to be loaded from it, before
-        anything of a later Ready is applied. False: it is not needed.
+        """Report that the fetched snapshot is durable.
+
+        Returns:
+            True if the state machine must load the snapshot before applying any later Ready. False
+            if it is not needed.
         """
         self.may_have_ready = True
         self.follower.end_fetch()
@@ -266,13 +338,13 @@ class RaftCore(Elections):
         return self.follower.install_snapshot(meta)
 
     def snapshot_failed(self) -> None:
-        """The fetch was given up. The leader's next offer begins another."""
+        """Report that the snapshot fetch failed. The leader's next offer starts another one."""
         self.follower.end_fetch()
 
     def persisted(self, number: int) -> None:
-        """Hard state and entries of the Ready of this number, and of all before, are durable."""
+        """Report that the hard state and entries of Ready `number`, and of all earlier ones, are durable."""
         if number > self._ready_number:
-            broken(f"Ready {number} was handed over")
+            broken(f"Ready {number} was issued before it is reported as persisted")
         if number <= self._persisted_number:
             return
         self._persisted_number = number
@@ -294,34 +366,36 @@ class RaftCore(Elections):
             if self.leader.step_down_due:
                 self._resign(self.leader)
         elif was_behind and self.is_log_durable and self.candidate and self.role is Role.CANDIDATE:
-            self.candidate.ask_for_votes()  # now it may say that it has all of its log
+            self.candidate.ask_for_votes()  # the requests were deferred until the log was durable
             self.may_have_ready = True
         if self.applying_index < self.commit_index:
             self.may_have_ready = True
 
     def applied(self, index: Index) -> None:
-        """The state machine has applied everything up to `index`."""
+        """Report that the state machine has applied all entries up to `index`."""
         if not self.applied_index <= index <= self.applying_index:
-            broken(f"index {index} was handed over to be applied")
+            broken(
+                f"applied index {index} is between {self.applied_index} and {self.applying_index}"
+            )
         self.applied_index = index
 
     def compact(self, index: Index) -> None:
-        """A durable snapshot covers `index`, and the log on disk begins behind it."""
-        invariant(index <= self.applied_index, f"index {index} to compact is applied")
+        """Report that the log on disk was purged up to `index`, which a durable snapshot must cover."""
+        invariant(index <= self.applied_index, f"compaction index {index} is already applied")
         self.log.compact(index)
         self.memberships.compact(index)
 
-    def _refuse(self) -> NoReturn:
+    def _raise_not_leader(self) -> NoReturn:
         raise NotLeader(self.leader_id)
 
     def _resign(self, leader: Leader) -> None:
         leader.resign()
         self._become_follower(self.term, NO_MEMBER)
 
-    # -- what the driver gets
+    # Output to the driver
 
     def ready(self) -> Ready:
-        """Everything that came up since the last call."""
+        """Return the work that has accumulated since the previous call. See `Ready` for how to process it."""
         self.may_have_ready = False
         ready, log, leader = Ready(), self.log, self.leader
         if leader is None:
@@ -332,8 +406,8 @@ class RaftCore(Elections):
                 leader.begin_reads()
             if leader.appends_due:
                 leader.send_appends()
-        if self._given_hard_state != (self.term, self.vote):
-            ready.hard_state = self._given_hard_state = HardState(self.term, self.vote)
+        if self._reported_hard_state != (self.term, self.vote):
+            ready.hard_state = self._reported_hard_state = HardState(self.term, self.vote)
         if self.restored_snapshot is not None:
             ready.snapshot, self.restored_snapshot = self.restored_snapshot, None
         if self.persisting_index < log.last_index:
@@ -354,7 +428,8 @@ class RaftCore(Elections):
             else:
                 ready.messages_after_persist = held
         if self.applying_index < self.commit_index and self.applying_index < self.persisted_index:
-            # Only what is durable here too: a snapshot must never be ahead of the own log.
+            # Apply only entries that are also durable locally: a snapshot must never be ahead of
+            # the local log.
             last = min(self.commit_index, self.persisted_index)
             first, self.applying_index = self.applying_index + 1, last
             if first < log.first_cached:
@@ -364,11 +439,11 @@ class RaftCore(Elections):
                 ready.committed = log.entries(first, last)
             if log.cached_bytes > self.config.cache_bytes_max:
                 log.evict(last)
-        given = self._given_soft_state
+        reported = self._reported_soft_state
         if (
-            given.role is not self.role
-            or given.leader_id != self.leader_id
-            or self._given_membership is not self.memberships.current
+            reported.role is not self.role
+            or reported.leader_id != self.leader_id
+            or self._reported_membership is not self.memberships.current
             or self.reads_granted
             or self.reads_failed
             or self.disk_reads
@@ -379,17 +454,17 @@ class RaftCore(Elections):
         return ready
 
     def _take_rare_parts(self, ready: Ready) -> None:
-        """What a stream of writes does not bring."""
+        """Fill in the fields that steady-state replication does not use."""
         ready.has_rare_parts = True
         ready.reads, self.reads_granted = tuple(self.reads_granted), []
         ready.reads_failed, self.reads_failed = tuple(self.reads_failed), []
         ready.disk_reads, self.disk_reads = tuple(self.disk_reads), []
         ready.reset_election_timeout = self.reset_election_timeout
         self.reset_election_timeout = False
-        given = self._given_soft_state
-        if given.role is not self.role or given.leader_id != self.leader_id:
-            ready.soft_state = self._given_soft_state = SoftState(self.role, self.leader_id)
-        if self._given_membership is not self.memberships.current:
-            ready.membership = self._given_membership = self.membership
+        reported = self._reported_soft_state
+        if reported.role is not self.role or reported.leader_id != self.leader_id:
+            ready.soft_state = self._reported_soft_state = SoftState(self.role, self.leader_id)
+        if self._reported_membership is not self.memberships.current:
+            ready.membership = self._reported_membership = self.membership
         if self.follower.fetch_due:
             ready.snapshot_fetch = self.follower.take_fetch()

@@ -1,13 +1,12 @@
-"""When a member campaigns, and who is preferred. No clock, no randomness.
+"""Election timing and leader preference. The driver supplies the ticks and the randomized timeouts.
 
-Ticks and timeouts come in: the driver draws each timeout at random, so that members do not all campaign at
-the same time.
+Priority never decides a vote. A lower-priority member only waits slightly longer before its first
+campaign, so the
+ensemble still elects a leader when the preferred members are down.
 
-Priority never decides a vote: a member of lower priority only waits a little longer before it campaigns,
-and only once. So an ensemble whose preferred members are away elects another one all the same.
-
-The configured timeout is a minimum. When timeouts end several terms in quick succession, it is too short for this
-network or CPU, and `Backoff` multiplies it until a leader lasts. See ADR 14.
+The configured timeout is a minimum. When timeouts end several terms in quick succession, it is too
+short for this
+network or CPU, and `Backoff` multiplies it until a leader is stable. See ADR 14.
 """
 
 from collections.abc import Iterable
@@ -16,16 +15,22 @@ from raftkeeper.raft.membership import Member, Membership
 from raftkeeper.raft.messages import MemberId, Role
 
 STAGGER_TICKS = 2
-"""Between the campaigns of two followers that saw the leader's connection break at the same moment: time
-for the first to ask and to be answered."""
+"""The delay between the campaigns of followers that lose their connection to the leader at the same time.
+
+It is long enough for one request and its reply.
+"""
 
 ELECTION_PARTS = 5
-"""The shortest election timeout has so many parts, and one of them is left for the election itself. So a silent
-leader has a successor within two such timeouts."""
+"""The divisor of the minimum timeout that gives the time reserved for the election itself.
+
+A silent leader is thus replaced within two minimum timeouts.
+"""
 
 PRIORITY_DELAY_PARTS = 4
-"""A member waits a quarter of the shortest election timeout longer for each rank of preference
-above its own, and for two of them at most: more would cost more than a transfer later."""
+"""The divisor of the minimum timeout that gives the extra wait per preference rank.
+
+A member waits for at most two ranks, since a longer wait would cost more than a later transfer.
+"""
 
 BACKOFF_FREE_TERMS = 2
 """Timed-out terms that cause no backoff: a failed leader followed by a split vote is normal on healthy machines."""
@@ -71,7 +76,7 @@ class Backoff:
 
 
 class ElectionTimer:
-    """Ticks since the last sign of a leader, or since this member began to campaign."""
+    """Counts the ticks since the last contact with a leader, or since this member started campaigning."""
 
     __slots__ = (
         "_backoff",
@@ -90,13 +95,13 @@ class ElectionTimer:
         self.elapsed_ticks = 0
         self.timeout_ticks = timeout_ticks
         self.attempts = 0
-        """Campaigns since this member last heard from a leader. After the first it waits for no preferred member."""
+        """Campaigns since the last contact with a leader. Only the first is delayed for preferred members."""
 
     def tick(self, role: Role, membership: Membership, priority_delay_ticks: int = 0) -> bool:
-        """One tick went by without a leader. Returns whether it is time to campaign.
+        """Advance the timer and return whether it is time to campaign.
 
-        A sole voter has nobody to wait for, so as a follower it campaigns at once. As a candidate it only waits for
-        its own disk. If it campaigned again after each timeout, it would never win on a slow disk.
+        A sole voter campaigns immediately. As a candidate it never times out, because it waits only
+        for its own disk and would otherwise never win on a slow one.
         """
         self.elapsed_ticks += 1
         if membership.is_sole_voter(self._member_id):
@@ -110,21 +115,21 @@ class ElectionTimer:
         return is_expired
 
     def hear_leader(self) -> None:
-        """The leader lives: the timeout begins anew."""
+        """Reset the timer and the campaign count after contact with the leader."""
         self.elapsed_ticks = 0
         self.attempts = 0
 
     def restart(self) -> None:
-        """Somebody else may well win: the timeout begins anew."""
+        """Reset the timer, to give another candidate time to win."""
         self.elapsed_ticks = 0
 
     def begin_campaign(self) -> None:
-        """The timeout begins anew, this time for the own election."""
+        """Reset the timer for this member's own campaign."""
         self.elapsed_ticks = 0
         self.attempts += 1
 
     def campaign_within(self, ticks: int) -> None:
-        """The leader is gone for sure: there is no point in waiting for it to be silent."""
+        """Advance the timer so that it expires within `ticks`. Used when the leader is known to be gone."""
         timeout_ticks = self.timeout_ticks * self._backoff.factor
         self.elapsed_ticks = max(self.elapsed_ticks, timeout_ticks - ticks)
         self._is_shortened = True
@@ -132,19 +137,19 @@ class ElectionTimer:
 
 
 def longest_timeout_ticks(election_ticks: int) -> int:
-    """Up to where the driver draws an election timeout; `election_ticks` is the shortest."""
+    """Return the upper bound of the randomized election timeout, given its minimum `election_ticks`."""
     return 2 * election_ticks - max(1, election_ticks // ELECTION_PARTS)
 
 
 def decide_preference(member: Member, zones: Iterable[str]) -> tuple[bool, int]:
-    """Greater is more preferred: a member of a preferred zone before all others, then by priority."""
+    """Return a sort key that is greater for preferred leaders: by preferred zone first, then by priority."""
     return (member.zone in zones, member.priority)
 
 
 def decide_priority_delay_ticks(
     member_id: MemberId, membership: Membership, zones: Iterable[str], election_ticks: int
 ) -> int:
-    """How much longer than its timeout this member waits, once, for more preferred ones."""
+    """Return the extra ticks that a member waits before its first campaign, to let preferred members go first."""
     own = membership.member(member_id)
     if own is None:
         return 0
@@ -157,7 +162,7 @@ def decide_priority_delay_ticks(
 def decide_campaign_order(
     membership: Membership, zones: Iterable[str], without: MemberId
 ) -> tuple[MemberId, ...]:
-    """Who campaigns first, second, … when the leader `without` is known to be gone."""
+    """Return the voters in the order in which they campaign after the leader `without` has failed."""
     candidates = [member for member in _voters(membership) if member.id != without]
     preferred_first = sorted(
         candidates, key=lambda member: (decide_preference(member, zones), -member.id), reverse=True

@@ -1,47 +1,55 @@
-"""Elections: when this member's term and role change, and whom it votes for.
+"""Term and role transitions, and the voting rules.
 
-    FOLLOWER ──hears no leader──► PRE_CANDIDATE ──would be elected──► CANDIDATE ──is elected──► LEADER
-        ▲                               │                                 │                       │
-        └── hears a leader, or a newer term; has lost the election, or its quorum ────────────────┘
+    FOLLOWER ──timeout──► PRE_CANDIDATE ──wins the pre-vote──► CANDIDATE ──wins the election──►
+    LEADER
+        ▲                       │                                  │                              │
+        └── discovers a leader or a newer term, or loses the election or its quorum ──────────────┘
 
-A member votes by three rules. The first two make sure that a term has one leader at most, and that this leader has
-every committed entry. The third one protects a leader that works.
+There are three voting rules. The first two ensure that a term has at most one leader, and that this
+leader has every
+committed entry. The third prevents disruption of a healthy leader.
 
-1.  A member has one vote in each term. It sends the vote only when the vote is durable.
-2.  It votes only for a member whose log holds everything that its own log holds.
-3.  It does not vote while it hears a leader, unless that leader itself asked for the election.
+1.  A member votes once per term, and sends its vote only once it is durable.
+2.  It votes only for a candidate whose log is at least as up to date as its own.
+3.  It does not vote while it has an active leader, unless that leader requested the election.
 
-candidate.py explains why an election begins with a pre-vote.
+candidate.py explains the pre-vote.
 
-A vote can take longer than the election timeout to reach a slow disk or to cross a slow link. A new term would only
-restart that work. So a member that is persisting its vote neither times out nor responds to pre-votes, and a candidate
+A vote can take longer than the election timeout to reach a slow disk or to cross a slow link. A new
+term would only
+restart that work. So a member that is persisting its vote neither times out nor responds to
+pre-votes, and a candidate
 that has timed out still counts late votes until its next pre-vote succeeds.
 
-A member whose disk has lost the end of its log
------------------------------------------------
-The problem: Raft assumes that a disk keeps what was durable once. Some disks do not: a block rots, or somebody puts an
-older copy of a folder back. Suppose three members. Entry 9 is committed, because members 1 and 2 have it. Then member
-2 loses it:
+Voting with a truncated log
+---------------------------
+Raft assumes that durable data stays durable. Bit rot, or restoring an old copy of a directory,
+breaks that assumption.
+Suppose that entry 9 is committed on members 1 and 2, and member 2 then loses it:
 
     member 1 (leader)   1 … 8 9         committed: 9
     member 2            1 … 8           had acknowledged 9
-    member 3            1 … 8           never got 9
+    member 3            1 … 8           never received 9
 
-The first simple way: member 2 votes by the log that is left. Then 2 and 3 can elect member 3, and entry 9 is gone.
+If member 2 voted by its remaining log, it could elect member 3, and entry 9 would be lost. If it
+did not vote at all,
+no leader could be elected while member 1 is down. The same would be true if two members each lost a
+few entries, even
+though one of them might still have everything that was committed.
 
-The second simple way: member 2 does not vote at all. No entry is lost, but as soon as member 1 is away, nobody can be
-elected. Nor can anybody be elected where two of three members have each lost a little, although one of them may still
-have everything that was committed.
+So member 2 votes as if it had lost nothing. Storage records where its log used to end
+(`lost_tail`), and the member:
 
-So member 2 votes as if it had lost nothing. Storage remembers where its log had ended (`lost_end`). Three rules follow:
+1.  Votes only for a log that reaches that position (`_is_up_to_date`): for member 1, but not for
+   member 3.
+2.  Does not campaign until its own log reaches that position again (`may_campaign`).
+3.  Leaves the term in which it acknowledged the lost entries (`RaftState`). That term's leader
+   would never resend
+    them, whereas a new leader probes every follower.
 
-1.  It votes only for a log that reaches as far as its own did (`_has_enough`): for member 1, and not for member 3.
-2.  It does not campaign before its own log reaches as far again (`may_campaign`).
-3.  It leaves the term in which it had acknowledged the lost entries (`RaftState`). The leader of that term believes
-    that member 2 has them, and would never send them again. The leader of a newer term asks everybody anew.
-
-Source: "Protocol-Aware Recovery for Consensus-Based Storage" (Alagappan and others, FAST 2018).
-`tests/scenarios/scenarios/lost_end.txt` shows it. `storage/hard_state.py` explains how the loss is noticed.
+See "Protocol-Aware Recovery for Consensus-Based Storage" (Alagappan et al., FAST 2018) and
+`tests/scenarios/scenarios/truncated_log.txt`. `storage/hard_state.py` explains how truncation is
+detected.
 """
 
 from raftkeeper.raft.candidate import Candidate
@@ -75,9 +83,11 @@ from raftkeeper.raft.quorum import VoteResult
 from raftkeeper.raft.state import RaftState
 
 TERMS_AHEAD_MAX = 1 << 28
-"""A message whose term is further ahead than this is refused. Terms are 64 bits, and behind the last one nobody could
-be elected any more; one false message must not get there. No correct member is so far ahead, even of a new one: it
-would take an election every second for eight years, or 268 forced recoveries, which skip a million terms each.
+"""The largest term jump that a message may cause.
+
+Without a limit, one bad message could exhaust the 64-bit term space and prevent all further
+elections. No correct member is this far ahead, even of a new member: that would take an election
+every second for eight years, or 268 forced recoveries of a million terms each.
 """
 
 YIELDS_MAX = 3
@@ -85,7 +95,7 @@ YIELDS_MAX = 3
 
 
 class Elections(RaftState):
-    """A member with its role. `candidate` and `leader` are there as long as it is one."""
+    """A member's role and its transitions. `candidate` and `leader` are None outside those roles."""
 
     __slots__ = (
         "_blocks_election",
@@ -106,26 +116,28 @@ class Elections(RaftState):
         """This member's undecided election in the current term. It stays open during the next pre-vote."""
         self._yields = 0
         self._blocks_election = False
-        """Since it last knew a leader, this member has rejected a pre-candidate that counts it as a voter."""
+        """Whether this member has rejected a pre-candidate that counts it as a voter, since it last had a leader."""
         self.leader: Leader | None = None
         self.reset_election_timeout = False
-        """The next Ready asks for a new random timeout."""
+        """Whether the next Ready requests a new randomized timeout."""
         self._is_told_removed = False
-        """A leader has said that this is no member any more. Not kept: after a restart it asks again."""
+        """Whether a leader has reported this member's removal. Not persisted: the member asks again after a restart."""
 
-    # -- what can be asked
+    # Queries
 
     @property
     def may_campaign(self) -> bool:
-        """Whether this is a voter of the committed membership or of a later one, or blocks an election.
+        """Whether this member is a voter in the committed membership or a later one, or is blocking an election.
 
-        The newest alone would not do (thesis 4.2.2). Suppose that a change removes the leader, and that only
-        this leader has the last entry of the change. For the others the joint membership still counts, so they
-        need its vote; but it refuses, because their logs are shorter. Then it must lead once more. Its own vote
-        counts only if it is a voter of the newest membership.
+        Checking only the latest membership is not enough (thesis 4.2.2). Suppose that a change
+        removes the leader, and only the leader has its final entry. The others are still in the
+        joint membership and need its vote, which it withholds because their logs are shorter. It
+        must therefore lead once more. Its own vote counts only if it is a voter in the latest
+        membership.
 
-        A learner can block an election in the same way: a voter still has an uncommitted promotion that a later
-        leader overwrote in the learner's log. The learner then leads until it has committed one entry, and resigns.
+        A learner can block an election in the same way: a voter still has an uncommitted promotion
+        that a later leader overwrote in the learner's log. The learner then leads until it has
+        committed one entry, and resigns.
         """
         is_voter = self.memberships.is_voter_since(self.commit_index, self.config.member_id)
         is_needed = is_voter or (self._blocks_election and not self.is_removed)
@@ -133,23 +145,25 @@ class Elections(RaftState):
 
     @property
     def is_removed(self) -> bool:
-        """Whether this member knows that its removal is committed. False for a new member whose log does not
-        reach the entry that added it: in that log nobody has its id yet.
+        """Whether this member knows that its removal is committed.
+
+        False for a new member that has not yet received the entry that added it, since its ID is
+        unassigned in that log.
         """
         me, membership = self.config.member_id, self.membership
         is_out = me < membership.next_id and me not in membership.everyone
         return self._is_told_removed or (is_out and self.commit_index >= self.config_index)
 
     def _has_live_leader(self) -> bool:
-        """Whether a leader was heard within the shortest election timeout, or this member leads."""
-        was_heard = self.follower.timer.elapsed_ticks < self.config.election_ticks
-        return self.leader is not None or (self.leader_id != NO_MEMBER and was_heard)
+        """Return whether this member is the leader, or had contact with one within the minimum election timeout."""
+        is_recent = self.follower.timer.elapsed_ticks < self.config.election_ticks
+        return self.leader is not None or (self.leader_id != NO_MEMBER and is_recent)
 
     def _is_persisting_vote(self) -> bool:
-        """Whether an undecided election is waiting for this member's disk."""
+        """Return whether an undecided election is waiting for this member's disk."""
         return self.leader_id == NO_MEMBER and self.vote != NO_MEMBER and not self.is_vote_durable
 
-    # -- how the role changes: each of these leaves a core that `check_core` accepts
+    # Role transitions. Each leaves the core in a state that passes `check_core`.
 
     def _enter_term(self, term: Term, vote: MemberId) -> None:
         self.term, self.vote = term, vote
@@ -157,7 +171,7 @@ class Elections(RaftState):
         self.backoff.on_new_term()
 
     def _become_follower(self, term: Term, leader_id: MemberId) -> None:
-        """Follows `leader_id`, or nobody yet. In a newer term this member has not voted."""
+        """Become a follower of `leader_id`, which may be NO_MEMBER. Entering a newer term clears the vote."""
         if term > self.term:
             self._enter_term(term, NO_MEMBER)
         if self.leader is not None:
@@ -168,15 +182,14 @@ class Elections(RaftState):
         self.candidate = self._election = None
         self.role = Role.FOLLOWER
         if leader_id not in {NO_MEMBER, self.leader_id}:
-            # Each new leader means a new timeout. If only campaigns brought new ones, a member with a long timeout
-            # would keep it, because others campaign first. In the end all timeouts would be long.
+            # Draw a new timeout for each new leader. If only campaigns did this, members with long
+            # timeouts would keep them because others campaign first, and eventually all timeouts
+            # would be long.
             self.reset_election_timeout = True
         self._set_leader(leader_id)
 
     def _become_candidate(self, role: Role, *, forced: bool = False) -> Candidate:
-        """A pre-candidate stays in its term. A candidate begins a new one and votes for itself; its vote counts
-        once it is durable.
-        """
+        """Become a pre-candidate in the current term, or a candidate that votes for itself in the next term."""
         self.candidate = candidate = Candidate(self, forced=forced)
         if role is Role.CANDIDATE:
             self._enter_term(self.term + 1, self.config.member_id)
@@ -188,7 +201,7 @@ class Elections(RaftState):
         return candidate
 
     def _become_leader(self, election: Candidate) -> None:
-        """Leads the term in which it was elected. Its first entry also commits the entries of earlier terms."""
+        """Become the leader of the current term. Committing its first entry also commits those of earlier terms."""
         self.candidate = self._election = None
         self.role = Role.LEADER
         self._set_leader(self.config.member_id)
@@ -196,37 +209,40 @@ class Elections(RaftState):
         self.allow_proposals(allowed=True)
 
     def _set_leader(self, leader_id: MemberId) -> None:
-        """Reads that wait for an answer of the former leader fail."""
+        """Record the leader. If it changed, fail the reads that were forwarded to the previous one."""
         if self.leader_id != leader_id:
             self.leader_id = leader_id
             self._blocks_election &= leader_id == NO_MEMBER
             self.follower.reads.fail()
 
     def _hear_leader(self, leader_id: MemberId) -> None:
-        """A message of the leader of this term has come. If this member campaigns in the term, it has lost."""
+        """Handle contact from the current term's leader, which ends any campaign in this term."""
         if self.leader_id != leader_id or self.leader is not None:
             invariant(
                 self.leader is None and self.leader_id == NO_MEMBER,
-                f"term {self.term} has one leader: {self.leader_id} or {leader_id}",
+                f"term {self.term} has one leader (found {self.leader_id} and {leader_id})",
             )
             self._become_follower(self.term, leader_id)
         self.follower.timer.hear_leader()
 
-    # -- terms of messages
+    # Messages from other terms
 
     def _accepts_term(self, message: Message) -> bool:
-        """Whether a message of another term counts. Raises InvalidMessage.
+        """Handle a message from a different term, and return whether to process it further.
 
-        A newer term is taken over at once, with two exceptions: a pre-vote changes no term, and a member that hears
-        its leader ignores a request for votes. A message of an older term is answered only where the sender would
-        otherwise repeat it for ever.
+        A newer term is adopted immediately, with two exceptions: pre-votes change no term, and a
+        member with an active leader ignores vote requests. A stale message gets a reply only if its
+        sender would otherwise retry forever.
+
+        Raises:
+            InvalidMessage: The term is more than TERMS_AHEAD_MAX ahead.
         """
         if message.term < self.term:
-            self._answer_older(message)
+            self._reply_to_stale(message)
             return False
         if message.term - self.term > TERMS_AHEAD_MAX:
             raise InvalidMessage(
-                f"says that the term is {message.term}, and it is {self.term} here"
+                f"sent term {message.term}, which is too far ahead of the local term {self.term}"
             )
         match message:
             case PreVoteRequest() | PreVoteReply(granted=True):
@@ -239,8 +255,8 @@ class Elections(RaftState):
                 self._become_follower(message.term, NO_MEMBER)
         return True
 
-    def _answer_older(self, message: Message) -> None:
-        """Tells the sender the newer term: a former leader steps down then, and a candidate takes the term over."""
+    def _reply_to_stale(self, message: Message) -> None:
+        """Reply with the current term, so that a stale leader steps down and a stale candidate catches up."""
         me = self.config.member_id
         match message:
             case Append() | Heartbeat() | SnapshotOffer():
@@ -249,17 +265,17 @@ class Elections(RaftState):
             case PreVoteRequest():
                 self.messages.append(PreVoteReply(me, message.sender, self.term, False))
             case VoteRequest():
-                refusal = VoteReply(me, message.sender, self.term, False)
-                self.messages_after_persist.append(refusal)
+                rejection = VoteReply(me, message.sender, self.term, False)
+                self.messages_after_persist.append(rejection)
             case Removed():
                 self._on_removed(message)
             case _:
                 pass
 
-    # -- campaigns of this member
+    # Campaigning
 
     def _tick_without_leading(self) -> None:
-        """Campaigns when no leader was heard for long enough, or goes on asking for votes."""
+        """Campaign if the election timeout has expired. Otherwise repeat any unanswered vote requests."""
         timer, config = self.follower.timer, self.config
         priority_delay_ticks = 0
         if timer.elapsed_ticks + 1 >= timer.timeout_ticks:
@@ -279,7 +295,7 @@ class Elections(RaftState):
             self.candidate.ask_for_votes()
 
     def _campaign(self) -> None:
-        """Begins with a pre-vote. A sole voter asks nobody."""
+        """Start a pre-vote. A sole voter becomes a candidate directly."""
         me = self.config.member_id
         invariant(self.may_campaign, "only voters campaign")
         if self.membership.is_sole_voter(me):
@@ -290,7 +306,7 @@ class Elections(RaftState):
         candidate.ask_for_votes()
 
     def _campaign_soon(self) -> None:
-        """The connection to the leader broke: campaigns soon, the most preferred member first."""
+        """Schedule an early campaign after the connection to the leader broke, staggered by preference."""
         order = decide_campaign_order(self.membership, self.config.preferred_zones, self.leader_id)
         self._set_leader(NO_MEMBER)
         if not self.may_campaign:
@@ -304,11 +320,11 @@ class Elections(RaftState):
             self.follower.timer.campaign_within(rank * STAGGER_TICKS)
 
     def _ask_if_removed(self) -> None:
-        """A member that may not campaign has heard no leader. Perhaps it was removed while it was away.
+        """Ask whether this member was removed while offline. Used when it has no leader and may not campaign.
 
-        A leader tells it so in answer to a pre-vote request. The member does not want to be elected, so its request
-        names an empty log, for which nobody votes. It also forgets its former leader: there may be a newer
-        membership, which it has not read yet, and in which others need its vote.
+        A leader responds to a removed member's pre-vote request with `Removed`. The request claims
+        an empty log, so that it cannot win. The member also forgets its leader, because a newer
+        membership that it has not received may need its vote.
         """
         self._set_leader(NO_MEMBER)
         self.follower.timer.restart()
@@ -317,47 +333,46 @@ class Elections(RaftState):
             self.messages.append(PreVoteRequest(me, voter, self.term + 1, 0, 0))
 
     def _count_vote(self, member: MemberId, *, granted: bool) -> None:
-        """A vote of this term, for or against. The member's own vote comes here when it is durable."""
+        """Count a vote in the current term. The member's own vote is counted once it is durable."""
         election = self._election
         if election is None:
             return
         result = election.count_vote(member, granted=granted)
-        # Without its own durable vote it must not lead, even if all others have voted for it.
+        # A candidate must not lead until its own vote is durable, even if all the others voted for
+        # it.
         if result is VoteResult.WON and election.has_own_vote:
             self._become_leader(election)
         elif result is VoteResult.LOST and self.role is Role.CANDIDATE:
             self._become_follower(self.term, NO_MEMBER)
 
     def _on_pre_vote_reply(self, reply: PreVoteReply) -> None:
-        """Counts only a yes. A member that says no now may say yes when the leader has been silent for longer."""
+        """Count a granted pre-vote. Rejections are ignored, since the voter may grant one after its own timeout."""
         candidate = self.candidate
         if candidate is None or self.role is not Role.PRE_CANDIDATE:
             return
-        is_yes = reply.granted and reply.term == self.term + 1
-        if is_yes and candidate.count_vote(reply.sender, granted=True) is VoteResult.WON:
+        is_granted = reply.granted and reply.term == self.term + 1
+        if is_granted and candidate.count_vote(reply.sender, granted=True) is VoteResult.WON:
             self._become_candidate(Role.CANDIDATE).ask_for_votes()
 
     def _on_timeout_now(self, order: TimeoutNow) -> None:
-        """The leader hands its leadership to this member. There is no pre-vote: the others hear the leader still, and
-        would say no.
-        """
+        """Start a forced election for a leadership transfer. The pre-vote is skipped because it would be rejected."""
         if order.sender == self.leader_id and self.may_campaign:
             self._become_candidate(Role.CANDIDATE, forced=True).ask_for_votes()
 
     def _on_removed(self, notice: Removed) -> None:
-        """A leader says that this member was removed. Its own log may not say so.
+        """Handle a leader's notice that this member was removed, which the local log may not show.
 
-        The leader's term may be older than the term here. While this member was away, it may have begun terms of
-        which the others never heard.
+        The notice may have an older term, because this member may have started new terms while it
+        was partitioned.
         """
         leader_id = notice.sender if notice.term == self.term else NO_MEMBER
         self._become_follower(self.term, leader_id)
         self._is_told_removed = True
 
-    # -- votes for others
+    # Voting
 
     def _on_pre_vote_request(self, request: PreVoteRequest) -> None:
-        """Says whether this member would vote for the sender."""
+        """Reply whether this member would vote for the sender."""
         if self._is_persisting_vote():
             return  # the sender repeats its request with every tick
         me, sender = self.config.member_id, request.sender
@@ -369,20 +384,22 @@ class Elections(RaftState):
             self.messages.append(Removed(me, sender, self.term))
         may_yield = self.role is Role.PRE_CANDIDATE and self._yields < YIELDS_MAX
         if granted and may_yield and self._is_preferred(sender):
-            # Both members would win their pre-votes, and then each would get a part of the votes.
+            # Otherwise both members would win their pre-votes and then split the vote.
             self._yields += 1
             self._become_follower(self.term, NO_MEMBER)
             self.follower.timer.restart()
         elif is_due and not granted and self.role is Role.FOLLOWER and self.may_campaign:
-            # Both members miss the leader. The sender lacks entries and cannot be elected, so this one campaigns soon.
+            # Neither member has a leader, and the sender's log is too old to win, so campaign
+            # early.
             self.follower.timer.campaign_within(STAGGER_TICKS)
         elif is_due and not granted and request.last_index > 0 and not self.may_campaign:
-            # An empty log only asks whether its sender was removed. This member campaigns at its next timeout.
+            # A request with an empty log is only a removal query. Otherwise, campaign at the next
+            # timeout.
             self._set_leader(NO_MEMBER)
             self._blocks_election = True
 
     def _on_vote_request(self, request: VoteRequest) -> None:
-        """Votes once in a term, and only for a log that holds everything that the log here holds."""
+        """Grant at most one vote per term, and only to a candidate whose log is up to date."""
         is_free = self.vote == NO_MEMBER and self.leader_id == NO_MEMBER
         granted = (is_free or self.vote == request.sender) and self._has_enough(request)
         if granted:
@@ -393,14 +410,15 @@ class Elections(RaftState):
         self.messages_after_persist.append(reply)
 
     def _has_enough(self, request: PreVoteRequest | VoteRequest) -> bool:
-        """Whether the sender's log holds everything that the log here holds, or held before its disk lost the end."""
+        """Return whether the sender's log is at least as up to date as the local log was before any truncation."""
         last_index, last_term = request.last_index, request.last_term
         is_up_to_date = self.log.is_up_to_date(last_index, last_term)
         return is_up_to_date and (last_term, last_index) >= self.lost_end
 
     def _knows_removal(self, sender: MemberId) -> bool:
-        """On the leader: whether the removal of `sender` is committed. `sender` may not have the entry that says so.
-        Its id is never given to another member, so it can be told at any time.
+        """Return whether this member is the leader and knows that the removal of `sender` is committed.
+
+        Member IDs are never reused, so it is safe to notify the sender at any time.
         """
         is_known = sender >= self.membership.next_id or sender in self.membership.everyone
         return self.leader is not None and not (is_known or self.leader.change_open)

@@ -1,4 +1,4 @@
-"""What the core raises, and how it checks what it relies on. checks.py has the invariants of a whole core."""
+"""Exceptions raised by the core, and helpers for asserting invariants. See checks.py for whole-core invariants."""
 
 from typing import NoReturn
 
@@ -6,21 +6,22 @@ from raftkeeper.raft.messages import MemberId
 
 
 class InvariantBroken(Exception):
-    """The state contradicts itself: the process must stop before it promises anything more."""
+    """The core's state is inconsistent. The process must stop before it sends any more messages."""
 
 
 class AcknowledgedEntryLost(InvariantBroken):
-    """This member does not have what it had acknowledged: its disk has lost it. Each further message of it, a vote
-    above all, could undo an entry that was committed with its help.
+    """This member's disk lost an entry that it had acknowledged.
+
+    Any further message from it, especially a vote, could undo a committed entry.
     """
 
 
 class InvalidMessage(Exception):
-    """A message that no correct member sends. The core ignored it; the link to its sender should be closed."""
+    """A message that no correct member sends. The core ignored it; the caller should close the connection."""
 
 
 class NotLeader(Exception):
-    """Only the leader can do this. `leader_id` is whom to ask, or `NO_MEMBER`."""
+    """The operation requires the leader. `leader_id` is the current leader, or NO_MEMBER if unknown."""
 
     def __init__(self, leader_id: MemberId) -> None:
         super().__init__(f"not the leader; the leader is {leader_id or 'unknown'}")
@@ -28,24 +29,26 @@ class NotLeader(Exception):
 
 
 class TransferInProgress(NotLeader):
-    """The leader hands its leadership over, and takes no writes. Soon it or the other member will take them."""
+    """The leader is rejecting writes during a leadership transfer. The caller should retry shortly."""
 
     def __init__(self, leader_id: MemberId, to: MemberId) -> None:
         super().__init__(leader_id)
-        self.args = (f"leadership goes from member {leader_id} to {to}; try again",)
+        self.args = (
+            f"leadership transfer from member {leader_id} to member {to} is in progress; try again",
+        )
         self.to = to
 
 
 class TransferRefused(Exception):
-    """Nothing was done; the sentence says why."""
+    """A leadership transfer could not be started. The message gives the reason."""
 
 
-def invariant(condition: object, sentence: str) -> None:
-    """Raises InvariantBroken with the sentence that should have been true."""
+def invariant(condition: object, description: str) -> None:
+    """Raise InvariantViolation if `condition` is false. `description` states what should be true."""
     if not condition:
-        broken(sentence)
+        broken(description)
 
 
-def broken(sentence: str) -> NoReturn:
-    """Like `invariant`, for code that runs for every entry: there the sentence is made only when it is needed."""
-    raise InvariantBroken(f"this should be true: {sentence}")
+def broken(description: str) -> NoReturn:
+    """Raise InvariantViolation. Hot paths call this directly, to format the message only on failure."""
+    raise InvariantBroken(f"invariant violated: {description}")

@@ -1,7 +1,8 @@
-"""What a member does for its leader: it takes entries, removes wrong ones, commits, and forwards reads.
+"""The follower role: appends and commits the leader's entries, resolves conflicts and forwards reads.
 
-No append reply leaves before the disk is ready: they go into `messages_after_persist`, and are sent when what
-they acknowledge is durable. A committed entry is never removed: no leader of this ensemble asks for that.
+Append replies are queued in `messages_after_persist`, so they are sent only once the entries they
+acknowledge are
+durable. A committed entry is never removed.
 """
 
 from raftkeeper.raft.election_timer import ElectionTimer
@@ -25,7 +26,7 @@ from raftkeeper.raft.state import RaftState
 
 
 class Follower:
-    """It exists as long as the core, because what it knows is also true for the next leader."""
+    """Follower state. It lives as long as the core, because it remains valid across leaders."""
 
     __slots__ = ("_acknowledged_commit", "_state", "fetch", "fetch_due", "reads", "timer")
 
@@ -36,44 +37,45 @@ class Follower:
         )
         self.reads = ForwardedReads(state, state.config.nonce)
         self.fetch: SnapshotFetch | None = None
-        """The fetch that is under way. There is one at a time."""
+        """The snapshot fetch in progress, if any."""
         self.fetch_due = False
-        """The next Ready brings `fetch`."""
+        """Whether the next Ready must include `fetch`."""
         self._acknowledged_commit: Index = 0
-        """Leaders have said that entries up to here are committed, and that this member had acknowledged them."""
+        """The highest commit index from a heartbeat. Leaders cap it at what this member has acknowledged."""
 
     def on_append(self, append: Append) -> None:
-        """Entries, or only the question whether the one before them is the same here."""
+        """Check that the log matches at `prev_index`, append any entries, and queue the reply."""
         state = self._state
         prev_index, entries = append.prev_index, append.entries
         if prev_index < state.commit_index:
-            # Committed entries are the same on all members, so they are not compared. They may not even be in the log
-            # any more.
+            # Committed entries are identical on all members and may already be compacted, so skip
+            # them.
             entries = entries[state.commit_index - prev_index :]
             prev_index = state.commit_index
         elif state.log.term_at(prev_index) != append.prev_term:
-            self._refuse(append)
+            self._reject(append)
             return
         if entries:
-            self._take(entries)
+            self._append_entries(entries)
         match_index = prev_index + len(entries)
         if append.commit > state.commit_index:
             state.commit(min(append.commit, match_index))
         self._acknowledge(append.prev_index, match_index, append.sequence)
 
     def on_heartbeat(self, heartbeat: Heartbeat) -> None:
-        """The leader lives, and knows how much of this log is committed."""
+        """Advance the commit index and reply if the heartbeat requests it."""
         state, commit = self._state, heartbeat.commit
         if commit > state.log.last_index:
             raise AcknowledgedEntryLost(
-                f"the log ends at entry {state.log.last_index}, and this member had acknowledged entry"
-                f" {commit} to the leader, which is member {heartbeat.sender}"
+                f"the log ends at entry {state.log.last_index}, but this member had "
+                f"acknowledged entry {commit} to the leader (member {heartbeat.sender})"
             )
         if commit > self._acknowledged_commit:
             self._acknowledged_commit = commit
         if state.log.last_term == state.term:
-            # Only this leader makes entries of this term, so the log is the same as its own up to the end. Without
-            # such an entry, this disk may be an older copy of itself, and hold other entries than were committed.
+            # Only this leader creates entries in this term, so the whole log matches the leader's.
+            # Without such an entry, the disk could be an old copy whose entries differ from the
+            # committed ones.
             state.commit(commit)
         if heartbeat.sequence:
             # The reply only states that this member has not voted in a later term. That is true even if the current
@@ -84,8 +86,10 @@ class Follower:
             )
 
     def on_snapshot_offer(self, offer: SnapshotOffer) -> None:
-        """The leader's log begins behind the end of this one. A fetch that is under way goes on, even if a newer
-        snapshot is offered: if each offer began a new fetch, none would end.
+        """Start fetching the leader's snapshot if it is needed.
+
+        A fetch in progress continues even if a newer snapshot is offered. Otherwise no fetch might
+        ever finish.
         """
         commit_index = self._state.commit_index
         if offer.covers_index <= commit_index:
@@ -95,31 +99,31 @@ class Follower:
             self.fetch_due = True
 
     def take_fetch(self) -> SnapshotFetch | None:
-        """The driver begins the fetch now."""
+        """Return the fetch for the driver to start."""
         self.fetch_due = False
         return self.fetch
 
     def end_fetch(self) -> None:
-        """The snapshot has arrived, or the fetch was given up."""
+        """Clear the current fetch after it has completed or failed."""
         self.fetch = None
         self.fetch_due = False
 
     def install_snapshot(self, meta: SnapshotMeta) -> bool:
-        """A snapshot beyond the commit index is durable. Returns whether it takes the place of the log."""
+        """Install a durable snapshot that is ahead of the commit index. Return whether it replaces the log."""
         state = self._state
         is_needed = state.log.term_at(meta.index) != meta.term
         if is_needed:
             state.replace_log(meta)
         else:
-            # The log has got this entry without the snapshot. Up to there both are the same, and the log may go on
-            # behind it.
+            # The log already has the snapshot's last entry, so it matches up to there. Keep any
+            # later entries.
             state.commit(meta.index)
         if state.leader_id != NO_MEMBER:
             self._acknowledge(state.commit_index, state.commit_index)
         return is_needed
 
-    def _take(self, entries: tuple[Entry, ...]) -> None:
-        """Entries that are here already stay: an old message must not cut off newer entries."""
+    def _append_entries(self, entries: tuple[Entry, ...]) -> None:
+        """Append entries, truncating only at a conflict, so that a delayed message cannot remove newer entries."""
         state, log = self._state, self._state.log
         for entry in entries:
             if entry.index <= log.last_index:
@@ -132,17 +136,15 @@ class Follower:
                 state.memberships.append(entry.index, Membership.decode(entry.payload))
 
     def _check_not_acknowledged(self, index: Index) -> None:
-        """The leader has another entry at `index`, or this log none. That must not be where this member had
-        acknowledged the leader's entry.
-        """
+        """Raise AcknowledgedEntryLost if the log conflicts with the leader at an index already acknowledged."""
         if index <= self._acknowledged_commit:
             raise AcknowledgedEntryLost(
-                f"entry {index} of the log is not the committed one, which this member had acknowledged"
-                f" to its leader, as everything up to entry {self._acknowledged_commit}"
+                f"log entry {index} differs from the committed entry, but this member had "
+                f"acknowledged all entries up to {self._acknowledged_commit}"
             )
 
-    def _refuse(self, append: Append) -> None:
-        """Refuses, and says where the leader should look next."""
+    def _reject(self, append: Append) -> None:
+        """Reject an append, with a hint for the leader's next probe."""
         state = self._state
         self._check_not_acknowledged(append.prev_index)
         match_index, term = state.log.find_conflict_by_term(append.prev_index, append.prev_term)
@@ -152,7 +154,7 @@ class Follower:
         )
 
     def _acknowledge(self, prev_index: Index, match_index: Index, sequence: int = 0) -> None:
-        """To the leader: everything up to `match_index` is durable here, by the time this is sent."""
+        """Queue an acknowledgement of all entries up to `match_index`, to be sent once they are durable."""
         state = self._state
         me, to = state.config.member_id, state.leader_id
         state.messages_after_persist.append(

@@ -1,15 +1,19 @@
-"""What a member decides while it leads: what is committed, whether it still leads, how a change ends.
+"""The leader role: advances the commit index, checks the quorum and completes membership changes.
 
-A `Leader` exists from the election to the end of the leadership, so nothing of one term can leak into the next.
+A `Leader` exists for one term only, so no state leaks into the next.
 
-Why an entry that a majority holds is not always committed (Raft, section 5.4.2 and figure 8): an entry of an
-earlier term can be on a majority of disks and still be replaced, by a member whose last entry is of a later term
-and which therefore wins an election. That cannot happen to an entry of the leader's *own* term: the majority that
-has it refuses its votes to every member that lacks it. So a leader counts only copies of entries of its own term.
-With the first of them everything before it is committed too. That is why each leadership begins with an empty entry.
+An entry on a majority is not necessarily committed (Raft, section 5.4.2 and figure 8). If it is
+from an earlier term, a
+member whose last entry has a later term can still win an election and overwrite it. That cannot
+happen to an entry from
+the leader's *own* term, because the majority that has it votes against any member that lacks it. So
+a leader counts
+replicas only for entries from its own term, and committing one commits everything before it. This
+is why each term
+starts with an empty entry.
 
-    own term 4:   index  1  2  3  4          entry 3 is on a majority, but only when entry 4 is too
-                  term   1  2  2  4          are both of them committed
+    leader in term 4:   index  1  2  3  4          entry 3 is on a majority, but is committed
+                        term   1  2  2  4          only once entry 4 is too
 """
 
 from raftkeeper.raft.election_timer import BACKOFF_FACTOR_MAX
@@ -36,33 +40,33 @@ from raftkeeper.raft.transfer import Transfer
 
 
 class Leader(Replication):
-    """One leadership."""
+    """The leader's state for one term."""
 
     def __init__(self, state: RaftState, campaign_ticks: int) -> None:
         super().__init__(state)
         self.reads = LeaderReads(state)
         self.transfer = Transfer(state, self.followers, self.latency)
         self.change_open = True
-        """A change of the membership is under way: when the leader looked last, it was joint or not committed."""
+        """Whether a membership change is in progress: the membership was joint or uncommitted when last checked."""
         self.step_down_due = False
-        """This member is no voter any more, and that is committed."""
+        """Whether a membership in which this member is not a voter has been committed."""
         self._heartbeat_ticks = 0
         # The first heartbeat responses may take as long as the votes did.
         self._quorum_ticks = -min(campaign_ticks, BACKOFF_FACTOR_MAX * state.config.election_ticks)
         self.noop_index = state.append(NOOP, b"")
-        """The first entry of the term. Until it is committed, the leader does not know which entries are."""
+        """The index of the term's first entry. Until it commits, the leader's commit index may be stale."""
 
     @property
     def has_committed_in_term(self) -> bool:
-        """Whether this leader knows which entries are committed."""
+        """Whether an entry from this term is committed, so that the commit index is up to date."""
         return self._state.commit_index >= self.noop_index
 
     def tick(self) -> bool:
-        """Sends heartbeats, and checks from time to time whether a quorum still follows.
+        """Send heartbeats and periodically check the quorum. Return False if the leader must step down.
 
-        False when it does not. Then another member may lead already, and this one must step down. It does not ask
-        another to campaign, because the message would not arrive: measured, TCP sends nothing new 230 ms after
-        the last acknowledgement, and that is before this check can fail.
+        A leader that lost its quorum does not ask another member to campaign, because the message
+        would not arrive. In measurements, TCP stops sending new data 230 ms after the last
+        acknowledgement, before this check can fail.
         """
         state, config = self._state, self._state.config
         self.transfer.tick()
@@ -76,7 +80,7 @@ class Leader(Replication):
         if self._heartbeat_ticks >= config.heartbeat_ticks:
             self._heartbeat_ticks = 0
             self._send_heartbeats()
-            # What was asked and not answered since the last time is asked again.
+            # Retry the requests that have had no reply since the previous heartbeat.
             for progress in self.followers.values():
                 progress.allow_resend()
             self.appends_due = True
@@ -92,17 +96,14 @@ class Leader(Replication):
         return has_quorum(state.membership, [*active, config.member_id])
 
     def begin_reads(self) -> None:
-        """Begins a round of confirmation for the reads that wait."""
+        """Start a confirmation round for the waiting reads."""
         self.sequence += 1
         self.reads.begin_round(self.sequence)
         if self.reads.rounds:
             self._send_heartbeats()
 
     def on_append_reply(self, reply: AppendReply) -> bool:
-        """A follower says what it has on disk, or where the logs part. Returns whether anything may follow from it.
-
-        Often nothing does: the entry was committed before, or is not yet.
-        """
+        """Process a follower's acknowledgement or rejection. Return whether it may have produced work for a Ready."""
         is_awaited = bool(self.reads.rounds or self.transfer.to)
         if self.reads.rounds:
             self.reads.confirm(reply.sender, reply.sequence)
@@ -120,14 +121,14 @@ class Leader(Replication):
         return is_awaited or self.appends_due
 
     def on_heartbeat_reply(self, reply: HeartbeatReply) -> None:
-        """A follower has answered, so it still follows."""
+        """Mark the follower as active and count its reply toward pending reads."""
         progress = self.followers.get(reply.sender)
         if progress is not None:
             progress.ticks_silent = 0
         self.reads.confirm(reply.sender, reply.sequence)
 
     def advance_commit(self) -> None:
-        """Commits what a quorum holds, from the first entry of the own term on."""
+        """Commit the highest entry from this term that is durable on a quorum."""
         state = self._state
         self.match[state.config.member_id] = state.persisted_index
         index = decide_commit_index(state.memberships.current, self.match)
@@ -140,11 +141,12 @@ class Leader(Replication):
             self._advance_change()
 
     def propose_change(self, change: Change, config_index: Index) -> Index:
-        """Puts the first entry of a change into the log; it counts at once."""
+        """Append the first entry of a membership change and return its index. It takes effect immediately."""
         state = self._state
         if config_index != state.config_index:
             raise ChangeRefused(ChangeRefusal.STALE)
-        # Thesis 4.1 and its correction of 2015: not before an entry of the own term is committed.
+        # A leader must first commit an entry in its own term (thesis 4.1, with the 2015
+        # correction).
         if self.change_open or self.transfer.to or not self.has_committed_in_term:
             raise ChangeRefused(ChangeRefusal.BUSY)
         membership = decide_change(state.membership, change)
@@ -158,8 +160,10 @@ class Leader(Replication):
         return index
 
     def _advance_change(self) -> None:
-        """The newest membership may be committed now. If it is joint it is left; if it is final and this
-        leader is no voter of it, the leader steps down.
+        """Continue the membership change if its latest entry is committed.
+
+        A joint membership is followed by the final one. A leader that is not a voter in the final
+        membership steps down.
         """
         if self._state.commit_index >= self._state.config_index:
             if self._state.membership.is_joint:
@@ -168,19 +172,21 @@ class Leader(Replication):
             self.change_open = False
             self.drop_removed_followers()
             me = self._state.config.member_id
-            # Reads may have waited for a member that is gone now.
+            # Pending reads may have been waiting for a member that is now removed.
             self.reads.confirm(me, 0)
             self.step_down_due = not self._state.membership.may_vote(me)
 
     def leave_joint_membership(self) -> None:
-        """The second entry of a change of voters: from now on the old voters do not count."""
+        """Append the final membership of a joint change, in which the outgoing voters no longer count."""
         self._state.append_membership(leave_joint(self._state.membership))
         self.change_open = True
         self.update_followers()
 
     def resign(self) -> None:
-        """A removed leader tells all members what is committed, and the voter with the longest log to campaign
-        at once, so that no election timeout has to pass. There is such a voter: a quorum has committed the removal.
+        """Send the commit index to all followers, and tell the voter with the longest log to campaign.
+
+        This avoids an election timeout after the leader's removal. Such a voter exists, since a
+        quorum committed the removal.
         """
         self.send_appends()
         state = self._state
@@ -188,10 +194,9 @@ class Leader(Replication):
         state.messages.append(TimeoutNow(state.config.member_id, -successor, state.term))
 
     def _send_heartbeats(self) -> None:
-        """Sends one heartbeat to each follower."""
         state, me = self._state, self._state.config.member_id
         for member, progress in self.followers.items():
-            # Not ahead of what the follower is known to have: beyond that its log may be another.
+            # Cap at the match index, because the follower's log may differ beyond it.
             commit = min(state.commit_index, progress.match_index)
             state.messages.append(Heartbeat(me, member, state.term, commit, self.sequence))
             progress.sent_commit = max(progress.sent_commit, commit)

@@ -1,9 +1,12 @@
-"""The core's view of the log: terms of all entries, the payloads of the recent ones. No disk here.
+"""The core's in-memory view of the log: the terms of all entries and the payloads of recent ones.
 
-Terms are kept as runs (first index, term), a few numbers for millions of entries. Payloads are kept
-for entries that are not durable or not in a Ready as committed yet, and beyond that up to
-`cache_bytes_max`, for followers that are a little behind; older ones are read from disk by the driver.
-Whether an entry is applied does not matter here: while a snapshot is loaded, no entry is applied for a long time.
+Terms are stored as (first index, term) runs, so millions of entries take a few numbers. A payload
+is cached until its
+entry is durable and has been passed to the driver as committed. After that, up to `cache_bytes_max`
+is retained for
+followers that lag slightly, and the driver reads older entries from disk. Eviction does not wait
+for entries to be
+applied, because nothing is applied while a snapshot loads.
 
     compacted │ on disk only          │ cached (in memory too)         │
               first_index             first_cached                     last_index
@@ -17,8 +20,9 @@ from raftkeeper.raft.messages import Entry, Index, Term
 
 
 class RaftLog:
-    """Indexes are contiguous from `first_index` to `last_index`; terms never fall. How far it is durable,
-    committed and applied is in `RaftState`.
+    """A log with consecutive indexes from `first_index` to `last_index` and non-decreasing terms.
+
+    The persisted, commit and applied indexes are in `RaftState`.
     """
 
     __slots__ = (
@@ -62,7 +66,7 @@ class RaftLog:
         )
 
     def term_at(self, index: Index) -> Term | None:
-        """The term of the entry, also of the last one compacted; None where it is not known."""
+        """Return the term of an entry, including the last compacted one, or None if it is unknown."""
         if index > self.last_index:
             return None
         run = bisect_right(self._run_starts, index) - 1
@@ -74,21 +78,23 @@ class RaftLog:
 
     @property
     def base_index(self) -> Index:
-        """The first index whose term is known: what comes behind it can be sent. The entry before
-        the log, or the first of the log if it was read from disk without the one before.
+        """The first index whose term is known. Only entries after it can be sent.
+
+        This is the last compacted entry or, if its term was lost in a restart, the first entry in
+        the log.
         """
         return max(self.first_index - 1, self._run_starts[0])
 
     def is_up_to_date(self, last_index: Index, last_term: Term) -> bool:
-        """Whether a log that ends there holds at least what this one does (Raft, section 5.4.1)."""
+        """Return whether a log with this last entry is at least as up to date as this one (Raft, section 5.4.1)."""
         return (last_term, last_index) >= (self._run_terms[-1], self.last_index)
 
     def find_conflict_by_term(self, index: Index, term: Term) -> tuple[Index, Term]:
-        """The last entry at or before `index` whose term is not above `term`, with its term.
+        """Return the index and term of the last entry at or before `index` whose term is at most `term`.
 
-        The other log has `term` at `index`, and terms never fall. So entries here of a higher term cannot be
-        in it, and one question skips all of them. The answer may lie before the first entry whose term is
-        known. Then the logs cannot be compared, and the follower needs a snapshot.
+        The other log has `term` at `index` and terms never decrease, so no local entry with a
+        higher term can match. One probe therefore skips them all. If the result is before
+        `base_index`, the logs cannot be compared and the follower needs a snapshot.
         """
         index = min(index, self.last_index)
         run = min(bisect_right(self._run_starts, index), bisect_right(self._run_terms, term)) - 1
@@ -100,10 +106,10 @@ class RaftLog:
 
     def append(self, entry: Entry) -> None:
         if entry.index != self.last_index + 1:
-            broken(f"entry {entry.index} is the next")
+            broken(f"appended entry {entry.index} directly follows entry {self.last_index}")
         last_term = self._run_terms[-1]
         if entry.term != last_term:
-            invariant(entry.term > last_term, f"the term of entry {entry.index} has not fallen")
+            invariant(entry.term > last_term, f"the term does not decrease at entry {entry.index}")
             self._run_starts.append(entry.index)
             self._run_terms.append(entry.term)
         self.last_index = entry.index
@@ -111,8 +117,8 @@ class RaftLog:
         self.cached_bytes += len(entry.payload)
 
     def truncate_from(self, index: Index) -> None:
-        """Cuts off the entry at `index` and all behind it. The caller makes sure that none of them is committed."""
-        invariant(self.first_index <= index, f"entry {index} to cut off is not compacted")
+        """Remove the entries from `index` onward. The caller must ensure that none is committed."""
+        invariant(self.first_index <= index, f"truncation index {index} is not compacted")
         keep = bisect_right(self._run_starts, index - 1)
         del self._run_starts[keep:]
         del self._run_terms[keep:]
@@ -123,10 +129,13 @@ class RaftLog:
         self.last_index = index - 1
 
     def entries(self, first: Index, last: Index, bytes_max: int = 0) -> tuple[Entry, ...]:
-        """The entries first..last, which must be in memory. With `bytes_max` only as many as fit, but one at least."""
+        """Return the cached entries from `first` to `last`.
+
+        `bytes_max` limits their size, but one is always returned.
+        """
         start = first - self.first_cached
         if start < 0:
-            broken(f"entry {first} is in memory")
+            broken(f"entry {first} is cached")
         stop = last + 1 - self.first_cached
         if bytes_max and first < last:
             for position in range(start, stop):
@@ -137,7 +146,7 @@ class RaftLog:
         return tuple(self._cached[start:stop])
 
     def restore(self, index: Index, term: Term) -> None:
-        """Nothing is left: a snapshot that ends with this entry stands for all."""
+        """Discard all entries, in favor of a snapshot that ends at `index` and `term`."""
         self._run_starts = [index]
         self._run_terms = [term]
         self.first_index = index + 1
@@ -147,10 +156,8 @@ class RaftLog:
         self.cached_bytes = 0
 
     def evict(self, applying_index: Index) -> None:
-        """Forgets payloads that were given out to be applied, and so are durable. To be called once `cached_bytes`
-        is above the bound; it goes down to half of it, so this happens rarely and in bulk.
-        """
-        # Below zero after a restart, while entries that are on disk only are given out to be applied.
+        """Evict payloads up to `applying_index` until the cache is half full, so that eviction runs rarely."""
+        # The difference is negative after a restart, while uncached entries are being applied.
         evictable = max(applying_index + 1 - self.first_cached, 0)
         count = 0
         for entry in self._cached[:evictable]:
@@ -162,7 +169,7 @@ class RaftLog:
         self.first_cached += count
 
     def compact(self, index: Index) -> None:
-        """Entries up to `index` are gone from disk; the term of the last of them stays known."""
+        """Drop the entries up to `index`, keeping the term of the last one."""
         term = self.term_at(index)
         if index < self.first_index or term is None:
             return
@@ -176,13 +183,15 @@ class RaftLog:
         self.first_cached = max(self.first_cached, index + 1)
 
     def check(self) -> None:
-        """Invariants of the log alone."""
+        """Raise InvariantViolation unless the log's own invariants hold."""
         invariant(
-            self._run_starts == sorted(set(self._run_starts)), "12: runs of terms are in order"
+            self._run_starts == sorted(set(self._run_starts)), "12: term runs are ordered by index"
         )
-        invariant(self._run_terms == sorted(self._run_terms), "13: terms never fall")
-        invariant(self._run_starts[-1] <= self.last_index, "14: no run starts behind the log")
+        invariant(self._run_terms == sorted(self._run_terms), "13: terms never decrease")
+        invariant(
+            self._run_starts[-1] <= self.last_index, "14: every term run starts within the log"
+        )
         invariant(
             self.first_cached + len(self._cached) == self.last_index + 1,
-            "15: what is in memory ends where the log ends",
+            "15: the cache ends at the last entry",
         )

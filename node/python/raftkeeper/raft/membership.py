@@ -1,8 +1,9 @@
-"""Who belongs to the ensemble: the value, its bytes in a CONFIG entry, and its history in the log.
+"""Ensemble membership: the value, its encoding in a CONFIG entry, and its history in the log.
 
-A membership counts from the moment its entry is in the log, committed or not, and no longer when
-that entry is cut off again; so the history is kept by index. This file does not decide when a change
-is allowed: membership_change.py does.
+A membership takes effect as soon as its entry is appended, committed or not, and is reverted if
+that entry is
+truncated. The history is therefore kept by index. membership_change.py decides which changes are
+allowed.
 """
 
 import json
@@ -14,53 +15,57 @@ from typing import Final
 from raftkeeper.raft.messages import Index, MemberId
 
 BASE_LEVEL: Final = 1
-"""The feature level of a membership that says nothing of one."""
+"""The feature level of a membership that does not specify one."""
 
 CLIENT_ADDRESSES_LEVEL: Final = 3
-"""The feature level from which on a membership holds its members' client addresses."""
+"""The first feature level at which a membership includes client addresses."""
 
 _VERSION = 2
-"""1 had neither members nor next_id; such entries are still read."""
+"""Version 1 had neither `members` nor `next_id`, and is still accepted."""
 _VERSION_WITH_LEVEL = 3
-"""The same and the level: a program that knows no levels must refuse it, and not pass over the level."""
+"""Adds the feature level.
+
+The new version number makes older software reject the entry instead of ignoring the level.
+"""
 
 
 class MembershipTooNew(ValueError):
-    """Written by a program that knows more, or of an ensemble that uses what this member cannot read."""
+    """The membership has an encoding or feature level that this version does not support."""
 
 
 @dataclass(frozen=True, slots=True)
 class Member:
-    """What everybody knows about one member."""
+    """The replicated description of one member."""
 
     id: MemberId
-    """The log gives it out, and never to another member."""
+    """The member ID, assigned by a log entry and never reused."""
     incarnation: bytes = b""
-    """A random number, made when its disk was empty. So a disk that has lost everything does not come back under the
-    old id."""
+    """A random value generated for an empty data directory, so that a wiped member cannot rejoin under its old ID."""
     address: str = ""
     zone: str = ""
     priority: int = 1
-    """Higher ones lead by preference; nobody is kept from leading."""
+    """The leader preference. Higher values are preferred, but any voter can lead."""
     client_address: str = ""
-    """Where it says that clients reach it, host:port; empty when it is not known."""
+    """The advertised client address as host:port, or empty if unknown."""
 
 
 @dataclass(frozen=True, slots=True)
 class Membership:
-    """Voters decide, learners only listen. While a joint change runs, `outgoing` are the old voters
-    and every decision needs a majority of both sets.
+    """The voters and learners of an ensemble.
+
+    During a joint change, `outgoing` holds the old voters, and every decision needs a majority of
+    both sets.
     """
 
     voters: frozenset[MemberId]
     learners: frozenset[MemberId] = frozenset()
     outgoing: frozenset[MemberId] = frozenset()
     members: tuple[Member, ...] = ()
-    """One for each id in the three sets, by id."""
+    """The description of every voter, learner and outgoing voter, ordered by ID."""
     next_id: MemberId = 1
-    """The id of the next member to come: above all that ever were."""
+    """The ID that the next new member will get. Greater than every ID used so far."""
     level: int = BASE_LEVEL
-    """The feature level in use: what entries behind this one may be written as. It never falls."""
+    """The active feature level, which determines the formats that later entries may use. It never decreases."""
 
     @classmethod
     def of(
@@ -73,9 +78,10 @@ class Membership:
         *,
         level: int = BASE_LEVEL,
     ) -> "Membership":
-        """From ids. `details` may describe some of these members; others in it are left out.
+        """Build a membership from IDs, taking descriptions from `details` and ignoring those of non-members.
 
-        Client addresses are left out below CLIENT_ADDRESSES_LEVEL, as members of older releases do not read them.
+        Client addresses are dropped below CLIENT_ADDRESSES_LEVEL, because older releases do not
+        read them.
         """
         sets = frozenset(voters), frozenset(learners), frozenset(outgoing)
         if level < CLIENT_ADDRESSES_LEVEL:
@@ -87,7 +93,7 @@ class Membership:
 
     @classmethod
     def initial(cls, members: Iterable[Member], level: int = BASE_LEVEL) -> "Membership":
-        """The first membership of an ensemble: all are voters."""
+        """Return the initial membership of an ensemble, in which every member is a voter."""
         details = tuple(members)
         return cls.of((member.id for member in details), details=details, level=level)
 
@@ -109,7 +115,7 @@ class Membership:
         return (self.voters | self.outgoing) == {member}
 
     def encode(self) -> bytes:
-        """The same bytes for equal memberships; JSON, so that a dump of the log can be read."""
+        """Encode the membership deterministically. The format is JSON, so that log dumps are readable."""
         has_level = self.level > BASE_LEVEL
         value: dict[str, object] = {
             "version": _VERSION_WITH_LEVEL if has_level else _VERSION,
@@ -117,7 +123,7 @@ class Membership:
             "learners": sorted(self.learners),
             "outgoing": sorted(self.outgoing),
             "next_id": self.next_id,
-            # Of a member without any details the id in its set says it all.
+            # Members without details are omitted, since their IDs are listed above.
             "members": [
                 [member.id, member.incarnation.hex(), member.address, member.zone, member.priority]
                 for member in self.members
@@ -132,7 +138,12 @@ class Membership:
 
     @classmethod
     def decode(cls, payload: bytes) -> "Membership":
-        """Raises ValueError when the bytes are not a membership of a version known here."""
+        """Decode the payload of a CONFIG entry.
+
+        Raises:
+            MembershipTooNew: The encoding version is not supported.
+            ValueError: The payload is malformed.
+        """
         try:
             value = json.loads(payload)
             version = value["version"]
@@ -158,18 +169,20 @@ class Membership:
                 level=value["level"] if version == _VERSION_WITH_LEVEL else BASE_LEVEL,
             )
         except (KeyError, TypeError, ValueError) as error:
-            raise ValueError(f"not a membership: {payload[:100]!r}") from error
+            raise ValueError(f"invalid membership: {payload[:100]!r}") from error
         if version not in (1, _VERSION, _VERSION_WITH_LEVEL):
             raise MembershipTooNew(
-                f"a membership of version {version}, and this node knows {_VERSION_WITH_LEVEL}:"
-                " start the version of RaftKeeper that wrote it"
+                f"the membership has format version {version}, but this node supports up to "
+                f"{_VERSION_WITH_LEVEL}: start the version of RaftKeeper that wrote it"
             )
         return membership
 
 
 class MembershipHistory:
-    """Which membership counts at which index. A membership of a feature level above `level_max` is refused: the
-    member must stop before it stores or applies what it cannot read.
+    """The membership in effect at each log index.
+
+    Adding one with a feature level above `level_max` raises MembershipTooNew, so that the member
+    stops before it stores or applies entries that it cannot read.
     """
 
     __slots__ = ("_indexes", "_level_max", "_memberships", "current", "current_index")
@@ -184,19 +197,19 @@ class MembershipHistory:
 
     @property
     def before_current(self) -> Membership:
-        """The membership that the current one has replaced. If none is known, it is the current one."""
+        """The previous membership, or the current one if no earlier one is known."""
         return self._memberships[-2:][0]
 
     def at(self, index: Index) -> Membership:
-        """The one that counts at `index`; for an index older than all it is the oldest known."""
+        """Return the membership in effect at `index`, or the oldest known one if `index` predates the history."""
         return self._memberships[self._position(index)]
 
     def index_at(self, index: Index) -> Index:
-        """The index of the entry that holds the membership of `index`."""
+        """Return the index of the entry that holds the membership in effect at `index`."""
         return self._indexes[self._position(index)]
 
     def is_voter_since(self, index: Index, member: MemberId) -> bool:
-        """Whether the member is a voter of the one at `index` or of any later one."""
+        """Return whether `member` is a voter in the membership at `index` or in any later one."""
         later = self._memberships[self._position(index) :]
         return any(membership.may_vote(member) for membership in later)
 
@@ -206,14 +219,14 @@ class MembershipHistory:
         self.current, self.current_index = membership, index
 
     def truncate_from(self, index: Index) -> None:
-        """Entries from `index` on are gone, and the memberships in them. The base stays."""
+        """Remove the memberships from `index` onward, always keeping the oldest."""
         keep = max(bisect_right(self._indexes, index - 1), 1)
         del self._indexes[keep:]
         del self._memberships[keep:]
         self.current, self.current_index = self._memberships[-1], self._indexes[-1]
 
     def compact(self, index: Index) -> None:
-        """Forgets what was replaced at or before `index`."""
+        """Drop the memberships that were superseded at or before `index`."""
         drop = self._position(index)
         del self._indexes[:drop]
         del self._memberships[:drop]
@@ -224,7 +237,7 @@ class MembershipHistory:
     def _checked(self, membership: Membership) -> Membership:
         if membership.level > self._level_max:
             raise MembershipTooNew(
-                f"feature level {membership.level} is in use in this ensemble, and this member speaks"
-                f" {self._level_max} at most: start a release of RaftKeeper that speaks it"
+                f"the ensemble uses feature level {membership.level}, but this member supports "
+                f"up to {self._level_max}: start a release of RaftKeeper that supports it"
             )
         return membership

@@ -1,29 +1,31 @@
-"""Changes of the membership: what may be asked for, and which membership follows.
+"""Membership change requests, and the memberships that result from them.
 
-Why a change of voters takes two steps
---------------------------------------
-The problem: members do not learn of a new membership at the same moment. Suppose that member 4 takes the place of
-member 3 in one step. For a moment some members count the old voters, and others the new ones:
+Joint consensus
+---------------
+Members learn of a new membership at different times. If member 4 replaced member 3 in a single
+step, some members
+would briefly count the old voters and others the new ones, and one term could have two leaders:
 
     voters 1 2 3      members 2 and 3 are a majority, and elect member 2
     voters 1 2 4      members 1 and 4 are a majority, and elect member 1
 
-Now one term has two leaders, and both can commit.
+Changing one voter at a time is safe, because the old and new majorities always overlap, but it
+reduces availability.
+Adding first leaves four voters, and members 3 and 4 are often in the same zone, so losing that zone
+loses the quorum.
+Removing first leaves two voters, neither of which may fail.
 
-The simple way is to add member 4 first, and to remove member 3 later. It is safe, because the majorities before and
-after a change of one voter always share a member. But for a while there are four voters. Members 3 and 4 are often in
-the same zone. If that zone is lost then, the other two are no majority of four. In the other order there are only two
-voters for a while, and none of them may fail.
-
-So there is a step in between: a *joint* membership, with the old and the new voters. Every election and every commit
-needs a majority of both. The leader ends this step as soon as it is committed.
+So a change of voters goes through a *joint* membership, in which every election and commit needs a
+majority of both
+the old and the new voters. The leader leaves the joint membership as soon as it is committed.
 
     1 2 3  ──►  1 2 3 and 1 2 4  ──►  1 2 4
 
-A change that leaves the voters as they are is one step. There is one change at a time. Each change says which
-membership it is for, so a request that comes twice is refused the second time, and not done twice.
+A change that does not affect the voters takes one step. Only one change runs at a time. Each
+request names the
+membership that it is based on, so a duplicate is rejected instead of being applied twice.
 
-Source: Raft's thesis, section 4.3. `tests/scenarios/scenarios/replace.txt` shows it.
+See the Raft thesis, section 4.3, and `tests/scenarios/scenarios/replace.txt`.
 """
 
 from dataclasses import dataclass, replace
@@ -36,7 +38,7 @@ from raftkeeper.raft.messages import NO_MEMBER, MemberId
 
 @dataclass(frozen=True, slots=True)
 class AddLearner:
-    """A new member that listens. Its id will be `Membership.next_id`."""
+    """A request to add a learner. Its ID will be `Membership.next_id`."""
 
     incarnation: bytes
     address: str
@@ -47,21 +49,21 @@ class AddLearner:
 
 @dataclass(frozen=True, slots=True)
 class Promote:
-    """A learner that has caught up becomes a voter."""
+    """A request to promote a caught-up learner to voter."""
 
     member: MemberId
 
 
 @dataclass(frozen=True, slots=True)
 class Remove:
-    """A voter or a learner goes, for ever: its id is not given out again."""
+    """A request to remove a voter or learner permanently. Its ID is never reused."""
 
     member: MemberId
 
 
 @dataclass(frozen=True, slots=True)
 class Replace:
-    """A learner that has caught up becomes a voter in the place of another, in one step."""
+    """A request to replace a voter with a caught-up learner in a single change."""
 
     leaving: MemberId
     joining: MemberId
@@ -69,7 +71,7 @@ class Replace:
 
 @dataclass(frozen=True, slots=True)
 class SetMembers:
-    """The whole list, in one step: these vote, those listen, and all other members go. None of them is new."""
+    """A request to set the roles of existing members in a single change, and to remove all members not listed."""
 
     voters: frozenset[MemberId]
     learners: frozenset[MemberId]
@@ -77,7 +79,7 @@ class SetMembers:
 
 @dataclass(frozen=True, slots=True)
 class Update:
-    """Other details of a member."""
+    """A request to update a member's address, zone and priority."""
 
     member: MemberId
     address: str
@@ -87,15 +89,17 @@ class Update:
 
 @dataclass(frozen=True, slots=True)
 class UpdateClientAddresses:
-    """New client addresses (host:port) of these members, as they tell them themselves."""
+    """A request to record the client addresses (host:port) that these members advertise."""
 
     addresses: tuple[tuple[MemberId, str], ...]
 
 
 @dataclass(frozen=True, slots=True)
 class RaiseLevel:
-    """A higher feature level is in use from now on, for ever. The caller has seen that every member speaks
-    it. A member that joins meanwhile changes the config index, and the request is refused.
+    """A request to raise the feature level permanently.
+
+    The caller must have checked that every member supports it. If a member joins in the meantime,
+    the config index changes and the request is rejected.
     """
 
     level: int
@@ -114,100 +118,113 @@ Change: TypeAlias = (
 
 
 class ChangeRefusal(Enum):
-    """Why a change was not begun."""
+    """The reason why a membership change was rejected."""
 
-    STALE = "the membership is another by now: look at it and ask again"
-    BUSY = "an earlier change or a transfer of leadership is under way, or the leader is too new"
+    STALE = "the membership has changed; read it again and retry"
+    BUSY = (
+        "a membership change or leadership transfer is in progress, or the leader was just elected"
+    )
     UNKNOWN_MEMBER = "there is no such member"
     WRONG_ROLE = "only a learner can become a voter, and only a voter can be replaced"
     NOT_CAUGHT_UP = "the learner has not caught up yet"
     LAST_VOTER = "the last voter cannot be removed"
-    EXISTS = "this incarnation is a member already"
+    EXISTS = "this incarnation is already a member"
 
 
 class ChangeRefused(Exception):
-    """Nothing was done."""
+    """A membership change was rejected and had no effect."""
 
     def __init__(self, reason: ChangeRefusal, member: MemberId = NO_MEMBER) -> None:
         super().__init__(reason.value)
         self.reason = reason
         self.member = member
-        """With EXISTS: the id it has."""
+        """The member that the rejection concerns, if any. For EXISTS, this is the incarnation's existing ID."""
 
 
-def decide_change(now: Membership, change: Change) -> Membership:
-    """The membership that the change leads to first; joint when the voters change. Pure."""
+def decide_change(current: Membership, change: Change) -> Membership:
+    """Return the membership that `change` produces first, which is joint if the voters change.
+
+    Raises:
+        ChangeRejected: The change is not valid for the current membership.
+    """
     match change:
         case AddLearner(incarnation, address, zone, priority, client_address):
-            for member in now.members:
+            for member in current.members:
                 if incarnation and member.incarnation == incarnation:
                     raise ChangeRefused(ChangeRefusal.EXISTS, member.id)
-            joining = Member(now.next_id, incarnation, address, zone, priority, client_address)
-            return _build(now, now.voters, now.learners | {joining.id}, (*now.members, joining))
+            joining = Member(current.next_id, incarnation, address, zone, priority, client_address)
+            return _build(
+                current,
+                current.voters,
+                current.learners | {joining.id},
+                (*current.members, joining),
+            )
         case Promote(member_id):
-            _check_role(now, member_id, now.learners)
-            return _build(now, now.voters | {member_id}, now.learners - {member_id})
+            _check_role(current, member_id, current.learners)
+            return _build(current, current.voters | {member_id}, current.learners - {member_id})
         case Remove(member_id):
-            _check_role(now, member_id, now.everyone)
-            if now.voters == {member_id}:
+            _check_role(current, member_id, current.everyone)
+            if current.voters == {member_id}:
                 raise ChangeRefused(ChangeRefusal.LAST_VOTER)
-            return _build(now, now.voters - {member_id}, now.learners - {member_id})
+            return _build(current, current.voters - {member_id}, current.learners - {member_id})
         case Replace(leaving, joining_id):
-            _check_role(now, leaving, now.voters)
-            _check_role(now, joining_id, now.learners)
-            return _build(now, now.voters - {leaving} | {joining_id}, now.learners - {joining_id})
+            _check_role(current, leaving, current.voters)
+            _check_role(current, joining_id, current.learners)
+            return _build(
+                current, current.voters - {leaving} | {joining_id}, current.learners - {joining_id}
+            )
         case SetMembers(voters, learners):
             for member_id in sorted(voters | learners):
-                _check_role(now, member_id, now.everyone)
+                _check_role(current, member_id, current.everyone)
             if not voters:
                 raise ChangeRefused(ChangeRefusal.LAST_VOTER)
-            return _build(now, voters, learners - voters)
+            return _build(current, voters, learners - voters)
         case Update(member_id, address, zone, priority):
-            _check_role(now, member_id, now.everyone)
+            _check_role(current, member_id, current.everyone)
             details = tuple(
                 replace(member, address=address, zone=zone, priority=priority)
                 if member.id == member_id
                 else member
-                for member in now.members
+                for member in current.members
             )
-            return _build(now, now.voters, now.learners, details)
+            return _build(current, current.voters, current.learners, details)
         case UpdateClientAddresses(addresses):
-            told = dict(addresses)
-            for member_id in told:
-                _check_role(now, member_id, now.everyone)
+            advertised = dict(addresses)
+            for member_id in advertised:
+                _check_role(current, member_id, current.everyone)
             details = tuple(
-                replace(member, client_address=told.get(member.id, member.client_address))
-                for member in now.members
+                replace(member, client_address=advertised.get(member.id, member.client_address))
+                for member in current.members
             )
-            return _build(now, now.voters, now.learners, details)
+            return _build(current, current.voters, current.learners, details)
         case RaiseLevel(level):
-            if level <= now.level:
+            if level <= current.level:
                 raise ChangeRefused(ChangeRefusal.STALE)
-            return replace(now, level=level)
+            return replace(current, level=level)
     assert_never(change)
 
 
 def leave_joint(joint: Membership) -> Membership:
-    """The membership with the new voters alone. A member that was only an old voter is no member any more."""
+    """Return the final membership after `joint`, without the outgoing voters."""
     return Membership.of(
         joint.voters, joint.learners, (), joint.members, joint.next_id, level=joint.level
     )
 
 
 def _build(
-    now: Membership,
+    current: Membership,
     voters: frozenset[MemberId],
     learners: frozenset[MemberId],
     details: tuple[Member, ...] | None = None,
 ) -> Membership:
-    outgoing = now.voters if voters != now.voters else frozenset()
+    outgoing = current.voters if voters != current.voters else frozenset()
     return Membership.of(
-        voters, learners, outgoing, details or now.members, now.next_id, level=now.level
+        voters, learners, outgoing, details or current.members, current.next_id, level=current.level
     )
 
 
-def _check_role(now: Membership, member: MemberId, allowed: frozenset[MemberId]) -> None:
-    if member not in now.everyone:
+def _check_role(current: Membership, member: MemberId, allowed: frozenset[MemberId]) -> None:
+    if member not in current.everyone:
         raise ChangeRefused(ChangeRefusal.UNKNOWN_MEMBER, member)
     if member not in allowed:
         raise ChangeRefused(ChangeRefusal.WRONG_ROLE, member)

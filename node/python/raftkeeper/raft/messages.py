@@ -1,51 +1,52 @@
-"""The values that the core takes and gives: entries, hard state, roles, messages. No behaviour.
+"""The core's value types: entries, hard state, roles and messages.
 
-An `Entry` and a `HardState` are named tuples, so that storage writes them as they are and never needs to import this
-package. Messages are too, of plain values only, so that a codec can write them as rows. Any message may be lost,
-delayed, repeated and overtaken. The transport makes sure that a message comes from the member that it names, and from
-the same cluster.
+`Entry` and `HardState` are named tuples so that storage can write them without importing this
+package. Messages are
+named tuples of plain values so that a codec can write them as rows. Any message may be lost,
+delayed, duplicated or
+reordered. The transport guarantees that a message comes from the sender it names, in the same
+cluster.
 """
 
 from dataclasses import dataclass
 from enum import Enum, IntEnum
 from typing import NamedTuple, TypeAlias
 
-# Plain integers with a name: arithmetic on indexes is all over Raft, and a NewType would have to be
-# wrapped again after each addition.
+# Plain aliases rather than NewTypes, which would have to be rewrapped after every addition.
 Index: TypeAlias = int
 Term: TypeAlias = int
 MemberId: TypeAlias = int
 
 NO_MEMBER: MemberId = 0
-"""No vote, no known leader. Member ids count from 1."""
+"""The value for no vote or no known leader. Member IDs start at 1."""
 
 
 class EntryKind(IntEnum):
-    """What the payload of an entry is. The numbers are on disk: never reuse one."""
+    """The type of an entry's payload. The numbers are stored on disk and must never be reused."""
 
     NOOP = 1
-    """Empty; the first entry of every leader, so that it can commit what it inherited."""
+    """The empty entry that starts each leader's term, so that it can commit entries from earlier terms."""
     BATCH = 2
-    """Requests of clients, for the state machine."""
+    """A batch of client requests for the state machine."""
     CONFIG = 3
-    """A membership; it counts from the moment it is in the log."""
+    """A membership, which takes effect as soon as it is appended."""
 
 
 NOOP, BATCH, CONFIG = EntryKind
-"""For the path of every entry. Up to Python 3.11, to look a name up in an enum takes as long as two calls."""
+"""Aliases for the hot path. Up to Python 3.11, an enum member lookup costs as much as two calls."""
 
 
 class Entry(NamedTuple):
-    """One entry of the log; also, as it is, one record of a block on disk."""
+    """One log entry. Storage writes it unchanged as a record."""
 
-    index: Index  # type: ignore[assignment]  # hides tuple.index(), which nobody asks an entry for
+    index: Index  # type: ignore[assignment]  # shadows tuple.index(), which is unused
     term: Term
     kind: int
     payload: bytes
 
 
 class HardState(NamedTuple):
-    """What a member may never forget: the newest term it has seen and its vote in it."""
+    """The state that must be persisted: the latest term seen, and the vote in that term."""
 
     term: Term
     vote: MemberId
@@ -56,19 +57,19 @@ NO_HARD_STATE = HardState(0, NO_MEMBER)
 
 
 class Role(Enum):
-    """What a member is doing in its term."""
+    """A member's role in its current term."""
 
     FOLLOWER = "follower"
-    """Also a learner, and a member that belongs to no ensemble yet."""
+    """Includes learners, and members that have not joined an ensemble yet."""
     PRE_CANDIDATE = "pre-candidate"
-    """Asks whether it would be elected, without disturbing anybody's term."""
+    """A member that is checking whether it could win an election, without changing any term."""
     CANDIDATE = "candidate"
     LEADER = "leader"
 
 
 @dataclass(frozen=True, slots=True)
 class SoftState:
-    """What may be forgotten: only for metrics, admission and the routing of requests."""
+    """Volatile state, used only for metrics, admission control and request routing."""
 
     role: Role
     leader_id: MemberId
@@ -76,25 +77,25 @@ class SoftState:
 
 @dataclass(frozen=True, slots=True)
 class ReadGrant:
-    """The read `token` may be served from this member's state as soon as `index` has been applied."""
+    """Permission to serve the read `token` from local state once `index` has been applied."""
 
     token: int
     index: Index
 
 
 class PreVoteRequest(NamedTuple):
-    """Would you vote for me? Binds nobody."""
+    """A non-binding query of whether the receiver would vote for the sender."""
 
     sender: MemberId
     to: MemberId
     term: Term
-    """The term of the election: the sender's own and one more."""
+    """The proposed term: the sender's term plus one."""
     last_index: Index
     last_term: Term
 
 
 class PreVoteReply(NamedTuple):
-    """`term` is the one that was asked for if the answer is yes, and the sender's own if it is no."""
+    """The reply to a pre-vote. `term` is the proposed term if granted, and the sender's own term otherwise."""
 
     sender: MemberId
     to: MemberId
@@ -103,7 +104,7 @@ class PreVoteReply(NamedTuple):
 
 
 class VoteRequest(NamedTuple):
-    """Vote for me."""
+    """A candidate's request for a vote."""
 
     sender: MemberId
     to: MemberId
@@ -111,11 +112,11 @@ class VoteRequest(NamedTuple):
     last_index: Index
     last_term: Term
     forced: bool
-    """The leader itself has asked for this election, so that it is alive is no reason to refuse."""
+    """True for a leadership transfer, in which case the receiver votes even if it has an active leader."""
 
 
 class VoteReply(NamedTuple):
-    """Sent only when the vote is durable."""
+    """The reply to a vote request, sent only once the vote is durable."""
 
     sender: MemberId
     to: MemberId
@@ -124,9 +125,7 @@ class VoteReply(NamedTuple):
 
 
 class Append(NamedTuple):
-    """Entries that follow the one at `prev_index`. Without entries it only asks whether the receiver has the same one
-    there.
-    """
+    """A request to append entries after `prev_index`. Without entries, it only probes whether the logs match there."""
 
     sender: MemberId
     to: MemberId
@@ -136,12 +135,14 @@ class Append(NamedTuple):
     entries: tuple[Entry, ...]
     commit: Index
     sequence: int
-    """The leader's newest round of confirmation; comes back in the reply."""
+    """The leader's latest read confirmation round, which the reply echoes."""
 
 
 class AppendReply(NamedTuple):
-    """Accepted: everything up to `match_index` is durable. Refused: the logs differ. They may agree at `match_index`
-    or before it, but not later. `hint_term` is the term that the sender's log has there.
+    """The reply to an append.
+
+    If accepted, all entries up to `match_index` are durable. If rejected, the logs can match only
+    at or before `match_index`, where the sender's log has `hint_term`.
     """
 
     sender: MemberId
@@ -155,18 +156,21 @@ class AppendReply(NamedTuple):
 
 
 class Heartbeat(NamedTuple):
-    """The leader lives. `commit` is not ahead of what is known to be on the receiver's disk."""
+    """The leader's periodic liveness message. `commit` never exceeds what the receiver has acknowledged."""
 
     sender: MemberId
     to: MemberId
     term: Term
     commit: Index
     sequence: int
-    """0: this heartbeat only tells the commit index, and needs no reply."""
+    """The read confirmation round, or 0 for a commit notice that needs no reply."""
 
 
 class HeartbeatReply(NamedTuple):
-    """The sender follows in this term. With sequence 0 it only tells a member of an earlier term the newer one."""
+    """Confirmation that the sender follows in this term.
+
+    With sequence 0, it only reports the term to a stale leader.
+    """
 
     sender: MemberId
     to: MemberId
@@ -175,9 +179,10 @@ class HeartbeatReply(NamedTuple):
 
 
 class SnapshotOffer(NamedTuple):
-    """The sender's log begins behind `covers_index`: fetch its newest snapshot, which covers that.
+    """An instruction to fetch the sender's newest snapshot, because its log is compacted up to `covers_index`.
 
-    Repeated until an `AppendReply` tells that it is there. The bytes go another way.
+    It is repeated until an `AppendReply` acknowledges the snapshot. The data uses a separate
+    connection.
     """
 
     sender: MemberId
@@ -187,7 +192,7 @@ class SnapshotOffer(NamedTuple):
 
 
 class TimeoutNow(NamedTuple):
-    """Campaign at once: leadership is transferred to you."""
+    """An instruction to campaign immediately, which completes a leadership transfer."""
 
     sender: MemberId
     to: MemberId
@@ -195,17 +200,17 @@ class TimeoutNow(NamedTuple):
 
 
 class ReadRequest(NamedTuple):
-    """From which index on may a linearizable read be served?"""
+    """A follower's request for the index at which it may serve a linearizable read."""
 
     sender: MemberId
     to: MemberId
     term: Term
     context: int
-    """Never the same twice, over restarts too."""
+    """A request ID that is unique even across restarts."""
 
 
 class ReadReply(NamedTuple):
-    """As soon as `read_index` has been applied."""
+    """Permission to serve the requested reads once `read_index` has been applied."""
 
     sender: MemberId
     to: MemberId
@@ -215,7 +220,7 @@ class ReadReply(NamedTuple):
 
 
 class Removed(NamedTuple):
-    """The removal of `to` is committed: it must not campaign or serve any more."""
+    """Notice that the removal of `to` is committed, so it must stop campaigning and serving clients."""
 
     sender: MemberId
     to: MemberId
@@ -237,7 +242,7 @@ Message: TypeAlias = (
     | ReadReply
     | Removed
 )
-"""What members say to each other."""
+"""Any message between members."""
 
 MESSAGES: tuple[type[Message], ...] = (
     PreVoteRequest,
@@ -254,14 +259,15 @@ MESSAGES: tuple[type[Message], ...] = (
     ReadReply,
     Removed,
 )
-"""The position of each is its number on the wire: append here, never insert."""
+"""The message types. A type's position is its wire tag, so only append to this tuple."""
 
 
 class DiskRead(NamedTuple):
-    """Entries for a follower that are no longer in memory: read first..last, call `entries_read`.
+    """A request to read uncached entries for a follower and pass them to `entries_read`.
 
-    It is void once this member does not lead `term` any more. From then on these entries may be replaced by others
-    that are not on disk yet. So whoever has delayed a read looks at the term again before it.
+    It is valid only while this member leads `term`. After that the entries may be replaced by
+    others that are not on disk yet, so a driver that delays the read must check the term again
+    first.
     """
 
     to: MemberId
@@ -271,7 +277,7 @@ class DiskRead(NamedTuple):
 
 
 class SnapshotFetch(NamedTuple):
-    """Fetch the newest snapshot of `sender`, which covers `covers_index` at least."""
+    """A request to fetch the newest snapshot of `sender`, which covers at least `covers_index`."""
 
     sender: MemberId
     covers_index: Index

@@ -1,4 +1,4 @@
-"""What a core is made from: its configuration, and what the disk remembered. Values only."""
+"""The inputs for constructing a core: its configuration and the state recovered from disk."""
 
 from dataclasses import dataclass, field
 
@@ -8,38 +8,46 @@ from raftkeeper.raft.messages import NO_HARD_STATE, HardState, Index, MemberId, 
 
 @dataclass(frozen=True, slots=True)
 class RaftConfig:
-    """What does not change while the core lives."""
+    """The core's immutable configuration."""
 
     member_id: MemberId
     election_ticks: int = 10
-    """The shortest election timeout, and the first; later ones are drawn by the driver between this
-    and its double. A leader that is cut off from its quorum steps down after as long."""
+    """The minimum and initial election timeout.
+
+    The driver draws later ones from between this and twice this. A leader that loses contact with
+    its quorum steps down after this long.
+    """
     heartbeat_ticks: int = 1
     cache_bytes_max: int = 4 * 1024 * 1024
-    """Payloads kept in memory of what was given out to be applied: a few seconds of writes for a follower
-    that lags; older entries are read from disk."""
+    """The cache size for committed payloads: a few seconds of writes for lagging followers.
+
+    Older entries are read from disk.
+    """
     append_bytes_max: int = 256 * 1024
-    """Payloads in one message, unless a single entry is longer: a heartbeat behind it on the same
-    connection waits for 20 ms even at 100 Mbit/s."""
+    """The payload limit of one message, unless a single entry is larger.
+
+    A heartbeat queued behind it waits only 20 ms at 100 Mbit/s.
+    """
     window_count: int = 64
-    """Messages with entries under way to one follower."""
+    """The maximum number of appends in flight to one follower."""
     window_bytes: int = 4 * 1024 * 1024
-    """Payloads under way to one follower: what 10 ms of a 2.5 Gbit/s link hold."""
+    """The maximum payload bytes in flight to one follower: about 10 ms at 2.5 Gbit/s."""
     disk_read_entries_max: int = 64
-    """Entries asked from disk at once: few enough not to hold up the loop."""
+    """The maximum number of entries per disk read, small enough not to stall the event loop."""
     preferred_zones: tuple[str, ...] = ()
-    """Members in these zones lead by preference. All members must have the same ones. Otherwise leadership would move
-    to and fro."""
+    """The zones whose members are preferred as leader.
+
+    This must be the same on all members, or leadership will flap.
+    """
     level_max: int = BASE_LEVEL
-    """The highest feature level that this member speaks; a membership of a higher one ends it."""
+    """The highest feature level that this member supports. A higher one raises MembershipTooNew."""
     nonce: int = field(kw_only=True)
-    """Drawn at random for each start, below 2**62: an answer to a read that was asked for before a
-    restart must not be taken for a newer one's."""
+    """A random number below 2**62, new for each start, so that replies to reads from before a restart are ignored."""
 
 
 @dataclass(frozen=True, slots=True)
 class InitialState:
-    """What the disk remembered. Everything empty: a member that was never there before."""
+    """The state recovered from disk. The defaults describe a new member."""
 
     hard_state: HardState = NO_HARD_STATE
     snapshot_index: Index = 0
@@ -47,14 +55,15 @@ class InitialState:
     membership: Membership | None = None
     """The membership in the snapshot; None without a snapshot."""
     config_index: Index = 0
-    """The index of the entry that holds that membership; 0 if the snapshot does not say it."""
+    """The index of the entry that holds `membership`, or 0 if the snapshot does not record it."""
     term_starts: tuple[tuple[Index, Term], ...] = ()
-    """(first index, term) of each run of entries of one term in the log, which may begin before
-    the snapshot's index but not behind the one after it."""
+    """The (first index, term) of each term run in the log.
+
+    The log may overlap the snapshot, but leaves no gap after it.
+    """
     last_index: Index = 0
     """The last entry of the log, or of the snapshot if the log is empty."""
     configs: tuple[tuple[Index, bytes], ...] = ()
     """Index and payload of each CONFIG entry in the log."""
     lost_end: tuple[Term, Index] = (0, 0)
-    """Term and index of the last entry of a log that this member had acknowledged and has lost the end
-    of; elections.py says what follows."""
+    """The term and index of the last acknowledged entry lost to log truncation. See elections.py."""

@@ -1,34 +1,36 @@
-"""What a leader knows of one follower: what it has, what is in flight to it, and how it gets entries.
+"""The leader's replication progress for one follower. replication.py uses it to decide what to send.
 
-    PROBE ──the follower accepts──► REPLICATE ──it refuses──► PROBE
-    PROBE or REPLICATE ──its next entry is compacted──► SNAPSHOT ──it has the snapshot──► REPLICATE
+    PROBE ──append accepted──► REPLICATE ──append rejected──► PROBE
+    PROBE or REPLICATE ──next entry is compacted──► SNAPSHOT ──snapshot installed──► REPLICATE
 
     PROBE       one message at a time, until both logs agree on an entry
     REPLICATE   several messages in flight, within a window
     SNAPSHOT    the follower fetches a snapshot over another connection
 
-This file keeps account; replication.py decides what is sent. It must not know the log.
+Catching up
+-----------
+A learner may be promoted only when it keeps up with the leader, or commits would wait for it.
+Requiring every entry
+does not work, because under load there is always one more. A fixed entry count does not work
+either, because a thousand
+entries may take a millisecond or a minute.
 
-When has a learner caught up?
------------------------------
-The problem: a learner becomes a voter only when it can follow the leader. Otherwise commits would wait for it.
-
-The first simple way is to wait until the learner has every entry. While clients write, there is always one more.
-The second one is to allow it a number of missing entries. No number is right: a thousand entries may take a
-millisecond, or a minute.
-
-So time is measured, in *rounds of catching up*. The target of a round is the end of the leader's log when the round
-begins. The round is over when the learner has the target. A round brings only what was written during the round
-before, so each one is shorter, if the learner is faster than the clients. The learner has caught up after three rounds
-in a row that took no longer than an election timeout, here of 10 ticks:
+So the leader measures time, in *catch-up rounds*. A round ends when the learner reaches the index
+at which the leader's
+log ended when the round began. Each round replicates only what was written during the previous one,
+so rounds shrink if
+the learner is faster than the clients. The learner has caught up after three consecutive rounds
+that each take at most
+an election timeout (10 ticks here):
 
     target       90,000    90,400    90,410    90,415
     ticks            40         2         1         1
-    short rounds      0         1         2         3  ──► it may become a voter
+    short rounds      0         1         2         3  ──► may be promoted
 
 If commits themselves are slow, a round may take correspondingly longer: see `CommitLatency`.
 
-Source: Raft's thesis, section 4.2.1. *Rounds of confirmation* are something else: see reads.py.
+See the Raft thesis, section 4.2.1. These rounds are unrelated to the *confirmation rounds* in
+reads.py.
 """
 
 from collections import deque
@@ -40,14 +42,14 @@ from raftkeeper.raft.messages import DiskRead, Entry, Index, MemberId
 from raftkeeper.raft.state import RaftState
 
 CAUGHT_UP_ROUNDS = 3
-"""So many short rounds in a row are needed. A single one could be luck."""
+"""The number of consecutive short rounds needed to count as caught up. A single one could be chance."""
 
 CATCH_UP_COMMITS = 3
 """Commit latencies that a healthy follower may lag by. An entry can wait for two earlier fsyncs before its own."""
 
 
 class FollowerState(Enum):
-    """How a follower gets entries."""
+    """The replication mode of a follower."""
 
     PROBE = "probe"
     REPLICATE = "replicate"
@@ -55,11 +57,11 @@ class FollowerState(Enum):
 
 
 PROBE, REPLICATE, SNAPSHOT = FollowerState
-"""For the path of every entry, as `NOOP, BATCH, CONFIG` in messages.py."""
+"""Aliases for the hot path, like `NOOP, BATCH, CONFIG` in messages.py."""
 
 
 class FollowerStatus(NamedTuple):
-    """One follower as the administration sees it."""
+    """A follower's replication status, as reported by the admin API."""
 
     member: MemberId
     state: FollowerState
@@ -102,9 +104,10 @@ class CommitLatency:
 
 
 class Progress:
-    """Invariant: 0 <= match_index < next_index.
+    """The replication state of one follower.
 
-    `match_index` is durable with the follower; `next_index` is the next to send.
+    `match_index` is the last entry known to be durable on the follower, and `next_index` is the
+    next entry to send. Invariant: 0 <= match_index < next_index.
     """
 
     __slots__ = (
@@ -135,33 +138,33 @@ class Progress:
         self.match_index: Index = 0
         self.next_index = next_index
         self.sent_commit: Index = 0
-        """The follower was told that everything up to there is committed."""
+        """The highest commit index sent to the follower."""
         self.first_awaited: Index = 0
         self.last_awaited: Index = 0
-        """The first and last entry whose commit the follower's clients wait for. They count while they are above
-        `sent_commit`."""
+        """The first and last entries that the follower's clients are waiting for. Relevant only above `sent_commit`."""
         self.paused = False
-        """Nothing more is sent until an answer comes, or until the next heartbeat allows to send again."""
+        """Whether sending is paused until a reply arrives or the next heartbeat is due."""
         self.probe_due = False
-        """REPLICATE: no answer came to what is in flight; ask whether it arrived."""
+        """REPLICATE: whether to send an empty append, because the messages in flight have had no reply."""
         self.probe_sent = False
         """PROBE: the probe at `next_index` has been sent at least once."""
         self.disk_read: DiskRead | None = None
-        """The next entries are being read from disk. Nothing more is sent until they are there."""
+        """The disk read in progress for this follower. No more entries are sent until it completes."""
         self.pending_index: Index = 0
-        """SNAPSHOT: what the snapshot covers at least."""
+        """SNAPSHOT: the minimum index that the snapshot covers."""
         self.ticks_silent = 0
-        """Since the leader has heard of it. At the start it is taken to live."""
+        """Ticks since the follower's last message. A new follower is assumed to be active."""
         self.ineligible = ""
-        """Why it should not lead for now, as it says itself; '' when it may, or has said nothing."""
+        """The follower's reported reason for not being a transfer target, or '' if it is eligible."""
         self._match_at_resend: Index = -1
-        """`match_index` when `allow_resend` was called last. If it is the same the next time, nothing arrives."""
+        """`match_index` at the previous `allow_resend`. If it is unchanged at the next, replication has stalled."""
         self._window: deque[tuple[Index, int]] = deque()
-        """Last index and bytes of each message in flight."""
+        """The last index and payload size of each message in flight."""
         self.room_count = window_count
         self.available_bytes = window_bytes
-        """What is left of the window. One more message may go while both are above 0, however long it is."""
-        # A round of catching up ends when `match_index` is at the target: where the log ended at its start.
+        """The free space in the window. While both values are positive, one more message of any size may be sent."""
+        # A catch-up round ends when `match_index` reaches the target: the log's last index when the
+        # round began.
         self._round_target = next_index - 1
         self._round_ticks = 0
         self._rounds = 0
@@ -171,7 +174,7 @@ class Progress:
         return len(self._window)
 
     def sent(self, entries: tuple[Entry, ...], commit_index: Index) -> None:
-        """These entries are under way in one message, and the commit index with them; they are taken to arrive."""
+        """Record an append as in flight, and optimistically advance `next_index`."""
         last_index, size = entries[-1].index, 0
         for entry in entries:
             size += len(entry.payload)
@@ -183,13 +186,13 @@ class Progress:
             self.sent_commit = max(self.sent_commit, min(commit_index, last_index))
 
     def await_commit(self, index: Index) -> None:
-        """Clients of the follower wait for this entry, which is the newest."""
+        """Record that the follower's clients are waiting for `index`, which must be the newest entry."""
         if self.last_awaited <= self.sent_commit:
             self.first_awaited = index
         self.last_awaited = index
 
     def accepted(self, match_index: Index) -> bool:
-        """The follower has everything up to `match_index`. Returns whether the leader did not know that."""
+        """Record an acknowledgement up to `match_index`, and return whether it advanced the match index."""
         window = self._window
         while window and window[0][0] <= match_index:
             self.room_count += 1
@@ -213,14 +216,14 @@ class Progress:
         self._become(SNAPSHOT)
 
     def allow_resend(self) -> None:
-        """What was not answered since the last time is asked again: any message may be lost."""
+        """Allow unanswered messages to be retried, since any message may be lost."""
         self.paused = False
         is_stuck = self.match_index == self._match_at_resend
         self.probe_due = is_stuck and self.match_index < self.next_index - 1
         self._match_at_resend = self.match_index
 
     def tick(self, last_index: Index, catch_up_ticks: int) -> None:
-        """When a round of catching up is over, the next begins."""
+        """Advance the timers, and start the next catch-up round if the current one is complete."""
         self.ticks_silent += 1
         self._round_ticks += 1
         if self.match_index >= self._round_target:
@@ -229,7 +232,7 @@ class Progress:
             self._round_ticks = 0
 
     def is_caught_up(self, catch_up_ticks: int) -> bool:
-        """The newest round may be over and not counted yet. It must not have taken too long, over or not."""
+        """Return whether the follower has caught up. The current round counts if complete, and must not be overdue."""
         rounds = self._rounds + (self.match_index >= self._round_target)
         ticks = max(self._round_ticks, self.ticks_silent)
         return rounds >= CAUGHT_UP_ROUNDS and ticks <= catch_up_ticks

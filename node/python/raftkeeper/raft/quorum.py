@@ -1,6 +1,6 @@
-"""Majorities, plain and joint. Pure functions; learners never count.
+"""Quorum calculations for simple and joint memberships. Learners never count.
 
-In a joint membership both sets of voters decide for themselves and both must agree (thesis 4.3).
+A joint membership requires separate majorities of the old and the new voters (thesis 4.3).
 """
 
 from collections.abc import Callable, Collection, Mapping
@@ -11,7 +11,7 @@ from raftkeeper.raft.messages import Index, MemberId
 
 
 class VoteResult(Enum):
-    """How an election stands."""
+    """The status of an election."""
 
     PENDING = "pending"
     WON = "won"
@@ -19,13 +19,13 @@ class VoteResult(Enum):
 
 
 def majority(count: int) -> int:
-    """How many of `count` voters are enough."""
+    """Return the size of a majority of `count` voters."""
     return count // 2 + 1
 
 
 def decide_commit_index(membership: Membership, match: Mapping[MemberId, Index]) -> Index:
-    """The highest index that a quorum has on disk. `match` is what is known of each; 0 otherwise."""
-    # A majority has at least what the one in the middle has; of two in the middle the lower.
+    """Return the highest index that is durable on a quorum. Members missing from `match` count as 0."""
+    # The lower median is the highest index that a majority has.
     decided: Index | None = None
     for voters in (membership.voters, membership.outgoing):
         if voters:
@@ -35,7 +35,7 @@ def decide_commit_index(membership: Membership, match: Mapping[MemberId, Index])
 
 
 def decide_vote(membership: Membership, votes: Mapping[MemberId, bool]) -> VoteResult:
-    """Won when each half has a majority of grants, lost when one half cannot get there any more."""
+    """Return WON if every voter set has a majority of grants, LOST if one can no longer get it, else PENDING."""
 
     def can_win(voters: Collection[MemberId]) -> bool:
         return sum(votes.get(voter, True) for voter in voters) >= majority(len(voters))
@@ -47,16 +47,16 @@ def decide_vote(membership: Membership, votes: Mapping[MemberId, bool]) -> VoteR
 
 
 def has_quorum(membership: Membership, members: Collection[MemberId]) -> bool:
-    """Whether `members` hold a majority of every half."""
+    """Return whether `members` include a majority of every voter set."""
     present = frozenset(members)
     return _in_all(membership, lambda voters: len(present & voters) >= majority(len(voters)))
 
 
-def _halves(membership: Membership) -> tuple[frozenset[MemberId], ...]:
+def _voter_sets(membership: Membership) -> tuple[frozenset[MemberId], ...]:
     if membership.outgoing:
         return (membership.voters, membership.outgoing)
     return (membership.voters,)
 
 
 def _in_all(membership: Membership, condition: Callable[[frozenset[MemberId]], bool]) -> bool:
-    return all(condition(voters) for voters in _halves(membership))
+    return all(condition(voters) for voters in _voter_sets(membership))

@@ -1,20 +1,25 @@
-"""Linearizable reads without a log entry (ReadIndex, Raft's thesis 6.4): who waits, and what was granted.
+"""Linearizable reads without a log entry (ReadIndex, Raft thesis section 6.4).
 
-The problem: a read must see every write that was acknowledged before the read was asked for. The leader has
-them all. So why does it not answer at once?
+A read must see every write that was acknowledged before the read arrived. The leader has all such
+writes, but cannot
+respond immediately, for two reasons:
 
-1.  It may not lead any more. Another member may have been elected behind its back, and have acknowledged
-    newer writes. So a quorum must say that it still follows this leader, and say so *after* the read came
-    up: an older answer proves nothing, because the election may have come in between.
-2.  A new leader has every committed entry, but does not know yet which ones are committed: its commit index
-    may be behind what its predecessor acknowledged. It knows once an entry of its own term is committed.
+1.  It may have been deposed without knowing it, and a new leader may have acknowledged newer
+   writes. So a quorum must
+    confirm its leadership *after* the read arrived; an election could have followed any earlier
+    confirmation.
+2.  A new leader has every committed entry, but its commit index may be behind its predecessor's
+   until it commits an
+    entry in its own term.
 
-    read comes up ──► commit index is noted ──► heartbeats of a new round ──► quorum answers ──► granted
-                      (not before 2. holds)     (with the number of the round)
+    read arrives ──► record the commit index ──► send heartbeats ──► a quorum replies ──► grant
+                     (once 2. is satisfied)      (with a new round number)
 
-A granted read is served when the state machine has applied the index that was noted. All reads that come up
-between two Readys share one round, and rounds do not wait for each other. A sole voter is its own quorum. A
-follower asks its leader for the index, and serves the read from its own state.
+A granted read is served once the state machine has applied the recorded index. All reads that
+arrive between two Readys
+share one round, and rounds are pipelined. A sole voter is its own quorum. A follower requests the
+index from the leader
+and serves the read from its own state.
 """
 
 from collections import deque
@@ -26,7 +31,7 @@ from raftkeeper.raft.quorum import has_quorum
 from raftkeeper.raft.state import RaftState
 
 Read: TypeAlias = int | ReadRequest
-"""A read of this member, by its token, or the question of a follower."""
+"""A local read, identified by its token, or a follower's request."""
 
 WAITING_READS_MAX = 4096
 """Waiting reads at which a leader drops followers' requests. Followers repeat them with every heartbeat, so they would
@@ -34,7 +39,7 @@ accumulate for as long as hung disks keep a new leader from committing its first
 
 
 class ReadRound(NamedTuple):
-    """Reads that are granted when a quorum has answered `sequence` or a later one."""
+    """Reads that are granted once a quorum has replied to round `sequence` or a later one."""
 
     sequence: int
     read_index: Index
@@ -42,9 +47,10 @@ class ReadRound(NamedTuple):
 
 
 class LeaderReads:
-    """Reads of this member and of its followers, while it leads.
+    """The leader's pending reads, both local and from followers.
 
-    Tokens are not bounded here: each belongs to a request that the engine has admitted within its own limits.
+    Tokens are not bounded here: each belongs to a request that the engine has admitted within its
+    own limits.
     """
 
     __slots__ = ("_confirmed", "_state", "rounds", "waiting")
@@ -52,9 +58,9 @@ class LeaderReads:
     def __init__(self, state: RaftState) -> None:
         self._state = state
         self.waiting: list[Read] = []
-        """No round was begun for them yet."""
+        """Reads that are not yet part of a round."""
         self.rounds: deque[ReadRound] = deque()
-        """Not granted yet; the oldest first."""
+        """Unconfirmed rounds, oldest first."""
         self._confirmed: dict[MemberId, int] = {}
 
     def on_request(self, request: ReadRequest) -> None:
@@ -63,23 +69,23 @@ class LeaderReads:
             self.waiting.append(request)
 
     def begin_round(self, sequence: int) -> None:
-        """Begins a round for all reads that wait."""
+        """Start a confirmation round for all waiting reads."""
         read_index = self._state.commit_index
         self.rounds.append(ReadRound(sequence, read_index, tuple(self.waiting)))
         self.waiting.clear()
         self.confirm(self._state.config.member_id, sequence)
 
     def confirm(self, member: MemberId, sequence: int) -> None:
-        """This member still followed after round `sequence` had begun. Grants the reads that a quorum has confirmed
-        now.
-        """
+        """Record that `member` confirmed round `sequence`, and grant the rounds that now have a quorum."""
         if not self.rounds:
             return
         membership, me = self._state.membership, self._state.config.member_id
         self._confirmed[member] = max(sequence, self._confirmed.get(member, 0))
         while self.rounds:
             first = self.rounds[0]
-            present = [who for who, said in self._confirmed.items() if said >= first.sequence]
+            present = [
+                voter for voter, confirmed in self._confirmed.items() if confirmed >= first.sequence
+            ]
             if not has_quorum(membership, [*present, me]):
                 return
             self.rounds.popleft()
@@ -87,7 +93,7 @@ class LeaderReads:
                 self._grant(read, first.read_index)
 
     def fail(self) -> None:
-        """The leadership is over. Followers ask the next leader again."""
+        """Fail all local reads when leadership ends. Followers fail or retry their own requests."""
         for reads in (self.waiting, *(waiting.reads for waiting in self.rounds)):
             self._state.reads_failed += [read for read in reads if isinstance(read, int)]
 
@@ -101,7 +107,7 @@ class LeaderReads:
 
 
 class _Forwarded:
-    """Reads for which the leader was asked."""
+    """Reads that share one request to the leader."""
 
     __slots__ = ("ticks", "tokens")
 
@@ -111,26 +117,25 @@ class _Forwarded:
 
 
 class ForwardedReads:
-    """Reads of this member while another one leads."""
+    """A follower's reads, which need a read index from the leader."""
 
     __slots__ = ("_context", "_forwarded", "_state", "_timeout_ticks", "waiting")
 
     def __init__(self, state: RaftState, nonce: int) -> None:
         self._state = state
         self._context = nonce
-        """Names the newest question. No name is used twice, not even after a restart: a late answer must not be taken
-        for that to another question."""
+        """The latest request ID. IDs are unique across restarts, so a late reply cannot match another request."""
         self._forwarded: dict[int, _Forwarded] = {}
         self._timeout_ticks = 2 * state.config.election_ticks
         self.waiting: list[int] = []
-        """Tokens of reads that the leader was not asked for yet."""
+        """Tokens of reads that have not been forwarded yet."""
 
     def forward(self) -> None:
-        """Asks the leader, once for all reads that wait."""
+        """Send one request to the leader for all waiting reads."""
         self._context += 1
         self._forwarded[self._context] = _Forwarded(tuple(self.waiting))
         self.waiting.clear()
-        self._ask(self._context)
+        self._send_request(self._context)
 
     def on_reply(self, reply: ReadReply) -> None:
         forwarded = self._forwarded.pop(reply.context, None)
@@ -149,10 +154,10 @@ class ForwardedReads:
                 self._set_timeout(forwarded.ticks)
                 self._state.reads_failed += self._forwarded.pop(context).tokens
             elif forwarded.ticks % config.heartbeat_ticks == 0:
-                self._ask(context)
+                self._send_request(context)
 
     def fail(self) -> None:
-        """The leader that was asked is not the leader any more."""
+        """Fail all pending reads after a leader change."""
         self._state.reads_failed += self.waiting
         for forwarded in self._forwarded.values():
             self._state.reads_failed += forwarded.tokens
@@ -164,7 +169,7 @@ class ForwardedReads:
         shortest = self._state.config.election_ticks
         self._timeout_ticks = min(2 * max(shortest, waited_ticks), BACKOFF_FACTOR_MAX * shortest)
 
-    def _ask(self, context: int) -> None:
+    def _send_request(self, context: int) -> None:
         state = self._state
         state.messages.append(
             ReadRequest(state.config.member_id, state.leader_id, state.term, context)

@@ -1,4 +1,4 @@
-"""Ready: what the core wants done, as one value."""
+"""`Ready`, the batch of work that the core hands to its driver."""
 
 from typing import NamedTuple
 
@@ -17,94 +17,111 @@ from raftkeeper.raft.messages import (
 
 
 class SnapshotMeta(NamedTuple):
-    """What the core has to know of a snapshot: where it ends, and who belonged to the ensemble."""
+    """The position and membership of a snapshot."""
 
-    # `index` hides tuple.index(), which nobody asks a snapshot for.
+    # Shadows tuple.index(), which is never used here.
     index: Index  # type: ignore[assignment]
     term: Term
     membership: Membership
     config_index: Index = 0
-    """Of the entry that holds the membership; 0 where a snapshot of an earlier release does not say
-    it, and the snapshot's index stands for it."""
+    """The index of the entry that holds the membership. If 0, the snapshot's index is used instead."""
 
 
 class Ready:
-    """Everything that came up since the last one. Each thing is handed over exactly once.
+    """The work that has accumulated since the previous Ready. Each item is handed over exactly once.
 
-    The fields stand in the order in which a driver handles them. These four rules are what the order is for:
+    The fields are listed in the order in which the driver must process them:
 
-    1.  `messages` leave at once: they say nothing about what is still on its way to this member's disk.
-    2.  To disk go `hard_state`, `snapshot` and `entries`, in this order, and Readys in the order of their
-        numbers. After a crash there is then never a log of a term that the hard state does not know.
-    3.  When all three are durable, and so those of all Readys before: call `persisted(number)` and send
-        `messages_after_persist`. One fsync may serve many Readys.
-    4.  `committed_on_disk` and then `committed` are applied without waiting for that: they are durable already.
-        Then `applied(index)` is called, and each read is served once its index is applied.
+    1.  Send `messages` immediately. They do not depend on anything that is still being persisted.
+    2.  Persist `hard_state`, `snapshot` and `entries`, in that order, and persist Readys in number
+       order. A crash then
+        never leaves a log entry with a later term than the hard state.
+    3.  Once this Ready and all earlier ones are durable, call `persisted(number)` and send
+       `messages_after_persist`.
+        One fsync may cover many Readys.
+    4.  Without waiting for step 3, apply `committed_on_disk` and then `committed`, which are
+       already durable. Call
+        `applied(index)`, and serve each read once its index is applied.
 
-    What a Ready does not bring is the default of the class, so it costs only what it does bring: two of them
-    are made for every batch. Nobody changes it after `RaftCore.ready` has returned it.
+    Unset fields fall back to class attributes, which keeps construction cheap: each batch creates
+    two Readys. Treat a Ready as immutable.
     """
 
     messages: tuple[Message, ...] = ()
-    """To be sent at once, without waiting for the disk: nothing in them rests on this Ready."""
+    """Messages to send immediately, without waiting for the disk."""
 
     number: int = 0
-    """Counts up when there is something for the disk. `persisted(number)` speaks for this Ready and
-    all before it."""
+    """A counter that increases whenever there is something to persist.
+
+    `persisted(number)` covers this Ready and all earlier ones.
+    """
 
     hard_state: HardState | None = None
-    """Durable before the entries of this Ready count as durable, and before anybody hears of it:
-    a member that forgets its vote elects two leaders."""
+    """The new term and vote.
+
+    They must be durable before this Ready's entries, and before any peer learns of them: a member
+    that forgets its vote can elect two leaders.
+    """
 
     snapshot: SnapshotMeta | None = None
-    """The whole log on disk is replaced by this snapshot, which is durable itself: the log begins anew
-    behind it."""
+    """A durable snapshot that replaces the whole log on disk. The log restarts after it."""
 
     entries: tuple[Entry, ...] = ()
-    """To be appended in this order. The first index may lie at or below the last one written
-    before: then everything from there on is replaced."""
+    """Entries to append, in order. If the first index is already in the log, they replace everything from there on."""
 
     messages_after_persist: tuple[Message, ...] = ()
-    """To be sent only when `persisted(number)` may be called: votes, acknowledgements. Empty when that is so
-    already: then they are in `messages`."""
+    """Votes and acknowledgements to send once this Ready is durable.
+
+    If nothing is left to persist, they are in `messages` instead.
+    """
 
     committed_on_disk: tuple[Index, Index] | None = None
-    """First and last index of committed entries that are no longer in memory. To be read from the
-    own log and applied before `committed`."""
+    """The first and last index of committed entries that are not cached.
+
+    Read them from the log and apply them before `committed`.
+    """
 
     committed: tuple[Entry, ...] = ()
-    """To be applied in this order, each once. Then `applied(index of the last)`; kinds other than BATCH have
-    no effect on the state machine but their index counts."""
+    """Entries to apply in order, exactly once, before calling `applied`.
+
+    Only BATCH entries change the state machine, but all advance the applied index.
+    """
 
     has_rare_parts: bool = False
-    """Whether anything below is set. In a stream of writes nothing is."""
+    """Whether any of the fields below is set. None is during steady-state replication."""
 
     reads: tuple[ReadGrant, ...] = ()
-    """Each may be served once its index has been applied, which may be now."""
+    """Granted reads. Each may be served once its index is applied, which may already be the case."""
 
     reads_failed: tuple[int, ...] = ()
-    """Tokens of reads that nobody will grant: the leader that was asked is gone. Each token given
-    to `read_index` comes back once, here or in `reads`."""
+    """Tokens of reads that timed out or whose leader changed.
+
+    Each `read_index` token is returned exactly once, here or in `reads`.
+    """
 
     soft_state: SoftState | None = None
-    """The new role and leader if they changed. Not for disk. A leader that is new may not propose
-    on behalf of what it gathered in an earlier term."""
+    """The new role and leader, if they changed.
+
+    A new leader must not propose requests that it collected in an earlier term.
+    """
 
     membership: Membership | None = None
-    """The one that counts now, when it is another: to whom connections are needed. It may be an
-    earlier one again, when the entry that held it was cut off."""
+    """The current membership, if it changed. This can be an earlier one, after a log truncation."""
 
     disk_reads: tuple[DiskRead, ...] = ()
-    """Followers need entries which are on disk only. Read them from the own log, then call `entries_read`. One is
-    under way for each follower."""
+    """Uncached entries that followers need.
+
+    Read them from the log and call `entries_read`. Each follower has at most one read in progress.
+    """
 
     snapshot_fetch: SnapshotFetch | None = None
-    """This member's log cannot be continued. Fetch the snapshot in the background, and end with
-    `install_snapshot` or `snapshot_failed`; there is no new fetch before that."""
+    """A snapshot to fetch in the background.
+
+    No other fetch is requested until the driver calls `install_snapshot` or `snapshot_failed`.
+    """
 
     reset_election_timeout: bool = False
-    """Draw a new random election timeout and call `set_election_timeout`: this member campaigns, and
-    should not compete with the same rivals at the same moment again."""
+    """Whether to draw a new random timeout and call `set_election_timeout`, to avoid repeated split votes."""
 
     def __repr__(self) -> str:
         return f"Ready({vars(self)})"

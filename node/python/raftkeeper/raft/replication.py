@@ -1,26 +1,32 @@
-"""Replication to the followers: what each is sent next, and what their answers change.
+"""Log replication: what the leader sends to each follower, and how it handles the replies.
 
-Messages are made when a Ready is taken, not when something happens: so everything that was proposed
-since the last one goes out together. What is under way to each follower is bounded by count and
-bytes; what is no longer in memory is asked from the driver, one range at a time.
+Messages are built when the driver takes a Ready, so everything proposed since the previous one is
+sent together. The
+data in flight to each follower is limited by count and by size. Uncached entries are requested from
+the driver, one
+range at a time.
 
-When does a follower hear that an entry is committed?
------------------------------------------------------
-The simple way is a heartbeat to each follower after each commit: a *notice*. In a stream of writes the next append
-tells the same half a millisecond later, and a notice costs both sides about as much as that append. With one client
-that was a quarter of all CPU time.
+Commit notices
+--------------
+The leader could send each follower a heartbeat after every commit: a *commit notice*. Under a
+steady write load,
+however, the next append carries the same information half a millisecond later, and a notice costs
+about as much as an
+append. With one client, notices took a quarter of all CPU time. Without any notices, a follower's
+client would wait for
+its response until the next write or heartbeat.
 
-The other simple way is to tell it with appends and heartbeats only. But then a client of a follower waits for its
-answer until somebody else writes.
+So under a steady load, the leader sends notices only to followers whose clients are waiting for the
+entry. The others
+learn of the commit from the next append. The batcher detects a steady load, and calls
+`RaftCore.release_notices` if no
+append follows. Notices are only an optimization, since Raft tolerates the loss of any message.
 
-So in a stream of writes only those followers get notices whose clients wait for the entry. The others hear with the
-next append. The batcher says what is a stream, and ends the wait if no append comes (`RaftCore.release_notices`).
-Notices are never needed: Raft allows every message to be lost.
+    leader     append 7 ──► 7 commits ──► append 8, commit=7 ──► 8 commits ──► no further append
+    follower                no message    applies 7              no message    notice: applies 8
 
-    leader     append 7 ──► 7 is committed ──► append 8, "7 is committed" ──► 8 is committed ── no append comes
-    follower                hears nothing      applies 7                      hears nothing      notice: applies 8
-
-Source: Raft, section 5.3, where appends and heartbeats carry the commit index. The wait is our own addition.
+See Raft, section 5.3, where appends and heartbeats carry the commit index. Deferred notices are our
+addition.
 """
 
 from collections.abc import Iterable
@@ -48,26 +54,28 @@ from raftkeeper.raft.state import RaftState
 
 
 class Replication:
-    """The part of a `Leader` that keeps the followers' logs equal to its own. It commits nothing."""
+    """The part of `Leader` that replicates the log to followers. It does not advance the commit index."""
 
     def __init__(self, state: RaftState) -> None:
         self._state = state
         self.followers: dict[MemberId, Progress] = {}
-        """All other members: voters, learners, and those whose removal is not committed."""
+        """The progress of all other members: voters, learners, and those whose removal is not yet committed."""
         self.match: dict[MemberId, Index] = {state.config.member_id: state.persisted_index}
-        """What each is known to have on disk, this member included."""
+        """The last index known to be durable on each member, including this one."""
         self.latency = CommitLatency(state)
         self.sequence = 1
-        """The newest round of confirmation. 0 would mean that nobody has to answer."""
+        """The latest read confirmation round. It starts at 1, because 0 means that no reply is needed."""
         self.appends_due = False
-        """There may be something to send."""
+        """Whether there may be appends or notices to send."""
         self.holds_notices = False
-        """Whether followers whose clients do not wait get no notices."""
+        """Whether commit notices are deferred for followers with no waiting clients."""
         self.update_followers()
 
     def update_followers(self) -> None:
-        """New members are probed from the end of the log. A member that is being removed gets entries until its
-        removal is committed. So it learns of its removal; otherwise it would campaign for ever.
+        """Start tracking new members, probing from the end of the log.
+
+        A member that is being removed keeps receiving entries until its removal commits. Otherwise
+        it would never learn of it and would campaign forever.
         """
         config, next_index = self._state.config, self._state.log.last_index + 1
         for member in sorted(self._state.members - self.followers.keys()):
@@ -75,15 +83,15 @@ class Replication:
         self.appends_due = bool(self.followers)
 
     def drop_removed_followers(self) -> None:
-        """The removal of these members is committed. Each is told so, once."""
+        """Stop tracking members whose removal is committed, and send each a final commit notice."""
         state = self._state
-        for gone in sorted(self.followers.keys() - state.members):
-            told = min(state.commit_index, self.followers.pop(gone).match_index)
-            self.match.pop(gone, None)
-            state.messages.append(Heartbeat(state.config.member_id, gone, state.term, told, 0))
+        for removed in sorted(self.followers.keys() - state.members):
+            commit = min(state.commit_index, self.followers.pop(removed).match_index)
+            self.match.pop(removed, None)
+            state.messages.append(Heartbeat(state.config.member_id, removed, state.term, commit, 0))
 
     def send_appends(self) -> None:
-        """Sends each follower the entries it may get now. One that gets none is told the commit index: a notice."""
+        """Send each follower the entries that its window allows, and a commit notice if it needs one."""
         self.appends_due = False
         state, last_index = self._state, self._state.log.last_index
         commit_index = state.commit_index
@@ -109,22 +117,22 @@ class Replication:
                 self._notify_commit(member, progress)
 
     def release_notices(self) -> None:
-        """The stream of writes has ended."""
+        """Stop deferring commit notices."""
         self.holds_notices = False
         self.appends_due = True
 
     def _notify_commit(self, member: MemberId, progress: Progress) -> None:
-        """Tells a follower how much of what it has is committed."""
+        """Send a commit notice, capped at the follower's match index."""
         state = self._state
         commit = progress.sent_commit = min(state.commit_index, progress.match_index)
         state.messages.append(Heartbeat(state.config.member_id, member, state.term, commit, 0))
 
     def on_accepted(self, progress: Progress, reply: AppendReply) -> bool:
-        """The follower has everything up to `match_index` on disk. Returns whether the leader did not know that."""
+        """Handle an accepted append, and return whether the follower's match index advanced."""
         state, match_index = self._state, reply.match_index
         if match_index > state.log.last_index:
-            broken(f"this leader has sent entry {match_index}, which a follower has")
-        is_news = progress.accepted(match_index)
+            broken(f"entry {match_index}, which a follower acknowledged, is in the leader's log")
+        advanced = progress.accepted(match_index)
         self.match[reply.sender] = progress.match_index
         if progress.state is REPLICATE:
             notice_due = progress.sent_commit < state.commit_index and (
@@ -133,22 +141,20 @@ class Replication:
             if notice_due or progress.next_index <= state.log.last_index:
                 self.appends_due = True
         else:
-            # In PROBE this answers the last question, or says even more. In SNAPSHOT the follower has everything that
-            # was compacted, so it can get entries again.
+            # Resume replication once the reply covers the latest probe (PROBE) or all compacted
+            # entries (SNAPSHOT).
             is_probing = progress.state is PROBE
             if match_index >= (progress.next_index - 1 if is_probing else state.log.base_index):
                 progress.become_replicate()
             self.appends_due = True
-        return is_news
+        return advanced
 
     def on_refused(self, progress: Progress, reply: AppendReply) -> None:
-        """At `prev_index` the follower has another entry, or none. The next question skips whole runs of terms.
-        Answers to older questions do not count any more.
-        """
+        """Handle a rejected append by probing at an earlier index, skipping whole terms. Ignore stale rejections."""
         is_probing = progress.state is PROBE
         is_replicating = progress.state is REPLICATE
-        is_answer = reply.prev_index == progress.next_index - 1
-        if (is_probing and is_answer) or (
+        is_current_probe = reply.prev_index == progress.next_index - 1
+        if (is_probing and is_current_probe) or (
             is_replicating and reply.prev_index > progress.match_index
         ):
             log = self._state.log
@@ -157,9 +163,7 @@ class Replication:
             self.appends_due = True
 
     def on_entries_read(self, disk_read: DiskRead, entries: Iterable[Entry]) -> None:
-        """The entries that were read from disk are sent. If there are none, they are read again with the next
-        heartbeat.
-        """
+        """Send entries that were read from disk. An empty result is retried after the next heartbeat."""
         progress = self.followers.get(disk_read.to)
         if (
             progress is None
@@ -176,19 +180,19 @@ class Replication:
         invariant(
             found[0].index == disk_read.first
             and found[-1].index == disk_read.first + len(found) - 1 <= disk_read.last,
-            f"entries {disk_read.first}..{disk_read.last} were read from disk",
+            f"the disk read returned a prefix of entries {disk_read.first}..{disk_read.last}",
         )
         if progress.next_index == disk_read.first > self._state.log.base_index:
             self._send_append(disk_read.to, disk_read.first, found)
             progress.sent(found, self._state.commit_index)
 
     def mark_ineligible(self, member: MemberId, ineligible: str) -> None:
-        """Keeps why a follower should not lead; '' when it may."""
+        """Record why a follower should not be a transfer target, or '' if it is eligible."""
         if member in self.followers:
             self.followers[member].ineligible = ineligible
 
     def list_followers(self) -> tuple[FollowerStatus, ...]:
-        """For the administration."""
+        """Return the replication status of each follower."""
         election_ticks = self._state.election_ticks
         return tuple(
             FollowerStatus(
@@ -206,13 +210,13 @@ class Replication:
         )
 
     def find_first_needed_index(self) -> Index:
-        """The first entry that a living follower may still need from this log."""
+        """Return the first entry that an active follower may still need."""
         first = self._state.log.last_index + 1
         for progress in self.followers.values():
             if progress.ticks_silent <= self._state.election_ticks:
                 is_fetching = progress.state is SNAPSHOT
-                has = progress.pending_index if is_fetching else progress.match_index
-                first = min(first, has + 1)
+                covered = progress.pending_index if is_fetching else progress.match_index
+                first = min(first, covered + 1)
         return first
 
     def _replicate(self, member: MemberId, progress: Progress) -> None:
@@ -242,8 +246,10 @@ class Replication:
             self._send_append(member, progress.next_index, ())
 
     def _probe(self, member: MemberId, progress: Progress) -> None:
-        """Asks one question at a time. Only the first attempt carries entries, if they are in memory: repeating them
-        with every heartbeat would flood a slow link.
+        """Send one probe at a time.
+
+        Only the first attempt carries entries, if they are cached. Repeating them with every
+        heartbeat would flood a slow link.
         """
         if progress.paused:
             return
@@ -268,7 +274,7 @@ class Replication:
         state.messages.append(SnapshotOffer(me, member, state.term, covers_index))
 
     def _send_append(self, member: MemberId, first: Index, entries: tuple[Entry, ...]) -> None:
-        """Without entries it only asks whether the one before `first` is there."""
+        """Queue an append that starts at `first`. Without entries, it is a probe."""
         state, prev_index = self._state, first - 1
         state.messages.append(
             Append(

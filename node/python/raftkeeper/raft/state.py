@@ -1,11 +1,13 @@
-"""What all roles of a member share: term and vote, the log, the membership, and what the next Ready brings.
+"""State shared by all roles: the term, vote, log and membership, and the output for the next Ready.
 
-`Follower`, `Candidate` and `Leader` each own what only they need. All three work on one `RaftState`: they read its
-fields, append to its lists, and change the rest by its methods.
+`Follower`, `Candidate` and `Leader` each own their role's state and share one `RaftState`. They
+read its fields, append
+to its lists, and make all other changes through its methods.
 
-`Elections` is a subclass and decides when term and role change. `RaftCore` is a subclass of that and decides what the
-driver is given. They are subclasses because the server reads these fields for every batch. If `RaftCore` held a
-`RaftState` instead, each read would cost one more call.
+`Elections` extends `RaftState` with role transitions, and `RaftCore` extends that with the driver's
+API. They use
+inheritance because the server reads these fields for every batch, and delegation would add a call
+to each read.
 """
 
 from collections import deque
@@ -34,13 +36,14 @@ from raftkeeper.raft.ready import SnapshotMeta
 
 
 class RaftState:
-    """Invariants:
+    """A member's shared state, with these invariants.
 
     applied_index <= applying_index <= commit_index <= log.last_index
     applying_index <= persisted_index <= persisting_index <= log.last_index
     """
 
-    # A core has more than 30 fields. Without slots Python keeps so many in a dictionary, which is slower.
+    # A core has more than 30 attributes. Without slots, CPython stores that many in a slower
+    # dictionary.
     __slots__ = (
         "_persisting",
         "applied_index",
@@ -75,7 +78,7 @@ class RaftState:
         self.role = Role.FOLLOWER
         self.leader_id: MemberId = NO_MEMBER
         self.may_propose = False
-        """This member leads, and does not hand the leadership over."""
+        """Whether this member is the leader and no transfer is in progress."""
         self.log = RaftLog(
             snapshot=(initial.snapshot_index, initial.snapshot_term),
             term_starts=initial.term_starts,
@@ -84,35 +87,37 @@ class RaftState:
         )
         self.lost_end = initial.lost_end
         self.persisted_index: Index = initial.last_index
-        """The last entry that is durable here."""
+        """The index of the last entry that is durable locally."""
         self.persisting_index: Index = initial.last_index
-        """The last entry that a Ready has brought for the disk."""
+        """The index of the last entry passed to the driver to persist."""
         self._persisting: deque[tuple[int, HardState | None, Index]] = deque()
-        """For each Ready that is not durable yet: its number, its hard state, and where the log ended."""
+        """The number, hard state and last log index of each Ready that is not yet durable."""
         self.commit_index: Index = initial.snapshot_index
         self.applying_index: Index = initial.snapshot_index
-        """The last entry that a Ready has brought to be applied."""
+        """The index of the last entry passed to the driver to apply."""
         self.applied_index: Index = initial.snapshot_index
         self.memberships = self._recover_memberships(initial)
         self.restored_snapshot: SnapshotMeta | None = None
-        """This snapshot has taken the place of the log. The next Ready tells the driver."""
+        """The snapshot that replaced the log, to be reported in the next Ready."""
         self.messages: list[Message] = []
         self.messages_after_persist: list[Message] = []
         self.disk_reads: list[DiskRead] = []
         self.reads_granted: list[ReadGrant] = []
         self.reads_failed: list[int] = []
         if self.has_lost_entries:
-            # The third rule for a member that has lost the end of its log, in elections.py.
+            # Leave the term in which the lost entries were acknowledged. See "Voting with a
+            # truncated log" in elections.py.
             self.term += 1
             self.vote = NO_MEMBER
         invariant(
             self.term >= self.log.last_term,
-            f"the hard state's term {self.term} is not behind the log's",
+            f"the hard state's term {self.term} is at least the log's last term {self.log.last_term}",
         )
 
     def _recover_memberships(self, initial: InitialState) -> MembershipHistory:
         base = initial.membership or Membership.of(())
-        # Not the snapshot's index: all members must mean the same by `config_index`.
+        # Prefer the entry's own index to the snapshot's, so that `config_index` is the same on all
+        # members.
         base_index = initial.config_index or initial.snapshot_index
         memberships = MembershipHistory(base_index, base, self.config.level_max)
         for index, payload in initial.configs:
@@ -120,7 +125,7 @@ class RaftState:
                 memberships.append(index, Membership.decode(payload))
         return memberships
 
-    # -- what can be read
+    # Queries
 
     @property
     def membership(self) -> Membership:
@@ -128,7 +133,7 @@ class RaftState:
 
     @property
     def config_index(self) -> Index:
-        """The index of the entry that holds the current membership. A change says by it which membership it is for."""
+        """The index of the entry that holds the current membership. Change requests use it as a version number."""
         return self.memberships.current_index
 
     @property
@@ -160,7 +165,7 @@ class RaftState:
 
     @property
     def has_lost_entries(self) -> bool:
-        """Whether the disk has lost the end of the log, and the log does not reach as far again yet."""
+        """Whether the log was truncated by a disk fault and has not yet caught up to its former end."""
         return (self.log.last_term, self.log.last_index) < self.lost_end
 
     def term_at(self, index: Index) -> Term | None:
@@ -170,13 +175,13 @@ class RaftState:
         return self.memberships.at(index)
 
     def confirmed_members(self) -> frozenset[MemberId]:
-        """All members whose id is certain: it will never be given to another member.
+        """Return the members whose IDs can never be reassigned.
 
-        The entry that adds a member may be cut off again, as long as it is not committed. Then another member gets
-        the id. Only the newest membership of a log can be uncommitted, so the one before it is certain.
+        An uncommitted entry that adds a member may be truncated, and the ID then goes to another
+        member. Only the latest membership can be uncommitted, so the previous one is always final.
 
-        The first membership of all is certain as soon as it is durable. It bootstraps the ensemble, and one member
-        alone decides it. It cannot wait for the commit, because the other members are needed for that.
+        The initial membership is final as soon as it is durable, because a single member decides
+        it. It cannot wait for the commit, which needs the other members.
         """
         history = self.memberships
         if self.commit_index >= history.current_index:
@@ -185,54 +190,52 @@ class RaftState:
         is_bootstrap = not before and self.persisted_index >= history.current_index
         return history.current.everyone if is_bootstrap else before
 
-    # -- how the roles change it
+    # Mutations used by the roles
 
     def allow_proposals(self, *, allowed: bool) -> None:
-        """A leadership or its transfer begins or ends."""
+        """Enable or disable proposals when a leadership or a transfer begins or ends."""
         self.may_propose = allowed
 
     def append(self, kind: EntryKind, payload: bytes) -> Index:
-        """Appends an entry of the current term."""
+        """Append an entry in the current term and return its index."""
         index = self.log.last_index + 1
         self.log.append(Entry(index, self.term, kind, payload))
         return index
 
     def append_membership(self, membership: Membership) -> Index:
-        """The new membership counts from now on, committed or not."""
+        """Append a membership entry and return its index. It takes effect before it is committed."""
         index = self.append(CONFIG, membership.encode())
         self.memberships.append(index, membership)
         return index
 
     def commit(self, index: Index) -> None:
-        """Everything up to `index` is committed. The commit index never falls."""
+        """Advance the commit index to `index`, unless it is already higher."""
         if index > self.log.last_index:
-            broken(f"entry {index} to be committed is in the log")
+            broken(f"commit index {index} is within the log")
         if index > self.commit_index:
             self.commit_index = index
 
     def truncate_from(self, index: Index) -> None:
-        """Removes the entry at `index` and all behind it. Acknowledgements of them that were not sent are dropped."""
-        invariant(index > self.commit_index, f"entry {index} to be cut off is not committed")
+        """Remove the entries from `index` onward, and drop unsent acknowledgements of them."""
+        invariant(index > self.commit_index, f"truncation index {index} is not committed")
         self._drop_acknowledgements(index)
         self.log.truncate_from(index)
-        self._forget_persisted_behind(index - 1)
+        self._cap_persisted(index - 1)
         self.memberships.truncate_from(index)
 
     def replace_log(self, meta: SnapshotMeta) -> None:
-        """The snapshot takes the place of the whole log."""
+        """Replace the whole log with a snapshot."""
         self._drop_acknowledgements(1)
         self.log.restore(meta.index, meta.term)
-        self._forget_persisted_behind(0)
+        self._cap_persisted(0)
         self.persisted_index = self.persisting_index = meta.index
         base_index = meta.config_index or meta.index
         self.memberships = MembershipHistory(base_index, meta.membership, self.config.level_max)
         self.commit_index = self.applied_index = self.applying_index = meta.index
         self.restored_snapshot = meta
 
-    def _forget_persisted_behind(self, index: Index) -> None:
-        """The entries behind `index` are cut off. A Ready that has brought them may become durable later. That must
-        not count for the entries which take their place.
-        """
+    def _cap_persisted(self, index: Index) -> None:
+        """Cap pending writes at `index`, so that persisting a truncated entry does not count for its replacement."""
         self.persisted_index = min(self.persisted_index, index)
         self.persisting_index = min(self.persisting_index, index)
         self._persisting = deque(
@@ -240,10 +243,10 @@ class RaftState:
         )
 
     def _drop_acknowledgements(self, index: Index) -> None:
-        """The entries from `index` on are cut off. Acknowledgements of them must not be sent.
+        """Drop queued acknowledgements of entries from `index` onward, which are being truncated.
 
-        No Ready has brought these messages yet. Perhaps no Ready has brought the entries either, and then they were
-        never on disk.
+        Those entries may never have been passed to the driver, and so may never have reached the
+        disk.
         """
         self.messages_after_persist = [
             message

@@ -1,8 +1,10 @@
-"""Transfer of leadership without an election timeout (thesis 3.10): the leader stops taking writes, waits
-until the transferee has caught up, and tells it to campaign.
+"""Leadership transfer without an election timeout (Raft thesis, section 3.10).
 
-A transfer ends with the end of this leadership, or it is aborted after `CommitLatency.catch_up_ticks` and the
-leader goes on as before. Preference (zones, priorities) is acted on here and not in elections.
+The leader stops accepting writes, waits for the transferee to catch up, and tells it to campaign.
+If the leadership has
+not ended after `CommitLatency.catch_up_ticks`, the leader aborts the transfer and resumes. Zone and
+priority
+preferences are enforced through transfers, not votes.
 """
 
 from collections.abc import Iterator, Mapping
@@ -16,7 +18,7 @@ from raftkeeper.raft.state import RaftState
 
 
 class Transfer:
-    """To whom this leadership goes, and who could take it."""
+    """Selects a transfer target and tracks the transfer in progress."""
 
     __slots__ = ("_followers", "_latency", "_state", "_ticks", "to")
 
@@ -28,25 +30,29 @@ class Transfer:
         self._followers = followers
         self._ticks = 0
         self.to: MemberId = NO_MEMBER
-        """NO_MEMBER: no transfer is under way."""
+        """The target of the transfer in progress, or NO_MEMBER."""
 
     def begin(self, to: MemberId) -> None:
-        """From now on nothing is proposed. `NO_MEMBER`: to the best of those that can take over."""
+        """Start a transfer to `to`, or to the best available voter if it is NO_MEMBER, and block proposals."""
         to = to or self._find_best()
         if to == NO_MEMBER:
-            raise TransferRefused("no other voter is in contact")
+            raise TransferRefused("no other voter is reachable")
         if to == self._state.config.member_id or to not in self._state.membership.voters:
             raise TransferRefused(f"member {to} is not another voter")
         if self.to not in (NO_MEMBER, to):
-            raise TransferRefused(f"leadership is on its way to member {self.to}")
+            raise TransferRefused(
+                f"a leadership transfer to member {self.to} is already in progress"
+            )
         if self.to == NO_MEMBER:
             self.to, self._ticks = to, 0
             self._state.allow_proposals(allowed=False)
             self.send_timeout_now()
 
     def send_timeout_now(self) -> None:
-        """Tells the transferee to campaign once it has every entry. Sent again with each tick, because it may
-        get lost; a transferee that campaigns already is in a newer term and ignores it.
+        """Tell the transferee to campaign, once it has every entry.
+
+        This is repeated on each tick in case it is lost. A transferee that is already campaigning
+        ignores it as stale.
         """
         state, progress = self._state, self._followers.get(self.to)
         if progress is not None and progress.match_index == state.log.last_index:
@@ -64,7 +70,7 @@ class Transfer:
             self.send_timeout_now()
 
     def find_preferred(self) -> MemberId:
-        """A voter that is preferred to this leader and could take over at once, or NO_MEMBER."""
+        """Return a voter that is preferred to this leader and can take over immediately, or NO_MEMBER."""
         membership, zones = self._state.membership, self._state.config.preferred_zones
         own = membership.member(self._state.config.member_id)
         other = membership.member(self.find_transferee())
@@ -74,33 +80,34 @@ class Transfer:
         return other.id if is_preferred else NO_MEMBER
 
     def find_transferee(self) -> MemberId:
-        """The most preferred of those that are eligible and have caught up, or NO_MEMBER. While a leader waits
-        for a member to catch up it takes no writes, so one that lacks entries is left out.
+        """Return the most preferred eligible voter that has caught up, or NO_MEMBER.
+
+        Lagging voters are excluded, because writes are blocked while the transferee catches up.
         """
         config = self._state.config
-        able = [
+        candidates = [
             (decide_preference(member, config.preferred_zones), progress.match_index, -member.id)
-            for member, progress in self._in_contact()
+            for member, progress in self._active_voters()
             if progress.is_caught_up(self._latency.catch_up_ticks) and not progress.ineligible
         ]
-        return -max(able)[2] if able else NO_MEMBER
+        return -max(candidates)[2] if candidates else NO_MEMBER
 
     def _find_best(self) -> MemberId:
-        """If nobody is known to have caught up, as under a new leader: the member that lacks the least."""
+        """Return the best transferee or, if none has caught up (as under a new leader), the least lagging voter."""
         zones = self._state.config.preferred_zones
-        able = [
+        candidates = [
             (
                 progress.match_index,
                 not progress.ineligible,
                 decide_preference(member, zones),
                 -member.id,
             )
-            for member, progress in self._in_contact()
+            for member, progress in self._active_voters()
         ]
-        return self.find_transferee() or (-max(able)[3] if able else NO_MEMBER)
+        return self.find_transferee() or (-max(candidates)[3] if candidates else NO_MEMBER)
 
-    def _in_contact(self) -> Iterator[tuple[Member, Progress]]:
-        """The other voters that answer and take entries."""
+    def _active_voters(self) -> Iterator[tuple[Member, Progress]]:
+        """Yield the other voters that are active and replicating."""
         membership = self._state.membership
         for member in membership.members:
             progress = self._followers.get(member.id)

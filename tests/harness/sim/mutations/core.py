@@ -215,15 +215,15 @@ def answer_before_the_fsync(replace: Replace) -> None:
 
 @mutation("a follower cuts its log off behind every message, late and repeated ones too")
 def committed_entries_cut_off(replace: Replace) -> None:
-    take = Follower._take
+    take = Follower._append_entries
 
     def cut_first(self: Follower, entries: Any) -> None:
         if entries[0].index <= self._state.last_index:
             self._state.log.truncate_from(entries[0].index)
-            self._state._forget_persisted_behind(entries[0].index - 1)
+            self._state._cap_persisted(entries[0].index - 1)
         take(self, entries)
 
-    replace(Follower, "_take", cut_first)
+    replace(Follower, "_append_entries", cut_first)
 
 
 @mutation("a follower does not look whether its log and the leader's are the same before an entry")
