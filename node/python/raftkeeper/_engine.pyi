@@ -299,12 +299,8 @@ class Engine:
         for the next entry. Stepping down drops queued work that is not in an entry yet.
         """
 
-    def set_feature_level(self, level: int, *, enforce_quotas: bool) -> None:
-        """Set the ensemble's feature level, which determines the format of new entries.
-
-        With `enforce_quotas`, new entries tell every member to reject writes that exceed a hard
-        quota.
-        """
+    def set_quota_enforcement(self, *, enabled: bool) -> None:
+        """Set whether the entries that this node builds as leader enforce hard quotas on all members."""
 
     def require_leases(self, required: bool, now_us: int) -> None:
         """Set whether sessions need leases (ADR 13). A new engine, like a sole member, needs none."""

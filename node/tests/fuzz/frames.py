@@ -34,7 +34,7 @@ MULTI_READ = 22
 def populated_node() -> Node:
     """Return an engine with a session, a recursive watch, an ACL and a few znodes."""
     node = Node(sasl_enabled=True)
-    node.engine.set_feature_level(FEATURE_LEVEL, enforce_quotas=True)
+    node.engine.set_quota_enforcement(enabled=True)
     conn, _, _ = node.client()
     private = struct.pack(">ii", 1, 31) + wire.string("digest") + wire.string("a:b")
     node.engine.feed(conn, wire.add_watch_frame(1, "/"), NOW_US)

@@ -1,14 +1,14 @@
-"""Claims about members of different releases in one ensemble, each in a process of its own.
+"""Ensembles whose members run different releases.
 
-A member of the release before is this one, set to speak no more than that one's feature level. One of a
-release to come is this one too, told before anything else is loaded that its level is higher.
+Only one feature level exists so far, so the next release is simulated: a `sitecustomize` module raises the level before
+the node starts. `ensemble.feature_level_max` holds a member at the current level.
 """
 
 import os
-import re
 import shutil
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 import pytest
 from kazoo.client import KazooClient
@@ -19,20 +19,32 @@ from tests.integration.node_process import NodeProcess
 from raftkeeper.backup.inspection import Inspector
 from raftkeeper.client.admin import AdminError
 from raftkeeper.raft import EntryKind, Membership
-from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
+from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL as CURRENT_LEVEL
 
 pytestmark = pytest.mark.slow
 
+NEXT_LEVEL = CURRENT_LEVEL + 1
 BUILD = """\
 from raftkeeper.server.ensemble import feature_level
 feature_level.FEATURE_LEVEL = {level}
 feature_level.LOWEST_LEVEL = {level} - 1
 """
 """What an interpreter of a release to come does first (as its `sitecustomize`)."""
-CONFIG_BEFORE = re.compile(rb"(server.\d=127.0.0.1:\d+:\d+:participant\n){3}version=\w+")
-"""The text of /zookeeper/config while one member may be of a release that knows no client addresses."""
 ODD = 3
 """The member whose release is another."""
+
+
+def python_path_for_level(directory: Path, level: int) -> str:
+    """Return a PYTHONPATH with which a node runs as a release at this feature level."""
+    build = directory / f"release-{level}"
+    build.mkdir()
+    (build / "sitecustomize.py").write_text(BUILD.format(level=level))
+    return os.pathsep.join(filter(None, [str(build), os.environ.get("PYTHONPATH")]))
+
+
+@pytest.fixture(autouse=True)
+def next_release(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("PYTHONPATH", python_path_for_level(tmp_path, NEXT_LEVEL))
 
 
 class MixedEnsemble(AdminEnsemble):
@@ -59,7 +71,8 @@ class MixedEnsemble(AdminEnsemble):
         copy = self.directory / f"looked-into-{number}"
         shutil.copytree(self.nodes[number].directory / "data", copy)
         inspector = Inspector(copy)
-        found = inspector.run()
+        with mock.patch("raftkeeper.backup.inspection.FEATURE_LEVEL", NEXT_LEVEL):
+            found = inspector.run()
         described = [
             (index, Membership.decode(payload))
             for index, _, kind, payload in inspector.entries(found, 1, found.last_index)
@@ -73,60 +86,53 @@ def test_level_is_raised_only_when_the_last_member_is_updated(tmp_path: Path) ->
     """Whoever leads, and not while the old one is away either; then once, and for good."""
     ensemble = MixedEnsemble(tmp_path)
     old = ensemble.nodes[ODD]
-    old.settings["ensemble_feature_level_max"] = FEATURE_LEVEL - 1
+    old.settings["ensemble_feature_level_max"] = CURRENT_LEVEL
     with ensemble:
         for leader in (1, ODD):
             _make_leader(ensemble, leader)
             _ask(ensemble, leader, "create", f"/led-by-{leader}", b"")
         for number in ensemble.nodes:
             status = ensemble.status(number)
-            assert status["ensemble_feature_level"] == FEATURE_LEVEL - 1
-            assert status["feature_level"] == FEATURE_LEVEL - (number == ODD)
+            assert status["ensemble_feature_level"] == CURRENT_LEVEL
+            assert status["feature_level"] == NEXT_LEVEL - (number == ODD)
         metrics = four_letter(ensemble.nodes[1].port, b"mntr").splitlines()
-        assert f"zk_ensemble_feature_level\t{FEATURE_LEVEL - 1}" in metrics
-        assert f"zk_feature_level\t{FEATURE_LEVEL}" in metrics
+        assert f"zk_ensemble_feature_level\t{CURRENT_LEVEL}" in metrics
+        assert f"zk_feature_level\t{NEXT_LEVEL}" in metrics
         old.terminate()
-        assert {known.level for _, known in ensemble.memberships(ODD)} == {FEATURE_LEVEL - 1}
-        assert CONFIG_BEFORE.fullmatch(_ask(ensemble, 1, "get", "/zookeeper/config")[0])
+        assert {known.level for _, known in ensemble.memberships(ODD)} == {CURRENT_LEVEL}
         _ask(ensemble, 1, "create", "/written-while-it-is-away", b"")
 
         del old.settings["ensemble_feature_level_max"]
         old.start()
-        _wait_for_level(ensemble, FEATURE_LEVEL)
-        for number in ensemble.nodes:
-            wait_until(lambda n=number: _tells_clients(ensemble, n), "it tells clients the way")  # type: ignore[misc]
+        _wait_for_level(ensemble, NEXT_LEVEL)
         for node in ensemble.nodes.values():
             node.terminate()
         for number in ensemble.nodes:
             known = [membership for _, membership in ensemble.memberships(number)]
             levels = [membership.level for membership in known]
             assert levels == sorted(levels)
-            raised = [membership for membership in known if membership.level == FEATURE_LEVEL]
-            told = [{bool(member.client_address) for member in each.members} for each in raised]
-            assert told == [{False}, {True}], (
-                "the level is raised, then one entry has all addresses"
-            )
+            assert levels.count(NEXT_LEVEL) == 1
         ensemble.launch()
-        _wait_for_level(ensemble, FEATURE_LEVEL)
+        _wait_for_level(ensemble, NEXT_LEVEL)
 
 
 def test_release_below_the_level_in_use_gets_in_nowhere(tmp_path: Path) -> None:
     """New founders are at the newest level at once. Its own data, add-learner and handshake refuse it."""
     with MixedEnsemble(tmp_path) as ensemble:
-        assert [ensemble.level_in_use(number) for number in (1, 2, 3)] == [FEATURE_LEVEL] * 3
-        in_use = f"feature level {FEATURE_LEVEL} is in use in this ensemble"
+        assert [ensemble.level_in_use(number) for number in (1, 2, 3)] == [NEXT_LEVEL] * 3
+        in_use = f"feature level {NEXT_LEVEL} is in use in this ensemble"
         member = ensemble.nodes[ODD]
         member.terminate()
-        member.settings["ensemble_feature_level_max"] = FEATURE_LEVEL - 1
+        member.settings["ensemble_feature_level_max"] = CURRENT_LEVEL
         assert member.launch().wait() != 0
         assert member.events("node.failed")[-1]["reason"].startswith(in_use)
 
-        ensemble.common["ensemble_feature_level_max"] = FEATURE_LEVEL - 1
+        ensemble.common["ensemble_feature_level_max"] = CURRENT_LEVEL
         address = ensemble.start_waiting(4)
         with pytest.raises(AdminError) as refused:
             ensemble.client(1, 2).change("POST", "/v1/members", {"address": address}, None)
         assert refused.value.code == "FEATURE_LEVEL_TOO_LOW"
-        assert f"level {FEATURE_LEVEL} is in use" in str(refused.value)
+        assert f"level {NEXT_LEVEL} is in use" in str(refused.value)
 
         late = ensemble.nodes[4]
         incarnation = ensemble.status(4)["identity"]["incarnation"]
@@ -141,48 +147,44 @@ def test_release_below_the_level_in_use_gets_in_nowhere(tmp_path: Path) -> None:
         late.terminate()
         del late.settings["ensemble_feature_level_max"]
         late.start()
-        assert ensemble.level_in_use(4) == FEATURE_LEVEL
+        assert ensemble.level_in_use(4) == NEXT_LEVEL
 
 
 def test_node_that_is_alone_raises_its_level_at_once(tmp_path: Path) -> None:
     """As soon as it runs the newer release, and for good: the one before does not start any more."""
-    node = NodeProcess(tmp_path, ensemble_feature_level_max=FEATURE_LEVEL - 1)
+    node = NodeProcess(tmp_path, ensemble_feature_level_max=CURRENT_LEVEL)
     with node:
-        assert node.events("ensemble.feature_level")[-1]["in_use"] == FEATURE_LEVEL - 1
+        assert node.events("ensemble.feature_level")[-1]["in_use"] == CURRENT_LEVEL
         node.terminate()
         del node.settings["ensemble_feature_level_max"]
         node.start()
         wait_until(
-            lambda: node.events("ensemble.feature_level")[-1]["in_use"] == FEATURE_LEVEL,
+            lambda: node.events("ensemble.feature_level")[-1]["in_use"] == NEXT_LEVEL,
             "the level is raised",
         )
         node.terminate()
-        node.settings["ensemble_feature_level_max"] = FEATURE_LEVEL - 1
+        node.settings["ensemble_feature_level_max"] = CURRENT_LEVEL
         assert node.launch().wait() != 0
         assert "leave ensemble.feature_level_max out" in node.events("node.failed")[-1]["reason"]
 
 
 def test_member_two_levels_ahead_is_refused_and_told_why(tmp_path: Path) -> None:
     """Both sides say it in their logs, with what to do; the others serve, and it does not."""
-    level = FEATURE_LEVEL + 2
+    level = NEXT_LEVEL + 2
     ensemble = MixedEnsemble(tmp_path)
-    build = tmp_path / "release-to-come"
-    build.mkdir()
-    (build / "sitecustomize.py").write_text(BUILD.format(level=level))
-    paths = [str(build), *filter(None, [os.environ.get("PYTHONPATH")])]
-    ensemble.nodes[ODD].environment["PYTHONPATH"] = os.pathsep.join(paths)
+    ensemble.nodes[ODD].environment["PYTHONPATH"] = python_path_for_level(tmp_path, level)
     try:
         ensemble.launch()
         for number in (1, 2):
             wait_until(lambda n=number: ensemble.nodes[n].ready()[0] == 200, "the others serve")  # type: ignore[misc]
         wait_until(lambda: _told(ensemble), "each side has told that it refuses the other")
-        here = f"the feature level is {FEATURE_LEVEL} here and {level} there"
-        there = f"the feature level is {level} here and {FEATURE_LEVEL} there"
+        here = f"the local feature level is {NEXT_LEVEL} and the peer's is {level}"
+        there = f"the local feature level is {level} and the peer's is {NEXT_LEVEL}"
         for line in _told(ensemble):
             assert line["level"] == "warning"
             assert line["cause"] == "protocol"
             assert line["reason"].startswith((here, there))
-            assert line["reason"].endswith("update members one release at a time")
+            assert line["reason"].endswith("upgrade members one release at a time")
         _ask(ensemble, 1, "create", "/goes-on", b"")
         assert ensemble.nodes[ODD].ready()[0] != 200
         assert ensemble.status(ODD)["leader_id"] == 0
@@ -219,10 +221,6 @@ def _ask(ensemble: MixedEnsemble, number: int, what: str, *arguments: object) ->
         client.close()
 
 
-def _tells_clients(ensemble: MixedEnsemble, number: int) -> bool:
-    """Whether /zookeeper/config has every member's client address."""
-    text = _ask(ensemble, number, "get", "/zookeeper/config")[0].decode()
-    return all(f";127.0.0.1:{node.port}\n" in text for node in ensemble.nodes.values())
 
 
 def _wait_for_level(ensemble: MixedEnsemble, level: int) -> None:

@@ -10,7 +10,6 @@ from tests.integration.peer_nodes import CLUSTER, Node, disk, on_uvloop, stop, u
 from tests.integration.test_peers_tls import Authority
 
 from raftkeeper._engine import FrameReader, frame_body
-from raftkeeper.server.ensemble.feature_level import SECRETS_PROVEN
 from raftkeeper.server.peers import link_limits
 from raftkeeper.server.peers.authentication import is_challenge
 from raftkeeper.server.peers.codec import pack
@@ -113,24 +112,6 @@ async def test_the_secret_is_replaced_while_members_run(tmp_path: Path) -> None:
     await stop(one, two)
 
 
-@on_uvloop
-async def test_members_of_the_release_before_are_let_in_until_all_are_updated(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """They cannot prove anything. Whoever dials; and a node that has read no membership yet believes none."""
-    one = await Node(1, secret_file=secret(tmp_path, OURS)).serve()
-    monkeypatch.setattr(link_limits, "PROTOCOL_MAX", link_limits.PROOF_PROTOCOL - 1)
-    two = await Node(2).serve()
-    two.knows(one)
-    await until(lambda: one.transport.metrics.refusals["secret"] >= 2)
-    one.knows(two, level=SECRETS_PROVEN - 1)
-    await until(lambda: one.is_up(two) and two.is_up(one))
-    one.knows(two, level=SECRETS_PROVEN)
-    links, refusals = one.events.count(("up", 2)), one.transport.metrics.refusals["secret"]
-    one.transport.drop(2, "to dial again")
-    await until(lambda: one.transport.metrics.refusals["secret"] >= refusals + 2)
-    assert one.events.count(("up", 2)) == links
-    await stop(one, two)
 
 
 @pytest.mark.parametrize("tls", [False, True])

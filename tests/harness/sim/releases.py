@@ -1,19 +1,19 @@
-"""Which release each machine runs: in some simulations a few begin with the one before, and are updated.
+"""Rolling upgrades to a simulated next release.
 
-The releases differ in the feature level that they speak and in nothing else. An update is a restart, with
-another address for clients; when the faults are over all of them are done, and then the level in use must go
-up, and /zookeeper/config name the new addresses.
+The next release exists only here: it supports one more feature level. An upgrade is a restart with a new
+client address. Once all machines are upgraded, the ensemble must raise its level and record the new addresses.
 """
 
 from typing import TYPE_CHECKING
 
 from harness.faulty_files import Survival
-from raftkeeper.raft import CLIENT_ADDRESSES_LEVEL
-from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL, LOWEST_LEVEL
+from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
 
 if TYPE_CHECKING:
     from harness.sim.machine import Machine
     from harness.sim.world import World
+
+NEXT_LEVEL = FEATURE_LEVEL + 1
 
 DOWN_MAX_US = 300_000
 """How long an update takes."""
@@ -27,14 +27,15 @@ class Releases:
         self._rng = world.rng.stream("releases")
         self._old: list[Machine] = []
         mixed = world.options.mixed_releases and world.level == "node"
-        self.newest = FEATURE_LEVEL if mixed else LOWEST_LEVEL
+        self.newest = NEXT_LEVEL if mixed else FEATURE_LEVEL
         for machine in world.machines:
             machine.feature_level = self.newest
+            machine.client_address = f"{machine.name}:2181" if mixed else ""
         if mixed:
             count = self._rng.below(len(world.machines) + 1)
             self._old = self._rng.sample(world.machines, count)
         for machine in self._old:
-            machine.feature_level = LOWEST_LEVEL
+            machine.feature_level = FEATURE_LEVEL
 
     def start(self) -> None:
         """Each is updated at some time before the faults end."""
@@ -51,7 +52,7 @@ class Releases:
         membership = core.membership_at(core.commit_index)
         if membership.level < self.newest:
             return f"everybody speaks feature level {self.newest}, and it is not in use"
-        for member in membership.members if membership.level >= CLIENT_ADDRESSES_LEVEL else ():
+        for member in membership.members:
             machine = self._world.by_member.get(member.id)
             if machine is not None and machine.client_address != member.client_address:
                 return f"{machine.name} is at {machine.client_address}, not {member.client_address}"

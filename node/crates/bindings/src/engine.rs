@@ -315,9 +315,9 @@ impl Engine {
         self.with(|front| front.lead(leading, now_us));
     }
 
-    #[pyo3(signature = (level, *, enforce_quotas))]
-    fn set_feature_level(&mut self, level: u32, enforce_quotas: bool) {
-        self.with(|front| front.set_feature_level(level, enforce_quotas));
+    #[pyo3(signature = (*, enabled))]
+    fn set_quota_enforcement(&mut self, enabled: bool) {
+        self.with(|front| front.set_quota_enforcement(enabled));
     }
 
     #[getter]

@@ -8,7 +8,7 @@ pub struct AuthId {
 }
 
 impl AuthId {
-    /// Nobody's id. From feature level 3 on, it stands in the auth list of each request that comes by a member where
+    /// Nobody's id. It stands in the auth list of each request that comes by a member where
     /// clients can log in by SASL. Anybody may put ids of scheme `sasl` into an ACL there, as at a ZooKeeper with that
     /// provider. Members need not be configured alike: what the machine makes of a request depends on the entry alone.
     pub fn knows_sasl() -> Self {

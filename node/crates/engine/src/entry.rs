@@ -1,7 +1,7 @@
 //! The payload of one log entry: batches of requests from one or more nodes, stamped with one time.
 //!
 //! ```text
-//! entry   = format u8 (2 to 5), time i64 (ms since 1970, stamped by the leader), batch*
+//! entry   = format u8 (2 or 3), time i64 (ms since 1970, stamped by the leader), batch*
 //! batch   = member u32, run u32, origin u64, sequence u64, length u32 (bytes of the rest of the batch),
 //!           auth_count u16, auth list*, request*
 //! auth    = count u16, count × (scheme str, id str)
@@ -20,9 +20,8 @@ use crate::jute::{Malformed, Reader, Writer, patch_i32};
 /// The format of an entry without any of the `Rules`. Each rule adds a bit to it.
 pub const FORMAT: u8 = 2;
 /// The highest format there is.
-pub const FORMAT_MAX: u8 = FORMAT + ENFORCES_QUOTAS + LEVEL_3;
+pub const FORMAT_MAX: u8 = FORMAT + ENFORCES_QUOTAS;
 const ENFORCES_QUOTAS: u8 = 1;
-const LEVEL_3: u8 = 2;
 /// Capacity that a builder keeps between batches: enough for ordinary ones, and less than a large write needs.
 const KEPT_BYTES_MAX: usize = 4 << 20;
 
@@ -32,19 +31,16 @@ const KEPT_BYTES_MAX: usize = 4 << 20;
 pub struct Rules {
     /// A write that exceeds the hard limit of a quota is refused.
     pub enforces_quotas: bool,
-    /// The rules of feature level 3: a quota counts its whole subtree, including what is below other quotas in it.
-    pub level_3: bool,
 }
 
 impl Rules {
     const fn format(self) -> u8 {
-        FORMAT + ENFORCES_QUOTAS * self.enforces_quotas as u8 + LEVEL_3 * self.level_3 as u8
+        FORMAT + ENFORCES_QUOTAS * self.enforces_quotas as u8
     }
 
     fn of(format: u8) -> Option<Self> {
         let bits = format.checked_sub(FORMAT).filter(|_| format <= FORMAT_MAX)?;
-        let (enforces_quotas, level_3) = (bits & ENFORCES_QUOTAS != 0, bits & LEVEL_3 != 0);
-        Some(Self { enforces_quotas, level_3 })
+        Some(Self { enforces_quotas: bits & ENFORCES_QUOTAS != 0 })
     }
 }
 /// Bytes of a request in front of its body, the length field not counted.
@@ -314,10 +310,8 @@ mod tests {
     #[test]
     fn entry_says_which_rules_hold() {
         let mut formats = Vec::new();
-        for (enforces_quotas, level_3) in
-            [(false, false), (true, false), (false, true), (true, true)]
-        {
-            let rules = Rules { enforces_quotas, level_3 };
+        for enforces_quotas in [false, true] {
+            let rules = Rules { enforces_quotas };
             let payload = begin_entry(77, rules, 0);
             assert_eq!(
                 Entry::decode(&payload).ok().map(|e| (e.time_ms, e.rules)),
@@ -325,14 +319,14 @@ mod tests {
             );
             formats.push(payload[0]);
         }
-        assert_eq!(formats, [2, 3, 4, 5]);
+        assert_eq!(formats, [2, 3]);
     }
 
     /// A format of another program is told apart from damage.
     #[test]
     fn unknown_format_is_named() {
         let mut payload = begin_entry(77, Rules::default(), 0);
-        for other in [0, 1, 6, 255] {
+        for other in [0, 1, 4, 255] {
             payload[0] = other;
             assert_eq!(Entry::decode(&payload).err(), Some(NoEntry::Format(other)));
         }

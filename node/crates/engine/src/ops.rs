@@ -29,8 +29,7 @@ pub const GET_ALL_CHILDREN_NUMBER: i32 = 104;
 pub const SET_WATCHES2: i32 = 105;
 pub const ADD_WATCH: i32 = 106;
 pub const WHO_AM_I: i32 = 107;
-/// From here to `LIST_RECURSIVE`: what ClickHouse Keeper has beyond ZooKeeper. Writes among them are known to the log
-/// from feature level 3 on.
+/// From here to `LIST_RECURSIVE`: what ClickHouse Keeper has beyond ZooKeeper.
 pub const FILTERED_LIST: i32 = 500;
 pub const CHECK_NOT_EXISTS: i32 = 501;
 pub const CREATE_IF_NOT_EXISTS: i32 = 502;
@@ -58,8 +57,8 @@ pub const ATTACH_SESSION: i32 = -1001;
 pub const EXPIRE_SESSIONS: i32 = -1002;
 /// In the log only, the first command of a new cluster. Body: cluster id buf(16), secret buf(32), first session id i64.
 pub const BOOTSTRAP: i32 = -1003;
-/// In the log only: an empty container or outlived TTL node, checked again at apply. Body: path str, czxid i64; from
-/// feature level 3 on also the milliseconds after which a container may go that never had a child, i64.
+/// In the log only: an empty container or outlived TTL node, checked again at apply. Body: path str, czxid i64, and
+/// optionally the milliseconds after which a container may go that never had a child, i64.
 pub const COLLECT: i32 = -1004;
 /// In the log only: a multi that asks for TTL znodes, by way of a node where they are off. Its body is as it came;
 /// what asks for one fails at its turn, if nothing before it does. So it changes no znode.

@@ -19,7 +19,6 @@ from raftkeeper.admin.api_messages import TIMEOUT_FIELD, json_response, read_bod
 from raftkeeper.admin.errors import AdminApiError
 from raftkeeper.admin.membership_changes import MembershipChanges
 from raftkeeper.admin.node_access import MemberView, NodeAccess
-from raftkeeper.server.ensemble.feature_level import describe_quotas
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.memory.alarm import read_alarm
 from raftkeeper.server.view import NodeParts
@@ -118,7 +117,8 @@ def build_status(node: NodeAccess) -> dict[str, Any]:
         "applied_index": status.applied_index,
         "last_index": status.last_index,
         "last_term": parts.core.log.last_term,
-        **_levels(node),
+        "ensemble_feature_level": status.level_in_use,
+        "quota_enforcement": "on" if node.view.config.features.enforce_quotas else "off",
         "config_index": status.config_index,
         "config": [describe_member(member) for member in node.members()],
         "next_id": node.next_id(),
@@ -152,15 +152,6 @@ def describe_member(member: MemberView) -> dict[str, Any]:
         "zone": member.zone,
         "priority": member.priority,
         "incarnation": member.incarnation.hex(),
-    }
-
-
-def _levels(node: NodeAccess) -> dict[str, Any]:
-    """Return the ensemble's feature level and the state of the features that depend on it."""
-    wanted, in_use = node.view.config.features.enforce_quotas, node.status().level_in_use
-    return {
-        "ensemble_feature_level": in_use,
-        "quota_enforcement": describe_quotas(wanted=wanted, in_use=in_use),
     }
 
 

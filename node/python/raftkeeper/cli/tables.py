@@ -139,9 +139,6 @@ def _note(status: dict[str, Any]) -> str:
     disk = status.get("disk", {})
     if disk.get("writes_rejected"):
         return str(disk["writes_rejected"])
-    quotas = str(status.get("quota_enforcement", ""))
-    if status["ready"] and quotas not in {"", "off", "on"}:
-        return f"quotas: {quotas}"
     return "" if status["ready"] else str(status["reason"])
 
 

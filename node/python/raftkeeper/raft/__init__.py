@@ -47,7 +47,6 @@ from raftkeeper.raft.errors import (
 )
 from raftkeeper.raft.membership import (
     BASE_LEVEL,
-    CLIENT_ADDRESSES_LEVEL,
     Member,
     Membership,
     MembershipTooNew,
@@ -99,7 +98,6 @@ from raftkeeper.raft.ready import Ready, SnapshotMeta
 
 __all__ = [
     "BASE_LEVEL",
-    "CLIENT_ADDRESSES_LEVEL",
     "MESSAGES",
     "NO_MEMBER",
     "AcknowledgedEntryLost",

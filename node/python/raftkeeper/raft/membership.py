@@ -9,24 +9,16 @@ allowed.
 import json
 from bisect import bisect_right
 from collections.abc import Iterable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import Final
 
 from raftkeeper.raft.messages import Index, MemberId
 
 BASE_LEVEL: Final = 1
-"""The feature level of a membership that does not specify one."""
+"""The feature level of the first release."""
 
-CLIENT_ADDRESSES_LEVEL: Final = 3
-"""The first feature level at which a membership includes client addresses."""
-
-_VERSION = 2
-"""Version 1 had neither `members` nor `next_id`, and is still accepted."""
-_VERSION_WITH_LEVEL = 3
-"""Adds the feature level.
-
-The new version number makes older software reject the entry instead of ignoring the level.
-"""
+_VERSION = 1
+"""Version of the encoding."""
 
 
 class MembershipTooNew(ValueError):
@@ -78,14 +70,8 @@ class Membership:
         *,
         level: int = BASE_LEVEL,
     ) -> "Membership":
-        """Build a membership from IDs, taking descriptions from `details` and ignoring those of non-members.
-
-        Client addresses are dropped below CLIENT_ADDRESSES_LEVEL, because older releases do not
-        read them.
-        """
+        """Build a membership from IDs, taking descriptions from `details` and ignoring those of non-members."""
         sets = frozenset(voters), frozenset(learners), frozenset(outgoing)
-        if level < CLIENT_ADDRESSES_LEVEL:
-            details = (replace(member, client_address="") for member in details)
         known = {member.id: member for member in details}
         ids = sorted(sets[0] | sets[1] | sets[2])
         members = tuple(known.get(member_id) or Member(member_id) for member_id in ids)
@@ -116,9 +102,8 @@ class Membership:
 
     def encode(self) -> bytes:
         """Encode the membership deterministically. The format is JSON, so that log dumps are readable."""
-        has_level = self.level > BASE_LEVEL
         value: dict[str, object] = {
-            "version": _VERSION_WITH_LEVEL if has_level else _VERSION,
+            "version": _VERSION,
             "voters": sorted(self.voters),
             "learners": sorted(self.learners),
             "outgoing": sorted(self.outgoing),
@@ -132,8 +117,7 @@ class Membership:
         }
         if addresses := [[m.id, m.client_address] for m in self.members if m.client_address]:
             value["client_addresses"] = addresses
-        if has_level:
-            value["level"] = self.level
+        value["level"] = self.level
         return json.dumps(value, separators=(",", ":")).encode()
 
     @classmethod
@@ -147,8 +131,6 @@ class Membership:
         try:
             value = json.loads(payload)
             version = value["version"]
-            if version == 1:
-                value |= {"next_id": 1, "members": []}
             client_addresses = dict(value.get("client_addresses", ()))
             membership = cls.of(
                 value["voters"],
@@ -166,14 +148,14 @@ class Membership:
                     for member_id, incarnation, address, zone, priority in value["members"]
                 ),
                 value["next_id"],
-                level=value["level"] if version == _VERSION_WITH_LEVEL else BASE_LEVEL,
+                level=value["level"],
             )
         except (KeyError, TypeError, ValueError) as error:
             raise ValueError(f"invalid membership: {payload[:100]!r}") from error
-        if version not in (1, _VERSION, _VERSION_WITH_LEVEL):
+        if version != _VERSION:
             raise MembershipTooNew(
                 f"the membership has format version {version}, but this node supports up to "
-                f"{_VERSION_WITH_LEVEL}: start the version of RaftKeeper that wrote it"
+                f"{_VERSION}: start the version of RaftKeeper that wrote it"
             )
         return membership
 

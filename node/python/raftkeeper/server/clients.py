@@ -69,7 +69,7 @@ class Clients:
         self._woken = asyncio.Event()
         self._in_progress: dict[int, _Command] = {}
         try:
-            if settings.plain:
+            if settings.plaintext:
                 self._sockets[0] = bind(settings.listen, settings.port, "client")
             if settings.tls_port:
                 self._sockets[1] = bind(settings.listen, settings.tls_port, "client", "tls_port")

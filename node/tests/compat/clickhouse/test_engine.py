@@ -7,8 +7,6 @@ from pathlib import Path
 
 import pytest
 from tests.compat.clickhouse.engine import Engine
-from tests.compat.clickhouse.server import QueryError
-from tests.integration.node_process import NodeProcess
 
 from harness.cluster import Ensemble, Peer, RaftKeeper, make
 
@@ -19,8 +17,6 @@ pytestmark = [
 ]
 
 KEYS = 200
-ONLY_ZOOKEEPERS_WRITES = 2
-"""The feature level at which a node serves none of ClickHouse Keeper's writes."""
 
 
 @pytest.fixture(params=[("zookeeper", 1), ("raftkeeper", 1), ("raftkeeper", 3)], ids=str)
@@ -41,15 +37,6 @@ def test_replicated_table_lives_its_life(keeper: Peer | Ensemble, tmp_path: Path
         use_table(engine)
 
 
-def test_replicated_table_needs_no_writes_of_clickhouse_keeper(tmp_path: Path) -> None:
-    """Beside members of the release before, ClickHouse finds their flags off, and does without."""
-    with (
-        NodeProcess(tmp_path, ensemble_feature_level_max=ONLY_ZOOKEEPERS_WRITES) as node,
-        Engine(tmp_path / "engine", [node.port]) as engine,
-    ):
-        use_table(engine)
-        with pytest.raises(QueryError, match="CHECK_STAT"):
-            engine.query("BEGIN TRANSACTION")
 
 
 def use_table(engine: Engine) -> None:

@@ -57,7 +57,7 @@ class FakeEnsemble:
     foreign: set[int] = field(default_factory=set)
     """Nodes that belong to another ensemble."""
     outdated: set[int] = field(default_factory=set)
-    """Nodes that run the previous release."""
+    """Nodes that support only the current feature level. The others run a simulated next release."""
     zones: dict[int, str] = field(default_factory=dict)
     priorities: dict[int, int] = field(default_factory=dict)
     """The priorities that nodes report to discovery."""
@@ -174,7 +174,7 @@ class FakeEnsemble:
             cluster_id=CLUSTER if known else bytes(16),
             member_id=known,
             incarnation=incarnation(number),
-            feature_level=FEATURE_LEVEL - (number in self.outdated),
+            feature_level=FEATURE_LEVEL if number in self.outdated else FEATURE_LEVEL + 1,
             zone=self.zones.get(number, ""),
             priority=self.priorities.get(number, 1),
             client_address=f"10.0.0.{number}:2181",

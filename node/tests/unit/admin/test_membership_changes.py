@@ -16,8 +16,16 @@ from raftkeeper.admin.membership_changes import (
     check_priority,
     check_zone,
 )
-from raftkeeper.raft import AddLearner, Member, Membership, Promote, Remove, Replace, Update
-from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
+from raftkeeper.raft import (
+    BASE_LEVEL,
+    AddLearner,
+    Member,
+    Membership,
+    Promote,
+    Remove,
+    Replace,
+    Update,
+)
 from raftkeeper.server.ensemble.member_bounds import HOST_CHARACTERS_MAX
 from raftkeeper.server.peers.peer_connection import split_address
 
@@ -112,7 +120,7 @@ async def test_node_of_another_ensemble_is_not_added() -> None:
 
 async def test_node_below_the_ensemble_feature_level_is_not_added() -> None:
     ensemble = FakeEnsemble(outdated={7})
-    ensemble.membership = replace(ensemble.membership, level=FEATURE_LEVEL)
+    ensemble.membership = replace(ensemble.membership, level=BASE_LEVEL + 1)
     assert await code_of(add(ensemble, 7, 10)) == "FEATURE_LEVEL_TOO_LOW"
     known = NewMember("10.0.0.7:2888", incarnation(7))
     work = changes(ensemble).add_learner(known, 10, cluster_id=CLUSTER, timeout_s=1)

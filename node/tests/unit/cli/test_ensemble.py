@@ -2,7 +2,6 @@
 
 import asyncio
 import json
-from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -64,25 +63,11 @@ async def test_status_shows_every_endpoint_and_those_that_are_down(node: AdminNo
         "10",
         "10",
         "3",
-        "1",
-        "of",
         f"{FEATURE_LEVEL}",
     ]
     assert "cannot reach 127.0.0.1:1: Connection refused" in result.output
 
 
-async def test_status_says_why_quotas_do_not_hold_yet(node: AdminNode) -> None:
-    """One line, until the last member is updated."""
-    features = node.view.config.features.model_copy(update={"enforce_quotas": True})
-    node.view.config = node.view.config.model_copy(update={"features": features})
-    async with serving(node) as client:
-        said = (await run(endpoint(client), node, "status")).output
-        assert "quotas: not yet: hard limits of quotas hold once all members run" in said
-        node.ensemble.membership = replace(node.ensemble.membership, level=FEATURE_LEVEL)
-        said = (await run(endpoint(client), node, "status")).output
-        line = next(line for line in said.splitlines() if endpoint(client) in line)
-    assert line.split()[-2:] == ["3", f"{FEATURE_LEVEL}"]
-    assert "quotas" not in said
 
 
 async def test_status_shows_the_memory_warning(node: AdminNode) -> None:

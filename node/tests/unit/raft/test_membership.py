@@ -1,11 +1,9 @@
 """The membership as a value, as bytes, and by index."""
 
-from dataclasses import replace
 
 import pytest
 
 from raftkeeper.raft.membership import (
-    CLIENT_ADDRESSES_LEVEL,
     Member,
     Membership,
     MembershipHistory,
@@ -28,9 +26,9 @@ def test_a_membership_survives_its_bytes() -> None:
         b"[]",
         b"{}",
         b'{"version":1,"voters":3,"learners":[],"outgoing":[]}',
-        b'{"version":2,"voters":[1],"learners":[],"outgoing":[]}',
-        b'{"version":3,"voters":[1],"learners":[],"outgoing":[],"next_id":2,"members":[]}',
-        b'{"version":2,"voters":[1],"learners":[],"outgoing":[],"next_id":2,"members":[[1,"x"]]}',
+        b'{"version":1,"voters":[1],"learners":[],"outgoing":[]}',
+        b'{"version":1,"voters":[1],"learners":[],"outgoing":[],"next_id":2,"members":[]}',
+        b'{"version":1,"voters":[1],"learners":[],"outgoing":[],"next_id":2,"members":[[1,"x"]]}',
     ],
 )
 def test_bytes_that_are_no_membership_are_refused(payload: bytes) -> None:
@@ -39,11 +37,6 @@ def test_bytes_that_are_no_membership_are_refused(payload: bytes) -> None:
         Membership.decode(payload)
 
 
-def test_bytes_of_the_first_version_are_still_read() -> None:
-    """Logs written before members had details; their next id is above all they know."""
-    old = b'{"version":1,"voters":[1,2],"learners":[5],"outgoing":[]}'
-    assert Membership.decode(old) == Membership.of([1, 2], [5])
-    assert Membership.decode(old).next_id == 6
 
 
 def test_who_may_vote() -> None:
@@ -90,31 +83,26 @@ def test_a_member_bootstrapped_with_details_is_known_by_them() -> None:
     assert Membership.decode(membership.encode()) == membership
 
 
-def test_a_level_survives_its_bytes_and_the_first_one_needs_none() -> None:
-    """A release that knows no levels reads what is written at the first, and refuses the rest."""
+def test_level_round_trips() -> None:
     raised = Membership.of([1, 2], [4], level=2)
     assert Membership.decode(raised.encode()) == raised
-    assert raised.encode().startswith(b'{"version":3,')
     first = Membership.of([1, 2], [4])
     assert first.level == 1
     assert first.encode() == (
-        b'{"version":2,"voters":[1,2],"learners":[4],"outgoing":[],"next_id":5,"members":[]}'
+        b'{"version":1,"voters":[1,2],"learners":[4],"outgoing":[],"next_id":5,"members":[],"level":1}'
     )
 
 
-def test_client_addresses_are_kept_from_their_level_on() -> None:
-    """The release before would pass over them, and its members show their clients another text."""
+def test_client_addresses_round_trip() -> None:
     founder = Member(1, b"a", "host:2888", client_address="host:2181")
-    membership = Membership.initial([founder], CLIENT_ADDRESSES_LEVEL)
+    membership = Membership.initial([founder])
     assert membership.members == (founder,)
     assert Membership.decode(membership.encode()) == membership
-    before = Membership.initial([founder], CLIENT_ADDRESSES_LEVEL - 1)
-    assert before.members == (replace(founder, client_address=""),)
 
 
 def test_a_membership_of_a_later_release_is_told_apart_from_garbage() -> None:
     """What to do about it is another thing."""
-    later = Membership.of([1], level=2).encode().replace(b'"version":3', b'"version":4')
+    later = Membership.of([1], level=2).encode().replace(b'"version":1', b'"version":2')
     with pytest.raises(MembershipTooNew, match="start the version of RaftKeeper that wrote it"):
         Membership.decode(later)
 

@@ -92,8 +92,8 @@ class FakeEngine:
     def reject_writes(self, reason: str) -> None:
         self.refusing = reason
 
-    def set_feature_level(self, level: int, *, enforce_quotas: bool) -> None:
-        self.level, self.enforces = level, enforce_quotas
+    def set_quota_enforcement(self, *, enabled: bool) -> None:
+        self.enforces = enabled
 
     def set_leader(self, leading: bool, now_us: int) -> None:
         self.leading = leading

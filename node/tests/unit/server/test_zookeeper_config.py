@@ -2,14 +2,14 @@
 
 import pytest
 
-from raftkeeper.raft import CLIENT_ADDRESSES_LEVEL, Member, Membership
+from raftkeeper.raft import Member, Membership
 from raftkeeper.server.ensemble.zookeeper_config import render_config
 
 
 def line_of(address: str, client_address: str = "") -> str:
     """How the only member is written."""
     member = Member(1, address=address, client_address=client_address)
-    text = render_config(Membership.initial([member], CLIENT_ADDRESSES_LEVEL), 26).decode()
+    text = render_config(Membership.initial([member]), 26).decode()
     line, version = text.splitlines()
     assert version == "version=1a"
     return line

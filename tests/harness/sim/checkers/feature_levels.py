@@ -1,24 +1,12 @@
 """Nobody gets what its release cannot read, and a feature level that is in use stays in use."""
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from harness.sim.checkers.watch import Checker
-from raftkeeper.raft import (
-    BASE_LEVEL,
-    CLIENT_ADDRESSES_LEVEL,
-    Entry,
-    EntryKind,
-    Membership,
-    Ready,
-)
+from raftkeeper.raft import BASE_LEVEL, EntryKind, Membership, Ready
 
 if TYPE_CHECKING:
     from harness.sim.machine import Machine
-
-NEWER_FORM = b'"client_addresses"'
-"""In the bytes of a membership that the release before would pass over."""
-LEVEL_OF_FORMAT = {2: 1, 3: 2, 4: 3, 5: 3}
-"""Which feature level brought the first byte of an entry."""
 
 
 class FeatureLevels(Checker):
@@ -31,15 +19,7 @@ class FeatureLevels(Checker):
     def ready(self, machine: "Machine", ready: Ready) -> None:
         for entry in ready.entries:
             if entry.kind == EntryKind.CONFIG:
-                membership = Membership.decode(entry.payload)
-                self._check_spoken(membership)
-                if membership.level < CLIENT_ADDRESSES_LEVEL and NEWER_FORM in entry.payload:
-                    self.broken(
-                        f"entry {entry.index} is a membership with client addresses, and feature"
-                        f" level {membership.level} is in use"
-                    )
-            elif self.world.level == "node" and entry.payload:
-                self._check_readable(machine, entry)
+                self._check_spoken(Membership.decode(entry.payload))
         for entry in ready.committed:
             if entry.kind == EntryKind.CONFIG:
                 self._check_kept(entry.index, Membership.decode(entry.payload))
@@ -54,15 +34,6 @@ class FeatureLevels(Checker):
                     f"feature level {membership.level} is to be in use, but member {member} speaks"
                     f" {other.feature_level}"
                 )
-
-    def _check_readable(self, machine: "Machine", entry: Entry) -> None:
-        node: Any = machine.node
-        in_use, entry_format = node.core.membership_at(entry.index).level, entry.payload[0]
-        if min(in_use, machine.feature_level) < LEVEL_OF_FORMAT[entry_format]:
-            self.broken(
-                f"{machine.name}, which speaks feature level {machine.feature_level}, has entry"
-                f" {entry.index} of format {entry_format} while level {in_use} is in use"
-            )
 
     def _check_kept(self, index: int, membership: Membership) -> None:
         for before, level in self._committed.items():

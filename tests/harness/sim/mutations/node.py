@@ -7,11 +7,9 @@ import struct
 
 from harness.sim.mutations.core import Replace, mutation
 from harness.sim.observers import WatchedCore, WatchedEngine
-from raftkeeper.raft import BASE_LEVEL, Membership, Ready, leader
-from raftkeeper.raft import membership as raft_membership
+from raftkeeper.raft import Membership, Ready, leader
 from raftkeeper.server.ensemble import level_in_use
 from raftkeeper.server.ensemble.digests import Digests
-from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
 from raftkeeper.server.ensemble.leases import Leases
 from raftkeeper.server.peers.authentication import Role, Transcript
 from raftkeeper.server.peers.codec import unpack
@@ -129,27 +127,6 @@ def events_behind_answers(replace: Replace) -> None:
         return [(conn, _put_events_last(data)) for conn, data in self._engine.take_replies()]
 
     replace(WatchedEngine, "take_replies", take_replies)
-
-
-@mutation(
-    "the newer form of a membership is written before all members are known to read it",
-    level="node",
-)
-def newer_form_before_its_level(replace: Replace) -> None:
-    replace(raft_membership, "CLIENT_ADDRESSES_LEVEL", BASE_LEVEL)
-
-
-@mutation(
-    "the newer form of an entry is written before all members are known to read it", level="node"
-)
-def newer_entry_before_its_level(replace: Replace) -> None:
-    follow = level_in_use.LevelInUse.follow
-
-    def write_at_once(self: level_in_use.LevelInUse, membership: Membership) -> None:
-        follow(self, membership)
-        self._engine.set_feature_level(FEATURE_LEVEL, enforce_quotas=True)
-
-    replace(level_in_use.LevelInUse, "follow", write_at_once)
 
 
 @mutation("the feature level is raised without those who are away", level="node")

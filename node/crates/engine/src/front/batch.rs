@@ -44,11 +44,11 @@ pub struct Batches {
     backlog_bytes: usize,
     pub clients: PromptClients,
     /// Each auth list says so: see `AuthId::knows_sasl`.
-    pub knows_sasl: bool,
+    knows_sasl: bool,
 }
 
 impl Batches {
-    pub fn new(bytes_max: usize) -> Self {
+    pub fn new(bytes_max: usize, knows_sasl: bool) -> Self {
         Self {
             backlog: FairQueue::default(),
             filling: BatchBuilder::default(),
@@ -56,7 +56,7 @@ impl Batches {
             bytes_max,
             backlog_bytes: 0,
             clients: PromptClients::new(),
-            knows_sasl: false,
+            knows_sasl,
         }
     }
 
@@ -190,7 +190,7 @@ mod tests {
     fn auth_list_travels_once_per_batch() {
         let mut sets = AuthSets::new(KeyedState::new(1));
         let other = sets.acquire(vec![AuthId { scheme: "ip".into(), id: "::1".into() }]);
-        let mut batches = Batches::new(10_000);
+        let mut batches = Batches::new(10_000, false);
         for round in 0..2 {
             for xid in 0..4 {
                 let auth = if xid % 2 == 0 { NOBODY } else { other };
@@ -206,7 +206,7 @@ mod tests {
     #[test]
     fn full_batch_waits_for_nobody() {
         let mut sets = AuthSets::new(KeyedState::new(1));
-        let mut batches = Batches::new(1000);
+        let mut batches = Batches::new(1000, false);
         for answered_in in &mut [0; 10] {
             batches.clients.answer(answered_in);
         }
@@ -220,7 +220,7 @@ mod tests {
     #[test]
     fn batches_are_bounded_and_ordered() {
         let mut sets = AuthSets::new(KeyedState::new(1));
-        let mut batches = Batches::new(1000);
+        let mut batches = Batches::new(1000, false);
         for xid in 0..10 {
             batches.push(&mut sets, header(xid, NOBODY), &[0; 300]);
         }

@@ -30,14 +30,14 @@ const VERSION: &[u8] = b"2";
 const FLAGS: [(&str, When); 15] = [
     ("filtered_list", When::Always),
     ("multi_read", When::Always),
-    ("check_not_exists", When::Level3),
-    ("create_if_not_exists", When::Level3),
-    ("remove_recursive", When::Level3),
+    ("check_not_exists", When::Always),
+    ("create_if_not_exists", When::Always),
+    ("remove_recursive", When::Always),
     ("multi_watches", When::Always),
-    ("check_stat", When::Level3),
+    ("check_stat", When::Always),
     ("persistent_watches", When::Always),
     ("create_with_stats", When::Always),
-    ("try_remove", When::Level3),
+    ("try_remove", When::Always),
     ("list_with_stat_and_data", When::Always),
     ("get_children_recursive", When::Always),
     ("create_ttl", When::Ttl),
@@ -49,19 +49,16 @@ const FLAGS: [(&str, When); 15] = [
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum When {
     Always,
-    /// Members of an earlier release would not carry it out.
-    Level3,
     /// The configuration may switch it off.
     Ttl,
 }
 
 /// Each feature by its name, and whether clients may ask for it now.
-fn features(config: &Config, level_3: bool) -> impl Iterator<Item = (&'static str, bool)> {
+fn features(config: &Config) -> impl Iterator<Item = (&'static str, bool)> {
     let ttl = config.ttl_enabled;
     FLAGS.iter().map(move |&(name, when)| {
         let is_served = match when {
             When::Always => true,
-            When::Level3 => level_3,
             When::Ttl => ttl,
         };
         (name, is_served)
@@ -69,9 +66,9 @@ fn features(config: &Config, level_3: bool) -> impl Iterator<Item = (&'static st
 }
 
 /// The first flag is the highest bit of the first byte.
-fn flag_bytes(config: &Config, level_3: bool) -> Vec<u8> {
+fn flag_bytes(config: &Config) -> Vec<u8> {
     let mut bytes = vec![0; FLAGS.len().div_ceil(8)];
-    for (number, (_, is_served)) in features(config, level_3).enumerate() {
+    for (number, (_, is_served)) in features(config).enumerate() {
         if let Some(byte) = bytes.get_mut(number / 8) {
             *byte |= u8::from(is_served) << (7 - number % 8);
         }
@@ -137,7 +134,7 @@ impl Front {
 
     /// Each feature by ClickHouse's name, and whether clients may ask for it now.
     pub fn clickhouse_features(&self) -> Vec<(&'static str, bool)> {
-        features(&self.config, self.rules.level_3).collect()
+        features(&self.config).collect()
     }
 }
 
@@ -199,7 +196,7 @@ impl Scene<'_> {
     fn data_of(&self, name: &str) -> Option<Vec<u8>> {
         let (frame_bytes_max, zone) = (self.config.clickhouse_frame_bytes_max(), &self.config.zone);
         match name {
-            FEATURE_FLAGS => Some(flag_bytes(self.config, self.level_3)),
+            FEATURE_FLAGS => Some(flag_bytes(self.config)),
             API_VERSION => Some(VERSION.to_vec()),
             MAX_REQUEST_SIZE => Some(frame_bytes_max.to_string().into_bytes()),
             ZONE if !zone.is_empty() => Some(zone.clone().into_bytes()),

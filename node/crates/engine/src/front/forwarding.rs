@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use super::connections::PendingKind;
 use super::{Action, Front};
-use crate::entry::{BatchId, Rules};
+use crate::entry::BatchId;
 use crate::machine::Verdict;
 
 /// How far this process has numbered its batches.
@@ -44,11 +44,9 @@ impl Front {
         }
     }
 
-    /// Sets the rules of the entries that this node builds: those of the feature level in use, which every member
-    /// can read, and whether hard limits of quotas hold.
-    pub const fn set_feature_level(&mut self, level: u32, enforces_quotas: bool) {
-        self.rules = Rules { enforces_quotas, level_3: level >= 3 };
-        self.batches.knows_sasl = self.config.sasl_enabled && level >= 3;
+    /// Sets whether the entries that this node builds as leader enforce hard quotas.
+    pub const fn set_quota_enforcement(&mut self, enabled: bool) {
+        self.rules.enforces_quotas = enabled;
     }
 
     /// The oldest gathered writes of this node's clients as a batch, and its number: 1, 2, 3 …, never

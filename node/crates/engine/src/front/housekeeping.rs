@@ -96,7 +96,7 @@ impl Front {
             return true;
         }
         let now_ms = self.time_of_entry(wall_ms);
-        let unused_ms = if self.rules.level_3 { self.config.container_unused_ms } else { 0 };
+        let unused_ms = self.config.container_unused_ms;
         let mut looks = COLLECT_LOOKS_MAX;
         while self.collecting < COLLECT_MAX && self.decisions.bytes() < DECISIONS_BYTES_MAX {
             let next = self.machine.next_collectable(now_ms, unused_ms, &mut looks);

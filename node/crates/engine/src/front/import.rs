@@ -59,7 +59,6 @@ impl Scene<'_> {
     /// Writes the response to `IMPORT_STATUS`.
     pub(super) fn put_import_status(&mut self) {
         self.out.put_bool(is_superuser(self.config, self.viewer.auth));
-        self.out.put_bool(self.level_3);
         self.out.put_i32(i32::try_from(self.config.frame_bytes_max).unwrap_or(i32::MAX));
         self.out.put_string(self.config.superuser_token.as_ref().map_or("", |token| &token.file));
     }

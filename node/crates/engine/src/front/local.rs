@@ -30,8 +30,6 @@ pub(super) struct Scene<'a> {
     pub(super) machine: &'a Machine,
     pub(super) watches: &'a mut Watches,
     pub(super) config: &'a Config,
-    /// Whether every member knows ClickHouse's writes.
-    pub(super) level_3: bool,
     pub(super) viewer: Viewer<'a>,
     pub(super) conn: u64,
     pub(super) turn: Turn,
@@ -100,7 +98,6 @@ impl Front {
             machine: &self.machine,
             watches: &mut self.watches,
             config: &self.config,
-            level_3: self.rules.level_3,
             viewer: Viewer { auth, session: connection.session, version },
             conn: id,
             turn,

@@ -128,7 +128,7 @@ pub struct Config {
     pub sasl_enabled: bool,
     pub reconfig_enabled: bool,
     pub ttl_enabled: bool,
-    /// How long a container may stay that never had a child, once feature level 3 is in use; 0 for ever.
+    /// How long a container may stay that never had a child; 0 for ever.
     pub container_unused_ms: i64,
     /// The zone this node is in, for clients that prefer their own; empty if it was told none.
     pub zone: String,
@@ -234,7 +234,7 @@ impl Front {
             machine: Machine::new(config.origin),
             connections: Connections::default(),
             auth_sets: AuthSets::new(hash),
-            batches: Batches::new(config.batch_bytes_max),
+            batches: Batches::new(config.batch_bytes_max, config.sasl_enabled),
             numbering: Numbering::default(),
             unsettled: PendingBatches::default(),
             proposals: ProposalQueue::default(),

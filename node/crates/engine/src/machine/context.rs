@@ -20,8 +20,6 @@ pub struct Context<'a> {
     pub enforces_quotas: bool,
     /// Whether TTL znodes are off where the request comes from.
     pub refuses_ttl: bool,
-    /// Whether every member knows ClickHouse's operations.
-    pub speaks_clickhouse: bool,
     /// The permissions of `auth` by each ACL that was checked so far, by the ACL's id. A multi may check the same one
     /// 45,000 times. Ids of ACLs are not reused within a request.
     pub granted: RefCell<BTreeMap<u32, i32>>,

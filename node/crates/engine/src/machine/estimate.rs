@@ -63,9 +63,9 @@ impl Machine {
         let mut reader = Reader::new(body);
         let path = body.get(size_of::<i32>()..).unwrap_or_default();
         if op == ops::MULTI {
-            core::iter::from_fn(|| next_operation(&mut reader, true).ok()?).map(znodes).sum()
+            core::iter::from_fn(|| next_operation(&mut reader).ok()?).map(znodes).sum()
         } else if op == ops::REMOVE_RECURSIVE || path.starts_with(path::QUOTA.as_bytes()) {
-            Operation::read(op, &mut reader, true).map_or(0, znodes)
+            Operation::read(op, &mut reader).map_or(0, znodes)
         } else {
             0
         }

@@ -226,7 +226,6 @@ impl Machine {
     /// Sets the rules for the requests of the entry under way.
     pub const fn follow(&mut self, rules: Rules) {
         self.rules = rules;
-        self.tree.quotas.begin_entry(rules.level_3);
     }
 
     /// Whether a batch of this entry is to be applied: asked once for each, in order.
@@ -320,7 +319,6 @@ impl Machine {
             auth,
             enforces_quotas: self.rules.enforces_quotas,
             refuses_ttl: request.op == ops::MULTI_WITHOUT_TTL,
-            speaks_clickhouse: self.rules.level_3,
             granted: RefCell::default(),
         };
         let (tree, body) = (&mut self.tree, &mut Reader::new(request.body));
@@ -329,8 +327,8 @@ impl Machine {
                 create::Create::read(request.op, body)?.run(tree, &context, effects)?;
             }
             ops::DELETE => delete::Delete::read(body)?.run(tree, &context, effects)?,
-            ops::CHECK_NOT_EXISTS..=ops::TRY_REMOVE if context.speaks_clickhouse => {
-                let operation = multi::Operation::read(request.op, body, true)?;
+            ops::CHECK_NOT_EXISTS..=ops::TRY_REMOVE => {
+                let operation = multi::Operation::read(request.op, body)?;
                 return operation.run(tree, &context, effects, &mut self.subtree, turn);
             }
             ops::SET_DATA => set::SetData::read(body)?.run(tree, &context, effects)?,
@@ -346,7 +344,7 @@ impl Machine {
                     }
                 };
             }
-            ops::IMPORT if self.rules.level_3 => {
+            ops::IMPORT => {
                 return self.resume_import(request, context, effects, turn);
             }
             // The front puts this in the place of a request that its configuration refuses.

@@ -29,11 +29,9 @@ pub enum Operation<'a> {
 }
 
 impl<'a> Operation<'a> {
-    /// `speaks_clickhouse`: see `Context`.
     pub fn read(
         op: i32,
         body: &mut Reader<'a>,
-        speaks_clickhouse: bool,
     ) -> Result<Self, Malformed> {
         // They all begin with a path, and ZooKeeper reads no multi that has null for one.
         let mut ahead = *body;
@@ -45,7 +43,6 @@ impl<'a> Operation<'a> {
             ops::DELETE => Self::Delete(Delete::read(body)?),
             ops::SET_DATA => Self::SetData(SetData::read(body)?),
             ops::CHECK => Self::Check(Check::read(body)?),
-            _ if !speaks_clickhouse => return Err(Malformed),
             ops::CREATE_IF_NOT_EXISTS => Self::Create(Create::read(op, body)?),
             ops::CHECK_NOT_EXISTS => Self::CheckNotExists(CheckNotExists::read(body)?),
             ops::CHECK_STAT => Self::CheckStat(CheckStat::read(body)?),
@@ -144,7 +141,7 @@ impl Multi {
     ) -> Result<bool, Failure> {
         let mut progress = match self.0.take() {
             Some(progress) => progress,
-            None => begin(tree, body, context)?,
+            None => begin(tree, body)?,
         };
         if progress.failed.is_none() {
             progress.run(tree, body, context, effects, turn);
@@ -176,8 +173,8 @@ impl Multi {
     }
 }
 
-fn begin(tree: &mut Tree, body: &[u8], context: &Context<'_>) -> Result<LastApplied, Failure> {
-    let count = count_operations(body, context.speaks_clickhouse)
+fn begin(tree: &mut Tree, body: &[u8]) -> Result<LastApplied, Failure> {
+    let count = count_operations(body)
         .map_err(|_| Failure::Refused(ErrorCode::MARSHALLING_ERROR))?;
     tree.begin();
     tree.store.meter().charge_processing(body.len());
@@ -200,7 +197,7 @@ impl LastApplied {
                 return;
             }
             let before = reader;
-            let outcome = match next_operation(&mut reader, context.speaks_clickhouse) {
+            let outcome = match next_operation(&mut reader) {
                 Ok(Some(operation)) => {
                     if self.subtree.is_none() {
                         put_header(operation.result_op(), false, 0, &mut effects.body);
@@ -228,7 +225,7 @@ impl LastApplied {
 /// Whether something in it asks for a TTL znode; one that does not decode is answered when its turn comes.
 pub fn asks_for_ttl(body: &[u8]) -> bool {
     let mut reader = Reader::new(body);
-    while let Ok(Some(operation)) = next_operation(&mut reader, true) {
+    while let Ok(Some(operation)) = next_operation(&mut reader) {
         if matches!(operation, Operation::Create(create) if create.asks_for_ttl()) {
             return true;
         }
@@ -237,10 +234,10 @@ pub fn asks_for_ttl(body: &[u8]) -> bool {
 }
 
 /// The whole multi is read before any of it is carried out.
-fn count_operations(body: &[u8], speaks_clickhouse: bool) -> Result<usize, Malformed> {
+fn count_operations(body: &[u8]) -> Result<usize, Malformed> {
     let mut reader = Reader::new(body);
     let mut count = 0;
-    while next_operation(&mut reader, speaks_clickhouse)?.is_some() {
+    while next_operation(&mut reader)?.is_some() {
         count += 1;
     }
     Ok(count)
@@ -248,11 +245,10 @@ fn count_operations(body: &[u8], speaks_clickhouse: bool) -> Result<usize, Malfo
 
 pub(super) fn next_operation<'a>(
     reader: &mut Reader<'a>,
-    speaks_clickhouse: bool,
 ) -> Result<Option<Operation<'a>>, Malformed> {
     match read_header(reader)? {
         None => Ok(None),
-        Some(op) => Operation::read(op, reader, speaks_clickhouse).map(Some),
+        Some(op) => Operation::read(op, reader).map(Some),
     }
 }
 

@@ -2,8 +2,8 @@
 //!
 //! A subtree has a quota while `/zookeeper/quota/<path>/zookeeper_limits` exists. Soft limits refuse
 //! nothing; hard ones do in an entry whose leader enforces them. The statistics are data of a znode
-//! whose version and times stay, as in ZooKeeper. A quota counts its whole subtree; before feature level 3 it
-//! counted, as ZooKeeper's does, only what no other quota in there did.
+//! whose version and times stay, as in ZooKeeper. A quota counts its whole subtree, including nested quotas, which
+//! ZooKeeper excludes.
 
 use core::ops::Bound;
 use std::collections::BTreeMap;
@@ -41,8 +41,6 @@ pub(super) struct Quotas {
     pending: Option<Pending>,
     /// Changes are not counted while this is set.
     pub is_paused: bool,
-    /// Whether quotas also count what is below another quota in their subtree, in the current entry.
-    counts_nested: bool,
 }
 
 #[derive(Debug)]
@@ -54,11 +52,6 @@ enum Pending {
 }
 
 impl Quotas {
-    /// Another entry.
-    pub const fn begin_entry(&mut self, counts_nested: bool) {
-        self.counts_nested = counts_nested;
-    }
-
     pub fn is_empty(&self) -> bool {
         self.paths.is_empty()
     }
@@ -88,9 +81,8 @@ impl Quotas {
 
     /// The paths whose quotas count what happens at `path`, the nearest first.
     fn around<'a>(&self, path: &'a str) -> Vec<&'a str> {
-        let most = if self.counts_nested { AROUND_MAX } else { 1 };
         let (mut around, mut at) = (Vec::new(), path);
-        while !at.is_empty() && around.len() < most {
+        while !at.is_empty() && around.len() < AROUND_MAX {
             // Any quota above `at` is also a prefix of the closest preceding key. Skipping to their common prefix
             // avoids a search for every level of a deep path.
             let mut before = self.paths.range::<str, _>((Bound::Unbounded, Bound::Included(at)));
@@ -123,13 +115,13 @@ fn quoted_path(quota_path: &str) -> Option<&str> {
 
 /// Whether creating a znode of this name counts the subtree. New limits do so too: without limits the statistics were
 /// not kept up to date.
-fn begins_count(quotas: &Quotas, name: &str) -> bool {
-    name == STATS || name == LIMITS && quotas.counts_nested
+fn begins_count(name: &str) -> bool {
+    name == STATS || name == LIMITS
 }
 
 /// A znode was created.
 pub(super) fn on_create(tree: &mut Tree, path: &str, name: &str, bytes: i64) {
-    if begins_count(&tree.quotas, name)
+    if begins_count(name)
         && let Some(subject) = subject_of(path, name)
         && tree.find(&stats_path(subject)).is_ok()
     {
@@ -303,8 +295,6 @@ mod tests {
     fn quotas_around_a_path_are_found() {
         let mut quotas =
             Quotas { paths: [("/a".into(), 1), ("/a/b".into(), 1)].into(), ..Quotas::default() };
-        assert_eq!(quotas.around("/a/b/c"), ["/a/b"], "the nearest alone");
-        quotas.begin_entry(true);
         assert_eq!(quotas.around("/a/b/c"), ["/a/b", "/a"]);
         assert_eq!(quotas.around("/a/bc"), ["/a"]);
         assert!(quotas.around("/b").is_empty() && quotas.around("/").is_empty());

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use crate::auth::AuthId;
-use crate::entry::{Request, Rules};
+use crate::entry::Request;
 use crate::error::ErrorCode;
 use crate::jute::Reader;
 use crate::ops;
@@ -228,7 +228,6 @@ impl StateImport {
     ) -> ErrorCode {
         let machine = &mut self.machine;
         (machine.zxid, machine.time_ms) = (zxid.wrapping_sub(1), time_ms);
-        machine.follow(Rules { enforces_quotas: false, level_3: true });
         let mut effects = Effects::default();
         machine.apply(request, auth, &mut effects, Turn::UNLIMITED);
         while machine.next_event(&mut effects, Turn::UNLIMITED) != Published::Finished {}

@@ -32,7 +32,7 @@ ATTEMPTS_MAX: Final = 10
 """Attempts to send a request while other migrations keep starting new epochs."""
 EPOCH_SHIFT: Final = 32
 
-_STATUS = struct.Struct(">??i")
+_STATUS = struct.Struct(">?i")
 _STATUS_REQUEST: Final = wire.request(wire.IMPORT_STATUS, b"")
 
 Write = tuple[bytes, Record]
@@ -43,7 +43,6 @@ class Status(NamedTuple):
     """The response to IMPORT_STATUS."""
 
     is_superuser: bool
-    is_supported: bool
     request_bytes_max: int
     token_file: str
 
@@ -67,16 +66,14 @@ async def _authorize(session: Session) -> None:
             " auth.super_digest or auth.super_subject, or run the command on a member's host as a user who can read"
             f" {status.token_file or 'its data directory'}"
         )
-    if not status.is_supported:
-        raise ConnectionError("not all members are known to support imports yet")
 
 
 async def _read_status(session: AnswerSource) -> Status:
     ((error, body),) = await session.ask([_STATUS_REQUEST])
     if error != wire.OK:
         raise UnusableServer(f"expected a RaftKeeper that can import znodes: {wire.explain(error)}")
-    is_superuser, is_supported, request_bytes_max = _STATUS.unpack_from(body)
-    return Status(is_superuser, is_supported, request_bytes_max, body[_STATUS.size + 4 :].decode())
+    is_superuser, request_bytes_max = _STATUS.unpack_from(body)
+    return Status(is_superuser, request_bytes_max, body[_STATUS.size + 4 :].decode())
 
 
 class Importer:

@@ -9,7 +9,6 @@ from raftkeeper.migration.offline.content import ConversionError
 from raftkeeper.migration.offline.zookeeper_source import SNAPSHOT, VERSION_FOLDER
 from raftkeeper.raft import Member, Membership
 from raftkeeper.server.ensemble.bootstrap import FIRST_MEMBER_ID
-from raftkeeper.server.ensemble.feature_level import LOWEST_LEVEL
 from raftkeeper.server.state.forced_recovery import begin_in
 from raftkeeper.storage import Identity, StorageError
 from raftkeeper.storage.directory_swap import is_swapping
@@ -77,7 +76,7 @@ def write_first_member(state: StateImport, folder: Path, address: str) -> tuple[
     identity = Identity(os.urandom(16), FIRST_MEMBER_ID, os.urandom(16))
     me = Member(identity.member_id, identity.incarnation, address)
     try:
-        begin_in(folder, state, identity, Membership.initial([me], LOWEST_LEVEL), FIRST_TERM)
+        begin_in(folder, state, identity, Membership.initial([me]), FIRST_TERM)
     except (StorageError, EngineError) as error:
         raise ConversionError(str(error)) from error
     return identity, next((folder / SNAPSHOTS).glob("*.snap"))

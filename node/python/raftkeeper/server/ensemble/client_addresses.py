@@ -5,14 +5,7 @@ later, and members of older releases told none. The leader compares the membersh
 the handshake, and writes the difference to the log.
 """
 
-from raftkeeper.raft import (
-    CLIENT_ADDRESSES_LEVEL,
-    ChangeRefused,
-    Member,
-    RaftCore,
-    Role,
-    UpdateClientAddresses,
-)
+from raftkeeper.raft import ChangeRefused, Member, RaftCore, Role, UpdateClientAddresses
 from raftkeeper.server.write_path.interfaces import PeerLinks
 from raftkeeper.storage import Writer
 
@@ -30,8 +23,6 @@ class ClientAddresses:
         """Called by each slow tick. Proposes all changed addresses in one entry; True when it did."""
         core = self._core
         if core.role is not Role.LEADER or self._writer.full:
-            return False
-        if core.membership.level < CLIENT_ADDRESSES_LEVEL:
             return False
         current = ((member, self._address_of(member)) for member in core.membership.members)
         changed = tuple(

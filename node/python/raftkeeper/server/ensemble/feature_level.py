@@ -1,67 +1,40 @@
-"""What releases can read of each other's log entries and snapshots, as one number. Pure.
+"""Feature levels: which log entries, snapshots and messages a release can read (ADR 10).
 
-A release that writes a new form brings a level. The form is written only where the level is *in use*: the
-replicated membership says so, and `ensemble.levels` raises it there once every member speaks it. So members
-of two neighbouring releases work together, and nobody ever meets what it cannot read.
+A release that adds a format adds a level, and writes that format only once the replicated membership has reached the
+level. `level_in_use` raises it when every member supports it. Members of consecutive releases can therefore run in one
+ensemble.
 """
 
 from collections.abc import Iterable
 from typing import Final
 
-BROUGHT: Final = {
-    1: "the base: log entries of format 2, memberships of version 2",
-    2: "log entries of format 3, for which hard limits of quotas hold; memberships that carry the level",
-    3: "memberships that carry each member's client address; members that can all prove a secret; log entries of"
-    " formats 4 and 5, with which a quota counts its whole subtree and containers that were never used may be deleted,"
-    " and the writes that ClickHouse Keeper has beyond ZooKeeper's are carried out;"
-    " auth lists that say that scheme sasl is known",
-}
-"""What each level brought. The only place to begin a new one; what writes the new form asks for its number."""
+LEVELS: Final = {1: "all formats of the first release"}
+"""What each level introduced. Add new levels here, and gate new formats on `core.membership.level`."""
 
-FEATURE_LEVEL: Final = max(BROUGHT)
-"""Of this release."""
+FEATURE_LEVEL: Final = max(LEVELS)
+"""The highest level that this release supports."""
 
-LOWEST_LEVEL: Final = 2
-"""Of the release before: what this one still works beside. It goes up by one with FEATURE_LEVEL."""
-
-QUOTAS_ENFORCED: Final = 2
-"""From this level on, entries may say that hard limits of quotas hold."""
-
-SECRETS_PROVEN: Final = 3
-"""From this level on, no member is let in that does not prove the shared secret."""
+LOWEST_LEVEL: Final = max(FEATURE_LEVEL - 1, 1)
+"""The lowest level of a member that this release can work with."""
 
 
 def why_apart(own: int, other: int) -> str:
-    """Why releases of these levels do not work beside each other; '' when they do."""
+    """Return why members at these two levels are incompatible, or '' if they are compatible."""
     if LOWEST_LEVEL <= other <= own + 1:
         return ""
-    return (
-        f"the feature level is {own} here and {other} there; update members one release at a time"
-    )
+    return f"the local feature level is {own} and the peer's is {other}; upgrade members one release at a time"
 
 
-def why_too_low(spoken: int, in_use: int, who: str) -> str:
-    """Why somebody who speaks no more than this cannot be in an ensemble that uses that; '' when it can."""
-    if spoken >= in_use:
+def why_too_low(supported: int, in_use: int, who: str) -> str:
+    """Return why `who` cannot join an ensemble at level `in_use`, or '' if it can."""
+    if supported >= in_use:
         return ""
     return (
-        f"feature level {in_use} is in use in this ensemble for good, and {who} speaks {spoken} at most:"
-        f" start it with a release of RaftKeeper that speaks {in_use}"
+        f"feature level {in_use} is in use in this ensemble, but {who} supports only {supported}:"
+        f" upgrade it to a release that supports level {in_use}"
     )
 
 
 def level_of_all(own: int, others: Iterable[int]) -> int:
-    """What may be written: the lowest level of all members. One that is not linked has 0."""
+    """Return the highest level that all members support. A disconnected member counts as level 0."""
     return min((own, *others))
-
-
-def describe_quotas(*, wanted: bool, in_use: int) -> str:
-    """Whether this member, when it leads, enforces quotas; in one line for people."""
-    if not wanted:
-        return "off"
-    if in_use >= QUOTAS_ENFORCED:
-        return "on"
-    return (
-        f"not yet: hard limits of quotas hold once all members run a release of feature level"
-        f" {QUOTAS_ENFORCED} (in use: {in_use})"
-    )

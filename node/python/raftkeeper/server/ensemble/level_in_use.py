@@ -6,9 +6,8 @@ it in the same log: whoever gets that has got the level first, and stopped if it
 is cut off with a leader's last entries takes with it all that rested on it.
 """
 
-from raftkeeper._engine import Engine
 from raftkeeper.raft import ChangeRefused, Membership, RaftCore, RaiseLevel, Role
-from raftkeeper.server.ensemble.feature_level import QUOTAS_ENFORCED, describe_quotas, level_of_all
+from raftkeeper.server.ensemble.feature_level import level_of_all
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.write_path.interfaces import PeerLinks
 from raftkeeper.storage import Writer
@@ -22,17 +21,13 @@ class LevelInUse:
     def __init__(
         self,
         *,
-        engine: Engine,
         core: RaftCore,
         writer: Writer,
-        links: PeerLinks,
-        enforce_quotas: bool,
+        links: PeerLinks
     ) -> None:
-        self._engine = engine
         self._core = core
         self._writer = writer
         self._links = links
-        self._enforce_quotas = enforce_quotas
         self._followed = 0
 
     def follow(self, membership: Membership) -> None:
@@ -41,13 +36,10 @@ class LevelInUse:
         if level == self._followed:
             return
         self._followed = level
-        enforces = self._enforce_quotas and level >= QUOTAS_ENFORCED
-        self._engine.set_feature_level(level, enforce_quotas=enforces)
         log.info(
             "ensemble.feature_level",
             in_use=level,
-            supported=self._core.config.level_max,
-            quotas=describe_quotas(wanted=self._enforce_quotas, in_use=level),
+            supported=self._core.config.level_max
         )
 
     def tick(self) -> bool:

@@ -54,13 +54,7 @@ class Peering:
         record_bytes_max: int,
     ) -> None:
         self.links = links
-        self.levels = LevelInUse(
-            engine=engine,
-            core=core,
-            writer=writer,
-            links=links,
-            enforce_quotas=settings.enforce_quotas,
-        )
+        self.levels = LevelInUse(core=core, writer=writer, links=links)
         self.client_addresses = ClientAddresses(
             core=core, writer=writer, links=links, own=settings.client_address
         )
@@ -106,6 +100,7 @@ class Peering:
 
     def start(self) -> None:
         """Before the first tick."""
+        self._engine.set_quota_enforcement(enabled=self._settings.enforce_quotas)
         self._reset_election_timeout()
         self._follow_membership(self._core.membership)
         if not self.is_alone:

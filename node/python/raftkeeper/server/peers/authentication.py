@@ -217,18 +217,10 @@ class Credentials:
     tls: PeerTls | None = None
     secret_file: SecretFile | None = None
     tickets: Tickets | None = None
-    has_older_members: bool = False
-    """Some members still run the release before this one, which cannot prove a secret. Nodes of that release are then
-    let in without a proof."""
 
     def begin_transcript(self) -> Transcript:
         """For one new connection, with the secrets that are in the file now."""
         return Transcript(self.secret_file.newest() if self.secret_file else ())
-
-    def needs_proof(self, other: Hello) -> bool:
-        """Whether the node that sent this hello must prove the secret."""
-        is_older = other.protocol_max < link_limits.PROOF_PROTOCOL
-        return self.secret_file is not None and not (is_older and self.has_older_members)
 
     def judge_name(self, connection: PeerConnection) -> Refusal | None:
         """Why the other end's certificate is not a member's; None when it is, and without TLS."""
@@ -270,19 +262,11 @@ async def accept_handshake(connection: PeerConnection, credentials: Credentials)
     refusal = credentials.judge_name(connection)
     if refusal is None and credentials.tickets is not None:
         refusal = await _ask_for_ticket(connection, transcript, credentials.tickets)
-    is_proven, is_challenged = False, False
-    if (
-        refusal is None
-        and credentials.secret_file
-        and hello.protocol_max >= link_limits.PROOF_PROTOCOL
-    ):
-        is_challenged = True
+    is_challenged = refusal is None and credentials.secret_file is not None
+    if is_challenged:
         connection.say(transcript.add(encode_challenge()))
-        is_proven = transcript.is_proven(await _receive(connection), Role.DIALER)
-    if refusal is None and credentials.needs_proof(hello) and not is_proven:
-        refusal = Refusal(
-            RefusalCause.SECRET, f"you do not know the ensemble's secret: {SAME_FILE}"
-        )
+        if not transcript.is_proven(await _receive(connection), Role.DIALER):
+            refusal = Refusal(RefusalCause.SECRET, f"you do not know the ensemble's secret: {SAME_FILE}")
     return AcceptedPeer(connection, hello, refusal, transcript, is_challenged)
 
 
@@ -314,7 +298,7 @@ async def dial_handshake(
     if isinstance(answer, Refusal):
         return answer, False
     is_proven = is_challenged and transcript.is_proven(await _receive(connection), Role.ACCEPTOR)
-    if credentials.needs_proof(answer) and not is_proven:
+    if credentials.secret_file is not None and not is_proven:
         return Refusal(
             RefusalCause.SECRET, f"it does not know the ensemble's secret: {SAME_FILE}"
         ), True

@@ -105,9 +105,8 @@ class Hello:
     zone: str = ""
     priority: int = 1
     level_in_use: int = BASE_LEVEL
-    """In the ensemble of who says it. Releases from before there was another do not say it."""
+    """In the ensemble of who says it."""
     client_address: str = ""
-    """Releases of before feature level 3 do not say it."""
 
     @classmethod
     def of(
@@ -185,7 +184,7 @@ def decode_hello(body: bytes) -> Hello | Refusal:
         software=printable(_field(value, "software", str)),
         zone=_zone(value),
         priority=_priority(value),
-        level_in_use=_count({"level_in_use": BASE_LEVEL, **value}, "level_in_use"),
+        level_in_use=_count(value, "level_in_use"),
         client_address=_client_address(value),
     )
 
@@ -346,18 +345,18 @@ def _count(value: Mapping[object, object], name: str) -> int:
 
 def _zone(value: Mapping[object, object]) -> str:
     """A release before this one does not say it; and what a stranger says must fit a membership."""
-    zone = _field(value, "zone", str) if "zone" in value else ""
+    zone = _field(value, "zone", str)
     return printable(zone)[:ZONE_CHARACTERS_MAX]
 
 
 def _priority(value: Mapping[object, object]) -> int:
     """Likewise."""
-    return min(_count(value, "priority"), PRIORITY_MAX) if "priority" in value else 1
+    return min(_count(value, "priority"), PRIORITY_MAX)
 
 
 def _client_address(value: Mapping[object, object]) -> str:
     """Empty where it is missing or no address. It becomes a part of a line that all clients read."""
-    address: str = _field(value, "client_address", str) if "client_address" in value else ""
+    address: str = _field(value, "client_address", str)
     return address if is_address(address) else ""
 
 

@@ -5,13 +5,10 @@ Nothing here is computed at run time.
 
 from typing import Final
 
-PROTOCOL_MIN: Final = 2
-PROTOCOL_MAX: Final = 3
+PROTOCOL_MIN: Final = 1
+PROTOCOL_MAX: Final = 1
 """Versions of what members say to each other. A release speaks its own and the one before, so that
 members of N and N+1 work side by side; both ends use the highest that both know."""
-
-PROOF_PROTOCOL: Final = 3
-"""The first version in which members can prove a secret."""
 
 # ---- making a connection ----------------------------------------------------------------------
 

@@ -20,7 +20,7 @@ from pathlib import Path
 
 from raftkeeper.raft import BASE_LEVEL, Member, MemberId, Message
 from raftkeeper.server.clock import Clock
-from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL, SECRETS_PROVEN
+from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.peers import link_limits
 from raftkeeper.server.peers.authentication import (
@@ -218,8 +218,6 @@ class PeerTransport:
     def set_members(self, members: Mapping[MemberId, Member], level: int) -> None:
         """Everyone to talk to, without this member; and the feature level in use."""
         if self._link_table is not None:
-            # A node without members is new and has not read a membership yet. No older release is to be let in.
-            self._credentials.has_older_members = bool(members) and level < SECRETS_PROVEN
             self._link_table.level_in_use = level
             self._link_table.set_members(members)
 

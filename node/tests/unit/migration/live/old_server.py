@@ -10,7 +10,6 @@ from raftkeeper.backup.local_engine import EngineClient, empty_engine
 from raftkeeper.client import wire
 from raftkeeper.client.session import Reply, Server
 from raftkeeper.client.wire import OPEN_ACL, Znode
-from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
 
 SESSION = wire.buffer(struct.pack(">iiq", 0, 30_000, 1) + wire.buffer(bytes(16)))
 """The answer to whoever connects."""
@@ -25,7 +24,6 @@ def begun() -> Engine:
     )
     while not engine.apply(1, first, 0):
         pass
-    engine.set_feature_level(FEATURE_LEVEL, enforce_quotas=False)
     engine.set_superuser_token(TOKEN, "")
     return engine
 

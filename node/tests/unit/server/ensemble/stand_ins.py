@@ -26,7 +26,6 @@ class BatchEngine:
         self.merged: list[bytes] = []
         self.state = (0, 0, 0)
         self.enforces: list[bool] = []
-        self.levels: list[int] = []
         self.prompt_bits = 0
         self._number = 0
 
@@ -71,9 +70,8 @@ class BatchEngine:
     def set_leader(self, leading: bool, now_us: int) -> None:
         self.led.append(leading)
 
-    def set_feature_level(self, level: int, *, enforce_quotas: bool) -> None:
-        self.levels.append(level)
-        self.enforces.append(enforce_quotas)
+    def set_quota_enforcement(self, *, enabled: bool) -> None:
+        self.enforces.append(enabled)
 
     def require_leases(self, required: bool, now_us: int) -> None:
         """There are no sessions."""

@@ -5,17 +5,15 @@ from typing import Any
 from tests.unit.server.ensemble.stand_ins import RecordingLinks, StandInWriter
 from tests.unit.server.ensemble.test_level_in_use import ChangingCore
 
-from raftkeeper.raft import CLIENT_ADDRESSES_LEVEL, RaiseLevel, UpdateClientAddresses
-from raftkeeper.raft.membership_change import decide_change
+from raftkeeper.raft import UpdateClientAddresses
 from raftkeeper.server.ensemble.client_addresses import ClientAddresses
 
 
 class Bench:
     """Member 1 of three, which leads."""
 
-    def __init__(self, level: int = CLIENT_ADDRESSES_LEVEL) -> None:
+    def __init__(self) -> None:
         self.core = ChangingCore((1, 2, 3))
-        self.core.membership = decide_change(self.core.membership, RaiseLevel(level))
         self.core.lead(term=2)
         self.links = RecordingLinks()
         self.links.client_addresses = {2: "b:2181"}
@@ -42,11 +40,6 @@ def test_all_that_changed_is_one_entry() -> None:
     assert bench.told == ["a:2181", "b:2182", "c:2181"]
 
 
-def test_nothing_is_written_that_the_release_before_would_pass_over() -> None:
-    """Its members would show their clients another text."""
-    bench = Bench(level=CLIENT_ADDRESSES_LEVEL - 1)
-    assert not bench.addresses.tick()
-    assert bench.core.changes == []
 
 
 def test_only_a_leader_that_can_write_does_it() -> None:

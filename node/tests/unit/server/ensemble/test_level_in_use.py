@@ -4,7 +4,6 @@ from collections.abc import Sequence
 from typing import Any
 
 from tests.unit.server.ensemble.stand_ins import (
-    BatchEngine,
     RecordingLinks,
     StandInCore,
     StandInWriter,
@@ -36,13 +35,12 @@ class ChangingCore(StandInCore):
 class Bench:
     """Member 1, whose release speaks level 2, in an ensemble that uses level 1."""
 
-    def __init__(self, voters: Sequence[int] = (1, 2, 3), *, quotas: bool = False) -> None:
-        self.engine = BatchEngine()
+    def __init__(self, voters: Sequence[int] = (1, 2, 3)) -> None:
         self.core = ChangingCore(voters)
         self.links = RecordingLinks()
         self.writer = StandInWriter()
-        parts: dict[str, Any] = {"engine": self.engine, "core": self.core, "writer": self.writer}
-        self.levels = LevelInUse(**parts, links=self.links, enforce_quotas=quotas)
+        parts: dict[str, Any] = {"core": self.core, "writer": self.writer}
+        self.levels = LevelInUse(**parts, links=self.links)
         self.levels.follow(self.core.membership)
 
 
@@ -99,13 +97,3 @@ def test_only_a_leader_that_can_write_raises_the_level() -> None:
     assert bench.levels.tick()
 
 
-def test_engine_enforces_quotas_from_the_level_on_that_brought_it() -> None:
-    """Where it is asked for; and not while the entry that raised the level is cut off again."""
-    bench, lenient = Bench(quotas=True), Bench()
-    low, high = bench.core.membership, decide_change(bench.core.membership, RaiseLevel(2))
-    for membership in (high, high, low, high):
-        bench.levels.follow(membership)
-        lenient.levels.follow(membership)
-    assert bench.engine.enforces == [False, True, False, True]
-    assert bench.engine.levels == [low.level, high.level] * 2
-    assert not any(lenient.engine.enforces)

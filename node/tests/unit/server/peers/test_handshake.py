@@ -59,12 +59,6 @@ def test_a_hello_that_says_more_is_understood() -> None:
     assert decode_hello(msgpack.packb({**value, "color": "green"})) == hello()
 
 
-def test_a_hello_of_the_release_before_is_understood() -> None:
-    """It says neither zone nor priority, nor where its clients go."""
-    value = msgpack.unpackb(encode_hello(hello(zone="near", priority=5, client_address="h:2181")))
-    told = value.pop("zone"), value.pop("priority"), value.pop("client_address")
-    assert told == ("near", 5, "h:2181")
-    assert decode_hello(msgpack.packb(value)) == hello(zone="", priority=1)
 
 
 def test_what_a_stranger_says_of_itself_fits_a_membership() -> None:
@@ -160,33 +154,29 @@ def test_a_dialer_checks_who_answers(changes: dict[str, object]) -> None:
 
 def test_release_below_the_level_in_use_is_turned_away_by_whoever_hears_of_it() -> None:
     """Whichever side dials, and whichever side is the old one; with the same sentence."""
-    old = FEATURE_LEVEL - 1
-    welcome = Hello.of(member(2), Purpose.MESSAGES, 1, DISKS[1])
-    raised = replace(welcome, level_in_use=FEATURE_LEVEL)
+    old, new = FEATURE_LEVEL, FEATURE_LEVEL + 1
+    upgraded = replace(member(2), feature_level=new)
+    welcome = Hello.of(upgraded, Purpose.MESSAGES, 1, DISKS[1])
+    raised = replace(welcome, level_in_use=new)
     of_one = [
-        judge_dialer(hello(feature_level=old), member(2), DISKS[1], FEATURE_LEVEL),
+        judge_dialer(hello(feature_level=old), upgraded, DISKS[1], new),
         judge_acceptor(raised, hello(feature_level=old)),
     ]
     of_two = [
         judge_dialer(
-            hello(level_in_use=FEATURE_LEVEL), replace(member(2), feature_level=old), DISKS[1], old
+            hello(feature_level=new, level_in_use=new), replace(member(2), feature_level=old), DISKS[1], old
         ),
-        judge_acceptor(replace(welcome, feature_level=old), hello(level_in_use=FEATURE_LEVEL)),
+        judge_acceptor(replace(welcome, feature_level=old), hello(feature_level=new, level_in_use=new)),
     ]
     for outdated, refusals in ((1, of_one), (2, of_two)):
         for refusal in refusals:
             assert refusal is not None
             assert refusal.cause is RefusalCause.PROTOCOL
-            assert refusal.reason.startswith(f"feature level {FEATURE_LEVEL} is in use")
-            assert f"member {outdated} speaks {old} at most" in refusal.reason
-    assert judge_dialer(hello(feature_level=old), member(2), DISKS[1], old) is None
+            assert refusal.reason.startswith(f"feature level {new} is in use")
+            assert f"member {outdated} supports only {old}" in refusal.reason
+    assert judge_dialer(hello(feature_level=old), upgraded, DISKS[1], old) is None
 
 
-def test_release_that_knows_of_no_level_in_use_is_at_the_first() -> None:
-    """It says nothing of it, and is understood."""
-    value = msgpack.unpackb(encode_hello(hello()))
-    del value["level_in_use"]
-    assert decode_hello(msgpack.packb(value)) == hello()
 
 
 def test_neighbouring_releases_speak_the_older_ones_protocol(

@@ -67,7 +67,6 @@ pub struct Bench {
 impl Bench {
     pub fn new(config: Config) -> Self {
         let mut node = Node::with(config);
-        node.front.rules.level_3 = true;
         node.front.set_superuser_token(SuperuserToken { secret: [1; 16], file: String::new() });
         let client = Self::connect(&mut node);
         Self { node, client, longest_turn: 0 }

@@ -6,10 +6,8 @@ use super::*;
 /// Type and error of a result in a multiRead.
 type Result = (i32, i32);
 
-fn node(level: u32) -> Node {
-    let mut node = Node::with(Config { zone: "a".into(), ..config() });
-    node.front.set_feature_level(level, false);
-    node
+fn node() -> Node {
+    Node::with(Config { zone: "a".into(), ..config() })
 }
 
 fn ask_data(node: &mut Node, client: Client, path: &str) -> std::result::Result<Vec<u8>, i32> {
@@ -34,18 +32,15 @@ fn multi_read(reads: &[(i32, &str, bool)]) -> Vec<u8> {
 
 #[test]
 fn the_flags_say_what_every_member_serves() {
-    let mut node = node(3);
+    let mut node = node();
     let client = node.client();
     assert_eq!(ask_data(&mut node, client, "/keeper/feature_flags"), Ok(vec![0xff, 0xfe]));
     assert_eq!(ask_data(&mut node, client, "/keeper/max_request_size"), Ok(b"134217728".to_vec()));
     assert_eq!(ask_data(&mut node, client, "/keeper/availability_zone"), Ok(b"a".to_vec()));
-    node.front.set_feature_level(2, false);
-    // Without 2, 3, 4, 6 and 9, which are writes.
-    assert_eq!(ask_data(&mut node, client, "/keeper/feature_flags"), Ok(vec![0xc5, 0xbe]));
 
     let mut node = Node::with(Config { ttl_enabled: false, ..config() });
     let client = node.client();
-    assert_eq!(ask_data(&mut node, client, "/keeper/feature_flags"), Ok(vec![0xc5, 0xb6]));
+    assert_eq!(ask_data(&mut node, client, "/keeper/feature_flags"), Ok(vec![0xff, 0xf6]));
     let zone = ask_data(&mut node, client, "/keeper/availability_zone");
     assert_eq!(zone, Err(ErrorCode::NO_NODE.0));
 }
@@ -53,7 +48,7 @@ fn the_flags_say_what_every_member_serves() {
 /// They are in no list of the root and in no snapshot, and nobody can change what they say.
 #[test]
 fn the_znodes_of_keeper_exist_only_for_reading() {
-    let mut node = node(3);
+    let mut node = node();
     let client = node.client();
     let digest = node.front.digest().2;
     let names = node.ask(client, &read(1, ops::GET_CHILDREN, "/", false));
@@ -75,7 +70,7 @@ fn the_znodes_of_keeper_exist_only_for_reading() {
 
 #[test]
 fn a_multi_read_has_the_form_of_who_asks() {
-    let mut node = node(3);
+    let mut node = node();
     let (plain, clickhouse) = (node.client(), node.client());
     assert!(ask_data(&mut node, clickhouse, "/keeper/feature_flags").is_ok());
     assert_eq!(node.ask(plain, &create(1, "/a", b"A")).error, OK);
@@ -157,7 +152,7 @@ fn only_clickhouse_clients_may_exceed_the_frame_limit() {
 /// Each read leaves its own watch, if it asks for one and succeeds; `exists` also where there is nothing.
 #[test]
 fn a_multi_read_sets_watches() {
-    let mut node = node(3);
+    let mut node = node();
     let (writer, client) = (node.client(), node.client());
     assert!(ask_data(&mut node, client, "/keeper/feature_flags").is_ok());
     for path in ["/a", "/b"] {
@@ -182,7 +177,7 @@ fn a_multi_read_sets_watches() {
 #[test]
 fn clickhouse_protocols_are_refused_in_words_that_clients_know() {
     for (version, added) in [(10, 0), (11, 1), (12, 2)] {
-        let mut node = node(3);
+        let mut node = node();
         let conn = node.front.connect("127.0.0.1", node.now_us);
         let mut frame = version_of(version, added);
         frame.extend(connect_request(0, [0; 16], 10_000).split_off(8));

@@ -48,7 +48,7 @@ fn each_node_answers_its_own_clients() {
 #[test]
 fn leader_decides_whether_quotas_are_enforced() {
     let mut strict = Node::with(config());
-    strict.front.set_feature_level(2, true);
+    strict.front.set_quota_enforcement(true);
     let mut lenient = Node::member(2);
     let client = client_of(&mut lenient, &mut strict);
     let quota = "/zookeeper/quota/a";
@@ -310,7 +310,7 @@ fn entry_of_another_format_says_so() {
     entry[0] = FORMAT_MAX + 1;
     let refusal = node.front.apply(2, &entry, 1);
     let text = refusal.err().map(|refusal| refusal.0.into_owned()).unwrap_or_default();
-    assert!(text.contains("format 6") && text.contains("start the version"), "{text}");
+    assert!(text.contains("format 4") && text.contains("start the version"), "{text}");
 }
 
 /// The id of a member may come late, but not after the first batch.

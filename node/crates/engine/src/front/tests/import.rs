@@ -15,7 +15,6 @@ fn ordinary_clients_cannot_import_even_if_acls_are_skipped() {
         let super_digest = DigestAlgorithm::Sha1.id_of("super:secret");
         let mut node = Node::with(Config { super_digest, skip_acl, ..config() });
         node.front.set_superuser_token(SuperuserToken { secret: SECRET, file: "/f".into() });
-        node.front.rules.level_3 = true;
         for (scheme, credentials, expected) in [
             ("digest", &b"super:guess"[..], ErrorCode::NO_AUTH.0),
             ("digest", b"super:secret", OK),

@@ -124,15 +124,11 @@ fn answer_without_a_question_reaches_nobody() {
     assert_eq!(node.written().len(), 1);
 }
 
-/// As at a ZooKeeper with that provider; and nobody owns what somebody without an id makes. An older release would not
-/// know what this entry says, so it is written from feature level 3 on.
+/// As at a ZooKeeper with that provider; and nobody owns what somebody without an id makes.
 #[test]
 fn anybody_may_name_an_id_of_sasl_where_it_is_known() {
-    for (sasl_enabled, level, expected) in
-        [(true, 3, OK), (true, 2, ErrorCode::INVALID_ACL.0), (false, 3, ErrorCode::INVALID_ACL.0)]
-    {
+    for (sasl_enabled, expected) in [(true, OK), (false, ErrorCode::INVALID_ACL.0)] {
         let mut node = Node::with(Config { sasl_enabled, ..config() });
-        node.front.set_feature_level(level, false);
         let client = node.client();
         let theirs = create_with(1, "/theirs", b"", 0, (31, "sasl", "bob"));
         assert_eq!(node.ask(client, &theirs).error, expected);

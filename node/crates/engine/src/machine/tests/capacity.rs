@@ -16,7 +16,6 @@ fn limit(world: &mut World, state_bytes_max: u64, under_pressure: bool) {
 /// Returns a world whose state is exactly at its limit.
 fn full() -> World {
     let mut world = World::new();
-    world.rules.level_3 = true;
     for (path, acl, flags) in [("/a", ANYONE, 0), ("/b", PRIVATE, 0), ("/e", ANYONE, 1)] {
         assert_eq!(world.send(ops::CREATE, &create(path, &[1; 100], acl, flags)), OK);
     }

@@ -1,15 +1,9 @@
-//! What ClickHouse Keeper has beyond ZooKeeper, in entries of feature level 3.
+//! What ClickHouse Keeper has beyond ZooKeeper.
 
 use super::*;
 use EventKind::{ChildrenChanged, Deleted};
 
 const EVERY_FIELD: [i64; 11] = [-1; 11];
-
-fn world() -> World {
-    let mut world = World::new();
-    world.rules.level_3 = true;
-    world
-}
 
 fn limited(path: &str, limit: u32) -> Vec<u8> {
     let mut out = Vec::new();
@@ -35,7 +29,7 @@ fn tree(world: &mut World) {
 
 #[test]
 fn create_if_not_exists_is_content_with_what_is_there() {
-    let mut world = world();
+    let mut world = World::new();
     for data in [b"first", b"later"] {
         let body = create("/a", data, ANYONE, 0);
         assert_eq!(world.send(ops::CREATE_IF_NOT_EXISTS, &body), ErrorCode::OK);
@@ -51,7 +45,7 @@ fn create_if_not_exists_is_content_with_what_is_there() {
 
 #[test]
 fn try_remove_deletes_only_what_is_as_expected() {
-    let mut world = world();
+    let mut world = World::new();
     tree(&mut world);
     for (path, version, stays) in
         [("/t", -1, true), ("/other", 5, true), ("/other", 0, false), ("/other", 0, false)]
@@ -63,7 +57,7 @@ fn try_remove_deletes_only_what_is_as_expected() {
 
 #[test]
 fn checks_compare_absence_and_every_field() {
-    let mut world = world();
+    let mut world = World::new();
     assert_eq!(world.create("/a"), ErrorCode::OK);
     let mut absent = |path, version| world.send(ops::CHECK_NOT_EXISTS, &versioned(path, version));
     assert_eq!(absent("/b", -1), ErrorCode::OK);
@@ -102,7 +96,7 @@ fn checks_compare_absence_and_every_field() {
 
 #[test]
 fn a_subtree_goes_whole_or_not_at_all() {
-    let mut world = world();
+    let mut world = World::new();
     tree(&mut world);
     let digest = |world: &World| world.machine.tree.digest;
     let before = digest(&world);
@@ -126,7 +120,7 @@ fn a_subtree_goes_whole_or_not_at_all() {
 /// As if they were deleted one by one: who may not delete a grandchild may not delete the whole.
 #[test]
 fn a_subtree_needs_permission_for_each_parent_in_it() {
-    let mut world = world();
+    let mut world = World::new();
     assert_eq!(world.create("/t"), ErrorCode::OK);
     let closed = create("/t/closed", b"", &[(31 - 8, "world", "anyone")], 0);
     assert_eq!(world.send(ops::CREATE, &closed), ErrorCode::OK);
@@ -139,7 +133,7 @@ fn a_subtree_needs_permission_for_each_parent_in_it() {
 #[test]
 fn a_multi_deletes_a_subtree_in_many_turns_and_takes_it_back() {
     for steps in [1, 150, usize::MAX] {
-        let mut world = world();
+        let mut world = World::new();
         tree(&mut world);
         world.apply_steps_max = steps;
         let before = world.machine.tree.digest;
@@ -173,18 +167,6 @@ fn a_multi_deletes_a_subtree_in_many_turns_and_takes_it_back() {
     }
 }
 
-/// Members of an earlier release do not carry these out, so nobody does until all know them.
-#[test]
-fn before_level_3_nothing_of_it_is_carried_out() {
-    let mut world = World::new();
-    tree(&mut world);
-    let body = limited("/t", 9);
-    assert_eq!(world.send(ops::REMOVE_RECURSIVE, &body), ErrorCode::UNIMPLEMENTED);
-    let multi = framed(&[(ops::REMOVE_RECURSIVE, body)]);
-    assert_eq!(world.send(ops::MULTI, &multi), ErrorCode::MARSHALLING_ERROR);
-    assert!(world.stat("/t/a/x").is_some());
-}
-
 /// What a list answers: names, then what is left behind the Stat.
 fn list(
     world: &mut World,
@@ -202,7 +184,7 @@ fn list(
 
 #[test]
 fn lists_show_one_kind_and_what_children_hold() {
-    let mut world = world();
+    let mut world = World::new();
     assert_eq!(world.create("/p"), ErrorCode::OK);
     assert_eq!(world.send(ops::CREATE, &create("/p/e", b"E", ANYONE, 1)), ErrorCode::OK);
     assert_eq!(world.send(ops::CREATE, &create("/p/s", b"SS", ANYONE, 0)), ErrorCode::OK);
@@ -225,7 +207,7 @@ fn lists_show_one_kind_and_what_children_hold() {
 
 #[test]
 fn details_of_a_child_need_permission_and_names_do_not() {
-    let mut world = world();
+    let mut world = World::new();
     assert_eq!(world.create("/p"), ErrorCode::OK);
     let closed = create("/p/closed", b"", &[(31 - 1, "world", "anyone")], 0);
     assert_eq!(world.send(ops::CREATE, &closed), ErrorCode::OK);
@@ -238,7 +220,7 @@ fn details_of_a_child_need_permission_and_names_do_not() {
 
 #[test]
 fn a_recursive_list_is_cut_at_its_limit() {
-    let mut world = world();
+    let mut world = World::new();
     tree(&mut world);
     let list = |path: &str, limit| {
         let mut out = Vec::new();

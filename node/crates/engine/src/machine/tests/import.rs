@@ -61,7 +61,6 @@ fn request(epoch: u32, records: &[Vec<u8>]) -> Vec<u8> {
 
 fn superuser() -> World {
     let mut world = World::new();
-    world.rules.level_3 = true;
     world.auth.push(id("super", ""));
     world
 }
@@ -222,8 +221,6 @@ fn rejected_requests_change_neither_tree_nor_epoch() {
     check(&mut world, i32::MAX as u32, &[], BAD);
     world.auth.pop();
     check(&mut world, EPOCH + 1, &[], ErrorCode::NO_AUTH);
-    world.rules.level_3 = false;
-    check(&mut world, EPOCH + 1, &[], ErrorCode::UNIMPLEMENTED);
 }
 
 #[test]

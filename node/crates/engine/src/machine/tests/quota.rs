@@ -135,7 +135,6 @@ fn quota_of(world: &mut World, path: &str) -> String {
 #[test]
 fn quotas_in_a_quota_count_for_both() {
     let mut world = World::new();
-    world.rules.level_3 = true;
     for path in ["/a", "/a/b", "/a/b/c", "/a/d"] {
         assert_eq!(world.create(path), ErrorCode::OK);
     }
@@ -168,12 +167,9 @@ fn quotas_in_a_quota_count_for_both() {
 #[test]
 fn hard_limit_holds_below_another_quota() {
     let mut world = limited(b"countHardLimit=2");
-    world.rules.level_3 = true;
     assert_eq!(world.create("/a/b"), ErrorCode::OK);
     quota_of(&mut world, "/a/b");
     assert_eq!(world.create("/a/b/c"), ErrorCode::QUOTA_EXCEEDED);
-    world.rules.level_3 = false;
-    assert_eq!(world.create("/a/b/c"), ErrorCode::OK, "members of level 2 make this of it");
 }
 
 /// They would be read with every write below them.

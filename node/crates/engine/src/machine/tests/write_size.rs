@@ -4,12 +4,6 @@ use super::*;
 use crate::machine::multi::failure_in;
 use crate::store::{Meta, ROOT};
 
-fn world() -> World {
-    let mut world = World::new();
-    world.rules.level_3 = true;
-    world
-}
-
 fn remove(path: &str) -> (i32, Vec<u8>) {
     (ops::REMOVE_RECURSIVE, versioned(path, -1))
 }
@@ -21,7 +15,7 @@ fn failure(world: &mut World, operations: &[(i32, Vec<u8>)]) -> Option<ErrorCode
 
 #[test]
 fn removals_are_summed_over_a_multi() {
-    let mut world = world();
+    let mut world = World::new();
     for top in ["a", "b"] {
         // Each path of 1 MiB counts as 256 znodes. Requests would take too long to create them.
         let mut link = |parent, name: &str| {
@@ -42,7 +36,7 @@ fn removals_are_summed_over_a_multi() {
 
 #[test]
 fn expanded_acls_are_limited() {
-    let mut world = world();
+    let mut world = World::new();
     world.auth.push(id("digest", &"u".repeat(4000)));
     let creates: Vec<_> = (0..2000)
         .map(|number| {
@@ -59,7 +53,7 @@ fn expanded_acls_are_limited() {
 
 #[test]
 fn multi_does_not_duplicate_the_large_values_that_it_replaces() {
-    let mut world = world();
+    let mut world = World::new();
     let paths: Vec<_> = (0..50).map(|number| format!("/{number}")).collect();
     for path in &paths {
         world.send(ops::CREATE, &create(path, &vec![7; 100_000], ANYONE, 0));
@@ -73,7 +67,7 @@ fn multi_does_not_duplicate_the_large_values_that_it_replaces() {
 
 #[test]
 fn quotas_follow_a_removal_and_its_undo() {
-    let mut world = world();
+    let mut world = World::new();
     for path in ["/a", "/a/b", "/a/b/c", "/a/b/c/d"] {
         world.create(path);
         for name in ["", "/zookeeper_limits", "/zookeeper_stats"] {
