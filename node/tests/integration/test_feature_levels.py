@@ -221,8 +221,6 @@ def _ask(ensemble: MixedEnsemble, number: int, what: str, *arguments: object) ->
         client.close()
 
 
-
-
 def _wait_for_level(ensemble: MixedEnsemble, level: int) -> None:
     for number, node in ensemble.nodes.items():
         wait_until(lambda n=node: n.ready()[0] == 200, "the member serves")  # type: ignore[misc]

@@ -112,8 +112,6 @@ async def test_the_secret_is_replaced_while_members_run(tmp_path: Path) -> None:
     await stop(one, two)
 
 
-
-
 @pytest.mark.parametrize("tls", [False, True])
 @on_uvloop
 async def test_silent_connections_keep_no_member_out(

@@ -37,8 +37,6 @@ def test_replicated_table_lives_its_life(keeper: Peer | Ensemble, tmp_path: Path
         use_table(engine)
 
 
-
-
 def use_table(engine: Engine) -> None:
     engine.query(
         "CREATE TABLE events (number UInt64, text String)"

@@ -68,8 +68,6 @@ async def test_status_shows_every_endpoint_and_those_that_are_down(node: AdminNo
     assert "cannot reach 127.0.0.1:1: Connection refused" in result.output
 
 
-
-
 async def test_status_shows_the_memory_warning(node: AdminNode) -> None:
     """The fake engine holds 90 of 100 bytes."""
     async with serving(node) as client:

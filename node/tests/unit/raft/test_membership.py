@@ -1,6 +1,5 @@
 """The membership as a value, as bytes, and by index."""
 
-
 import pytest
 
 from raftkeeper.raft.membership import (
@@ -35,8 +34,6 @@ def test_bytes_that_are_no_membership_are_refused(payload: bytes) -> None:
     """With a ValueError, whatever they are."""
     with pytest.raises(ValueError, match="membership"):
         Membership.decode(payload)
-
-
 
 
 def test_who_may_vote() -> None:

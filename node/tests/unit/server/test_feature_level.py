@@ -19,7 +19,9 @@ def test_the_table_of_levels_has_no_gaps() -> None:
 def test_only_neighbouring_releases_meet() -> None:
     """Members are updated one release at a time."""
     meet = [not why_apart(FEATURE_LEVEL, other) for other in range(FEATURE_LEVEL + 3)]
-    assert meet == [level > 0 and abs(level - FEATURE_LEVEL) <= 1 for level in range(FEATURE_LEVEL + 3)]
+    assert meet == [
+        level > 0 and abs(level - FEATURE_LEVEL) <= 1 for level in range(FEATURE_LEVEL + 3)
+    ]
     assert why_apart(2, 4), "one that is held at a level is no more than that"
 
 
@@ -38,5 +40,3 @@ def test_a_new_form_waits_for_the_last_member() -> None:
     assert level_of_all(5, [5, 0]) == 0
     assert level_of_all(5, [5, 6]) == 5
     assert level_of_all(5, []) == 5
-
-

@@ -29,10 +29,7 @@ pub enum Operation<'a> {
 }
 
 impl<'a> Operation<'a> {
-    pub fn read(
-        op: i32,
-        body: &mut Reader<'a>,
-    ) -> Result<Self, Malformed> {
+    pub fn read(op: i32, body: &mut Reader<'a>) -> Result<Self, Malformed> {
         // They all begin with a path, and ZooKeeper reads no multi that has null for one.
         let mut ahead = *body;
         ahead.path()?;
@@ -174,8 +171,8 @@ impl Multi {
 }
 
 fn begin(tree: &mut Tree, body: &[u8]) -> Result<LastApplied, Failure> {
-    let count = count_operations(body)
-        .map_err(|_| Failure::Refused(ErrorCode::MARSHALLING_ERROR))?;
+    let count =
+        count_operations(body).map_err(|_| Failure::Refused(ErrorCode::MARSHALLING_ERROR))?;
     tree.begin();
     tree.store.meter().charge_processing(body.len());
     Ok(LastApplied { count, done: 0, done_bytes: 0, subtree: None, failed: None })

@@ -18,13 +18,7 @@ log = get_logger(__name__)
 class LevelInUse:
     """Part of an ensemble's driver."""
 
-    def __init__(
-        self,
-        *,
-        core: RaftCore,
-        writer: Writer,
-        links: PeerLinks
-    ) -> None:
+    def __init__(self, *, core: RaftCore, writer: Writer, links: PeerLinks) -> None:
         self._core = core
         self._writer = writer
         self._links = links
@@ -36,11 +30,7 @@ class LevelInUse:
         if level == self._followed:
             return
         self._followed = level
-        log.info(
-            "ensemble.feature_level",
-            in_use=level,
-            supported=self._core.config.level_max
-        )
+        log.info("ensemble.feature_level", in_use=level, supported=self._core.config.level_max)
 
     def tick(self) -> bool:
         """By each slow tick: the leader raises the level if all can; whether it did.

@@ -266,7 +266,9 @@ async def accept_handshake(connection: PeerConnection, credentials: Credentials)
     if is_challenged:
         connection.say(transcript.add(encode_challenge()))
         if not transcript.is_proven(await _receive(connection), Role.DIALER):
-            refusal = Refusal(RefusalCause.SECRET, f"you do not know the ensemble's secret: {SAME_FILE}")
+            refusal = Refusal(
+                RefusalCause.SECRET, f"you do not know the ensemble's secret: {SAME_FILE}"
+            )
     return AcceptedPeer(connection, hello, refusal, transcript, is_challenged)
 
 

@@ -40,8 +40,6 @@ def test_all_that_changed_is_one_entry() -> None:
     assert bench.told == ["a:2181", "b:2182", "c:2181"]
 
 
-
-
 def test_only_a_leader_that_can_write_does_it() -> None:
     """A change under way comes first; then it is tried again."""
     bench = Bench()

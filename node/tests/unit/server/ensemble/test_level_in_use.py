@@ -95,5 +95,3 @@ def test_only_a_leader_that_can_write_raises_the_level() -> None:
     assert not bench.levels.tick()
     bench.core.busy = False
     assert bench.levels.tick()
-
-

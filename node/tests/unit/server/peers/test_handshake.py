@@ -59,8 +59,6 @@ def test_a_hello_that_says_more_is_understood() -> None:
     assert decode_hello(msgpack.packb({**value, "color": "green"})) == hello()
 
 
-
-
 def test_what_a_stranger_says_of_itself_fits_a_membership() -> None:
     """It is in every snapshot from then on."""
     said = decode_hello(encode_hello(hello(zone="z" * 400 + "\n", priority=10**9)))
@@ -164,9 +162,14 @@ def test_release_below_the_level_in_use_is_turned_away_by_whoever_hears_of_it() 
     ]
     of_two = [
         judge_dialer(
-            hello(feature_level=new, level_in_use=new), replace(member(2), feature_level=old), DISKS[1], old
+            hello(feature_level=new, level_in_use=new),
+            replace(member(2), feature_level=old),
+            DISKS[1],
+            old,
         ),
-        judge_acceptor(replace(welcome, feature_level=old), hello(feature_level=new, level_in_use=new)),
+        judge_acceptor(
+            replace(welcome, feature_level=old), hello(feature_level=new, level_in_use=new)
+        ),
     ]
     for outdated, refusals in ((1, of_one), (2, of_two)):
         for refusal in refusals:
@@ -175,8 +178,6 @@ def test_release_below_the_level_in_use_is_turned_away_by_whoever_hears_of_it() 
             assert refusal.reason.startswith(f"feature level {new} is in use")
             assert f"member {outdated} supports only {old}" in refusal.reason
     assert judge_dialer(hello(feature_level=old), upgraded, DISKS[1], old) is None
-
-
 
 
 def test_neighbouring_releases_speak_the_older_ones_protocol(
