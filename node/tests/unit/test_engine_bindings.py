@@ -1,7 +1,4 @@
-"""The border to the engine, seen from Python: bytes in, bytes out, and the plain values of its views.
-
-The rules of the protocol are tested in Rust; here only what crosses the border is.
-"""
+"""Tests of the engine's Python bindings. The protocol rules themselves are tested in Rust."""
 
 import struct
 
@@ -36,7 +33,7 @@ def create(xid: int, path: str, data: bytes, flags: int = PERSISTENT) -> bytes:
 
 
 class Node:
-    """An engine with a log that commits at once."""
+    """An engine whose log commits immediately."""
 
     def __init__(self, **changes: int) -> None:
         limits = {
@@ -70,7 +67,7 @@ class Node:
         return out
 
     def client(self) -> tuple[int, int, bytes]:
-        """(connection, session, password)"""
+        """Open a session and return (connection, session ID, password)."""
         conn = self.engine.connect("127.0.0.1", 1000)
         assert self.engine.feed(conn, connect_frame(TIMEOUT_MS), 1000) == b""
         granted = self.commit()[conn]
@@ -84,8 +81,7 @@ def node() -> Node:
     return Node()
 
 
-def test_write_is_answered_after_the_log_and_read_at_once(node: Node) -> None:
-    """A write needs the log, a read behind nothing does not."""
+def test_write_waits_for_commit_and_read_responds_immediately(node: Node) -> None:
     conn, session, _ = node.client()
     assert session == 0x1000
     assert node.engine.feed(conn, create(1, "/a", b"one"), 1000) == b""
@@ -112,22 +108,20 @@ def test_write_is_answered_after_the_log_and_read_at_once(node: Node) -> None:
     assert (xid, error, body) == (-2, 0, b"")
 
 
-def test_pipelined_reads_see_the_write_before_and_not_the_next(node: Node) -> None:
-    """W1 R1 W2 R2 in one read of the socket are answered in order, each read in its place."""
+def test_pipelined_reads_see_only_earlier_writes(node: Node) -> None:
     conn, _, _ = node.client()
-    piped = (
+    pipelined = (
         create(1, "/a", b"1")
         + read_request_frame(2, GET_DATA, "/a")
         + request_frame(3, SET_DATA, set_body("/a", b"2"))
     )
-    assert node.engine.feed(conn, piped + read_request_frame(4, GET_DATA, "/a"), 1000) == b""
-    answers = parse_responses(node.commit()[conn])
-    assert [answer[0] for answer in answers] == [1, 2, 3, 4]
-    assert [answers[1][3][4:5], answers[3][3][4:5]] == [b"1", b"2"]
+    assert node.engine.feed(conn, pipelined + read_request_frame(4, GET_DATA, "/a"), 1000) == b""
+    responses = parse_responses(node.commit()[conn])
+    assert [response[0] for response in responses] == [1, 2, 3, 4]
+    assert [responses[1][3][4:5], responses[3][3][4:5]] == [b"1", b"2"]
 
 
-def test_watch_reaches_another_connection(node: Node) -> None:
-    """A watch left by one connection fires for the write of another."""
+def test_watch_fires_for_write_from_another_connection(node: Node) -> None:
     watcher, _, _ = node.client()
     writer, _, _ = node.client()
     node.engine.feed(watcher, read_request_frame(1, EXISTS, "/a", watch=True), 1000)
@@ -138,14 +132,13 @@ def test_watch_reaches_another_connection(node: Node) -> None:
     assert body == struct.pack(">ii", 1, 3) + string("/a")
 
 
-def test_close_session_answers_then_closes(node: Node) -> None:
-    """The reply comes before the order to close, and the ephemeral is gone."""
+def test_close_session_responds_then_closes_connection(node: Node) -> None:
     conn, session, _ = node.client()
     node.engine.feed(conn, create(1, "/e", b"", flags=1), 1000)
     node.commit()
     assert list(node.engine.ephemerals()) == [(session, ["/e"])]
     node.engine.feed(conn, request_frame(2, CLOSE_SESSION), 1000)
-    assert [answer[:1] + answer[2:] for answer in parse_responses(node.commit()[conn])] == [
+    assert [response[:1] + response[2:] for response in parse_responses(node.commit()[conn])] == [
         (2, 0, b"")
     ]
     assert node.engine.take_actions() == [(conn, CLOSE, "")]
@@ -154,12 +147,11 @@ def test_close_session_answers_then_closes(node: Node) -> None:
     assert list(node.engine.ephemerals()) == []
 
 
-def test_password_decides_who_takes_a_session(node: Node) -> None:
-    """The right password moves the session; a wrong one gets the answer of an expired session."""
+def test_session_resume_requires_correct_password(node: Node) -> None:
     first, session, password = node.client()
     thief = node.engine.connect("10.9.9.9", 1000)
-    refused = node.engine.feed(thief, connect_frame(TIMEOUT_MS, session, b"x" * 16), 1000)
-    assert struct.unpack(">iiiqi16s?", refused) == (37, 0, 0, 0, 16, bytes(16), False)
+    rejected = node.engine.feed(thief, connect_frame(TIMEOUT_MS, session, b"x" * 16), 1000)
+    assert struct.unpack(">iiiqi16s?", rejected) == (37, 0, 0, 0, 16, bytes(16), False)
     assert [action[:2] for action in node.engine.take_actions()] == [(thief, CLOSE)]
     second = node.engine.connect("10.0.0.2", 1000)
     assert node.engine.feed(second, connect_frame(TIMEOUT_MS, session, password), 1000) == b""
@@ -168,8 +160,7 @@ def test_password_decides_who_takes_a_session(node: Node) -> None:
     assert [action[:2] for action in node.engine.take_actions()] == [(first, ABORT)]
 
 
-def test_bad_length_closes_only_its_connection(node: Node) -> None:
-    """A length of 2 GiB costs one connection, with a reason for the log."""
+def test_invalid_frame_length_closes_only_its_connection(node: Node) -> None:
     conn, _, _ = node.client()
     other, _, _ = node.client()
     assert node.engine.feed(conn, b"\x7f\xff\xff\xff", 1000) == b""
@@ -180,8 +171,7 @@ def test_bad_length_closes_only_its_connection(node: Node) -> None:
     assert node.engine.feed(other, request_frame(-2, PING), 1000)
 
 
-def test_outstanding_bound_stops_and_resumes_reading() -> None:
-    """At the bound the driver is told to stop reading, and to go on when answers have left."""
+def test_outstanding_limit_pauses_and_resumes_reading() -> None:
     node = Node(connection_outstanding_max=4)
     conn, _, _ = node.client()
     for xid in range(4):
@@ -191,8 +181,7 @@ def test_outstanding_bound_stops_and_resumes_reading() -> None:
     assert node.engine.take_actions() == [(conn, READ_AGAIN, "")]
 
 
-def test_refused_writes_are_answered_and_reads_go_on(node: Node) -> None:
-    """What was gathered gets SYSTEMERROR, in order; after '' writes are taken again."""
+def test_rejected_writes_fail_in_order_while_reads_continue(node: Node) -> None:
     conn, _, _ = node.client()
     node.engine.feed(conn, create(1, "/a", b"") + read_request_frame(2, EXISTS, "/"), 1000)
     node.engine.reject_writes("the disk is full")
@@ -208,8 +197,7 @@ def test_refused_writes_are_answered_and_reads_go_on(node: Node) -> None:
     assert error == 0
 
 
-def test_silent_session_expires_by_ticks(node: Node) -> None:
-    """Ticks expire a session whose client is gone; one late tick alone does not."""
+def test_idle_session_expires_but_not_after_one_late_tick(node: Node) -> None:
     conn, _, _ = node.client()
     node.engine.tick(0)
     node.engine.disconnect(conn)
@@ -222,8 +210,7 @@ def test_silent_session_expires_by_ticks(node: Node) -> None:
     assert node.engine.metrics()["stale_sessions_expired"] == 1
 
 
-def test_snapshot_and_replay_give_the_same_state(node: Node) -> None:
-    """A restored snapshot, cut in odd pieces, takes over; so does a replay of the entries."""
+def test_snapshot_restore_and_replay_produce_same_state(node: Node) -> None:
     conn, session, password = node.client()
     node.engine.feed(conn, create(1, "/a", b"x" * 500) + create(2, "/e", b"", flags=1), 1000)
     node.commit()
@@ -237,7 +224,7 @@ def test_snapshot_and_replay_give_the_same_state(node: Node) -> None:
     slices = 1
     while restored.restore_step(1):
         slices += 1
-    assert slices > 3, "each znode is gone through in more than one slice"
+    assert slices > 3, "each znode takes more than one restore step"
     restored.restore_end()
     replayed = Node().engine
     for number, payload in enumerate(node.entries[1:], 2):
@@ -253,8 +240,7 @@ def test_snapshot_and_replay_give_the_same_state(node: Node) -> None:
         assert engine.pending_work & WANTS_BATCH
 
 
-def test_damage_and_gaps_raise(node: Node) -> None:
-    """What must stop the node is an EngineError: bad payloads, gaps, damaged snapshots."""
+def test_malformed_entries_gaps_and_corrupt_snapshots_raise(node: Node) -> None:
     with pytest.raises(EngineError, match="malformed"):
         node.engine.apply(2, b"\x02short", 1)
     with pytest.raises(EngineError, match="9"):
@@ -267,8 +253,7 @@ def test_damage_and_gaps_raise(node: Node) -> None:
         node.engine.restore_end()
 
 
-def test_lists_of_many_come_in_rows_and_whole(node: Node) -> None:
-    """Each thing once, under its session, though other things come and go between two rows."""
+def test_paged_views_list_each_item_once_despite_concurrent_changes(node: Node) -> None:
     clients = [node.client()[:2] for _ in range(3)]
     paths = {session: [f"/{conn}-{at}" for at in range(250)] for conn, session in clients[:2]}
     for conn, session in clients[:2]:
@@ -292,8 +277,7 @@ def test_lists_of_many_come_in_rows_and_whole(node: Node) -> None:
     assert by_path["/new0"] == [clients[2][1]]
 
 
-def test_views_show_connections_and_watches(node: Node) -> None:
-    """The admin side gets plain values."""
+def test_views_report_connections_watches_and_metrics(node: Node) -> None:
     conn, session, _ = node.client()
     node.engine.feed(conn, read_request_frame(5, EXISTS, "/w", watch=True), 4000)
     node.engine.feed(conn, read_request_frame(6, GET_CHILDREN, "/", watch=True), 5000)

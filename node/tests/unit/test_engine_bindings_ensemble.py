@@ -1,7 +1,4 @@
-"""The border to the engine as an ensemble uses it: batches, barriers, touches, digests as plain values.
-
-The rules are tested in Rust; here only what crosses the border is.
-"""
+"""Tests of the engine bindings that an ensemble uses: batches, barriers, touches and digests."""
 
 import struct
 
@@ -37,12 +34,12 @@ def create(xid: int, path: str) -> bytes:
 
 
 def outcomes(data: bytes) -> list[tuple[int, int]]:
-    """(xid, error) of every reply."""
+    """Return the (xid, error) of each response."""
     return [(reply.xid, reply.error) for reply in parse_responses(data)]
 
 
 class Member:
-    """One engine of several; what is committed is handed to it."""
+    """One engine in an ensemble, to which the test passes committed entries."""
 
     def __init__(
         self, member: int, *, leads: bool, linearizable: bool = False, read_only: bool = False
@@ -73,7 +70,7 @@ class Member:
 
 
 class Ensemble:
-    """A leader and a follower at the same entries."""
+    """A leader and a follower that apply the same entries."""
 
     def __init__(self, *, linearizable: bool = False, read_only: bool = False) -> None:
         self.leader = Member(1, leads=True)
@@ -85,18 +82,17 @@ class Ensemble:
         )
 
     def commit(self, payload: bytes | None) -> dict[int, bytes]:
-        """The entry on both; what the follower's clients get."""
+        """Apply an entry on both members and return the responses for the follower's clients."""
         assert payload is not None
         assert self.leader.apply(payload) == {}
         return self.follower.apply(payload)
 
     def forward(self) -> dict[int, bytes]:
-        """The follower's oldest batch through the leader's log."""
+        """Commit the follower's oldest batch through the leader."""
         taken = self.follower.engine.next_batch(BYTES_MAX)
         assert taken is not None
-        self.leader.engine.discard_queued_batches(
-            2
-        )  # as over a new link, where a gap cannot be seen
+        # Simulate a new connection, on which the leader cannot detect a gap.
+        self.leader.engine.discard_queued_batches(2)
         self.leader.engine.queue_batch(2, *taken, False)
         return self.commit(self.leader.engine.take_entry(NOW_MS))
 
@@ -112,8 +108,7 @@ def ensemble() -> Ensemble:
     return Ensemble()
 
 
-def test_forwarded_batch_is_answered_by_its_node_once(ensemble: Ensemble) -> None:
-    """Numbers count up; a batch that is built twice is answered once, and settled."""
+def test_duplicate_forwarded_batch_is_applied_once(ensemble: Ensemble) -> None:
     conn = ensemble.client()
     engine = ensemble.follower.engine
     assert engine.pending_batch_count == 0
@@ -123,16 +118,15 @@ def test_forwarded_batch_is_answered_by_its_node_once(ensemble: Ensemble) -> Non
     assert taken is not None
     number, batch = taken
     assert (number, engine.pending_batches(), engine.next_batch(BYTES_MAX)) == (2, [taken], None)
-    for place in (number, number + 1):
-        ensemble.leader.engine.queue_batch(2, place, batch, False)
+    for sequence in (number, number + 1):
+        ensemble.leader.engine.queue_batch(2, sequence, batch, False)
     written = ensemble.commit(ensemble.leader.engine.take_entry(NOW_MS))
     assert outcomes(written[conn]) == [(7, OK)]
     assert engine.pending_batch_count == 0
     assert engine.metrics()["batches_skipped"] == 1
 
 
-def test_lost_batch_cuts_off_its_clients(ensemble: Ensemble) -> None:
-    """After a gap the connections that wait are aborted, and nothing is sent again."""
+def test_lost_batch_disconnects_its_clients(ensemble: Ensemble) -> None:
     conn = ensemble.client()
     engine = ensemble.follower.engine
     engine.feed(conn, create(1, "/lost"), 0)
@@ -145,8 +139,8 @@ def test_lost_batch_cuts_off_its_clients(ensemble: Ensemble) -> None:
     assert engine.pending_batches() == []
 
 
-def test_malformed_batch_is_a_value_error(ensemble: Ensemble) -> None:
-    """What a peer should not have sent costs the peer its connection, not the node."""
+def test_malformed_peer_input_raises_value_error(ensemble: Ensemble) -> None:
+    """A ValueError closes the peer's connection, whereas an EngineError stops the node."""
     with pytest.raises(ValueError, match="batch"):
         ensemble.leader.engine.queue_batch(2, 1, b"\x01\x02", False)
     with pytest.raises(ValueError, match="activity report"):
@@ -154,14 +148,12 @@ def test_malformed_batch_is_a_value_error(ensemble: Ensemble) -> None:
     assert ensemble.leader.engine.take_entry(NOW_MS) is None
 
 
-def test_entry_of_another_format_names_the_way_out(ensemble: Ensemble) -> None:
-    """The node stops with a sentence that says what to do."""
+def test_unknown_entry_format_error_suggests_fix(ensemble: Ensemble) -> None:
     with pytest.raises(EngineError, match=r"format 9.*start the version of RaftKeeper"):
         ensemble.leader.engine.apply(2, b"\x09whatever", 0)
 
 
-def test_sync_takes_a_barrier_and_no_entry(ensemble: Ensemble) -> None:
-    """A barrier can be taken once, and is passed when its index is applied."""
+def test_sync_uses_barrier_instead_of_log_entry(ensemble: Ensemble) -> None:
     conn = ensemble.client()
     engine = ensemble.follower.engine
     assert engine.feed(conn, request_frame(1, SYNC, string("/a")), 0) == b""
@@ -178,8 +170,7 @@ def test_sync_takes_a_barrier_and_no_entry(ensemble: Ensemble) -> None:
     assert outcomes(ensemble.follower.apply(b"")[conn]) == [(1, OK)]
 
 
-def test_linearizable_reads_take_barriers() -> None:
-    """With the switch a read waits as well, and a ping does not."""
+def test_linearizable_reads_use_barriers_but_pings_do_not() -> None:
     ensemble = Ensemble(linearizable=True)
     conn = ensemble.client()
     engine = ensemble.follower.engine
@@ -189,12 +180,11 @@ def test_linearizable_reads_take_barriers() -> None:
     assert token is not None
     engine.complete_barrier(token, engine.applied_index)
     assert engine.pending_work == WANTS_ACTIONS
-    [(answered, data)] = engine.take_replies()
-    assert (answered, outcomes(data)) == (conn, [(1, NO_NODE)])
+    [(responded, data)] = engine.take_replies()
+    assert (responded, outcomes(data)) == (conn, [(1, NO_NODE)])
 
 
-def test_leader_expires_by_what_others_heard(ensemble: Ensemble) -> None:
-    """Touches keep a follower's session alive; without them it goes, by the leader's decision."""
+def test_leader_expires_follower_session_when_touches_stop(ensemble: Ensemble) -> None:
     conn = ensemble.client()
     leader, follower = ensemble.leader, ensemble.follower
     follower.engine.require_leases(True, follower.now_us)
@@ -215,8 +205,7 @@ def test_leader_expires_by_what_others_heard(ensemble: Ensemble) -> None:
     assert list(leader.engine.sessions()) == []
 
 
-def test_digests_agree_and_tell(ensemble: Ensemble) -> None:
-    """(index, zxid, digest) of members at the same index are the same, and change with a write."""
+def test_digests_match_across_members_and_change_on_write(ensemble: Ensemble) -> None:
     conn = ensemble.client()
     before = ensemble.leader.engine.digest()
     assert before == ensemble.follower.engine.digest()
@@ -227,8 +216,7 @@ def test_digests_agree_and_tell(ensemble: Ensemble) -> None:
     assert ensemble.leader.engine.digest() == ensemble.follower.engine.digest()
 
 
-def test_without_a_leader_only_reading_is_served() -> None:
-    """The node says that it is read-only, serves who is content with it, and ends that again."""
+def test_read_only_mode_starts_without_leader_and_ends_with_lease() -> None:
     ensemble = Ensemble(read_only=True)
     member, engine = ensemble.follower, ensemble.follower.engine
     member.tick(1)
@@ -236,11 +224,11 @@ def test_without_a_leader_only_reading_is_served() -> None:
     assert not engine.read_only
     member.tick(7)
     assert engine.read_only
-    refused = engine.connect("127.0.0.1", member.now_us)
-    assert engine.feed(refused, connect_frame(TIMEOUT_MS), member.now_us) == b""
+    rejected = engine.connect("127.0.0.1", member.now_us)
+    assert engine.feed(rejected, connect_frame(TIMEOUT_MS), member.now_us) == b""
     conn = engine.connect("127.0.0.1", member.now_us)
-    answer = engine.feed(conn, connect_frame(TIMEOUT_MS, read_only=True), member.now_us)
-    assert struct.unpack(">iiiqi16s?", answer)[6] is True
+    response = engine.feed(conn, connect_frame(TIMEOUT_MS, read_only=True), member.now_us)
+    assert struct.unpack(">iiiqi16s?", response)[6] is True
     written = engine.feed(
         conn, create(1, "/a") + request_frame(2, SYNC, string("/")), member.now_us
     )
@@ -248,12 +236,11 @@ def test_without_a_leader_only_reading_is_served() -> None:
     grant = ensemble.leader.engine.merge_touches(engine.take_touches(member.now_us), 0)
     engine.renew_leases(grant, member.now_us)
     engine.check_leases(member.now_us, grace_us=0)
-    assert [action[:2] for action in engine.take_actions()] == [(refused, CLOSE), (conn, CLOSE)]
+    assert [action[:2] for action in engine.take_actions()] == [(rejected, CLOSE), (conn, CLOSE)]
     assert not engine.read_only
 
 
-def test_drain_counts_down_and_refuses_new_clients(ensemble: Ensemble) -> None:
-    """A few at a time go; nobody new is taken until it is undone."""
+def test_drain_closes_connections_in_batches_and_rejects_new_ones(ensemble: Ensemble) -> None:
     conns = [ensemble.client() for _ in range(3)]
     engine = ensemble.follower.engine
     assert [engine.drain(2), engine.drain(2)] == [1, 0]
@@ -265,8 +252,7 @@ def test_drain_counts_down_and_refuses_new_clients(ensemble: Ensemble) -> None:
     ensemble.client()
 
 
-def test_member_can_be_told_late() -> None:
-    """A node that waits to be added learns its id before its first client."""
+def test_member_id_can_be_set_after_construction() -> None:
     ensemble = Ensemble()
     ensemble.follower.engine.set_member(5)
     ensemble.client()

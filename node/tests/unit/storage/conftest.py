@@ -1,9 +1,7 @@
-"""What tests of storage share."""
-
 import pytest
 from tests.unit.storage.log_fixture import LogFixture
 
 
 @pytest.fixture
-def bench() -> LogFixture:
+def log() -> LogFixture:
     return LogFixture()

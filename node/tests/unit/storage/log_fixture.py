@@ -1,4 +1,4 @@
-"""A log on a faulty disk, to be written and scanned by hand."""
+"""A log on a fake disk that tests write and scan one block at a time."""
 
 import random
 from pathlib import Path
@@ -17,21 +17,21 @@ SEGMENT_BYTES = 4096
 
 
 def end_of(wal: Wal) -> LogEnd:
-    """Where its last block ends."""
+    """Return the position at which the last block ends."""
     wal.follow()
     segment = wal._segments[-1]
     return LogEnd(segment.sequence, segment.end)
 
 
 class BareWriter(LogWriter):
-    """Without the thread that makes segments."""
+    """A log writer without the thread that creates segments."""
 
     def _on_segment_needed(self) -> None:
-        """The bench makes it before the next block."""
+        """Do nothing: the fixture creates the segment before the next block."""
 
 
 class LogFixture:
-    """Writes blocks straight to the disk and scans what is there."""
+    """Writes blocks directly to the fake disk and scans them."""
 
     def __init__(self) -> None:
         self.files = FaultyFiles()
@@ -72,7 +72,7 @@ class LogFixture:
         return self.wal
 
     def append(self, *records: Record) -> tuple[int, int]:
-        """One block; (segment's sequence, offset) of it."""
+        """Write one block and return its (segment sequence, offset)."""
         if self.log.needs_segment:
             self.wal.add_spare(self.allocator.make(self.wal.next_sequence))
         before = self.log.bytes_written

@@ -1,4 +1,4 @@
-"""A member's directory in memory, in one short life after the other: each finds what the last has left."""
+"""An in-memory data directory that tests can reopen, as a restarted process would."""
 
 from pathlib import Path
 
@@ -15,22 +15,22 @@ CLUSTER = b"cluster-of-tests"
 OPTIONS = StorageOptions(segment_bytes=8192, record_bytes_max=1500, snapshots_kept=2)
 
 
-class DirectoryLives:
-    """Of one member; its disk loses nothing."""
+class RestartableDirectory:
+    """One member's directory on a fault-free fake disk."""
 
     def __init__(self, member_id: int) -> None:
         self.files = FaultyFiles()
         self.open().create(Identity(CLUSTER, member_id, b"i" * 16))
 
     def open(self) -> DataDirectory:
-        """A new process's; what an earlier one had open is nobody's."""
+        """Open the directory as a new process, dropping the previous one's locks and descriptors."""
         self.files = self.files.copy()
         return DataDirectory.open(
             ROOT, OPTIONS, files=self.files, random_bytes=lambda count: b"s" * count
         )
 
-    def live(self) -> tuple[DataDirectory, Writer]:
-        """Recovered, and ready to write."""
+    def start(self) -> tuple[DataDirectory, Writer]:
+        """Open and recover the directory, and start its writer."""
         data = self.open()
         data.recover()
         writer = data.start_writer(
@@ -40,6 +40,6 @@ class DirectoryLives:
 
 
 def settle(writer: Writer) -> None:
-    """Until everything that was handed over is durable."""
+    """Poll until all submitted writes are durable."""
     while not writer.idle:
         writer.poll()

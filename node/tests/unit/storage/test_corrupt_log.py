@@ -1,11 +1,11 @@
-"""A log that is damaged where no start needs it, and one that has lost its end."""
+"""Recovery from log corruption that a snapshot covers, and from log truncation."""
 
 import logging
 from collections.abc import Callable
 from pathlib import Path
 
 import pytest
-from tests.unit.storage.restartable_directory import CLUSTER, ROOT, DirectoryLives, settle
+from tests.unit.storage.restartable_directory import CLUSTER, ROOT, RestartableDirectory, settle
 
 from harness.faulty_files import CountingWakeup, FaultyDisk, InlineExecutor
 from raftkeeper.storage import Recovered, SnapshotMeta, StorageError
@@ -13,15 +13,15 @@ from raftkeeper.storage.hard_state import EMPTY_LOG, MARK_OFFSET
 from raftkeeper.storage.layout import quarantine_path, segment_name, segment_sequence
 
 LAST = 14
-"""Entries of 1,400 bytes; five fit into a segment."""
+"""The number of entries written. Each has 1,400 bytes, so five fit in a segment."""
 
 
-class Member(DirectoryLives):
-    """Has written all entries; what it has closed is durable and marked."""
+class Member(RestartableDirectory):
+    """A member that wrote LAST entries and shut down cleanly."""
 
     def __init__(self) -> None:
         super().__init__(member_id=1)
-        data, writer = self.live()
+        data, writer = self.start()
         for index in range(1, LAST + 1):
             writer.write(index, (1, 1) if index == 1 else None, [(index, 1, 2, b"x" * 1400)])
             settle(writer)
@@ -51,60 +51,66 @@ def member() -> Member:
     return Member()
 
 
-def rot_first(member: Member) -> None:
+def corrupt_first_segment(member: Member) -> None:
     member.files.rot(member.path(1), 512 + 100, 3)
 
 
-def rot_header(member: Member) -> None:
+def corrupt_header(member: Member) -> None:
     member.files.rot(member.path(1), 20, 3)
 
 
-def rot_second(member: Member) -> None:
+def corrupt_second_segment(member: Member) -> None:
     member.files.rot(member.path(2), 512 + 100, 3)
 
 
-def lose_second(member: Member) -> None:
+def remove_second_segment(member: Member) -> None:
     member.lose(2)
 
 
 @pytest.mark.parametrize(
-    ("hurt", "aside", "first_index"),
-    [(rot_first, [], 2), (rot_header, [1], 6), (rot_second, [1], 7), (lose_second, [1], 11)],
+    ("corrupt", "quarantined", "first_index"),
+    [
+        (corrupt_first_segment, [], 2),
+        (corrupt_header, [1], 6),
+        (corrupt_second_segment, [1], 7),
+        (remove_second_segment, [1], 11),
+    ],
 )
-def test_damage_that_a_snapshot_covers_stops_no_start(
+def test_corruption_covered_by_snapshot_is_quarantined(
     member: Member,
     caplog: pytest.LogCaptureFixture,
-    hurt: Callable[[Member], None],
-    aside: list[int],
+    corrupt: Callable[[Member], None],
+    quarantined: list[int],
     first_index: int,
 ) -> None:
-    """It is said, what cannot be used is kept under another name, and the log goes on."""
     member.snapshot(12)
-    hurt(member)
+    corrupt(member)
     with caplog.at_level(logging.WARNING):
         recovered = member.recover()
     assert (recovered.first_index, recovered.last_index) == (first_index, LAST)
     assert recovered.lost is None
-    assert "nothing is lost" in caplog.text
-    for sequence in aside:
+    assert "no data is lost" in caplog.text
+    for sequence in quarantined:
         assert quarantine_path(member.path(sequence)) in member.files.paths()
-    assert not set(aside) & set(member.segments())
+    assert not set(quarantined) & set(member.segments())
     for index in (LAST + 1, LAST + 2):
-        _, writer = member.live()
+        _, writer = member.start()
         writer.write(1, None, [(index, 1, 2, b"x")])
         settle(writer)
         assert [record[0] for record in writer.read(13, index)] == list(range(13, index + 1))
         writer.close()
 
 
-@pytest.mark.parametrize("hurt", [rot_first, rot_header, rot_second, lose_second])
-def test_damage_behind_the_snapshot_stops_the_start(
-    member: Member, hurt: Callable[[Member], None]
+@pytest.mark.parametrize(
+    "corrupt",
+    [corrupt_first_segment, corrupt_header, corrupt_second_segment, remove_second_segment],
+)
+def test_corruption_after_snapshot_fails_startup_without_moving_files(
+    member: Member, corrupt: Callable[[Member], None]
 ) -> None:
-    """With the first thing that is wrong, and nothing has been moved."""
     member.snapshot(1)
-    hurt(member)
-    if hurt is rot_first:  # entry 1 is in the snapshot
+    corrupt(member)
+    if corrupt is corrupt_first_segment:  # entry 1 is in the snapshot
         assert member.recover().last_index == LAST
         return
     before = member.files.paths()
@@ -113,32 +119,31 @@ def test_damage_behind_the_snapshot_stops_the_start(
     assert member.files.paths() == before
 
 
-def test_log_that_is_wholly_in_the_snapshot_may_be_gone(member: Member) -> None:
-    """Only where the writer has ended in order: otherwise nobody knows what else was in it."""
+def test_snapshot_replaces_whole_log_only_after_clean_shutdown(member: Member) -> None:
     member.snapshot(LAST)
     kept = member.files.copy()
     for sequence in member.segments():
         member.files.rot(member.path(sequence), 20, 3)
     recovered = member.recover()
     assert (recovered.first_index, recovered.last_index) == (LAST + 1, LAST)
-    _, writer = member.live()
+    _, writer = member.start()
     writer.write(1, None, [(LAST + 1, 1, 2, b"x")])
     settle(writer)
     assert member.recover().last_index == LAST + 1
     member.files = kept
-    member.live()  # and is killed
+    member.start()  # never closed, as if killed
     for sequence in member.segments():
         member.files.rot(member.path(sequence), 20, 3)
-    with pytest.raises(StorageError, match="header is damaged"):
+    with pytest.raises(StorageError, match="header is corrupt"):
         member.recover()
 
 
-def rot_last_block(member: Member) -> int:
+def corrupt_last_block(member: Member) -> int:
     member.files.rot(member.path(3), 512 + 3 * 1536 + 100, 3)
     return 13
 
 
-def lose_last_segments(member: Member) -> int:
+def remove_last_segments(member: Member) -> int:
     for sequence in member.segments()[2:]:
         member.lose(sequence)
     return 10
@@ -150,31 +155,32 @@ def zero_the_end(member: Member) -> int:
     return 11
 
 
-@pytest.mark.parametrize("hurt", [rot_last_block, lose_last_segments, zero_the_end])
-def test_log_that_has_lost_its_end_says_so(member: Member, hurt: Callable[[Member], int]) -> None:
-    """As often as it is asked, until a writer goes on; then what is owed stays known until it is back."""
-    left = hurt(member)
+@pytest.mark.parametrize("corrupt", [corrupt_last_block, remove_last_segments, zero_the_end])
+def test_truncation_is_reported_and_remembered_until_log_catches_up(
+    member: Member, corrupt: Callable[[Member], int]
+) -> None:
+    left = corrupt(member)
     for _ in range(2):
         recovered = member.recover()
         assert recovered.last_index == left
         assert "was durable up to byte" in str(recovered.lost)
         assert recovered.lost_end == (1, LAST)
-    member.live()
+    member.start()
     recovered = member.recover()
     assert (recovered.last_index, recovered.lost, recovered.lost_end) == (left, None, (1, LAST))
-    _, writer = member.live()
+    _, writer = member.start()
     for index in range(left + 1, LAST + 1):
         assert member.recover().lost_end == (1, LAST)
-        _, writer = member.live()
+        _, writer = member.start()
         writer.write(1, None, [(index, 1, 2, b"again")])
         settle(writer)
     assert member.recover().lost_end == EMPTY_LOG
 
 
-def test_log_that_ends_before_its_snapshot_goes_on_behind_it(member: Member) -> None:
-    """Also when the process is killed between taking the loss and restarting the log."""
+def test_truncated_log_restarts_after_snapshot(member: Member) -> None:
+    """The process is killed between accepting the loss and restarting the log."""
     member.snapshot(12)
-    assert lose_last_segments(member) == 10
+    assert remove_last_segments(member) == 10
     data = member.open()
     assert data.recover().restart == (12, 1)
     data.start_writer(
@@ -184,16 +190,15 @@ def test_log_that_ends_before_its_snapshot_goes_on_behind_it(member: Member) -> 
     )
     recovered = member.recover()
     assert (recovered.restart, recovered.lost_end) == ((12, 1), (1, LAST))
-    _, writer = member.live()
+    _, writer = member.start()
     writer.write(1, None, [(13, 1, 2, b"x")])
     settle(writer)
     recovered = member.recover()
     assert (recovered.restart, recovered.last_index) == (None, 13)
 
 
-def test_block_that_was_never_durable_is_no_loss(member: Member) -> None:
-    """As a power cut leaves it: torn, and behind the mark."""
-    _, writer = member.live()
+def test_torn_block_after_mark_is_not_data_loss(member: Member) -> None:
+    _, writer = member.start()
     mark = bytes(member.files.content(ROOT / "hard_state")[MARK_OFFSET:])
     writer.write(1, None, [(LAST + 1, 1, 2, bytes(1000))])
     settle(writer)

@@ -1,4 +1,4 @@
-"""The directory as a whole, on real files."""
+"""Tests of `DataDirectory` on real files."""
 
 import os
 import subprocess
@@ -14,7 +14,7 @@ OPTIONS = StorageOptions(segment_bytes=64 * 1024, record_bytes_max=16 * 1024)
 
 
 def write_something(path: Path) -> None:
-    """A life: three entries, a snapshot of the first two."""
+    """Write three entries and a snapshot of the first two, then shut down."""
     data = DataDirectory.open(path, OPTIONS)
     if data.identity is None:
         data.create(IDENTITY)
@@ -30,8 +30,7 @@ def write_something(path: Path) -> None:
     os.close(fd)
 
 
-def test_what_was_written_comes_back(tmp_path: Path) -> None:
-    """Identity, term and vote, snapshot, log."""
+def test_recovers_identity_hard_state_snapshot_and_log(tmp_path: Path) -> None:
     write_something(tmp_path / "a" / "b")
     data = DataDirectory.open(tmp_path / "a" / "b", OPTIONS)
     assert data.identity == IDENTITY
@@ -44,8 +43,7 @@ def test_what_was_written_comes_back(tmp_path: Path) -> None:
     data.close()
 
 
-def test_a_second_process_is_told_in_one_line(tmp_path: Path) -> None:
-    """And the first one is not disturbed."""
+def test_second_process_gets_one_line_lock_error(tmp_path: Path) -> None:
     data = DataDirectory.open(tmp_path, OPTIONS)
     code = (
         "import sys; from pathlib import Path;"
@@ -53,44 +51,42 @@ def test_a_second_process_is_told_in_one_line(tmp_path: Path) -> None:
         "try: DataDirectory.open(Path(sys.argv[1]), StorageOptions())\n"
         "except StorageError as error: print(error)"
     )
-    said = subprocess.run(
+    message = subprocess.run(
         [sys.executable, "-c", code, str(tmp_path)], capture_output=True, text=True, check=True
     ).stdout
-    assert said == (
+    assert message == (
         f"{tmp_path}: the data directory is locked by another process."
-        " Stop it, or choose another directory\n"
+        " Stop that process, or choose another directory\n"
     )
     data.close()
     DataDirectory.open(tmp_path, OPTIONS).close()
 
 
-def test_a_directory_that_cannot_be_is_told(tmp_path: Path) -> None:
-    """With what is in the way."""
+def test_invalid_path_raises_storage_error(tmp_path: Path) -> None:
     (tmp_path / "file").touch()
     with pytest.raises(StorageError, match="opening the data directory failed"):
         DataDirectory.open(tmp_path / "file" / "data", OPTIONS)
 
 
 @pytest.mark.parametrize(
-    ("missing", "said"),
+    ("missing", "message"),
     [
-        ("identity", "the identity is missing"),
+        ("identity", "the identity file is missing"),
         ("hard_state", "term and vote are missing"),
         ("log", "the log is missing"),
     ],
 )
-def test_a_missing_part_stops_the_start(tmp_path: Path, missing: str, said: str) -> None:
-    """A half-empty directory is never taken for a new one."""
+def test_missing_file_fails_startup(tmp_path: Path, missing: str, message: str) -> None:
+    """A partially empty directory must not be mistaken for a new one."""
     write_something(tmp_path)
     target = tmp_path / missing
     for path in target.iterdir() if target.is_dir() else [target]:
         path.unlink()
-    with pytest.raises(StorageError, match=said):
+    with pytest.raises(StorageError, match=message):
         DataDirectory.open(tmp_path, OPTIONS).recover()
 
 
-def test_a_log_that_does_not_reach_back_stops_the_start(tmp_path: Path) -> None:
-    """With its only snapshot gone, the entries before the log are nowhere."""
+def test_purged_log_without_snapshot_fails_startup(tmp_path: Path) -> None:
     data = DataDirectory.open(tmp_path, OPTIONS)
     data.create(IDENTITY)
     data.recover()
@@ -113,21 +109,19 @@ def test_a_log_that_does_not_reach_back_stops_the_start(tmp_path: Path) -> None:
         data.recover()
 
 
-def test_calls_out_of_order_are_refused(tmp_path: Path) -> None:
-    """Create once, recover once created, one writer for a recovery."""
+def test_out_of_order_calls_are_rejected(tmp_path: Path) -> None:
     data = DataDirectory.open(tmp_path, OPTIONS)
     with pytest.raises(ValueError, match="no identity yet"):
         data.recover()
     data.create(IDENTITY)
     with pytest.raises(ValueError, match="belongs to"):
         data.create(IDENTITY)
-    with pytest.raises(ValueError, match="recover first"):
+    with pytest.raises(ValueError, match="exactly once after recover"):
         data.start_writer(0)
     data.close()
 
 
-def test_options_that_cannot_work_are_refused() -> None:
-    """A batch must fit a segment several times."""
+def test_invalid_options_are_rejected() -> None:
     with pytest.raises(ValueError, match="segment_bytes"):
         StorageOptions(segment_bytes=8192, record_bytes_max=8192)
     with pytest.raises(ValueError, match="snapshots_kept"):

@@ -1,4 +1,4 @@
-"""Claims about replacing a member's data: nothing of it or all of it, and the old data are kept."""
+"""Replacing a member's data is atomic and preserves the old data."""
 
 import errno
 import json
@@ -32,11 +32,11 @@ OPTIONS = StorageOptions(segment_bytes=8192, record_bytes_max=1500, snapshots_ke
 OLD = Identity(b"o" * 16, 2, b"2" * 16)
 NEW = Identity(b"n" * 16, 4, b"4" * 16, recovery_epoch=1)
 META = SnapshotMeta(3, 1007, 9, b"{}", NEW.cluster_id, installed=True)
-PIECES = [b"one" * 100, b"two" * 100]
+CHUNKS = [b"one" * 100, b"two" * 100]
 
 
-def furnish(files: FaultyFiles) -> None:
-    """A member with a vote, a snapshot and some entries, closed."""
+def populate(files: FaultyFiles) -> None:
+    """Create a closed directory with a vote, a snapshot and some entries."""
     directory = DataDirectory.open(ROOT, OPTIONS, files=files, random_bytes=bytes)
     directory.create(OLD)
     directory.recover()
@@ -62,21 +62,21 @@ def open_data_at(files: FaultyFiles, path: Path) -> DataDirectory:
 
 
 def replace_data(files: FaultyFiles) -> Path:
-    """As a recovery does it."""
+    """Replace the data in the same way as a forced recovery."""
     directory = open_data(files)
     swap = directory.prepare_swap()
     job = swap.snapshots.begin(META)
-    for piece in PIECES:
-        job.add(piece)
+    for chunk in CHUNKS:
+        job.add(chunk)
     job.finish()
-    aside = directory.replace(swap, NEW, META.term)
+    old_dir = directory.replace(swap, NEW, META.term)
     assert directory.identity == NEW
     directory.close()
-    return aside
+    return old_dir
 
 
 def find_state(files: FaultyFiles) -> str:
-    """'old' or 'new', having checked that it is whole."""
+    """Verify the directory and return whether it holds the 'old' or the 'new' data."""
     directory = open_data(files)
     found = directory.recover()
     assert found.snapshot is not None
@@ -88,65 +88,62 @@ def find_state(files: FaultyFiles) -> str:
         assert directory.identity == NEW
         assert (found.term, found.vote, found.first_index, found.last_index) == (1007, 0, 4, 3)
         assert (found.snapshot.index, found.snapshot.zxid) == (3, 9)
-        assert list(directory.snapshots.read(found.snapshot)) == PIECES
+        assert list(directory.snapshots.read(found.snapshot)) == CHUNKS
         state = "new"
     directory.release_recovered()
     directory.close()
     return state
 
 
-def check_kept(files: FaultyFiles, aside: Path) -> None:
-    """The old data are those of a directory that could be started again."""
-    assert read_identity(files, aside / "identity") == OLD
-    directory = DataDirectory.open(aside, OPTIONS, files=files, random_bytes=bytes)
+def check_kept(files: FaultyFiles, old_dir: Path) -> None:
+    """Check that the old data is still a complete, recoverable directory."""
+    assert read_identity(files, old_dir / "identity") == OLD
+    directory = DataDirectory.open(old_dir, OPTIONS, files=files, random_bytes=bytes)
     found = directory.recover()
     assert (found.term, found.last_index) == (7, 3)
     directory.release_recovered()
     directory.close()
 
 
-def test_replaced_data_are_kept_whole_beside_the_new_ones() -> None:
-    """With everything in them, under the epoch's name."""
+def test_replaced_data_is_preserved_in_discarded_directory() -> None:
     files = FaultyFiles()
-    furnish(files)
+    populate(files)
     opened = files.open_count
-    aside = replace_data(files)
-    assert aside == ROOT / "discarded-1"
+    old_dir = replace_data(files)
+    assert old_dir == ROOT / "discarded-1"
     assert find_state(files) == "new"
-    check_kept(files, aside)
+    check_kept(files, old_dir)
     assert not any("staging" in path.parts for path in files.paths())
     assert not any(path.name == "swap" for path in files.paths())
     assert files.open_count == opened
 
 
-def test_faults_on_the_old_data_go_with_them() -> None:
-    """They say nothing about the new ones, and are not lost."""
+def test_fault_markers_move_with_old_data() -> None:
     files = FaultyFiles()
-    furnish(files)
+    populate(files)
     directory = open_data(files)
     directory.mark_corrupt("its disk has lost entries")
     directory.close()
-    aside = discard_data(ROOT, OPTIONS, 1, files=files, random_bytes=bytes)
-    assert aside is not None
+    old_dir = discard_data(ROOT, OPTIONS, 1, files=files, random_bytes=bytes)
+    assert old_dir is not None
     assert files.names(ROOT) == ["identity"]
     with pytest.raises(StorageError, match="its disk has lost entries"):
-        open_data_at(files, aside)
+        open_data_at(files, old_dir)
 
 
 @pytest.mark.parametrize("survival", Survival)
-def test_crash_at_any_step_leaves_the_old_data_or_the_new_and_a_second_try_succeeds(
+def test_crash_at_any_step_leaves_old_or_new_data(
     survival: Survival,
 ) -> None:
-    """Never half of each; and whoever opens the directory finishes what had begun to count."""
-    whole = FaultyFiles()
-    furnish(whole)
-    before = whole.steps
-    replace_data(whole)
+    reference = FaultyFiles()
+    populate(reference)
+    before = reference.steps
+    replace_data(reference)
     states = set()
-    for step in range(before + 1, whole.steps + 1):
+    for step in range(before + 1, reference.steps + 1):
         rng = random.Random(step)
         files = FaultyFiles()
-        furnish(files)
+        populate(files)
         files.crash_at = step
         with pytest.raises(Crashed):
             replace_data(files)
@@ -167,24 +164,22 @@ def test_crash_at_any_step_leaves_the_old_data_or_the_new_and_a_second_try_succe
 
 
 @pytest.mark.slow
-def test_stage_that_a_killed_process_has_left_is_durable_before_it_is_followed() -> None:
-    """Otherwise a power cut after the next start brings the stage before it back, and the new log is
-    moved over the old one, which is to be kept.
-    """
-    whole = FaultyFiles()
-    furnish(whole)
+def test_stage_left_by_killed_process_is_synced_before_use() -> None:
+    """Otherwise a later power failure restores the previous stage, and the new log overwrites the old one."""
+    reference = FaultyFiles()
+    populate(reference)
     stages: list[int] = []
-    whole.on_step = lambda what: stages.append(whole.steps) if "swap" in what else None
-    replace_data(whole)
+    reference.on_step = lambda what: stages.append(reference.steps) if "swap" in what else None
+    replace_data(reference)
     for killed_at in range(stages[0] + 1, stages[-1] + 2):
-        for cut_off_at in range(1, 30):
+        for power_loss_at in range(1, 30):
             files = FaultyFiles()
-            furnish(files)
+            populate(files)
             files.crash_at = killed_at
             with pytest.raises(Crashed):
                 replace_data(files)
             files = files.after_crash(Survival.KILLED, random.Random(0))
-            files.crash_at = cut_off_at
+            files.crash_at = power_loss_at
             with suppress(Crashed):
                 find_state(files)
             files = files.after_crash(Survival.LOST, random.Random(0))
@@ -192,9 +187,7 @@ def test_stage_that_a_killed_process_has_left_is_durable_before_it_is_followed()
                 check_kept(files, ROOT / "discarded-1")
 
 
-def test_log_on_another_volume_is_kept_on_it() -> None:
-    """Where a file cannot be moved to another file system."""
-
+def test_old_log_on_separate_volume_stays_there() -> None:
     class TwoVolumes(FaultyFiles):
         def rename(self, old: Path, new: Path) -> None:
             if old.parent == ROOT / "log" and "log" not in new.relative_to(ROOT).parts[:1]:
@@ -202,17 +195,16 @@ def test_log_on_another_volume_is_kept_on_it() -> None:
             super().rename(old, new)
 
     files = TwoVolumes()
-    furnish(files)
+    populate(files)
     replace_data(files)
     assert find_state(files) == "new"
     assert ROOT / "log/discarded-1/00000000000000000001.log" in files.paths()
     assert ROOT / "discarded-1/identity" in files.paths()
 
 
-def test_given_up_directory_is_an_empty_one_that_remembers_the_epoch() -> None:
-    """With another life of its disk, so that nobody takes it for the member it was."""
+def test_discard_leaves_empty_directory_with_new_incarnation_and_epoch() -> None:
     files = FaultyFiles()
-    furnish(files)
+    populate(files)
     assert discard_data(ROOT, OPTIONS, 3, files=files) == ROOT / "discarded-3"
     check_kept(files, ROOT / "discarded-3")
     files = files.copy()
@@ -227,15 +219,14 @@ def test_given_up_directory_is_an_empty_one_that_remembers_the_epoch() -> None:
     directory.close()
     files = files.copy()
     before = files.paths()
-    assert discard_data(ROOT, OPTIONS, 3, files=files) is None, "it has passed this epoch"
+    assert discard_data(ROOT, OPTIONS, 3, files=files) is None, "the data is already at this epoch"
     assert files.paths() == before
 
 
 @pytest.mark.parametrize("name", ["identity", "hard_state", "00000000000000000001.log"])
-def test_damaged_data_are_given_up_as_whole_ones(name: str) -> None:
-    """It does not matter any more what is in them."""
+def test_corrupt_data_can_be_discarded(name: str) -> None:
     files = FaultyFiles()
-    furnish(files)
+    populate(files)
     files = files.copy()
     (path,) = (path for path in files.paths() if path.name == name)
     files.rot(path, 5, 3)
@@ -249,10 +240,10 @@ def test_damaged_data_are_given_up_as_whole_ones(name: str) -> None:
     directory.close()
 
 
-def test_data_damaged_after_the_epoch_do_not_overwrite_those_given_up_in_it() -> None:
-    """A damaged identity does not say which epoch it has passed."""
+def test_second_discard_in_an_epoch_uses_a_new_name() -> None:
+    """A corrupt identity has no readable epoch, so the data is discarded again."""
     files = FaultyFiles()
-    furnish(files)
+    populate(files)
     assert discard_data(ROOT, OPTIONS, 1, files=files) == ROOT / "discarded-1"
     files = files.copy()
     files.rot(ROOT / "identity", 5, 1)
@@ -260,8 +251,7 @@ def test_data_damaged_after_the_epoch_do_not_overwrite_those_given_up_in_it() ->
     check_kept(files, ROOT / "discarded-1")
 
 
-def test_empty_directory_has_nothing_to_give_up() -> None:
-    """New ones, and those that wait; the latter pass the epoch as they are."""
+def test_empty_or_waiting_directory_has_nothing_to_discard() -> None:
     files = FaultyFiles()
     assert discard_data(ROOT, OPTIONS, 1, files=files) is None
     files = files.copy()
@@ -273,8 +263,7 @@ def test_empty_directory_has_nothing_to_give_up() -> None:
     assert read_identity(files, ROOT / "identity") == Identity.waiting(b"w" * 16, 1)
 
 
-def test_identity_without_an_epoch_is_of_epoch_0(tmp_path: Path) -> None:
-    """Directories from before there were recoveries."""
+def test_identity_without_epoch_defaults_to_zero(tmp_path: Path) -> None:
     from raftkeeper._engine import crc32c
 
     body = json.dumps(
@@ -291,10 +280,9 @@ def test_identity_without_an_epoch_is_of_epoch_0(tmp_path: Path) -> None:
     assert read_identity(RealFiles(), path) == OLD
 
 
-def test_swap_that_cannot_be_read_stops_the_start() -> None:
-    """It is never guessed what was to be done."""
+def test_invalid_swap_file_fails_startup() -> None:
     files = FaultyFiles()
-    furnish(files)
+    populate(files)
     files = files.copy()
     for content in (b"{", b"[]", b'{"old_dir": "../x", "stage": "in"}'):
         fd = files.create(ROOT / "swap")

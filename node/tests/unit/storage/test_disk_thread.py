@@ -1,4 +1,4 @@
-"""The engine's disk thread, on real files."""
+"""Tests of the engine's disk thread on real files."""
 
 import ctypes
 import os
@@ -24,18 +24,17 @@ def notify_fd() -> Iterator[int]:
 
 
 def wait_for(thread: DiskThread, notify_fd: int, job: int) -> tuple[int, str, int]:
-    """Until the job is done or the thread has failed."""
+    """Wait until the job is done or the thread has failed."""
     wakeup = EventFdWakeup(notify_fd)
     while True:
         done = thread.done()
         if done[0] >= job or done[1]:
             return done
-        assert select.select([notify_fd], [], [], 10)[0], "the disk thread says nothing"
+        assert select.select([notify_fd], [], [], 10)[0], "timed out waiting for the disk thread"
         wakeup.drain()
 
 
-def test_jobs_are_done_in_order_and_told(tmp_path: Path, notify_fd: int) -> None:
-    """The number of the last one is published, and the loop is woken."""
+def test_jobs_complete_in_order_and_wake_the_loop(tmp_path: Path, notify_fd: int) -> None:
     thread = DiskThread(notify_fd)
     fd = os.open(tmp_path / "f", os.O_RDWR | os.O_CREAT)
     for at in range(100):
@@ -49,8 +48,7 @@ def test_jobs_are_done_in_order_and_told(tmp_path: Path, notify_fd: int) -> None
     os.close(fd)
 
 
-def test_the_first_failure_is_final(tmp_path: Path, notify_fd: int) -> None:
-    """Later jobs fail with the same error, even if they could be done."""
+def test_no_job_runs_after_first_failure(tmp_path: Path, notify_fd: int) -> None:
     thread = DiskThread(notify_fd)
     (tmp_path / "f").touch()
     read_only = os.open(tmp_path / "f", os.O_RDONLY)
@@ -68,8 +66,7 @@ def test_the_first_failure_is_final(tmp_path: Path, notify_fd: int) -> None:
     os.close(good)
 
 
-def test_closing_finishes_the_queue_and_refuses_more(tmp_path: Path, notify_fd: int) -> None:
-    """Nothing that was handed over is dropped; closing twice is fine."""
+def test_close_drains_queue_and_rejects_new_jobs(tmp_path: Path, notify_fd: int) -> None:
     thread = DiskThread(notify_fd)
     fd = os.open(tmp_path / "f", os.O_RDWR | os.O_CREAT)
     for at in range(50):
@@ -82,16 +79,14 @@ def test_closing_finishes_the_queue_and_refuses_more(tmp_path: Path, notify_fd: 
     os.close(fd)
 
 
-def test_a_descriptor_that_is_none_fails(notify_fd: int) -> None:
-    """Instead of writing anywhere."""
+def test_invalid_descriptor_fails_with_ebadf(notify_fd: int) -> None:
     thread = DiskThread(notify_fd)
     job = thread.write_sync(-1, 0, b"x")
     assert wait_for(thread, notify_fd, job)[2] == 9
     thread.close()
 
 
-def test_draining_a_quiet_eventfd_is_fine(notify_fd: int) -> None:
-    """The driver drains whenever it looks."""
+def test_draining_an_empty_eventfd_does_not_block(notify_fd: int) -> None:
     wakeup = EventFdWakeup(notify_fd)
     wakeup.drain()
     wakeup.notify()
@@ -100,9 +95,10 @@ def test_draining_a_quiet_eventfd_is_fine(notify_fd: int) -> None:
     assert not select.select([notify_fd], [], [], 0)[0]
 
 
-@pytest.mark.skipif(not SCHED_GETATTR or KERNEL < (6, 12), reason="this kernel has no such wish")
-def test_short_slices_are_asked_for(tmp_path: Path, notify_fd: int) -> None:
-    """By the disk's thread, and not by the one that made it: it runs briefly and is waited for."""
+@pytest.mark.skipif(
+    not SCHED_GETATTR or KERNEL < (6, 12), reason="needs custom scheduler slices (Linux 6.12)"
+)
+def test_only_disk_thread_requests_short_scheduler_slice(tmp_path: Path, notify_fd: int) -> None:
     thread = DiskThread(notify_fd)
     fd = os.open(tmp_path / "f", os.O_RDWR | os.O_CREAT)
     wait_for(thread, notify_fd, thread.write_sync(fd, 0, b"x"))
@@ -117,7 +113,7 @@ def test_short_slices_are_asked_for(tmp_path: Path, notify_fd: int) -> None:
 
 
 def slice_us_of(thread_id: int) -> int:
-    """What the scheduler gives a thread at a stretch."""
+    """Return a thread's scheduler time slice in microseconds."""
     attributes = ctypes.create_string_buffer(48)
     libc = ctypes.CDLL(None, use_errno=True)
     assert libc.syscall(SCHED_GETATTR, thread_id, attributes, 48, 0) == 0, ctypes.get_errno()

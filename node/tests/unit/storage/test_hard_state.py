@@ -1,4 +1,4 @@
-"""Term and vote in two slots: no crash and no rot brings back an older vote."""
+"""Neither a crash nor bit rot may revert the hard state to an older vote."""
 
 from pathlib import Path
 
@@ -31,7 +31,7 @@ def files() -> FaultyFiles:
 
 
 def write(files: FaultyFiles, term: int, vote: int, *, slots: int = 2) -> None:
-    """Writes the first so many of the slots."""
+    """Write a term and vote to the first `slots` slots."""
     hard_state = HardStateFile.open(files, PATH)
     for offset, data in hard_state.writes(term, vote)[:slots]:
         files.write(hard_state.fd, data, offset)
@@ -43,27 +43,24 @@ def read(files: FaultyFiles) -> tuple[int, int]:
     return state.term, state.vote
 
 
-def test_what_was_written_is_read(files: FaultyFiles) -> None:
-    """From the beginning, and after each write."""
+def test_term_and_vote_round_trip(files: FaultyFiles) -> None:
     assert read(files) == (0, 0)
     write(files, 3, 1)
     write(files, 4, 2)
     assert read(files) == (4, 2)
 
 
-@pytest.mark.parametrize("rotten", SLOT_OFFSETS)
-def test_rot_in_one_slot_forgets_no_vote(files: FaultyFiles, rotten: int) -> None:
-    """The other says the same, and the rotten one is repaired."""
+@pytest.mark.parametrize("corrupt_slot", SLOT_OFFSETS)
+def test_corrupt_slot_is_repaired_from_the_other(files: FaultyFiles, corrupt_slot: int) -> None:
     write(files, 3, 1)
-    files.content(PATH)[rotten + 30] ^= 1
+    files.content(PATH)[corrupt_slot + 30] ^= 1
     assert read(files) == (3, 1)
     slots = [bytes(files.content(PATH)[at : at + 512]) for at in SLOT_OFFSETS]
     assert slots[0] == slots[1]
 
 
 @pytest.mark.parametrize("torn", [0, 1])
-def test_a_write_cut_off_leaves_the_old_vote_or_the_new(files: FaultyFiles, torn: int) -> None:
-    """One slot new and one old, or one torn and one old; afterwards both are equal."""
+def test_interrupted_write_leaves_old_or_new_vote(files: FaultyFiles, torn: int) -> None:
     write(files, 3, 1)
     write(files, 4, 2, slots=1)
     if torn:
@@ -74,35 +71,31 @@ def test_a_write_cut_off_leaves_the_old_vote_or_the_new(files: FaultyFiles, torn
     assert read(files) == expected
 
 
-def test_rot_in_both_slots_stops_the_start(files: FaultyFiles) -> None:
-    """Nobody guesses a vote."""
+def test_two_corrupt_slots_fail_startup(files: FaultyFiles) -> None:
     for offset in SLOT_OFFSETS:
         files.content(PATH)[offset] ^= 1
     with pytest.raises(StorageError, match="both copies"):
         HardStateFile.open(files, PATH)
 
 
-def test_every_flipped_bit_of_a_slot_is_noticed() -> None:
-    """Zeros included."""
+def test_every_bit_flip_in_a_slot_is_detected() -> None:
     slot = encode_slot(SlotState(9, 8, 7))
     assert decode_slot(slot) == SlotState(9, 8, 7)
     for bit in range(len(slot) * 8):
-        damaged = bytearray(slot)
-        damaged[bit // 8] ^= 1 << (bit % 8)
-        assert decode_slot(bytes(damaged)) is None
+        flipped = bytearray(slot)
+        flipped[bit // 8] ^= 1 << (bit % 8)
+        assert decode_slot(bytes(flipped)) is None
 
 
-def test_mark_is_read_as_it_was_written(files: FaultyFiles) -> None:
-    """Where the log was durable, and what is owed until the log has as much again."""
+def test_mark_round_trips(files: FaultyFiles) -> None:
     hard_state = HardStateFile.open(files, PATH)
     assert hard_state.mark == LogMark()
-    owing = LogMark(LogEnd(2, 4096), LogPosition(3, 7), LogPosition(3, 9))
-    files.write(hard_state.fd, encode_mark(owing), MARK_OFFSET)
-    assert HardStateFile.open(files, PATH).mark == owing
+    mark = LogMark(LogEnd(2, 4096), LogPosition(3, 7), LogPosition(3, 9))
+    files.write(hard_state.fd, encode_mark(mark), MARK_OFFSET)
+    assert HardStateFile.open(files, PATH).mark == mark
 
 
-def test_mark_that_has_rotted_promises_nothing(files: FaultyFiles) -> None:
-    """It is said, and the vote beside it stands."""
+def test_corrupt_mark_is_ignored_and_vote_is_kept(files: FaultyFiles) -> None:
     write(files, 3, 1)
     files.content(PATH)[MARK_OFFSET + 20] ^= 1
     assert HardStateFile.open(files, PATH).mark == LogMark()

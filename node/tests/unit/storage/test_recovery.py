@@ -1,10 +1,10 @@
-"""Hard state, snapshot and log belong together, or the start says what does not."""
+"""Recovery checks that the hard state, snapshot and log are consistent."""
 
 import json
 from collections.abc import Callable
 
 import pytest
-from tests.unit.storage.restartable_directory import CLUSTER, ROOT, DirectoryLives, settle
+from tests.unit.storage.restartable_directory import CLUSTER, ROOT, RestartableDirectory, settle
 
 from harness.faulty_files import (
     CountingWakeup,
@@ -23,8 +23,8 @@ from raftkeeper.storage.layout import snapshot_name
 Records = list[tuple[int, int, int, bytes]]
 
 
-class Member(DirectoryLives):
-    """A life for each thing that is done."""
+class Member(RestartableDirectory):
+    """A member that restarts before every operation."""
 
     def __init__(self) -> None:
         super().__init__(member_id=1)
@@ -34,7 +34,7 @@ class Member(DirectoryLives):
         return self.open().recover()
 
     def write(self, term: int, records: Records) -> None:
-        _, writer = self.live()
+        _, writer = self.start()
         writer.write(1, (term, 1), records)
         settle(writer)
         writer.close()
@@ -55,8 +55,7 @@ def entries(first: int, last: int, term: int = 1) -> Records:
     return [(index, term, 2, b"x") for index in range(first, last + 1)]
 
 
-def test_a_received_snapshot_replaces_a_log_that_ends_before_it(member: Member) -> None:
-    """Also across a crash between the snapshot and the first entry behind it."""
+def test_received_snapshot_replaces_shorter_log(member: Member) -> None:
     member.write(2, entries(1, 5))
     member.snapshot(1000, 2, installed=True)
     recovered = member.recover()
@@ -67,124 +66,117 @@ def test_a_received_snapshot_replaces_a_log_that_ends_before_it(member: Member) 
     assert (recovered.first_index, recovered.last_index) == (1001, 1003)
 
 
-def test_a_received_snapshot_may_be_the_first_thing(member: Member) -> None:
-    """A new member is filled from a snapshot, with no log at all."""
+def test_received_snapshot_without_log_is_valid(member: Member) -> None:
     member.snapshot(7, 1, installed=True)
     recovered = member.recover()
     assert (recovered.first_index, recovered.last_index) == (8, 7)
 
 
 @pytest.mark.parametrize(
-    ("break_it", "said"),
+    ("break_it", "message"),
     [
         (lambda member: member.snapshot(9, 1), "the log up to entry 9 is missing"),
         (
             lambda member: (member.write(1, entries(1, 5)), member.snapshot(9, 1)),
-            "does not hold the last entry of the snapshot, 9 of term 1",
+            "does not contain the snapshot's last entry .index 9, term 1",
         ),
         (
             lambda member: (member.write(1, entries(1, 5)), member.snapshot(4, 2)),
-            "does not hold the last entry of the snapshot, 4 of term 2",
+            "does not contain the snapshot's last entry .index 4, term 2",
         ),
         (
             lambda member: (
                 member.write(3, entries(1, 5, term=3)),
                 HardStateFile.create(member.files, ROOT / "hard_state"),
             ),
-            "term 0 is older than the log's 3",
+            "term 0 is older than the log's last term 3",
         ),
     ],
 )
-def test_parts_that_do_not_fit_stop_the_start(
-    member: Member, break_it: Callable[[Member], object], said: str
+def test_inconsistent_files_fail_startup(
+    member: Member, break_it: Callable[[Member], object], message: str
 ) -> None:
-    """It is said which, and never guessed what was lost."""
     break_it(member)
-    with pytest.raises(StorageError, match=said):
+    with pytest.raises(StorageError, match=message):
         member.recover()
 
 
-def rot(member: Member, index: int, term: int, *, installed: bool = False) -> None:
-    """A bit of this snapshot turns over."""
+def corrupt_snapshot(member: Member, index: int, term: int, *, installed: bool = False) -> None:
+    """Flip one bit in a snapshot file."""
     member.files.content(ROOT / "snapshots" / snapshot_name(index, term, installed=installed))[
         -30
     ] ^= 1
 
 
-def test_a_whole_log_makes_good_for_a_damaged_snapshot(
+def test_complete_log_recovers_from_corrupt_snapshot(
     member: Member, caplog: pytest.LogCaptureFixture
 ) -> None:
-    """Where it begins with the first entry nothing depends on the snapshot; the next takes its place."""
     member.write(1, entries(1, 9))
     member.snapshot(5, 1)
-    rot(member, 5, 1)
+    corrupt_snapshot(member, 5, 1)
     recovered = member.recover()
     assert recovered.snapshot is None
     assert (recovered.first_index, recovered.last_index) == (1, 9)
-    assert "nothing is lost" in caplog.text
+    assert "no data is lost" in caplog.text
     member.snapshot(9, 1)
     assert member.recover().snapshot is not None
 
 
-def test_a_damaged_snapshot_that_the_log_does_not_reach_behind_stops_the_start(
+def test_corrupt_snapshot_not_covered_by_log_fails_startup(
     member: Member,
 ) -> None:
-    """It is said where the log begins, and that no older snapshot is left."""
     member.write(2, entries(1, 3))
     member.snapshot(50, 2, installed=True)
     member.write(2, entries(51, 53, term=2))
-    rot(member, 50, 2, installed=True)
-    said = "is damaged, there is no older one, and the log begins at entry 51"
-    with pytest.raises(StorageError, match=said):
+    corrupt_snapshot(member, 50, 2, installed=True)
+    message = "is corrupt, there is no older one, and the log begins at entry 51"
+    with pytest.raises(StorageError, match=message):
         member.recover()
 
 
-def test_an_older_snapshot_does_not_stand_in_for_one_that_the_log_was_restarted_behind(
+def test_older_snapshot_cannot_replace_the_one_that_restarted_the_log(
     member: Member,
 ) -> None:
-    """The member has told its leader that it has all of the newer one."""
+    """The member has already acknowledged the newer snapshot to its leader."""
     member.write(2, entries(1, 3))
     for index in (50, 90):
         member.snapshot(index, 2, installed=True)
         member.write(2, [])
-    rot(member, 90, 2, installed=True)
-    with pytest.raises(StorageError, match="is damaged, the one before it ends at entry 50"):
+    corrupt_snapshot(member, 90, 2, installed=True)
+    with pytest.raises(StorageError, match="is corrupt, the previous one ends at entry 50"):
         member.recover()
     member.files.remove(ROOT / "snapshots" / snapshot_name(90, 2, installed=True))
-    with pytest.raises(StorageError, match="the snapshot of entry 90 or of a later one is missing"):
+    with pytest.raises(StorageError, match="the snapshot covering entry 90 is missing"):
         member.recover()
 
 
-def test_a_log_that_was_restarted_does_not_start_without_its_snapshot(member: Member) -> None:
-    """As after a restore, when only the snapshot holds anything: it must not pass for an empty node."""
+def test_restarted_log_without_its_snapshot_fails_startup(member: Member) -> None:
+    """After a restore only the snapshot has data, so losing it must not look like an empty node."""
     member.snapshot(7, 1, installed=True)
     member.write(1, [])
     member.files.remove(ROOT / "snapshots" / snapshot_name(7, 1, installed=True))
-    with pytest.raises(StorageError, match="the snapshot of entry 7 or of a later one is missing"):
+    with pytest.raises(StorageError, match="the snapshot covering entry 7 is missing"):
         member.recover()
 
 
-def test_a_directory_of_a_later_format_is_left_alone(member: Member) -> None:
-    """An older node after a newer one must not touch what it cannot read."""
+def test_newer_directory_format_is_rejected(member: Member) -> None:
     content = member.files.content(ROOT / "identity")
     value = json.loads(bytes(content).splitlines()[0])
     body = json.dumps({**value, "version": 2}).encode()
     content[:] = body + f"\ncrc32c {crc32c(body):08x}\n".encode()
-    with pytest.raises(StorageError, match="has format 2, this node knows 1"):
+    with pytest.raises(StorageError, match="has format version 2, but this node supports 1"):
         member.open()
 
 
-def test_a_segment_of_a_later_format_is_left_alone(member: Member) -> None:
-    """The same for the log."""
+def test_newer_segment_format_is_rejected(member: Member) -> None:
     content = member.files.content(ROOT / "log" / "00000000000000000001.log")
     content[4] = 2
     content[508:512] = crc32c(bytes(content[:508])).to_bytes(4, "little")
-    with pytest.raises(StorageError, match="the log has format 2"):
+    with pytest.raises(StorageError, match="the log has format version 2"):
         member.recover()
 
 
-def test_entries_of_purged_segments_are_forgotten_term_by_term(member: Member) -> None:
-    """What is left begins with the run that reaches into it."""
+def test_purge_drops_term_runs_of_removed_segments(member: Member) -> None:
     member.write(3, [(index, (index + 6) // 5, 2, bytes(1400)) for index in range(1, 13)])
     data = member.open()
     data.recover()

@@ -1,9 +1,15 @@
-"""Snapshots of other members, and the log that restarts behind them: after any crash all fits."""
+"""Receiving snapshots and restarting the log after them, including crashes in between."""
 
 import dataclasses
 
 import pytest
-from tests.unit.storage.restartable_directory import CLUSTER, OPTIONS, ROOT, DirectoryLives, settle
+from tests.unit.storage.restartable_directory import (
+    CLUSTER,
+    OPTIONS,
+    ROOT,
+    RestartableDirectory,
+    settle,
+)
 
 from harness.faulty_files import (
     CountingWakeup,
@@ -23,7 +29,7 @@ from raftkeeper.storage import (
 from raftkeeper.storage.hard_state import SLOT_OFFSETS
 
 MEMBERS = Membership.of([1, 2, 3])
-PIECES = [b"one", bytes(5000), b"three"]
+CHUNKS = [b"one", bytes(5000), b"three"]
 
 
 def meta_of(index: int, term: int) -> SnapshotMeta:
@@ -31,13 +37,13 @@ def meta_of(index: int, term: int) -> SnapshotMeta:
 
 
 def bytes_of_snapshot(index: int, term: int) -> bytes:
-    """A whole snapshot as another member has it on its disk."""
+    """Return the contents of a snapshot file, as another member would send it."""
     files = FaultyFiles()
     files.make_directory(ROOT)
     store = SnapshotStore(files, ROOT, OPTIONS)
     job = store.begin(meta_of(index, term))
-    for piece in PIECES:
-        job.add(piece)
+    for chunk in CHUNKS:
+        job.add(chunk)
     job.finish()
     file = store.newest()
     assert file is not None
@@ -46,35 +52,33 @@ def bytes_of_snapshot(index: int, term: int) -> bytes:
     return data
 
 
-class Follower(DirectoryLives):
-    """Who takes snapshots in."""
+class Follower(RestartableDirectory):
+    """A member that receives snapshots."""
 
     def __init__(self) -> None:
         super().__init__(member_id=2)
 
 
 def receive(store: SnapshotStore, data: bytes, index: int, term: int) -> SnapshotMeta:
-    receipt = store.receive(index, term, len(data))
-    receipt.add(data)
-    return receipt.finish()
+    incoming = store.receive(index, term, len(data))
+    incoming.add(data)
+    return incoming.finish()
 
 
-def test_received_snapshot_reads_as_it_was_sent() -> None:
-    """Verified, named, and marked as another member's."""
-    data, writer = Follower().live()
+def test_received_snapshot_is_readable_and_marked_installed() -> None:
+    data, writer = Follower().start()
     meta = receive(data.snapshots, bytes_of_snapshot(50, 4), 50, 4)
     assert meta == dataclasses.replace(meta_of(50, 4), installed=True)
-    assert list(data.snapshots.read(meta)) == PIECES
+    assert list(data.snapshots.read(meta)) == CHUNKS
     writer.close()
 
 
-def test_reception_goes_on_where_it_broke_off() -> None:
-    """A connection that is lost costs only what was under way."""
-    data, writer = Follower().live()
+def test_interrupted_transfer_resumes_at_its_offset() -> None:
+    data, writer = Follower().start()
     sent = bytes_of_snapshot(50, 4)
-    receipt = data.snapshots.receive(50, 4, len(sent))
-    receipt.add(sent[:100])
-    receipt.close()
+    incoming = data.snapshots.receive(50, 4, len(sent))
+    incoming.add(sent[:100])
+    incoming.close()
     again = data.snapshots.receive(50, 4, len(sent))
     assert again.offset == 100
     again.add(sent[100:])
@@ -82,44 +86,40 @@ def test_reception_goes_on_where_it_broke_off() -> None:
     writer.close()
 
 
-def test_another_snapshot_starts_from_nothing() -> None:
-    """Half of one and half of another make none."""
-    data, writer = Follower().live()
+def test_different_snapshot_starts_at_offset_zero() -> None:
+    data, writer = Follower().start()
     sent = bytes_of_snapshot(50, 4)
-    receipt = data.snapshots.receive(50, 4, len(sent))
-    receipt.add(sent[:100])
-    receipt.close()
+    incoming = data.snapshots.receive(50, 4, len(sent))
+    incoming.add(sent[:100])
+    incoming.close()
     assert data.snapshots.receive(60, 4, len(sent)).offset == 0
     writer.close()
 
 
-@pytest.mark.parametrize("place", [20, 60, -10])
-def test_damaged_snapshot_is_not_taken_in(place: int) -> None:
-    """One flipped bit, wherever it is."""
-    data, writer = Follower().live()
+@pytest.mark.parametrize("offset", [20, 60, -10])
+def test_corrupt_received_snapshot_is_rejected(offset: int) -> None:
+    data, writer = Follower().start()
     sent = bytearray(bytes_of_snapshot(50, 4))
-    sent[place] ^= 1
-    receipt = data.snapshots.receive(50, 4, len(sent))
-    receipt.add(bytes(sent))
+    sent[offset] ^= 1
+    incoming = data.snapshots.receive(50, 4, len(sent))
+    incoming.add(bytes(sent))
     with pytest.raises((StorageError, ValueError)):
-        receipt.finish()
-    receipt.abandon()
+        incoming.finish()
+    incoming.abandon()
     assert data.snapshots.newest() is None
     writer.close()
 
 
-def test_snapshot_of_another_position_is_not_taken_in() -> None:
-    """What was said must be what comes."""
-    data, writer = Follower().live()
-    with pytest.raises(StorageError, match="another snapshot"):
+def test_snapshot_with_unexpected_index_is_rejected() -> None:
+    data, writer = Follower().start()
+    with pytest.raises(StorageError, match="differs from what was announced"):
         receive(data.snapshots, bytes_of_snapshot(50, 4), 51, 4)
     writer.close()
 
 
-def test_log_restarts_behind_a_snapshot_although_it_was_longer() -> None:
-    """Entries of a deposed leader, before and behind the snapshot's index, never come back."""
+def test_restart_discards_longer_conflicting_log() -> None:
     follower = Follower()
-    data, writer = follower.live()
+    data, writer = follower.start()
     writer.write(1, (3, 1), [(index, 3, 2, b"wrong") for index in range(1, 61)])
     settle(writer)
     receive(data.snapshots, bytes_of_snapshot(50, 4), 50, 4)
@@ -135,10 +135,9 @@ def test_log_restarts_behind_a_snapshot_although_it_was_longer() -> None:
     assert recovered.term_starts == ((51, 5),)
 
 
-def test_restart_record_holds_when_a_newer_own_snapshot_covers_it() -> None:
-    """The installed snapshot may be retired; the wrong entries stay forgotten."""
+def test_restart_record_survives_newer_local_snapshot() -> None:
     follower = Follower()
-    data, writer = follower.live()
+    data, writer = follower.start()
     writer.write(1, (3, 1), [(index, 3, 2, b"wrong") for index in range(1, 61)])
     settle(writer)
     receive(data.snapshots, bytes_of_snapshot(50, 4), 50, 4)
@@ -152,10 +151,9 @@ def test_restart_record_holds_when_a_newer_own_snapshot_covers_it() -> None:
     assert (recovered.first_index, recovered.last_index) == (51, 59)
 
 
-def test_crash_between_snapshot_and_restart_is_repaired_at_the_start() -> None:
-    """The snapshot is durable, the log still the old one: it is restarted before anything else."""
+def test_crash_between_snapshot_and_log_restart_is_repaired() -> None:
     follower = Follower()
-    data, writer = follower.live()
+    data, writer = follower.start()
     writer.write(1, (5, 1), [(index, 3, 2, b"wrong") for index in range(1, 61)])
     settle(writer)
     receive(data.snapshots, bytes_of_snapshot(50, 4), 50, 4)
@@ -175,16 +173,15 @@ def test_crash_between_snapshot_and_restart_is_repaired_at_the_start() -> None:
 
 
 @pytest.mark.parametrize("restarted", [False, True])
-def test_crash_before_the_term_of_a_received_snapshot_is_durable_is_repaired(
+def test_recovery_adopts_term_of_received_snapshot(
     restarted: bool,
 ) -> None:
-    """The member starts in that term and has voted for nobody in it, on both slots of its disk."""
     follower = Follower()
-    data, writer = follower.live()
+    data, writer = follower.start()
     writer.write(1, (3, 1), [(index, 3, 2, b"x") for index in range(1, 11)])
     settle(writer)
     receive(data.snapshots, bytes_of_snapshot(50, 4), 50, 4)
-    if restarted:  # as releases before this one could leave it
+    if restarted:  # older versions could leave this state
         writer.write(2, None, [], restart=(50, 4))
         settle(writer)
     writer.close()
@@ -198,10 +195,9 @@ def test_crash_before_the_term_of_a_received_snapshot_is_durable_is_repaired(
         assert (again.term, again.vote) == (4, 0)
 
 
-def test_vote_of_a_later_term_than_the_snapshots_is_kept() -> None:
-    """Only a hard state that is behind is moved."""
+def test_recovery_keeps_vote_from_later_term_than_snapshot() -> None:
     follower = Follower()
-    data, writer = follower.live()
+    data, writer = follower.start()
     writer.write(1, (5, 3), [(index, 3, 2, b"x") for index in range(1, 11)])
     settle(writer)
     receive(data.snapshots, bytes_of_snapshot(50, 4), 50, 4)
@@ -210,10 +206,10 @@ def test_vote_of_a_later_term_than_the_snapshots_is_kept() -> None:
     assert (recovered.term, recovered.vote) == (5, 3)
 
 
-def test_log_that_reaches_over_a_received_snapshot_is_kept() -> None:
-    """A member that healed its state has the right log behind it."""
+def test_matching_log_is_kept_after_received_snapshot() -> None:
+    """This is the state of a member that healed a divergence."""
     follower = Follower()
-    data, writer = follower.live()
+    data, writer = follower.start()
     writer.write(1, (4, 1), [(index, 4, 2, b"right") for index in range(1, 61)])
     settle(writer)
     meta = receive(data.snapshots, bytes_of_snapshot(50, 4), 50, 4)
@@ -224,8 +220,7 @@ def test_log_that_reaches_over_a_received_snapshot_is_kept() -> None:
 
 
 def test_keep_only_removes_all_other_snapshots() -> None:
-    """They hold a state that is wrong, newer ones too."""
-    data, writer = Follower().live()
+    data, writer = Follower().start()
     for index in (40, 70):
         data.snapshots.begin(meta_of(index, 4)).finish()
     meta = receive(data.snapshots, bytes_of_snapshot(50, 4), 50, 4)
@@ -237,9 +232,9 @@ def test_keep_only_removes_all_other_snapshots() -> None:
     writer.close()
 
 
-def test_what_was_received_later_is_kept_too() -> None:
-    """The core may have begun its log anew behind it by then."""
-    data, writer = Follower().live()
+def test_keep_only_retains_snapshots_received_later() -> None:
+    """The core may already have restarted its log after the later snapshot."""
+    data, writer = Follower().start()
     first = receive(data.snapshots, bytes_of_snapshot(50, 4), 50, 4)
     receive(data.snapshots, bytes_of_snapshot(90, 4), 90, 4)
     data.snapshots.keep_only(first)
@@ -250,8 +245,7 @@ def test_what_was_received_later_is_kept_too() -> None:
     writer.close()
 
 
-def test_waiting_directory_is_bound_once_and_only_in_its_incarnation() -> None:
-    """An empty disk gets its id from the ensemble, for this life of the disk."""
+def test_waiting_directory_binds_once_with_same_incarnation() -> None:
     files = FaultyFiles()
     data = DataDirectory.open(ROOT, OPTIONS, files=files)
     data.create(Identity.waiting(b"a" * 16))

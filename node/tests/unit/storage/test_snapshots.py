@@ -1,4 +1,4 @@
-"""Snapshots: whole or not there; the newest good one is found; a few are kept."""
+"""Writing, verifying and retaining snapshots."""
 
 import errno
 import json
@@ -21,11 +21,11 @@ from raftkeeper.storage.storage_options import SNAPSHOT_SYNC_BYTES, StorageOptio
 
 ROOT = Path("/snapshots")
 CLUSTER = b"cluster-of-tests"
-PIECES = [b"one", bytes(5000), b"", random.Random(1).randbytes(2000)]
+CHUNKS = [b"one", bytes(5000), b"", random.Random(1).randbytes(2000)]
 
 
 class HookedFiles(FaultyFiles):
-    """Something happens before the first file is removed."""
+    """A fake file system that calls a hook before the first removal."""
 
     on_remove: Callable[[], None] | None = None
 
@@ -54,104 +54,93 @@ def meta_of(index: int) -> SnapshotMeta:
 
 def take(store: SnapshotStore, index: int) -> None:
     job = store.begin(meta_of(index))
-    for piece in PIECES:
-        job.add(piece)
+    for chunk in CHUNKS:
+        job.add(chunk)
     job.finish()
 
 
-def test_a_snapshot_reads_back_as_it_was_taken(store: SnapshotStore) -> None:
-    """What is of it, and every piece."""
+def test_snapshot_round_trips(store: SnapshotStore) -> None:
     assert store.newest_valid(CLUSTER) == (None, None)
     take(store, 7)
-    meta, damage = store.newest_valid(CLUSTER)
-    assert (meta, damage) == (meta_of(7), None)
-    assert list(store.read(meta)) == PIECES
+    meta, error = store.newest_valid(CLUSTER)
+    assert (meta, error) == (meta_of(7), None)
+    assert list(store.read(meta)) == CHUNKS
 
 
-def test_a_snapshot_keeps_the_index_of_its_membership(store: SnapshotStore) -> None:
-    """It stands for the membership; all members must mean the same by it."""
+def test_snapshot_preserves_config_index(store: SnapshotStore) -> None:
     store.begin(replace(meta_of(7), config_index=3)).finish()
     assert store.newest_valid(CLUSTER) == (replace(meta_of(7), config_index=3), None)
 
 
-def test_a_head_of_an_earlier_release_is_read(files: FaultyFiles, store: SnapshotStore) -> None:
-    """It says nothing of the index of the membership."""
-    told = {"index": 7, "term": 3, "zxid": 70, "membership": '{"voters":[1]}', "installed": False}
-    body = json.dumps({**told, "cluster_id": CLUSTER.hex()}).encode()
-    head = struct.pack("<4sIII", b"RKSN", FORMAT_VERSION, len(body), crc32c(body)) + body
+def test_header_without_config_index_is_accepted(files: FaultyFiles, store: SnapshotStore) -> None:
+    fields = {"index": 7, "term": 3, "zxid": 70, "membership": '{"voters":[1]}', "installed": False}
+    body = json.dumps({**fields, "cluster_id": CLUSTER.hex()}).encode()
+    header = struct.pack("<4sIII", b"RKSN", FORMAT_VERSION, len(body), crc32c(body)) + body
     summary = Summary()
-    summary.add(head)
+    summary.add(header)
     fd = files.create(ROOT / snapshot_name(7, 3, installed=False))
-    files.write(fd, head + summary.trailer(), 0)
+    files.write(fd, header + summary.trailer(), 0)
     assert store.newest_valid(CLUSTER) == (meta_of(7), None)
 
 
-def test_every_flipped_bit_and_every_cut_is_noticed(
+def test_every_bit_flip_and_truncation_is_detected(
     files: FaultyFiles, store: SnapshotStore
 ) -> None:
-    """Lengths, checksums, data, counts: all of it."""
     take(store, 7)
     content = files.content(files.paths()[0])
-    whole = bytes(content)
-    for at in range(len(whole)):
+    original = bytes(content)
+    for at in range(len(original)):
         content[at] ^= 1 << (at % 8)
-        found, damage = store.newest_valid(CLUSTER)
+        found, error = store.newest_valid(CLUSTER)
         assert found is None
-        assert damage is not None
-        content[at] = whole[at]
-    for length in range(0, len(whole), 7):
-        content[:] = whole[:length]
-        found, damage = store.newest_valid(CLUSTER)
+        assert error is not None
+        content[at] = original[at]
+    for length in range(0, len(original), 7):
+        content[:] = original[:length]
+        found, error = store.newest_valid(CLUSTER)
         assert found is None
-        assert damage is not None
-    content[:] = whole + b"\0"
-    found, damage = store.newest_valid(CLUSTER)
+        assert error is not None
+    content[:] = original + b"\0"
+    found, error = store.newest_valid(CLUSTER)
     assert found is None
-    assert damage is not None
-    content[:] = whole
+    assert error is not None
+    content[:] = original
     assert store.newest_valid(CLUSTER) == (meta_of(7), None)
 
 
-def test_a_damaged_snapshot_is_passed_over(
+def test_corrupt_snapshot_is_logged_and_skipped(
     files: FaultyFiles, store: SnapshotStore, caplog: pytest.LogCaptureFixture
 ) -> None:
-    """With a word in the log; recovery sees whether the log reaches back."""
     take(store, 7)
     take(store, 9)
     files.content(files.paths()[-1])[30] ^= 1
-    found, damage = store.newest_valid(CLUSTER)
+    found, error = store.newest_valid(CLUSTER)
     assert found == meta_of(7)
-    assert damage is not None
-    assert damage.path.name.startswith(f"{9:020d}")
-    assert "Passing it over" in caplog.text
+    assert error is not None
+    assert error.path.name.startswith(f"{9:020d}")
+    assert "Skipping this snapshot" in caplog.text
 
 
-def test_a_renamed_snapshot_or_one_of_another_cluster_is_refused(
-    files: FaultyFiles, store: SnapshotStore
-) -> None:
-    """A stale state must not pass for a newer one."""
+def test_renamed_or_foreign_snapshot_is_rejected(files: FaultyFiles, store: SnapshotStore) -> None:
     take(store, 7)
     with pytest.raises(StorageError, match="another cluster"):
         store.newest_valid(b"another cluster!")
     path = files.paths()[0]
     files.rename(path, path.with_name(path.name.replace("7", "8", 1)))
-    found, damage = store.newest_valid(CLUSTER)
+    found, error = store.newest_valid(CLUSTER)
     assert found is None
-    assert "renamed" in str(damage)
+    assert "does not match its header" in str(error)
 
 
-def test_a_snapshot_that_is_not_newer_is_refused(store: SnapshotStore) -> None:
-    """It could only take the place of a better one."""
+def test_snapshot_must_be_newer_than_existing_ones(store: SnapshotStore) -> None:
     take(store, 7)
     for index in (6, 7):
-        with pytest.raises(ValueError, match="there already"):
+        with pytest.raises(ValueError, match="already exists"):
             store.begin(meta_of(index))
 
 
-def test_as_many_are_kept_as_asked_and_the_log_behind_the_oldest(
-    files: FaultyFiles, store: SnapshotStore
-) -> None:
-    """While there is only one, the log stays whole: it might turn out damaged."""
+def test_retention_and_purge_index(files: FaultyFiles, store: SnapshotStore) -> None:
+    """With only one snapshot nothing is purged, because that snapshot might be corrupt."""
 
     def before_tail(last: int) -> int:
         return last - 5
@@ -166,10 +155,7 @@ def test_as_many_are_kept_as_asked_and_the_log_behind_the_oldest(
     assert store.purge_index(before_tail) == 22
 
 
-def test_no_space_is_said_and_leaves_nothing_behind(
-    files: FaultyFiles, store: SnapshotStore
-) -> None:
-    """It can be tried again later."""
+def test_full_disk_raises_and_leaves_no_files(files: FaultyFiles, store: SnapshotStore) -> None:
     job = store.begin(meta_of(7))
     files.capacity_bytes = files.used_bytes + 100
     with pytest.raises(StorageFull, match="Free some disk space"):
@@ -183,23 +169,20 @@ def test_no_space_is_said_and_leaves_nothing_behind(
     take(store, 7)
 
 
-def test_a_snapshot_that_was_given_up_gets_no_name(
-    files: FaultyFiles, store: SnapshotStore
-) -> None:
-    """Its thread may be about to finish when it turns out that the state in it is wrong."""
+def test_canceled_snapshot_is_not_published(files: FaultyFiles, store: SnapshotStore) -> None:
     take(store, 7)
     job = store.begin(meta_of(9))
     job.add(b"wrong")
     job.cancel()
-    with pytest.raises(StorageError, match="given up"):
+    with pytest.raises(StorageError, match="canceled"):
         job.finish()
     job.abandon()
     assert store.newest_index() == 7
     assert len(files.paths()) == 1
 
 
-def test_one_thread_at_a_time_changes_which_files_are_there() -> None:
-    """Else one removes what another has just listed."""
+def test_directory_changes_are_serialized() -> None:
+    """Otherwise one thread could remove a file that another has just listed."""
     files = HookedFiles()
     files.make_directory(ROOT)
     store = SnapshotStore(files, ROOT, StorageOptions(snapshots_kept=2))
@@ -210,7 +193,7 @@ def test_one_thread_at_a_time_changes_which_files_are_there() -> None:
 
     def on_remove() -> None:
         other.start()
-        other.join(0.2)  # long enough for it to come to where it has to wait
+        other.join(0.2)  # long enough for it to block on the lock
         assert other.is_alive()
 
     files.on_remove = on_remove
@@ -221,8 +204,7 @@ def test_one_thread_at_a_time_changes_which_files_are_there() -> None:
     assert names == [snapshot_name(index, 3, installed=False) for index in (7, 9)]
 
 
-def test_a_failed_fsync_leaves_no_snapshot(files: FaultyFiles, store: SnapshotStore) -> None:
-    """Under its name there is a whole one or none."""
+def test_failed_fsync_leaves_no_snapshot(files: FaultyFiles, store: SnapshotStore) -> None:
     job = store.begin(meta_of(7))
     job.add(b"x")
     files.fail_at = {files.steps + 2: errno.EIO}
@@ -232,8 +214,7 @@ def test_a_failed_fsync_leaves_no_snapshot(files: FaultyFiles, store: SnapshotSt
     assert store.newest_valid(CLUSTER) == (None, None)
 
 
-def test_a_long_snapshot_is_synced_on_the_way(files: FaultyFiles, store: SnapshotStore) -> None:
-    """So that the log's fsync never waits for all of it."""
+def test_large_snapshot_is_synced_incrementally(files: FaultyFiles, store: SnapshotStore) -> None:
     seen: list[str] = []
     job = store.begin(meta_of(7))
     files.on_step = seen.append
@@ -242,10 +223,9 @@ def test_a_long_snapshot_is_synced_on_the_way(files: FaultyFiles, store: Snapsho
     assert job.file_bytes > SNAPSHOT_SYNC_BYTES
 
 
-def test_a_damaged_snapshot_is_put_aside_and_the_one_before_stands_in(
+def test_quarantine_falls_back_to_previous_snapshot(
     files: FaultyFiles, store: SnapshotStore
 ) -> None:
-    """Kept under another name, durably; one that is whole stays."""
     take(store, 7)
     take(store, 9)
     store.quarantine_corrupt()
@@ -260,10 +240,9 @@ def test_a_damaged_snapshot_is_put_aside_and_the_one_before_stands_in(
     assert store.newest_index() == 9
 
 
-def test_a_snapshot_that_cannot_begin_leaves_nothing_open(
+def test_failed_begin_leaks_no_files_or_descriptors(
     files: FaultyFiles, store: SnapshotStore
 ) -> None:
-    """A full disk is asked again and again: each time must cost nothing."""
     files.capacity_bytes = 10
     for _ in range(3):
         with pytest.raises(StorageFull):

@@ -4,7 +4,7 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from tests.unit.storage.restartable_directory import ROOT, DirectoryLives, settle
+from tests.unit.storage.restartable_directory import ROOT, RestartableDirectory, settle
 
 from raftkeeper._engine import EngineError
 from raftkeeper.backup.local_engine import empty_engine
@@ -15,7 +15,7 @@ from raftkeeper.storage import StorageError
 
 def test_contradiction_that_only_the_core_sees_is_damage() -> None:
     """Not the end of the process with a traceback: the next start would find the same."""
-    lives = DirectoryLives(member_id=1)
+    lives = RestartableDirectory(member_id=1)
     _, writer = lives.live()
     config = (1, 3, EntryKind.CONFIG, Membership.of([1]).encode())
     writer.write(1, (3, 1), [config, (2, 3, EntryKind.NOOP, b"")])
