@@ -41,10 +41,10 @@ from tests.unit.raft.cluster_member import Disk
 from raftkeeper.raft import (
     AddLearner,
     Change,
-    ChangeRefused,
+    ChangeRejected,
     DiskRead,
     Entry,
-    InvariantBroken,
+    InvariantViolation,
     Membership,
     Message,
     NotLeader,
@@ -58,7 +58,7 @@ from raftkeeper.raft import (
     SetMembers,
     SnapshotFetch,
     SnapshotMeta,
-    TransferRefused,
+    TransferRejected,
     Update,
     check_core,
 )
@@ -146,7 +146,7 @@ class ClusterScenario:
         command: Callable[[list[str]], list[str]] = getattr(self, f"do_{name}")
         try:
             lines = command(words)
-        except (NotLeader, ChangeRefused, TransferRefused, InvariantBroken) as error:
+        except (NotLeader, ChangeRejected, TransferRejected, InvariantViolation) as error:
             lines = [f"{type(error).__name__}: {error}"]
         for node in self.nodes.values():
             if node.core is not None:
@@ -157,7 +157,7 @@ class ClusterScenario:
     def do_nodes(self, words: list[str]) -> list[str]:
         learners = [int(word) for word in _options(words).get("learners", "").split(",") if word]
         founders = Membership.of(range(1, int(words[0]) + 1), learners)
-        for number in sorted(founders.everyone):
+        for number in sorted(founders.member_ids):
             self.do_new([str(number)])
             self.nodes[number].alive.bootstrap(founders)
             self._take(self.nodes[number])
@@ -270,7 +270,7 @@ class ClusterScenario:
     def do_lose(self, words: list[str]) -> list[str]:
         disk = self.nodes[int(words[0])].disk
         disk.lose_from(int(words[1]))
-        return [f"the log ends at {disk.last_index}, and ended at {disk.lost_end[1]}"]
+        return [f"the log ends at {disk.last_index}, and ended at {disk.lost_tail[1]}"]
 
     def do_restart(self, words: list[str]) -> list[str]:
         self.nodes[int(words[0])].start()

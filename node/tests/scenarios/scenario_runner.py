@@ -27,7 +27,7 @@ from raftkeeper.raft import (
     EntryKind,
     HardState,
     InitialState,
-    InvariantBroken,
+    InvariantViolation,
     Membership,
     NotLeader,
     RaftConfig,
@@ -55,7 +55,7 @@ class Scenario:
         command: Callable[[list[str]], str] = getattr(self, f"do_{name}")
         try:
             text = command(words)
-        except (NotLeader, InvariantBroken) as error:
+        except (NotLeader, InvariantViolation) as error:
             return f"{type(error).__name__}: {error}"
         if self.core is not None:
             check_core(self.core)

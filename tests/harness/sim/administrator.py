@@ -12,14 +12,14 @@ from harness.sim.faults.log_truncation import forget_healed
 from raftkeeper.raft import (
     AddLearner,
     Change,
-    ChangeRefused,
+    ChangeRejected,
     Membership,
     NotLeader,
     Promote,
     Remove,
     Replace,
     SetMembers,
-    TransferRefused,
+    TransferRejected,
 )
 from raftkeeper.raft.messages import NO_MEMBER
 
@@ -125,7 +125,7 @@ class Operator:
         membership = core.membership_at(core.commit_index)
         for machine in self._world.machines:
             gone = 0 < machine.member < membership.next_id
-            if gone and machine.member not in membership.everyone and self._rng.happens(200):
+            if gone and machine.member not in membership.member_ids and self._rng.happens(200):
                 machine.trace("cleaned", f"after member {machine.member} was removed")
                 machine.wipe()
 
@@ -160,7 +160,7 @@ class Operator:
                 core.change(change, core.config_index)
             except NotLeader:
                 return
-            except ChangeRefused:
+            except ChangeRejected:
                 continue
             leader.trace("changes", change)
             return
@@ -179,7 +179,7 @@ class Operator:
             and ids.get(machine.incarnation, 0) in membership.learners
             and not machine.is_incomplete
         ]
-        at = {member: self._machine_of(membership, member) for member in membership.everyone}
+        at = {member: self._machine_of(membership, member) for member in membership.member_ids}
         leaving = [
             member
             for member in sorted(membership.voters)
@@ -219,6 +219,6 @@ class Operator:
             return
         try:
             leader.node.core.transfer(to)
-        except (NotLeader, TransferRefused):
+        except (NotLeader, TransferRejected):
             return
         leader.trace("transfers", f"leadership to member {to or '(any)'}")

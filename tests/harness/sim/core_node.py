@@ -22,7 +22,7 @@ from raftkeeper.raft import (
     RaftCore,
     Ready,
     Role,
-    TransferRefused,
+    TransferRejected,
     longest_timeout_ticks,
 )
 from raftkeeper.raft import SnapshotMeta as RaftSnapshot
@@ -241,7 +241,7 @@ class CoreNode:
 
     def _step_down(self) -> None:
         """Who can write nothing should not lead."""
-        with suppress(TransferRefused):
+        with suppress(TransferRejected):
             self.core.transfer()
             self.machine.trace("steps down", "its disk is full")
 

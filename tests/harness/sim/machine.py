@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 from harness.faulty_files import UNBOUNDED_BYTES, Crashed, FaultyFiles, Survival
 from harness.sim.failure import Kind, SimFailure
 from harness.sim.loop import MachineClock, MachineLoop, Step
-from raftkeeper.raft import BASE_LEVEL, AcknowledgedEntryLost, InvariantBroken, RaftCore
+from raftkeeper.raft import BASE_LEVEL, AcknowledgedEntryLost, InvariantViolation, RaftCore
 from raftkeeper.storage import StorageError
 
 if TYPE_CHECKING:
@@ -182,7 +182,7 @@ class Machine:
             self.trace("refuses", lost)
             self.refused = True
             self.crash(Survival.KILLED, "its disk has lost what it acknowledged")
-        except InvariantBroken as broken:
+        except InvariantViolation as broken:
             raise SimFailure(Kind.CRASH, "invariant", f"{self.name}: {broken}") from broken
         except Exception as error:
             where = traceback.extract_tb(error.__traceback__)[-1]

@@ -42,7 +42,7 @@ class Pauses:
     rot: int = 0
     set_back: int = 0
     """Only where the core is simulated."""
-    lost_end: int = 0
+    lost_tail: int = 0
     """The end of a log is gone."""
     wrong_state: int = 0
     """Only where whole nodes are simulated: they compare their states."""
@@ -168,7 +168,7 @@ def _add_disk_faults(pauses: Pauses, seed: int, voters: int) -> Pauses:
         set_back=RandomStream(seed).stream("pauses of folders set back").pick([0, 0, 0, 20])
         if voters >= 3
         else 0,
-        lost_end=RandomStream(seed).stream("options of lost ends").pick([0, 0, 0, 400, 1_500]),
+        lost_tail=RandomStream(seed).stream("options of lost ends").pick([0, 0, 0, 400, 1_500]),
     )
 
 

@@ -210,7 +210,7 @@ class World:
         )
         if waits:
             return waits
-        for member in sorted(core.membership.everyone):
+        for member in sorted(core.membership.member_ids):
             machine = self.by_member.get(member)  # nobody's yet, if it was added just now
             node = machine.node if machine is not None and machine.member == member else None
             if node is None or node.core.applied_index < core.commit_index:

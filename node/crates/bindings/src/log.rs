@@ -17,8 +17,8 @@ pub fn crc32c(data: &[u8], seed: u32) -> u32 {
 /// The fields of `Mark`: (end, last, lost end, closed).
 pub type MarkFields = ((u64, u64), (u64, u64), (u64, u64), bool);
 
-pub const fn from_fields((end, last, lost_end, closed): MarkFields) -> Mark {
-    Mark { end, last, lost_end, closed }
+pub const fn from_fields((end, last, lost_tail, closed): MarkFields) -> Mark {
+    Mark { end, last, lost_tail, closed }
 }
 
 #[pyfunction]
@@ -28,7 +28,7 @@ pub fn encode_mark(py: Python<'_>, mark: MarkFields) -> Bound<'_, PyBytes> {
 
 #[pyfunction]
 pub fn decode_mark(data: &[u8]) -> Option<MarkFields> {
-    Mark::decode(data).map(|mark| (mark.end, mark.last, mark.lost_end, mark.closed))
+    Mark::decode(data).map(|mark| (mark.end, mark.last, mark.lost_tail, mark.closed))
 }
 
 #[pyfunction]

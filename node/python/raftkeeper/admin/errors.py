@@ -7,7 +7,7 @@ sync with them.
 from enum import Enum
 from http import HTTPStatus
 
-from raftkeeper.raft import ChangeRefusal, ChangeRefused, NotLeader
+from raftkeeper.raft import ChangeRejected, ChangeRejection, NotLeader
 
 
 class Code(Enum):
@@ -59,20 +59,20 @@ class AdminApiError(Exception):
 
 
 _REASONS = {
-    ChangeRefusal.STALE: (Code.CONFIG_INDEX_STALE, "read /v1/members again and retry"),
-    ChangeRefusal.BUSY: (Code.CHANGE_IN_PROGRESS, "retry when the current change has completed"),
-    ChangeRefusal.UNKNOWN_MEMBER: (Code.UNKNOWN_MEMBER, "check the member IDs in /v1/members"),
-    ChangeRefusal.WRONG_ROLE: (Code.WRONG_ROLE, "check the roles in /v1/members"),
-    ChangeRefusal.NOT_CAUGHT_UP: (
+    ChangeRejection.STALE: (Code.CONFIG_INDEX_STALE, "read /v1/members again and retry"),
+    ChangeRejection.BUSY: (Code.CHANGE_IN_PROGRESS, "retry when the current change has completed"),
+    ChangeRejection.UNKNOWN_MEMBER: (Code.UNKNOWN_MEMBER, "check the member IDs in /v1/members"),
+    ChangeRejection.WRONG_ROLE: (Code.WRONG_ROLE, "check the roles in /v1/members"),
+    ChangeRejection.NOT_CAUGHT_UP: (
         Code.NOT_CAUGHT_UP,
         "check that the node is running and reachable, and wait until /v1/members shows it as caught_up",
     ),
-    ChangeRefusal.LAST_VOTER: (Code.LAST_VOTER, "replace it with a caught-up learner instead"),
-    ChangeRefusal.EXISTS: (Code.CONFIG_INDEX_STALE, "read /v1/members again"),
+    ChangeRejection.LAST_VOTER: (Code.LAST_VOTER, "replace it with a caught-up learner instead"),
+    ChangeRejection.EXISTS: (Code.CONFIG_INDEX_STALE, "read /v1/members again"),
 }
 
 
-def from_change_rejected(error: ChangeRefused, config_index: int) -> AdminApiError:
+def from_change_rejected(error: ChangeRejected, config_index: int) -> AdminApiError:
     """Convert a membership change that Raft rejected to an API error."""
     code, hint = _REASONS[error.reason]
     details: dict[str, object] = {"config_index": config_index}

@@ -12,7 +12,7 @@ from time import gmtime, strftime
 from raftkeeper.admin import monitoring, node_metrics
 from raftkeeper.admin.access_policy import is_command_enabled
 from raftkeeper.admin.monitoring import describe_mode
-from raftkeeper.raft import NotLeader, Role, TimeoutNow, TransferRefused
+from raftkeeper.raft import NotLeader, Role, TimeoutNow, TransferRejected
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.memory.system import release_free_memory
 from raftkeeper.server.view import NodeParts, NodeView
@@ -334,7 +334,7 @@ def _yield_leadership(parts: NodeParts) -> bool:
     """Start a leadership transfer to the best candidate. Return False if there is none."""
     try:
         parts.core.transfer()
-    except (NotLeader, TransferRefused) as error:
+    except (NotLeader, TransferRejected) as error:
         log.info("leadership.transfer_skipped", reason=str(error))
         return False
     parts.driver.schedule()

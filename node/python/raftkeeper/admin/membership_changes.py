@@ -25,15 +25,15 @@ from raftkeeper.admin.node_access import (
 from raftkeeper.raft import (
     AddLearner,
     Change,
-    ChangeRefusal,
-    ChangeRefused,
+    ChangeRejected,
+    ChangeRejection,
     MemberId,
     NotLeader,
     Promote,
     Remove,
     Replace,
     SetMembers,
-    TransferRefused,
+    TransferRejected,
     Update,
 )
 from raftkeeper.server.ensemble.bootstrap import DiscoveredNode
@@ -97,8 +97,8 @@ class MembershipChanges:
         change = AddLearner(incarnation, new.address, zone, priority, client_address)
         try:
             await self._change(change, config_index, timeout_s)
-        except ChangeRefused as error:
-            if error.reason is ChangeRefusal.EXISTS:
+        except ChangeRejected as error:
+            if error.reason is ChangeRejection.EXISTS:
                 return await self._already_done("add-learner", error.member, timeout_s)
             raise from_change_rejected(error, self._views.status().config_index) from error
         added = next((m for m in self._views.members() if m.incarnation == incarnation), None)
@@ -180,7 +180,7 @@ class MembershipChanges:
         now = self._member(member)
         if now is None:
             raise from_change_rejected(
-                ChangeRefused(ChangeRefusal.UNKNOWN_MEMBER, member),
+                ChangeRejected(ChangeRejection.UNKNOWN_MEMBER, member),
                 self._views.status().config_index,
             )
         known = _details(now)
@@ -211,7 +211,7 @@ class MembershipChanges:
             leader_id = await self._operations.transfer(to, timeout_s=timeout_s)
         except NotLeader as error:
             raise from_not_leader(error, self._address(error.leader_id)) from error
-        except TransferRefused as error:
+        except TransferRejected as error:
             raise AdminApiError(
                 Code.TRANSFER_REJECTED,
                 str(error),
@@ -232,7 +232,7 @@ class MembershipChanges:
         if status.leader_id != status.member_id or not status.member_id:
             raise not_leader(status.leader_id, self._address(status.leader_id))
         if settled and (status.is_joint or status.config_index > status.commit_index):
-            raise from_change_rejected(ChangeRefused(ChangeRefusal.BUSY), status.config_index)
+            raise from_change_rejected(ChangeRejected(ChangeRejection.BUSY), status.config_index)
         return status
 
     def _check_quorum(self, voters: set[MemberId], *, force: bool) -> None:
@@ -302,7 +302,7 @@ class MembershipChanges:
     async def _commit_change(self, change: Change, config_index: int, timeout_s: float) -> None:
         try:
             await self._change(change, config_index, timeout_s)
-        except ChangeRefused as error:
+        except ChangeRejected as error:
             raise from_change_rejected(error, self._views.status().config_index) from error
 
     async def _change(self, change: Change, config_index: int, timeout_s: float) -> None:

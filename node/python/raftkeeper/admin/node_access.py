@@ -107,7 +107,7 @@ class Operations(Protocol):
 
         Raises:
             NotLeader: This member is not the leader. Nothing was changed.
-            ChangeRefused: The change is invalid or `config_index` is stale. Nothing was changed.
+            ChangeRejected: The change is invalid or `config_index` is stale. Nothing was changed.
         """
 
     async def transfer(self, to: MemberId, *, timeout_s: float) -> MemberId:
@@ -115,7 +115,7 @@ class Operations(Protocol):
 
         Raises:
             NotLeader: This member is not the leader.
-            TransferRefused: There is no eligible target.
+            TransferRejected: There is no eligible target.
         """
 
     async def barrier(self, *, timeout_s: float) -> None:

@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from typing import NoReturn, assert_never
 
 from raftkeeper.raft.elections import Elections
-from raftkeeper.raft.errors import NotLeader, TransferInProgress, broken, invariant
+from raftkeeper.raft.errors import NotLeader, TransferInProgress, invariant, raise_violation
 from raftkeeper.raft.leader import Leader
 from raftkeeper.raft.membership import Membership
 from raftkeeper.raft.membership_change import Change
@@ -126,7 +126,7 @@ class RaftCore(Elections):
             self.backoff.tick_with_leader(self.election_ticks)
         if self.leader is None:
             self.follower.reads.tick()
-            self._tick_without_leading()
+            self._tick_election()
         elif not self.leader.tick():
             self.backoff.timed_out = True
             self._become_follower(self.term, NO_MEMBER)
@@ -154,7 +154,7 @@ class RaftCore(Elections):
         """
         if self.leader is None:
             if member == self.leader_id:
-                self.follower.timer.hear_leader()
+                self.follower.timer.on_leader_contact()
         elif member in self.leader.followers:
             self.leader.followers[member].ticks_silent = 0
 
@@ -176,7 +176,7 @@ class RaftCore(Elections):
         # Ordered by frequency.
         match message:
             case Append():
-                self._hear_leader(message.sender)
+                self._on_leader_contact(message.sender)
                 self.follower.on_append(message)
             case AppendReply():
                 if self.leader is not None:
@@ -184,7 +184,7 @@ class RaftCore(Elections):
                     if self.leader.step_down_due:
                         self._resign(self.leader)
             case Heartbeat():
-                self._hear_leader(message.sender)
+                self._on_leader_contact(message.sender)
                 self.follower.on_heartbeat(message)
             case HeartbeatReply():
                 if self.leader is not None:
@@ -195,7 +195,7 @@ class RaftCore(Elections):
             case ReadReply():
                 self.follower.reads.on_reply(message)
             case SnapshotOffer():
-                self._hear_leader(message.sender)
+                self._on_leader_contact(message.sender)
                 self.follower.on_snapshot_offer(message)
             case TimeoutNow():
                 self._on_timeout_now(message)
@@ -344,7 +344,7 @@ class RaftCore(Elections):
     def persisted(self, number: int) -> None:
         """Report that the hard state and entries of Ready `number`, and of all earlier ones, are durable."""
         if number > self._ready_number:
-            broken(f"Ready {number} was issued before it is reported as persisted")
+            raise_violation(f"Ready {number} was issued before it is reported as persisted")
         if number <= self._persisted_number:
             return
         self._persisted_number = number
@@ -374,7 +374,7 @@ class RaftCore(Elections):
     def applied(self, index: Index) -> None:
         """Report that the state machine has applied all entries up to `index`."""
         if not self.applied_index <= index <= self.applying_index:
-            broken(
+            raise_violation(
                 f"applied index {index} is between {self.applied_index} and {self.applying_index}"
             )
         self.applied_index = index

@@ -114,7 +114,7 @@ class ElectionTimer:
             self._backoff.timed_out = True
         return is_expired
 
-    def hear_leader(self) -> None:
+    def on_leader_contact(self) -> None:
         """Reset the timer and the campaign count after contact with the leader."""
         self.elapsed_ticks = 0
         self.attempts = 0

@@ -100,7 +100,7 @@ class Elections(RaftState):
     __slots__ = (
         "_blocks_election",
         "_election",
-        "_is_told_removed",
+        "_removal_notified",
         "_yields",
         "candidate",
         "follower",
@@ -120,7 +120,7 @@ class Elections(RaftState):
         self.leader: Leader | None = None
         self.reset_election_timeout = False
         """Whether the next Ready requests a new randomized timeout."""
-        self._is_told_removed = False
+        self._removal_notified = False
         """Whether a leader has reported this member's removal. Not persisted: the member asks again after a restart."""
 
     # Queries
@@ -141,7 +141,7 @@ class Elections(RaftState):
         """
         is_voter = self.memberships.is_voter_since(self.commit_index, self.config.member_id)
         is_needed = is_voter or (self._blocks_election and not self.is_removed)
-        return is_needed and not self._is_told_removed and not self.has_lost_entries
+        return is_needed and not self._removal_notified and not self.has_lost_entries
 
     @property
     def is_removed(self) -> bool:
@@ -151,8 +151,8 @@ class Elections(RaftState):
         unassigned in that log.
         """
         me, membership = self.config.member_id, self.membership
-        is_out = me < membership.next_id and me not in membership.everyone
-        return self._is_told_removed or (is_out and self.commit_index >= self.config_index)
+        is_out = me < membership.next_id and me not in membership.member_ids
+        return self._removal_notified or (is_out and self.commit_index >= self.config_index)
 
     def _has_live_leader(self) -> bool:
         """Return whether this member is the leader, or had contact with one within the minimum election timeout."""
@@ -178,7 +178,7 @@ class Elections(RaftState):
             self.leader.reads.fail()
             self.leader = None
             self.allow_proposals(allowed=False)
-            self.follower.timer.hear_leader()
+            self.follower.timer.on_leader_contact()
         self.candidate = self._election = None
         self.role = Role.FOLLOWER
         if leader_id not in {NO_MEMBER, self.leader_id}:
@@ -215,7 +215,7 @@ class Elections(RaftState):
             self._blocks_election &= leader_id == NO_MEMBER
             self.follower.reads.fail()
 
-    def _hear_leader(self, leader_id: MemberId) -> None:
+    def _on_leader_contact(self, leader_id: MemberId) -> None:
         """Handle contact from the current term's leader, which ends any campaign in this term."""
         if self.leader_id != leader_id or self.leader is not None:
             invariant(
@@ -223,7 +223,7 @@ class Elections(RaftState):
                 f"term {self.term} has one leader (found {self.leader_id} and {leader_id})",
             )
             self._become_follower(self.term, leader_id)
-        self.follower.timer.hear_leader()
+        self.follower.timer.on_leader_contact()
 
     # Messages from other terms
 
@@ -274,7 +274,7 @@ class Elections(RaftState):
 
     # Campaigning
 
-    def _tick_without_leading(self) -> None:
+    def _tick_election(self) -> None:
         """Campaign if the election timeout has expired. Otherwise repeat any unanswered vote requests."""
         timer, config = self.follower.timer, self.config
         priority_delay_ticks = 0
@@ -367,7 +367,7 @@ class Elections(RaftState):
         """
         leader_id = notice.sender if notice.term == self.term else NO_MEMBER
         self._become_follower(self.term, leader_id)
-        self._is_told_removed = True
+        self._removal_notified = True
 
     # Voting
 
@@ -377,7 +377,7 @@ class Elections(RaftState):
             return  # the sender repeats its request with every tick
         me, sender = self.config.member_id, request.sender
         is_due = request.term > self.term and not self._has_live_leader()
-        granted = is_due and self._has_enough(request)
+        granted = is_due and self._is_up_to_date(request)
         term = request.term if granted else self.term
         self.messages.append(PreVoteReply(me, sender, term, granted))
         if self._knows_removal(sender):
@@ -401,7 +401,7 @@ class Elections(RaftState):
     def _on_vote_request(self, request: VoteRequest) -> None:
         """Grant at most one vote per term, and only to a candidate whose log is up to date."""
         is_free = self.vote == NO_MEMBER and self.leader_id == NO_MEMBER
-        granted = (is_free or self.vote == request.sender) and self._has_enough(request)
+        granted = (is_free or self.vote == request.sender) and self._is_up_to_date(request)
         if granted:
             self.vote = request.sender
             self._become_follower(self.term, self.leader_id)
@@ -409,18 +409,18 @@ class Elections(RaftState):
         reply = VoteReply(self.config.member_id, request.sender, self.term, granted)
         self.messages_after_persist.append(reply)
 
-    def _has_enough(self, request: PreVoteRequest | VoteRequest) -> bool:
+    def _is_up_to_date(self, request: PreVoteRequest | VoteRequest) -> bool:
         """Return whether the sender's log is at least as up to date as the local log was before any truncation."""
         last_index, last_term = request.last_index, request.last_term
         is_up_to_date = self.log.is_up_to_date(last_index, last_term)
-        return is_up_to_date and (last_term, last_index) >= self.lost_end
+        return is_up_to_date and (last_term, last_index) >= self.lost_tail
 
     def _knows_removal(self, sender: MemberId) -> bool:
         """Return whether this member is the leader and knows that the removal of `sender` is committed.
 
         Member IDs are never reused, so it is safe to notify the sender at any time.
         """
-        is_known = sender >= self.membership.next_id or sender in self.membership.everyone
+        is_known = sender >= self.membership.next_id or sender in self.membership.member_ids
         return self.leader is not None and not (is_known or self.leader.change_open)
 
     def _is_preferred(self, rival: MemberId) -> bool:

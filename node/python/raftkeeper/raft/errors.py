@@ -5,11 +5,11 @@ from typing import NoReturn
 from raftkeeper.raft.messages import MemberId
 
 
-class InvariantBroken(Exception):
+class InvariantViolation(Exception):
     """The core's state is inconsistent. The process must stop before it sends any more messages."""
 
 
-class AcknowledgedEntryLost(InvariantBroken):
+class AcknowledgedEntryLost(InvariantViolation):
     """This member's disk lost an entry that it had acknowledged.
 
     Any further message from it, especially a vote, could undo a committed entry.
@@ -39,16 +39,16 @@ class TransferInProgress(NotLeader):
         self.to = to
 
 
-class TransferRefused(Exception):
+class TransferRejected(Exception):
     """A leadership transfer could not be started. The message gives the reason."""
 
 
 def invariant(condition: object, description: str) -> None:
     """Raise InvariantViolation if `condition` is false. `description` states what should be true."""
     if not condition:
-        broken(description)
+        raise_violation(description)
 
 
-def broken(description: str) -> NoReturn:
+def raise_violation(description: str) -> NoReturn:
     """Raise InvariantViolation. Hot paths call this directly, to format the message only on failure."""
-    raise InvariantBroken(f"invariant violated: {description}")
+    raise InvariantViolation(f"invariant violated: {description}")

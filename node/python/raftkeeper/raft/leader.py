@@ -19,8 +19,8 @@ starts with an empty entry.
 from raftkeeper.raft.election_timer import BACKOFF_FACTOR_MAX
 from raftkeeper.raft.membership_change import (
     Change,
-    ChangeRefusal,
-    ChangeRefused,
+    ChangeRejected,
+    ChangeRejection,
     decide_change,
     leave_joint,
 )
@@ -112,7 +112,7 @@ class Leader(Replication):
             return is_awaited
         progress.ticks_silent = 0
         if not reply.accepted:
-            self.on_refused(progress, reply)
+            self.on_rejected(progress, reply)
         elif self.on_accepted(progress, reply):
             if reply.match_index > self._state.commit_index:
                 self.advance_commit()
@@ -144,16 +144,16 @@ class Leader(Replication):
         """Append the first entry of a membership change and return its index. It takes effect immediately."""
         state = self._state
         if config_index != state.config_index:
-            raise ChangeRefused(ChangeRefusal.STALE)
+            raise ChangeRejected(ChangeRejection.STALE)
         # A leader must first commit an entry in its own term (thesis 4.1, with the 2015
         # correction).
         if self.change_open or self.transfer.to or not self.has_committed_in_term:
-            raise ChangeRefused(ChangeRefusal.BUSY)
+            raise ChangeRejected(ChangeRejection.BUSY)
         membership = decide_change(state.membership, change)
         for member in membership.voters - state.membership.voters:
             progress = self.followers.get(member)
             if progress is None or not progress.is_caught_up(self.latency.catch_up_ticks):
-                raise ChangeRefused(ChangeRefusal.NOT_CAUGHT_UP, member)
+                raise ChangeRejected(ChangeRejection.NOT_CAUGHT_UP, member)
         index = state.append_membership(membership)
         self.change_open = True
         self.update_followers()

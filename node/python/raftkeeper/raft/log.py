@@ -15,7 +15,7 @@ applied, because nothing is applied while a snapshot loads.
 from bisect import bisect_right
 from collections.abc import Iterable
 
-from raftkeeper.raft.errors import broken, invariant
+from raftkeeper.raft.errors import invariant, raise_violation
 from raftkeeper.raft.messages import Entry, Index, Term
 
 
@@ -106,7 +106,9 @@ class RaftLog:
 
     def append(self, entry: Entry) -> None:
         if entry.index != self.last_index + 1:
-            broken(f"appended entry {entry.index} directly follows entry {self.last_index}")
+            raise_violation(
+                f"appended entry {entry.index} directly follows entry {self.last_index}"
+            )
         last_term = self._run_terms[-1]
         if entry.term != last_term:
             invariant(entry.term > last_term, f"the term does not decrease at entry {entry.index}")
@@ -135,7 +137,7 @@ class RaftLog:
         """
         start = first - self.first_cached
         if start < 0:
-            broken(f"entry {first} is cached")
+            raise_violation(f"entry {first} is cached")
         stop = last + 1 - self.first_cached
         if bytes_max and first < last:
             for position in range(start, stop):

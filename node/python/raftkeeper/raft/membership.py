@@ -88,7 +88,7 @@ class Membership:
         return bool(self.outgoing)
 
     @property
-    def everyone(self) -> frozenset[MemberId]:
+    def member_ids(self) -> frozenset[MemberId]:
         return self.voters | self.learners | self.outgoing
 
     def member(self, member_id: MemberId) -> Member | None:

@@ -117,7 +117,7 @@ Change: TypeAlias = (
 )
 
 
-class ChangeRefusal(Enum):
+class ChangeRejection(Enum):
     """The reason why a membership change was rejected."""
 
     STALE = "the membership has changed; read it again and retry"
@@ -131,10 +131,10 @@ class ChangeRefusal(Enum):
     EXISTS = "this incarnation is already a member"
 
 
-class ChangeRefused(Exception):
+class ChangeRejected(Exception):
     """A membership change was rejected and had no effect."""
 
-    def __init__(self, reason: ChangeRefusal, member: MemberId = NO_MEMBER) -> None:
+    def __init__(self, reason: ChangeRejection, member: MemberId = NO_MEMBER) -> None:
         super().__init__(reason.value)
         self.reason = reason
         self.member = member
@@ -151,7 +151,7 @@ def decide_change(current: Membership, change: Change) -> Membership:
         case AddLearner(incarnation, address, zone, priority, client_address):
             for member in current.members:
                 if incarnation and member.incarnation == incarnation:
-                    raise ChangeRefused(ChangeRefusal.EXISTS, member.id)
+                    raise ChangeRejected(ChangeRejection.EXISTS, member.id)
             joining = Member(current.next_id, incarnation, address, zone, priority, client_address)
             return _build(
                 current,
@@ -163,9 +163,9 @@ def decide_change(current: Membership, change: Change) -> Membership:
             _check_role(current, member_id, current.learners)
             return _build(current, current.voters | {member_id}, current.learners - {member_id})
         case Remove(member_id):
-            _check_role(current, member_id, current.everyone)
+            _check_role(current, member_id, current.member_ids)
             if current.voters == {member_id}:
-                raise ChangeRefused(ChangeRefusal.LAST_VOTER)
+                raise ChangeRejected(ChangeRejection.LAST_VOTER)
             return _build(current, current.voters - {member_id}, current.learners - {member_id})
         case Replace(leaving, joining_id):
             _check_role(current, leaving, current.voters)
@@ -175,12 +175,12 @@ def decide_change(current: Membership, change: Change) -> Membership:
             )
         case SetMembers(voters, learners):
             for member_id in sorted(voters | learners):
-                _check_role(current, member_id, current.everyone)
+                _check_role(current, member_id, current.member_ids)
             if not voters:
-                raise ChangeRefused(ChangeRefusal.LAST_VOTER)
+                raise ChangeRejected(ChangeRejection.LAST_VOTER)
             return _build(current, voters, learners - voters)
         case Update(member_id, address, zone, priority):
-            _check_role(current, member_id, current.everyone)
+            _check_role(current, member_id, current.member_ids)
             details = tuple(
                 replace(member, address=address, zone=zone, priority=priority)
                 if member.id == member_id
@@ -191,7 +191,7 @@ def decide_change(current: Membership, change: Change) -> Membership:
         case UpdateClientAddresses(addresses):
             advertised = dict(addresses)
             for member_id in advertised:
-                _check_role(current, member_id, current.everyone)
+                _check_role(current, member_id, current.member_ids)
             details = tuple(
                 replace(member, client_address=advertised.get(member.id, member.client_address))
                 for member in current.members
@@ -199,7 +199,7 @@ def decide_change(current: Membership, change: Change) -> Membership:
             return _build(current, current.voters, current.learners, details)
         case RaiseLevel(level):
             if level <= current.level:
-                raise ChangeRefused(ChangeRefusal.STALE)
+                raise ChangeRejected(ChangeRejection.STALE)
             return replace(current, level=level)
     assert_never(change)
 
@@ -224,7 +224,7 @@ def _build(
 
 
 def _check_role(current: Membership, member: MemberId, allowed: frozenset[MemberId]) -> None:
-    if member not in current.everyone:
-        raise ChangeRefused(ChangeRefusal.UNKNOWN_MEMBER, member)
+    if member not in current.member_ids:
+        raise ChangeRejected(ChangeRejection.UNKNOWN_MEMBER, member)
     if member not in allowed:
-        raise ChangeRefused(ChangeRefusal.WRONG_ROLE, member)
+        raise ChangeRejected(ChangeRejection.WRONG_ROLE, member)

@@ -65,5 +65,5 @@ class InitialState:
     """The last entry of the log, or of the snapshot if the log is empty."""
     configs: tuple[tuple[Index, bytes], ...] = ()
     """Index and payload of each CONFIG entry in the log."""
-    lost_end: tuple[Term, Index] = (0, 0)
+    lost_tail: tuple[Term, Index] = (0, 0)
     """The term and index of the last acknowledged entry lost to log truncation. See elections.py."""

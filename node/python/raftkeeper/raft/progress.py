@@ -119,6 +119,7 @@ class Progress:
         "available_bytes",
         "disk_read",
         "first_awaited",
+        "free_count",
         "ineligible",
         "last_awaited",
         "match_index",
@@ -127,7 +128,6 @@ class Progress:
         "pending_index",
         "probe_due",
         "probe_sent",
-        "room_count",
         "sent_commit",
         "state",
         "ticks_silent",
@@ -160,7 +160,7 @@ class Progress:
         """`match_index` at the previous `allow_resend`. If it is unchanged at the next, replication has stalled."""
         self._window: deque[tuple[Index, int]] = deque()
         """The last index and payload size of each message in flight."""
-        self.room_count = window_count
+        self.free_count = window_count
         self.available_bytes = window_bytes
         """The free space in the window. While both values are positive, one more message of any size may be sent."""
         # A catch-up round ends when `match_index` reaches the target: the log's last index when the
@@ -180,7 +180,7 @@ class Progress:
             size += len(entry.payload)
         self.next_index = last_index + 1
         self._window.append((last_index, size))
-        self.room_count -= 1
+        self.free_count -= 1
         self.available_bytes -= size
         if commit_index > self.sent_commit:
             self.sent_commit = max(self.sent_commit, min(commit_index, last_index))
@@ -195,7 +195,7 @@ class Progress:
         """Record an acknowledgement up to `match_index`, and return whether it advanced the match index."""
         window = self._window
         while window and window[0][0] <= match_index:
-            self.room_count += 1
+            self.free_count += 1
             self.available_bytes += window.popleft()[1]
         if match_index <= self.match_index:
             return False
@@ -241,6 +241,6 @@ class Progress:
         self.state = state
         self.paused = self.probe_due = self.probe_sent = False
         self.disk_read = None
-        self.room_count += len(self._window)
+        self.free_count += len(self._window)
         self.available_bytes += sum(size for _, size in self._window)
         self._window.clear()

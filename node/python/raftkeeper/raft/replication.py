@@ -31,7 +31,7 @@ addition.
 
 from collections.abc import Iterable
 
-from raftkeeper.raft.errors import broken, invariant
+from raftkeeper.raft.errors import invariant, raise_violation
 from raftkeeper.raft.messages import (
     Append,
     AppendReply,
@@ -131,7 +131,9 @@ class Replication:
         """Handle an accepted append, and return whether the follower's match index advanced."""
         state, match_index = self._state, reply.match_index
         if match_index > state.log.last_index:
-            broken(f"entry {match_index}, which a follower acknowledged, is in the leader's log")
+            raise_violation(
+                f"entry {match_index}, which a follower acknowledged, is in the leader's log"
+            )
         advanced = progress.accepted(match_index)
         self.match[reply.sender] = progress.match_index
         if progress.state is REPLICATE:
@@ -149,7 +151,7 @@ class Replication:
             self.appends_due = True
         return advanced
 
-    def on_refused(self, progress: Progress, reply: AppendReply) -> None:
+    def on_rejected(self, progress: Progress, reply: AppendReply) -> None:
         """Handle a rejected append by probing at an earlier index, skipping whole terms. Ignore stale rejections."""
         is_probing = progress.state is PROBE
         is_replicating = progress.state is REPLICATE
@@ -229,7 +231,7 @@ class Replication:
             progress.next_index <= log.last_index
             and not progress.paused
             and progress.disk_read is None
-            and progress.room_count > 0
+            and progress.free_count > 0
             and progress.available_bytes > 0
         ):
             first = progress.next_index

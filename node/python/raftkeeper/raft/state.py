@@ -13,7 +13,7 @@ to each read.
 from collections import deque
 
 from raftkeeper.raft.election_timer import Backoff
-from raftkeeper.raft.errors import broken, invariant
+from raftkeeper.raft.errors import invariant, raise_violation
 from raftkeeper.raft.log import RaftLog
 from raftkeeper.raft.membership import Membership, MembershipHistory
 from raftkeeper.raft.messages import (
@@ -55,7 +55,7 @@ class RaftState:
         "durable_hard_state",
         "leader_id",
         "log",
-        "lost_end",
+        "lost_tail",
         "may_propose",
         "memberships",
         "messages",
@@ -85,7 +85,7 @@ class RaftState:
             last_index=initial.last_index,
             cache_bytes_max=config.cache_bytes_max,
         )
-        self.lost_end = initial.lost_end
+        self.lost_tail = initial.lost_tail
         self.persisted_index: Index = initial.last_index
         """The index of the last entry that is durable locally."""
         self.persisting_index: Index = initial.last_index
@@ -139,7 +139,7 @@ class RaftState:
     @property
     def members(self) -> frozenset[MemberId]:
         """All members except this one."""
-        return self.memberships.current.everyone - {self.config.member_id}
+        return self.memberships.current.member_ids - {self.config.member_id}
 
     @property
     def first_index(self) -> Index:
@@ -166,7 +166,7 @@ class RaftState:
     @property
     def has_lost_entries(self) -> bool:
         """Whether the log was truncated by a disk fault and has not yet caught up to its former end."""
-        return (self.log.last_term, self.log.last_index) < self.lost_end
+        return (self.log.last_term, self.log.last_index) < self.lost_tail
 
     def term_at(self, index: Index) -> Term | None:
         return self.log.term_at(index)
@@ -185,10 +185,10 @@ class RaftState:
         """
         history = self.memberships
         if self.commit_index >= history.current_index:
-            return history.current.everyone
-        before = history.before_current.everyone
+            return history.current.member_ids
+        before = history.before_current.member_ids
         is_bootstrap = not before and self.persisted_index >= history.current_index
-        return history.current.everyone if is_bootstrap else before
+        return history.current.member_ids if is_bootstrap else before
 
     # Mutations used by the roles
 
@@ -211,7 +211,7 @@ class RaftState:
     def commit(self, index: Index) -> None:
         """Advance the commit index to `index`, unless it is already higher."""
         if index > self.log.last_index:
-            broken(f"commit index {index} is within the log")
+            raise_violation(f"commit index {index} is within the log")
         if index > self.commit_index:
             self.commit_index = index
 

@@ -10,7 +10,7 @@ preferences are enforced through transfers, not votes.
 from collections.abc import Iterator, Mapping
 
 from raftkeeper.raft.election_timer import decide_preference
-from raftkeeper.raft.errors import TransferRefused
+from raftkeeper.raft.errors import TransferRejected
 from raftkeeper.raft.membership import Member
 from raftkeeper.raft.messages import NO_MEMBER, MemberId, TimeoutNow
 from raftkeeper.raft.progress import REPLICATE, CommitLatency, Progress
@@ -36,11 +36,11 @@ class Transfer:
         """Start a transfer to `to`, or to the best available voter if it is NO_MEMBER, and block proposals."""
         to = to or self._find_best()
         if to == NO_MEMBER:
-            raise TransferRefused("no other voter is reachable")
+            raise TransferRejected("no other voter is reachable")
         if to == self._state.config.member_id or to not in self._state.membership.voters:
-            raise TransferRefused(f"member {to} is not another voter")
+            raise TransferRejected(f"member {to} is not another voter")
         if self.to not in (NO_MEMBER, to):
-            raise TransferRefused(
+            raise TransferRejected(
                 f"a leadership transfer to member {self.to} is already in progress"
             )
         if self.to == NO_MEMBER:

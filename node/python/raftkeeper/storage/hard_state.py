@@ -89,7 +89,7 @@ class LogMark(NamedTuple):
     end: LogEnd = UNKNOWN_END
     last: LogPosition = EMPTY_LOG
     """The last entry before `end`."""
-    lost_end: LogPosition = EMPTY_LOG
+    lost_tail: LogPosition = EMPTY_LOG
     """The last acknowledged entry that the disk has lost. Kept until the log reaches that position again."""
     closed: bool = False
     """True after a clean shutdown, which guarantees that nothing was written after `end`."""
@@ -119,8 +119,8 @@ def decode_mark(data: bytes) -> LogMark | None:
     mark = _engine.decode_mark(data)
     if mark is None:
         return None
-    end, last, lost_end, closed = mark
-    return LogMark(LogEnd(*end), LogPosition(*last), LogPosition(*lost_end), closed)
+    end, last, lost_tail, closed = mark
+    return LogMark(LogEnd(*end), LogPosition(*last), LogPosition(*lost_tail), closed)
 
 
 def _has_checksum(data: bytes) -> bool:

@@ -52,7 +52,7 @@ class Recovered:
     """The (index, payload) of each membership entry in the log."""
     lost: StorageError | None
     """The error that describes acknowledged entries missing from the end of the log, or None."""
-    lost_end: LogPosition
+    lost_tail: LogPosition
     """The last acknowledged entry lost in this run or an earlier one. The member must vote as if it still had it."""
     hard_state_file: HardStateFile
     log: LogImage
@@ -134,7 +134,7 @@ def _build_result(
         term_starts=index.term_starts,
         configs=tuple(image.configs),
         lost=lost,
-        lost_end=max(mark.lost_end, mark.last) if lost is not None else mark.lost_end,
+        lost_tail=max(mark.lost_tail, mark.last) if lost is not None else mark.lost_tail,
         hard_state_file=hard_state,
         log=image,
         restart=(snapshot.index, snapshot.term) if snapshot and not fits else None,
@@ -148,7 +148,7 @@ def prepare_log_for_writing(files: Files, recovered: Recovered) -> None:
     if image.ends_early is not None:
         end = image.segments[-1]
         last = _find_last(image, recovered.snapshot)
-        mark = LogMark(LogEnd(end.sequence, end.end), last, recovered.lost_end)
+        mark = LogMark(LogEnd(end.sequence, end.end), last, recovered.lost_tail)
     if mark != hard_state.mark:
         files.write(hard_state.fd, encode_mark(mark), MARK_OFFSET)
         files.sync(hard_state.fd)

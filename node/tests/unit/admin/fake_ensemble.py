@@ -7,12 +7,12 @@ from typing import Any
 from raftkeeper.raft import (
     AddLearner,
     Change,
-    ChangeRefusal,
-    ChangeRefused,
+    ChangeRejected,
+    ChangeRejection,
     Member,
     Membership,
     NotLeader,
-    TransferRefused,
+    TransferRejected,
 )
 from raftkeeper.raft.membership_change import decide_change, leave_joint
 from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
@@ -120,10 +120,10 @@ class FakeEnsemble:
         if self.own != self.leader:
             raise NotLeader(self.leader)
         if config_index != self.config_index:
-            raise ChangeRefused(ChangeRefusal.STALE)
+            raise ChangeRejected(ChangeRejection.STALE)
         after = decide_change(self.membership, change)
         for joining in (after.voters - self.membership.voters) & self.lagging:
-            raise ChangeRefused(ChangeRefusal.NOT_CAUGHT_UP, joining)
+            raise ChangeRejected(ChangeRejection.NOT_CAUGHT_UP, joining)
         self.done.append(change)
         if self.hangs:
             raise TimeoutError
@@ -136,7 +136,7 @@ class FakeEnsemble:
 
     async def transfer(self, to: int, *, timeout_s: float) -> int:
         if len(self.membership.voters) == 1:
-            raise TransferRefused("no other voter is in contact")
+            raise TransferRejected("no other voter is in contact")
         if self.hangs:
             raise TimeoutError
         self.transfers.append(to)

@@ -11,7 +11,7 @@ from raftkeeper.admin.four_letter import FourLetter
 from raftkeeper.admin.http_commands import COMMANDS
 from raftkeeper.admin.monitoring import DRAINING, NO_LEADER, why_not_ready
 from raftkeeper.admin.prometheus import render_metrics
-from raftkeeper.raft import Membership, Role, TimeoutNow, TransferRefused
+from raftkeeper.raft import Membership, Role, TimeoutNow, TransferRejected
 from raftkeeper.server.view import NodeView
 
 
@@ -23,7 +23,7 @@ class Core(SimpleNamespace):
 
     def transfer(self) -> None:
         if self.rejects:
-            raise TransferRefused("no other voter is in contact")
+            raise TransferRejected("no other voter is in contact")
         self.calls.append("transfer")
 
 
@@ -35,7 +35,7 @@ def view_of(ensemble: FakeEnsemble, **core: Any) -> NodeView:
     facts = {
         **vars(parts.core),
         "membership": ensemble.membership,
-        "members": ensemble.membership.everyone - {ensemble.own},
+        "members": ensemble.membership.member_ids - {ensemble.own},
         "leader_id": ensemble.leader,
         "role": Role.LEADER if ensemble.own == ensemble.leader else Role.FOLLOWER,
         "config": SimpleNamespace(member_id=ensemble.own),

@@ -33,7 +33,7 @@ class Disk:
         self.log: dict[int, Entry] = {}
         self.snapshot = SnapshotMeta(0, 0, Membership.of(()))
         self.snapshot_state = 0
-        self.lost_end = (0, 0)
+        self.lost_tail = (0, 0)
 
     @property
     def last_index(self) -> int:
@@ -51,7 +51,7 @@ class Disk:
 
     def lose_from(self, index: int) -> None:
         """The end of the log, and it is known where it ended."""
-        self.lost_end = (self.log[self.last_index].term, self.last_index)
+        self.lost_tail = (self.log[self.last_index].term, self.last_index)
         self.log = {kept: entry for kept, entry in self.log.items() if kept < index}
 
     def recover(self) -> InitialState:
@@ -75,7 +75,7 @@ class Disk:
             term_starts=tuple(runs),
             last_index=self.last_index,
             configs=tuple((entry.index, entry.payload) for entry in configs),
-            lost_end=self.lost_end,
+            lost_tail=self.lost_tail,
         )
 
 

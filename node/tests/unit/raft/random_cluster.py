@@ -18,7 +18,7 @@ from tests.unit.raft.cluster_member import ELECTION_TICKS, Member
 from raftkeeper.raft import (
     AddLearner,
     Change,
-    ChangeRefused,
+    ChangeRejected,
     Membership,
     Message,
     NotLeader,
@@ -28,7 +28,7 @@ from raftkeeper.raft import (
     Replace,
     Role,
     SetMembers,
-    TransferRefused,
+    TransferRejected,
     Update,
 )
 
@@ -135,7 +135,7 @@ class RandomCluster:
 
     def _belonging(self) -> list[Member]:
         leader = self._leader()
-        ids = leader.alive.membership.everyone if leader else frozenset()
+        ids = leader.alive.membership.member_ids if leader else frozenset()
         return [self.members[number] for number in sorted(ids)]
 
     def _is_at_rest(self) -> bool:
@@ -268,7 +268,7 @@ class RandomCluster:
         now = leader.alive.membership
         voters, learners = sorted(now.voters), sorted(now.learners)
         wanted: list[Change] = []
-        if len(now.everyone) < MEMBERS_MAX - 2 and len(self.members) < 2 * MEMBERS_MAX:
+        if len(now.member_ids) < MEMBERS_MAX - 2 and len(self.members) < 2 * MEMBERS_MAX:
             wanted.append(AddLearner(b"%d" % now.next_id, "address"))
         if len(voters) > 2:
             wanted.append(Remove(self.random.choice(voters)))
@@ -278,7 +278,7 @@ class RandomCluster:
             wanted += [Promote(learner)] * 4 + [Replace(self.random.choice(voters), learner)] * 2
             wanted.append(Remove(learner))
             # Anybody may vote, listen or go, whatever it did before.
-            everyone = self.random.sample(sorted(now.everyone), len(now.everyone))
+            everyone = self.random.sample(sorted(now.member_ids), len(now.member_ids))
             roles = sorted(self.random.choices(range(len(everyone) + 1), k=2))
             wanted.append(
                 SetMembers(
@@ -288,7 +288,7 @@ class RandomCluster:
         change = self.random.choice(wanted)
         try:
             done = self._try(leader, lambda core: core.change(change, core.config_index))
-        except ChangeRefused:
+        except ChangeRejected:
             return
         if done and isinstance(change, AddLearner) and now.next_id not in self.members:
             self.members[now.next_id] = Member(now.next_id, self.random)
@@ -301,7 +301,7 @@ class RandomCluster:
                 self._try(
                     leader, lambda core: core.transfer(self.random.choice([0, *core.members]))
                 )
-            except TransferRefused:
+            except TransferRejected:
                 return
 
     def unreachable(self) -> None:
@@ -356,7 +356,7 @@ class RandomCluster:
 
 
 def run_seed(seed: int, steps: int = STEPS) -> RandomCluster:
-    """One story, to its end. Raises AssertionError or InvariantBroken."""
+    """One story, to its end. Raises AssertionError or InvariantViolation."""
     cluster = RandomCluster(seed)
     cluster.run(steps)
     cluster.settle()

@@ -9,7 +9,7 @@ from raftkeeper.raft import (
     EntryKind,
     HardState,
     InitialState,
-    InvariantBroken,
+    InvariantViolation,
     Membership,
     NotLeader,
     RaftConfig,
@@ -122,13 +122,13 @@ def test_only_the_leader_proposes_and_grants_reads() -> None:
 def test_the_driver_may_not_run_ahead() -> None:
     """Numbers and indexes that were never handed over are broken invariants."""
     core = leader()
-    with pytest.raises(InvariantBroken, match="handed over"):
+    with pytest.raises(InvariantViolation, match="handed over"):
         core.persisted(99)
-    with pytest.raises(InvariantBroken, match="handed over"):
+    with pytest.raises(InvariantViolation, match="handed over"):
         core.applied(99)
-    with pytest.raises(InvariantBroken, match="is applied"):
+    with pytest.raises(InvariantViolation, match="is applied"):
         core.compact(99)
-    with pytest.raises(InvariantBroken, match="only voters"):
+    with pytest.raises(InvariantViolation, match="only voters"):
         RaftCore(RaftConfig(1, nonce=0), InitialState()).campaign()
 
 
@@ -167,7 +167,7 @@ def test_what_can_be_read_agrees_with_what_happened() -> None:
 
 def test_a_hard_state_older_than_the_log_is_refused() -> None:
     """A member that forgot a term may have voted twice in it."""
-    with pytest.raises(InvariantBroken, match="hard state"):
+    with pytest.raises(InvariantViolation, match="hard state"):
         RaftCore(
             RaftConfig(1, nonce=0),
             InitialState(hard_state=HardState(1, 1), term_starts=((1, 2),), last_index=1),
@@ -210,7 +210,7 @@ def test_the_checks_see_a_broken_core() -> None:
     """An invariant that cannot fail checks nothing."""
     core = leader()
     core.commit_index = core.last_index + 1
-    with pytest.raises(InvariantBroken, match="2: only entries of the log"):
+    with pytest.raises(InvariantViolation, match="2: only entries of the log"):
         check_core(core)
 
 

@@ -10,7 +10,7 @@ from raftkeeper.raft import (
     EntryKind,
     Heartbeat,
     InitialState,
-    InvariantBroken,
+    InvariantViolation,
     Membership,
     PreVoteReply,
     PreVoteRequest,
@@ -56,7 +56,7 @@ def test_learners_and_strangers_never_stand() -> None:
             core.tick()
         assert (core.role, core.term) == (Role.FOLLOWER, 1)
         assert not any(isinstance(sent, VoteRequest) for sent in core.ready().messages)
-        with pytest.raises(InvariantBroken, match="only voters"):
+        with pytest.raises(InvariantViolation, match="only voters"):
             core.campaign()
 
 

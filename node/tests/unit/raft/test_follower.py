@@ -12,7 +12,7 @@ from raftkeeper.raft import (
     HardState,
     Heartbeat,
     InitialState,
-    InvariantBroken,
+    InvariantViolation,
     Membership,
     MembershipTooNew,
     RaftConfig,
@@ -25,9 +25,9 @@ from raftkeeper.raft import (
 def test_two_leaders_of_one_term_stop_the_process() -> None:
     """Whoever says so: nothing that follows could be trusted."""
     scenario = ensemble()
-    with pytest.raises(InvariantBroken, match="term 2 has one leader"):
+    with pytest.raises(InvariantViolation, match="term 2 has one leader"):
         core_of(scenario, 1).step(Append(3, 1, 2, 2, 2, (), 0, 1))
-    with pytest.raises(InvariantBroken, match="term 2 has one leader"):
+    with pytest.raises(InvariantViolation, match="term 2 has one leader"):
         core_of(scenario, 2).step(Heartbeat(3, 2, 2, 0, 1))
 
 
@@ -46,7 +46,7 @@ def test_a_new_leader_lets_the_timeout_be_drawn_anew() -> None:
 def test_a_committed_entry_is_never_cut_off() -> None:
     """A leader that wants that is none of this ensemble."""
     core = core_of(ensemble(), 2)
-    with pytest.raises(InvariantBroken, match="to be cut off is not committed"):
+    with pytest.raises(InvariantViolation, match="to be cut off is not committed"):
         core.truncate_from(2)
 
 

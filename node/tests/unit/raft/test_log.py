@@ -2,7 +2,7 @@
 
 import pytest
 
-from raftkeeper.raft.errors import InvariantBroken
+from raftkeeper.raft.errors import InvariantViolation
 from raftkeeper.raft.log import RaftLog
 from raftkeeper.raft.messages import Entry
 
@@ -46,16 +46,16 @@ def test_a_log_that_does_not_fit_the_snapshot_is_refused(
     snapshot: tuple[int, int], starts: list[tuple[int, int]], last: int
 ) -> None:
     """A gap, another term, an end before it, falling terms, a run behind the end."""
-    with pytest.raises(InvariantBroken):
+    with pytest.raises(InvariantViolation):
         RaftLog(snapshot=snapshot, term_starts=starts, last_index=last, cache_bytes_max=9)
 
 
 def test_entries_are_appended_without_gap_and_in_terms_that_never_fall() -> None:
     """Anything else is a broken invariant, not an input."""
     log = log_of((1, 2))
-    with pytest.raises(InvariantBroken, match="entry 3 is the next"):
+    with pytest.raises(InvariantViolation, match="entry 3 is the next"):
         log.append(Entry(3, 2, 2, b""))
-    with pytest.raises(InvariantBroken, match="has not fallen"):
+    with pytest.raises(InvariantViolation, match="has not fallen"):
         log.append(Entry(2, 1, 2, b""))
 
 
@@ -64,7 +64,7 @@ def test_entries_come_as_far_as_they_fit_and_one_at_least() -> None:
     log = log_of((6, 2), (7, 2), (8, 2), snapshot=(5, 2))
     counts = [len(log.entries(6, 8, bytes_max)) for bytes_max in (1, 199, 200, 300, 0)]
     assert counts == [1, 1, 2, 3, 3]
-    with pytest.raises(InvariantBroken, match="in memory"):
+    with pytest.raises(InvariantViolation, match="in memory"):
         log.entries(5, 8)
 
 
@@ -77,7 +77,7 @@ def test_truncating_forgets_terms_and_payloads() -> None:
     assert [log.term_at(index) for index in (3, 4)] == [1, None]
     log.append(Entry(4, 3, 2, b"y"))
     assert (log.first_cached, log.entries(4, 4)) == (4, (Entry(4, 3, 2, b"y"),))
-    with pytest.raises(InvariantBroken, match="not compacted"):
+    with pytest.raises(InvariantViolation, match="not compacted"):
         log.truncate_from(0)
 
 

@@ -5,8 +5,8 @@ from tests.unit.raft.ensemble import core_of, ensemble
 
 from raftkeeper.raft import (
     AddLearner,
-    ChangeRefusal,
-    ChangeRefused,
+    ChangeRejected,
+    ChangeRejection,
     InitialState,
     Member,
     Membership,
@@ -65,7 +65,7 @@ def test_the_bootstrap_members_are_certain_when_the_first_entry_is_durable() -> 
 def test_an_incarnation_is_a_member_once() -> None:
     """The refusal says under which id; members of old without one do not count."""
     added = decide_change(NOW, AddLearner(b"disk", ""))
-    with pytest.raises(ChangeRefused, match="already") as refused:
+    with pytest.raises(ChangeRejected, match="already") as refused:
         decide_change(added, AddLearner(b"disk", "elsewhere"))
     assert refused.value.member == 5
     assert decide_change(NOW, AddLearner(b"", "")).learners == {4, 5}
@@ -104,24 +104,24 @@ def test_other_changes_are_one_step() -> None:
 @pytest.mark.parametrize(
     ("now", "change", "reason"),
     [
-        (NOW, Promote(9), ChangeRefusal.UNKNOWN_MEMBER),
-        (NOW, Promote(1), ChangeRefusal.WRONG_ROLE),
-        (NOW, Replace(4, 4), ChangeRefusal.WRONG_ROLE),
-        (NOW, Replace(1, 2), ChangeRefusal.WRONG_ROLE),
-        (NOW, SetMembers(frozenset({1, 9}), frozenset()), ChangeRefusal.UNKNOWN_MEMBER),
-        (NOW, SetMembers(frozenset(), frozenset({1})), ChangeRefusal.LAST_VOTER),
-        (NOW, Remove(9), ChangeRefusal.UNKNOWN_MEMBER),
-        (NOW, Update(9, "", "", 0), ChangeRefusal.UNKNOWN_MEMBER),
-        (Membership.of([1]), Remove(1), ChangeRefusal.LAST_VOTER),
-        (Membership.of([1], level=2), RaiseLevel(2), ChangeRefusal.STALE),
-        (Membership.of([1], level=2), RaiseLevel(1), ChangeRefusal.STALE),
+        (NOW, Promote(9), ChangeRejection.UNKNOWN_MEMBER),
+        (NOW, Promote(1), ChangeRejection.WRONG_ROLE),
+        (NOW, Replace(4, 4), ChangeRejection.WRONG_ROLE),
+        (NOW, Replace(1, 2), ChangeRejection.WRONG_ROLE),
+        (NOW, SetMembers(frozenset({1, 9}), frozenset()), ChangeRejection.UNKNOWN_MEMBER),
+        (NOW, SetMembers(frozenset(), frozenset({1})), ChangeRejection.LAST_VOTER),
+        (NOW, Remove(9), ChangeRejection.UNKNOWN_MEMBER),
+        (NOW, Update(9, "", "", 0), ChangeRejection.UNKNOWN_MEMBER),
+        (Membership.of([1]), Remove(1), ChangeRejection.LAST_VOTER),
+        (Membership.of([1], level=2), RaiseLevel(2), ChangeRejection.STALE),
+        (Membership.of([1], level=2), RaiseLevel(1), ChangeRejection.STALE),
     ],
 )
 def test_what_makes_no_sense_is_refused(
-    now: Membership, change: Change, reason: ChangeRefusal
+    now: Membership, change: Change, reason: ChangeRejection
 ) -> None:
     """With the reason as a value and as a sentence."""
-    with pytest.raises(ChangeRefused) as refused:
+    with pytest.raises(ChangeRejected) as refused:
         decide_change(now, change)
     assert refused.value.reason is reason
     assert str(refused.value) == reason.value

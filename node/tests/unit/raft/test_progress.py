@@ -5,7 +5,7 @@ from raftkeeper.raft.progress import CAUGHT_UP_ROUNDS, FollowerState, Progress
 
 
 def has_room(progress: Progress) -> bool:
-    return progress.room_count > 0 and progress.available_bytes > 0
+    return progress.free_count > 0 and progress.available_bytes > 0
 
 
 def test_the_window_is_bounded_by_count_and_bytes() -> None:
@@ -21,7 +21,7 @@ def test_the_window_is_bounded_by_count_and_bytes() -> None:
     assert not has_room(progress)
     assert (progress.in_flight, progress.next_index) == (2, 4)
     progress.accepted(3)
-    assert (progress.in_flight, progress.room_count, progress.available_bytes) == (0, 2, 100)
+    assert (progress.in_flight, progress.free_count, progress.available_bytes) == (0, 2, 100)
 
 
 def test_old_news_is_no_news() -> None:
@@ -42,7 +42,7 @@ def test_a_probe_never_asks_before_what_is_known() -> None:
     progress.sent((Entry(7, 1, 2, bytes(10)),), commit_index=0)
     progress.become_probe(2)
     assert (progress.state, progress.next_index) == (FollowerState.PROBE, 5)
-    assert (progress.in_flight, progress.room_count, progress.available_bytes) == (0, 2, 100)
+    assert (progress.in_flight, progress.free_count, progress.available_bytes) == (0, 2, 100)
 
 
 def test_what_is_stuck_is_asked_about_once_between_two_reminders() -> None:

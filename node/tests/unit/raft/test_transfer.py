@@ -11,7 +11,7 @@ from raftkeeper.raft import (
     Role,
     TimeoutNow,
     TransferInProgress,
-    TransferRefused,
+    TransferRejected,
     Update,
 )
 
@@ -28,7 +28,7 @@ def test_only_the_leader_hands_over_and_only_to_a_voter() -> None:
     core_of(scenario, 4).step(TimeoutNow(1, 4, 2))
     core_of(scenario, 2).step(TimeoutNow(3, 2, 2))
     assert core_of(scenario, 4).term == core_of(scenario, 2).term == 2
-    with pytest.raises(TransferRefused, match="4 is not another voter"):
+    with pytest.raises(TransferRejected, match="4 is not another voter"):
         core_of(scenario, 1).transfer(4)
     with pytest.raises(NotLeader):
         core_of(scenario, 2).transfer()
@@ -84,7 +84,7 @@ def test_leader_that_is_new_hands_over_to_the_longest_log() -> None:
 def test_without_contact_there_is_nobody_to_hand_over_to() -> None:
     """A sole voter, or one whose followers are silent."""
     core = core_of(ensemble("nodes 1"), 1)
-    with pytest.raises(TransferRefused, match="no other voter"):
+    with pytest.raises(TransferRejected, match="no other voter"):
         core.transfer()
     assert core.preferred_leader == NO_MEMBER
 
@@ -99,5 +99,5 @@ def test_an_outsider_prefers_nobody() -> None:
         scenario.do(f"persist {member}")
     scenario.do("deliver")
     assert core.role is Role.LEADER
-    assert 1 not in core.membership.everyone
+    assert 1 not in core.membership.member_ids
     assert core.preferred_leader == NO_MEMBER

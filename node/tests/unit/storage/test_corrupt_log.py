@@ -164,17 +164,17 @@ def test_truncation_is_reported_and_remembered_until_log_catches_up(
         recovered = member.recover()
         assert recovered.last_index == left
         assert "was durable up to byte" in str(recovered.lost)
-        assert recovered.lost_end == (1, LAST)
+        assert recovered.lost_tail == (1, LAST)
     member.start()
     recovered = member.recover()
-    assert (recovered.last_index, recovered.lost, recovered.lost_end) == (left, None, (1, LAST))
+    assert (recovered.last_index, recovered.lost, recovered.lost_tail) == (left, None, (1, LAST))
     _, writer = member.start()
     for index in range(left + 1, LAST + 1):
-        assert member.recover().lost_end == (1, LAST)
+        assert member.recover().lost_tail == (1, LAST)
         _, writer = member.start()
         writer.write(1, None, [(index, 1, 2, b"again")])
         settle(writer)
-    assert member.recover().lost_end == EMPTY_LOG
+    assert member.recover().lost_tail == EMPTY_LOG
 
 
 def test_truncated_log_restarts_after_snapshot(member: Member) -> None:
@@ -189,7 +189,7 @@ def test_truncated_log_restarts_after_snapshot(member: Member) -> None:
         executor=InlineExecutor(),
     )
     recovered = member.recover()
-    assert (recovered.restart, recovered.lost_end) == ((12, 1), (1, LAST))
+    assert (recovered.restart, recovered.lost_tail) == ((12, 1), (1, LAST))
     _, writer = member.start()
     writer.write(1, None, [(13, 1, 2, b"x")])
     settle(writer)

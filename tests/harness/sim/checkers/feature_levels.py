@@ -27,7 +27,7 @@ class FeatureLevels(Checker):
             self._check_kept(ready.snapshot.index, ready.snapshot.membership)
 
     def _check_spoken(self, membership: Membership) -> None:
-        for member in membership.everyone if membership.level > BASE_LEVEL else ():
+        for member in membership.member_ids if membership.level > BASE_LEVEL else ():
             other = self.world.by_member.get(member)
             if other is not None and other.feature_level < membership.level:
                 self.broken(

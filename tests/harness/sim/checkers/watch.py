@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 from harness.sim.disk import DurableEntries, DurableVote
 from harness.sim.failure import Kind, SimFailure
-from raftkeeper.raft import Entry, InvariantBroken, RaftCore, Ready, Role, check_core
+from raftkeeper.raft import Entry, InvariantViolation, RaftCore, Ready, Role, check_core
 from raftkeeper.storage import Recovered, SnapshotMeta
 
 if TYPE_CHECKING:
@@ -132,7 +132,7 @@ class Watch:
         self._seen[machine.number] = now
         try:
             check_core(core)
-        except InvariantBroken as broken:
+        except InvariantViolation as broken:
             raise SimFailure(Kind.CRASH, "check_core", f"{machine.name}: {broken}") from broken
         role, term, commit = before or (Role.FOLLOWER, 0, 0)
         if (role, term) != now[:2]:

@@ -66,9 +66,9 @@ class Faults:
         if pauses.set_back and self._world.level == "core":
             folders = FolderFaults(self._world)
             self._plan(folders.rng, pauses.set_back, folders.set_back)
-        if pauses.lost_end:
+        if pauses.lost_tail:
             ends = LostEnds(self._world)
-            self._plan(ends.rng, pauses.lost_end, ends.lose)
+            self._plan(ends.rng, pauses.lost_tail, ends.lose)
         if pauses.wrong_state and self._world.level == "node":
             states = StateFaults(self._world)
             self._plan(states.rng, pauses.wrong_state, states.falsify)

@@ -34,7 +34,7 @@ def waits_for_healing(core: "RaftCore", machines: "list[Machine]") -> str:
     voters = core.membership.voters
     for machine in machines:
         installer = getattr(getattr(machine.node, "driver", None), "installer", None)
-        if machine.member not in core.membership.everyone or installer is None:
+        if machine.member not in core.membership.member_ids or installer is None:
             continue
         # Of two voters that differ nobody can tell which is wrong.
         is_known = 2 * len(voters - {machine.member}) > len(voters)

@@ -132,7 +132,7 @@ def id_given_out_twice(replace: Replace) -> None:
 
     def forget(now: Membership, *sets: Any) -> Membership:
         built = build(now, *sets)
-        return dataclasses.replace(built, next_id=max(built.everyone) + 1)
+        return dataclasses.replace(built, next_id=max(built.member_ids) + 1)
 
     replace(membership_change, "_build", forget)
 
@@ -301,7 +301,7 @@ def durable_end_not_believed(replace: Replace) -> None:
 @mutation("a voter that is alone and has lost the end of its log goes on with what is left")
 def loss_accepted_alone(replace: Replace) -> None:
     def forgetful(recovered: Recovered) -> InitialState:
-        return dataclasses.replace(initial_state_from(recovered), lost_end=(0, 0))
+        return dataclasses.replace(initial_state_from(recovered), lost_tail=(0, 0))
 
     replace(sim_core_node, "initial_state_from", forgetful)
     replace(sim_core_node, "check_not_alone", lambda *_: None)

@@ -21,7 +21,7 @@ pub struct Mark {
     /// Term and index of the last entry before `end`.
     pub last: (u64, u64),
     /// Term and index of the last entry that was acknowledged and is lost.
-    pub lost_end: (u64, u64),
+    pub lost_tail: (u64, u64),
     /// The writer has ended in order.
     pub closed: bool,
 }
@@ -29,8 +29,8 @@ pub struct Mark {
 impl Mark {
     /// Moves the mark behind the next block. A log that has as much as the lost one owes nothing any more.
     pub fn advance(&mut self, end: (u64, u64), last: (u64, u64)) {
-        let lost_end = if last >= self.lost_end { (0, 0) } else { self.lost_end };
-        *self = Self { end, last, lost_end, closed: false };
+        let lost_tail = if last >= self.lost_tail { (0, 0) } else { self.lost_tail };
+        *self = Self { end, last, lost_tail, closed: false };
     }
 
     #[must_use]
@@ -38,8 +38,8 @@ impl Mark {
         let mut out = Vec::with_capacity(BLOCK_ALIGN);
         out.extend_from_slice(MAGIC);
         out.extend_from_slice(&VERSION.to_le_bytes());
-        let Self { end, last, lost_end, closed } = *self;
-        for number in [end.0, end.1, last.1, last.0, lost_end.1, lost_end.0] {
+        let Self { end, last, lost_tail, closed } = *self;
+        for number in [end.0, end.1, last.1, last.0, lost_tail.1, lost_tail.0] {
             out.extend_from_slice(&number.to_le_bytes());
         }
         out.extend_from_slice(&u32::from(closed).to_le_bytes());
@@ -69,7 +69,7 @@ impl Mark {
         Some(Self {
             end: (segment, offset),
             last: (term, index),
-            lost_end: (lost_term, lost_index),
+            lost_tail: (lost_term, lost_index),
             closed: rest.first() != Some(&0),
         })
     }
@@ -79,7 +79,7 @@ impl Mark {
 mod tests {
     use super::*;
 
-    const MARK: Mark = Mark { end: (2, 4096), last: (3, 7), lost_end: (3, 9), closed: true };
+    const MARK: Mark = Mark { end: (2, 4096), last: (3, 7), lost_tail: (3, 9), closed: true };
 
     #[test]
     fn a_mark_reads_back_as_it_was_written() {
@@ -114,7 +114,7 @@ mod tests {
     fn what_was_lost_is_owed_until_there_is_as_much_again() {
         let mut mark = MARK;
         mark.advance((2, 8192), (3, 8));
-        assert_eq!(mark, Mark { end: (2, 8192), last: (3, 8), lost_end: (3, 9), closed: false });
+        assert_eq!(mark, Mark { end: (2, 8192), last: (3, 8), lost_tail: (3, 9), closed: false });
         for last in [(3, 9), (4, 2)] {
             let mut mark = mark;
             mark.advance((3, 512), last);

@@ -5,7 +5,7 @@ later, and members of older releases told none. The leader compares the membersh
 the handshake, and writes the difference to the log.
 """
 
-from raftkeeper.raft import ChangeRefused, Member, RaftCore, Role, UpdateClientAddresses
+from raftkeeper.raft import ChangeRejected, Member, RaftCore, Role, UpdateClientAddresses
 from raftkeeper.server.write_path.interfaces import PeerLinks
 from raftkeeper.storage import Writer
 
@@ -32,7 +32,7 @@ class ClientAddresses:
             return False
         try:
             core.change(UpdateClientAddresses(changed), core.config_index)
-        except ChangeRefused:
+        except ChangeRejected:
             return False  # another change, or a transfer of leadership, is under way; the next tick tries again
         return True
 

@@ -65,7 +65,7 @@ class ConsistencyCheck:
 
     def follow(self, membership: Membership) -> None:
         """Another membership counts."""
-        self._digests.keep_members(membership.everyone)
+        self._digests.keep_members(membership.member_ids)
         self._plan()
 
     def pass_index(self) -> None:
@@ -83,7 +83,7 @@ class ConsistencyCheck:
     def on_digest(self, sender: MemberId, index: Index, zxid: int, digest: int) -> None:
         """Another member's state."""
         membership = self._core.membership
-        if sender not in membership.everyone:
+        if sender not in membership.member_ids:
             return
         right = self._digests.hear(sender, index, zxid, digest, membership)
         mine = self._digests.own_at(index)

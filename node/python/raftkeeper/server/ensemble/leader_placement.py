@@ -4,7 +4,7 @@ when it should not lead, because it is drained, has a full or slow disk, or is a
 None of these transfers is urgent. One that fails is tried again after a pause. The core decides who can lead.
 """
 
-from raftkeeper.raft import NO_MEMBER, NotLeader, RaftCore, Role, TransferRefused
+from raftkeeper.raft import NO_MEMBER, NotLeader, RaftCore, Role, TransferRejected
 from raftkeeper.server import limits
 from raftkeeper.server.clock import Clock
 from raftkeeper.server.logs import get_logger
@@ -71,7 +71,7 @@ class LeaderPlacement:
     def _move(self, to: int, reason: str) -> None:
         try:
             self._core.transfer(to)
-        except (NotLeader, TransferRefused) as error:
+        except (NotLeader, TransferRejected) as error:
             log.debug("leadership.transfer_skipped", reason=str(error))
         else:
             log.info("leadership.transfer", to=self._core.transferee, reason=reason)

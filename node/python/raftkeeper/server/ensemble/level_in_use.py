@@ -6,7 +6,7 @@ it in the same log: whoever gets that has got the level first, and stopped if it
 is cut off with a leader's last entries takes with it all that rested on it.
 """
 
-from raftkeeper.raft import ChangeRefused, Membership, RaftCore, RaiseLevel, Role
+from raftkeeper.raft import ChangeRejected, Membership, RaftCore, RaiseLevel, Role
 from raftkeeper.server.ensemble.feature_level import level_of_all
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.write_path.interfaces import PeerLinks
@@ -47,6 +47,6 @@ class LevelInUse:
             return False
         try:
             core.change(RaiseLevel(level), core.config_index)
-        except ChangeRefused:
+        except ChangeRejected:
             return False  # another change or a transfer is under way: the next tick looks again
         return True

@@ -20,7 +20,7 @@ class Operations:
     async def change(self, change: Change, config_index: int, *, timeout_s: float) -> int:
         """The index of the change, committed and no longer joint.
 
-        Raises NotLeader, ChangeRefused: then nothing was done. NotLeader also when another leader has
+        Raises NotLeader, ChangeRejected: then nothing was done. NotLeader also when another leader has
         put its own entry in the place of the change.
         """
         core = self._driver.core
@@ -41,7 +41,7 @@ class Operations:
         return core.config_index
 
     async def transfer(self, to: MemberId, *, timeout_s: float) -> MemberId:
-        """Who leads now; 0 asks for the best one. Raises NotLeader, TransferRefused."""
+        """Who leads now; 0 asks for the best one. Raises NotLeader, TransferRejected."""
         core = self._driver.core
         core.transfer(to)
         self._driver.schedule()

@@ -240,7 +240,7 @@ class Peering:
 
     def _follow_membership(self, membership: Membership) -> None:
         me = self._core.config.member_id
-        others = membership.everyone - {me}
+        others = membership.member_ids - {me}
         self.has_others = self._leading.has_followers = bool(others)
         self._engine.require_leases(self.has_others, self._clock.now_us())
         self.levels.follow(membership)

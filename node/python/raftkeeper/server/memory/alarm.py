@@ -81,7 +81,7 @@ class MemoryAlarm:
         now_us, applied = self._clock.now_us(), self._engine.capacities()
         known = {member: (size, pressure, now_us) for member, size, pressure in applied}
         known |= self._reports
-        members = sorted(known.keys() & self._core.membership.everyone)
+        members = sorted(known.keys() & self._core.membership.member_ids)
         self._reports = {member: known[member] for member in members}
         table = [
             (member, size, pressure and now_us - at_us < PRESSURE_EXPIRY_US)

@@ -12,7 +12,7 @@ from raftkeeper.raft import (
     EntryKind,
     HardState,
     InitialState,
-    InvariantBroken,
+    InvariantViolation,
     Membership,
     RaftConfig,
     RaftCore,
@@ -33,7 +33,7 @@ def initial_state_from(recovered: Recovered) -> InitialState:
         term_starts=recovered.term_starts,
         last_index=recovered.last_index,
         configs=recovered.configs,
-        lost_end=recovered.lost_end,
+        lost_tail=recovered.lost_tail,
     )
 
 
@@ -44,7 +44,7 @@ def build_core(config: RaftConfig, recovered: Recovered, path: Path) -> RaftCore
     """
     try:
         core = RaftCore(config, initial_state_from(recovered))
-    except InvariantBroken as broken:
+    except InvariantViolation as broken:
         what = f"its files contradict each other, for it does not hold that {broken}"
         raise StorageError(path, what, CORRUPTION_HINT) from broken
     check_not_alone(core, recovered)

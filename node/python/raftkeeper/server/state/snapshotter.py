@@ -11,7 +11,7 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from typing import TYPE_CHECKING
 
 from raftkeeper._engine import Engine, Histogram
-from raftkeeper.raft import InvariantBroken, RaftCore
+from raftkeeper.raft import InvariantViolation, RaftCore
 from raftkeeper.server import limits
 from raftkeeper.server.clock import Clock
 from raftkeeper.server.logs import get_logger
@@ -128,7 +128,7 @@ class Snapshotter:
     async def _take(self) -> bool:
         try:
             await self._take_and_purge()
-        except InvariantBroken as error:
+        except InvariantViolation as error:
             self._on_fatal(error)
             return False
         except (StorageError, OSError) as error:

@@ -135,7 +135,7 @@ class StandInCore:
 
     @property
     def members(self) -> frozenset[int]:
-        return self.membership.everyone - {self.config.member_id}
+        return self.membership.member_ids - {self.config.member_id}
 
     @property
     def memberships(self) -> Any:

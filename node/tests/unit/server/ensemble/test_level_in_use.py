@@ -9,7 +9,7 @@ from tests.unit.server.ensemble.stand_ins import (
     StandInWriter,
 )
 
-from raftkeeper.raft import Change, ChangeRefusal, ChangeRefused, RaiseLevel
+from raftkeeper.raft import Change, ChangeRejected, ChangeRejection, RaiseLevel
 from raftkeeper.raft.membership_change import decide_change
 from raftkeeper.server.ensemble.level_in_use import LevelInUse
 
@@ -25,7 +25,7 @@ class ChangingCore(StandInCore):
 
     def change(self, change: Change, config_index: int) -> int:
         if self.busy:
-            raise ChangeRefused(ChangeRefusal.BUSY)
+            raise ChangeRejected(ChangeRejection.BUSY)
         self.changes.append((change, config_index))
         self.membership = decide_change(self.membership, change)
         self.config_index += 1

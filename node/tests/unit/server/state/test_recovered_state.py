@@ -16,7 +16,7 @@ from raftkeeper.storage import StorageError
 def test_contradiction_that_only_the_core_sees_is_damage() -> None:
     """Not the end of the process with a traceback: the next start would find the same."""
     lives = RestartableDirectory(member_id=1)
-    _, writer = lives.live()
+    _, writer = lives.start()
     config = (1, 3, EntryKind.CONFIG, Membership.of([1]).encode())
     writer.write(1, (3, 1), [config, (2, 3, EntryKind.NOOP, b"")])
     settle(writer)

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from harness.memory_nodes import FakeClock
-from raftkeeper.raft import InvariantBroken, Membership
+from raftkeeper.raft import InvariantViolation, Membership
 from raftkeeper.server import limits
 from raftkeeper.server.settings.config import Snapshot
 from raftkeeper.server.state.snapshotter import Snapshotter
@@ -211,7 +211,7 @@ async def test_an_error_before_or_behind_the_walk_is_told(where: str) -> None:
 async def test_a_broken_invariant_ends_the_node() -> None:
     """As everywhere else."""
     bench = Bench()
-    bench.purge_error = InvariantBroken("index 2 to compact is applied")
+    bench.purge_error = InvariantViolation("index 2 to compact is applied")
     assert not await bench.snapshotter.take(DEADLINE_S)
     assert bench.fatal == [bench.purge_error]
     await bench.snapshotter.close()
