@@ -19,6 +19,8 @@ import servers
 from load import Sample
 from plan import Cell, Plan
 
+from harness.polling import wait_until
+
 ROOT = "/million"
 VALUE_BYTES = 100
 CELL = Cell("mixed", 30, 1, VALUE_BYTES)
@@ -79,7 +81,7 @@ class CatchUpResult:
 class Others:
     """A subset of an ensemble, used as a load target."""
 
-    members: Sequence[servers.Peer]
+    members: Sequence[servers.Server]
 
     @property
     def address(self) -> str:
@@ -167,17 +169,13 @@ def _window(program: Path, others: Others) -> Sample:
     return load.measure(program, others, CELL, warm_up_s=WINDOW_WARM_UP_S, measured_s=WINDOW_S)
 
 
-def _wait_for_zxid(member: servers.Peer, zxid: int, started: float) -> float:
+def _wait_for_zxid(member: servers.Server, zxid: int, started: float) -> float:
     """Wait until the member has applied `zxid`, and return the seconds since `started`."""
-    while True:
-        taken_s = time.monotonic() - started
-        try:
-            if servers.applied_zxid(member) >= zxid:
-                return taken_s
-        except OSError:
-            pass  # not listening yet
-        if taken_s > CATCH_UP_DEADLINE_S:
-            raise TimeoutError(
-                f"member did not catch up within {taken_s:.0f} s:\n{member.log_tail()}"
-            )
-        time.sleep(POLL_S)
+    wait_until(
+        lambda: servers.applied_zxid(member) >= zxid,
+        f"the member has caught up (see {member.log_path})",
+        timeout_s=CATCH_UP_DEADLINE_S,
+        interval_s=POLL_S,
+        retry_on=(OSError,),
+    )
+    return time.monotonic() - started

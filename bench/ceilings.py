@@ -18,7 +18,7 @@ from pathlib import Path
 import load
 import processes
 from plan import Cell
-from servers import REPOSITORY, Ensemble, Peer, PeerSettings, RaftKeeper
+from servers import REPOSITORY, Ensemble, RaftKeeper, Server, ServerProfile
 
 PAGE = REPOSITORY / "docs" / "internals" / "performance.md"
 TABLE = re.compile(r"(?<=<!-- ceilings:begin -->\n).*?(?=<!-- ceilings:end -->)", re.DOTALL)
@@ -75,7 +75,10 @@ def main() -> None:
         with (
             tempfile.TemporaryDirectory(dir=build) as directory,
             Ensemble(
-                RaftKeeper, PeerSettings(metrics=True), directory=Path(directory), size=nodes
+                server=RaftKeeper,
+                profile=ServerProfile(metrics=True),
+                directory=Path(directory),
+                size=nodes,
             ) as ensemble,
         ):
             for operation in operations:
@@ -126,7 +129,7 @@ def measure(program: Path, ensemble: Ensemble, operation: str, locked_us: float)
     )
 
 
-def applied(node: Peer) -> float:
+def applied(node: Server) -> float:
     """Return the node's applied index, which advances by one per batch."""
     with urllib.request.urlopen(f"http://{node.host}:{node.metrics_port}/metrics") as page:
         found = re.search(r"^raft_applied_index (\S+)$", page.read().decode(), re.MULTILINE)

@@ -13,8 +13,8 @@ import tempfile
 from pathlib import Path
 
 import processes
-from tests.integration.tls_nodes import TlsNode
 
+from harness.cluster import Node
 from raftkeeper.client import wire
 
 TIMEOUT_MS = 3_600_000
@@ -52,15 +52,17 @@ def measure(count: int, *, is_tls: bool) -> tuple[int, int]:
     }
     with (
         tempfile.TemporaryDirectory(prefix="raftkeeper-") as directory,
-        TlsNode(Path(directory), **settings) as node,
+        Node(Path, tls=True(directory), **settings) as node,
     ):
-        port, context = (node.tls_port, node.context()) if is_tls else (node.port, None)
+        port, context = (
+            (node.tls_port, node.authority.client_context()) if is_tls else (node.port, None)
+        )
         # Warm up first, so that one-time allocations are not counted.
         clients = open_sessions(port, context, BATCH_SIZE)
-        before = processes.resident_bytes(node.running.pid)
+        before = processes.resident_bytes(node.process.pid)
         for _ in range(count // BATCH_SIZE):
             clients += open_sessions(port, context, BATCH_SIZE)
-        after = processes.resident_bytes(node.running.pid)
+        after = processes.resident_bytes(node.process.pid)
         for client in clients:
             client.close()
         return before, after

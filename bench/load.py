@@ -13,7 +13,7 @@ from typing import Any, Protocol
 
 import processes
 from plan import Cell
-from servers import REPOSITORY, Peer
+from servers import REPOSITORY, Server
 
 CRATE = REPOSITORY / "bench" / "load"
 BUILD_DEADLINE_S = 600.0
@@ -118,7 +118,7 @@ def preload(program: Path, peer: Target, *, znodes: int, value_bytes: int, root:
 
 @contextmanager
 def idle_sessions(
-    program: Path, peer: Peer, *, sessions: int, seconds: float, timeout_ms: int
+    program: Path, peer: Server, *, sessions: int, seconds: float, timeout_ms: int
 ) -> Iterator[Iterator[dict[str, Any]]]:
     """Open idle sessions. The iterator yields one record once all are open and one at the end."""
     arguments = {"connections": sessions, "seconds": seconds, "timeout-ms": timeout_ms}

@@ -71,7 +71,7 @@ def _measure_one(program: Path, directory: Path, kind: str, znodes: int) -> Mill
         )
 
 
-def _start_until_read(peer: servers.Peer, path: str) -> float:
+def _start_until_read(peer: servers.Server, path: str) -> float:
     """Start the server and return the seconds until a read of `path` succeeds."""
     started = time.monotonic()
     peer.start()

@@ -8,11 +8,11 @@ import subprocess
 from collections.abc import Mapping
 from pathlib import Path
 
+from harness.cluster import SERVERS, Ensemble, RaftKeeper, Server, ServerProfile, applied_zxid
+
+__all__ = ["Ensemble", "RaftKeeper", "Server", "ServerProfile", "applied_zxid"]
+
 REPOSITORY = Path(__file__).resolve().parent.parent
-
-from harness.cluster import PEERS, Ensemble, Peer, PeerSettings, RaftKeeper, applied_zxid  # noqa: E402
-
-__all__ = ["Ensemble", "Peer", "PeerSettings", "RaftKeeper", "applied_zxid"]
 
 KINDS = ("raftkeeper", "zookeeper")
 """The server types, in measurement and column order."""
@@ -24,10 +24,10 @@ HEAP_LARGE = "4g"
 JCMD_DEADLINE_S = 60.0
 
 
-def make(kind: str, directory: Path, *, port: int | None = None, java_heap: str = HEAP) -> Peer:
+def make(kind: str, directory: Path, *, port: int | None = None, java_heap: str = HEAP) -> Server:
     """Return an unstarted server whose data is in `directory/kind`."""
-    return PEERS[kind](
-        PeerSettings(java_heap=java_heap), directory=_emptied(directory / kind), port=port
+    return SERVERS[kind](
+        ServerProfile(java_heap=java_heap), directory=_emptied(directory / kind), port=port
     )
 
 
@@ -36,8 +36,8 @@ def make_ensemble(
 ) -> Ensemble:
     """Return an unstarted three-member ensemble whose data is in `directory/kind-3/N`."""
     own = _emptied(directory / f"{kind}-3")
-    settings = PeerSettings(java_heap=HEAP, environment=environment or {})
-    return Ensemble(PEERS[kind], settings, directory=own)
+    settings = ServerProfile(java_heap=HEAP, environment=environment or {})
+    return Ensemble(own, server=SERVERS[kind], profile=settings)
 
 
 def _emptied(directory: Path) -> Path:

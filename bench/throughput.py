@@ -12,7 +12,7 @@ import servers
 from load import Sample
 from plan import VALUE_BYTES, Cell, Plan
 
-Server = servers.Peer | servers.Ensemble
+Server = servers.Server | servers.Ensemble
 
 ZNODES = 1000
 """Size of the working set, small enough to fit in both servers' caches."""

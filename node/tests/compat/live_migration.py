@@ -21,9 +21,11 @@ from kazoo.client import KazooClient
 from kazoo.protocol.states import ZnodeStat
 from tests.integration.migration_process import MigrationProcess
 
-from harness.cluster import Peer, PeerSettings, RaftKeeper, ZooKeeper
+from harness.cluster import RaftKeeper, Server, ServerProfile, ZooKeeper
+from harness.polling import wait_until
 from raftkeeper.client import wire
-from raftkeeper.client.session import Server, connected
+from raftkeeper.client.session import Server as Target
+from raftkeeper.client.session import connected
 
 PER_PARENT = 1000
 DATA = bytes(100)
@@ -34,13 +36,13 @@ WRITE_EVERY_S = 0.01
 DEADLINE_S = 3600.0
 
 
-async def fill(peer: Peer, znodes: int) -> None:
+async def fill(peer: Server, znodes: int) -> None:
     """Parents with a thousand children each, and some data in all."""
     parents = iter(range(-(-znodes // (PER_PARENT + 1))))
     znode = wire.Znode(DATA, wire.OPEN_ACL)
 
     async def create() -> None:
-        async with connected(Server(peer.address), 30) as session:
+        async with connected(Target(peer.address), 30) as session:
             for parent in parents:
                 paths = [f"/p{parent}", *(f"/p{parent}/child-{n}" for n in range(PER_PARENT))]
                 replies = await session.ask([wire.create_request(path, znode) for path in paths])
@@ -121,15 +123,16 @@ class Writers:
 
 def wait_for_line(migration: MigrationProcess, line: str) -> float:
     """When it has said so."""
-    deadline = time.monotonic() + DEADLINE_S
-    while line not in migration.said():
+
+    def printed() -> bool:
         assert migration.process.poll() is None or line in migration.said(), migration.said()
-        assert time.monotonic() < deadline, migration.said()
-        time.sleep(0.01)
+        return line in migration.said()
+
+    wait_until(printed, f"the migration prints {line!r}", timeout_s=DEADLINE_S, interval_s=0.01)
     return time.monotonic()
 
 
-def move(old: Peer, new: Peer, znodes: int) -> dict[str, Any]:
+def move(old: Server, new: Server, znodes: int) -> dict[str, Any]:
     """Copies while clients write, stops them, cuts over, and lets them go on."""
     writers = Writers(old.address, znodes)
     writers.start()
@@ -168,7 +171,7 @@ def main() -> int:
     parser.add_argument("--znodes", type=int, default=20_000)
     parser.add_argument("--java-heap", default="3g")
     arguments = parser.parse_args()
-    settings, znodes = PeerSettings(java_heap=arguments.java_heap), arguments.znodes
+    settings, znodes = ServerProfile(java_heap=arguments.java_heap), arguments.znodes
     with RaftKeeper(settings) as new, ZooKeeper(settings) as old:
         asyncio.run(fill(old, znodes))
         figures = move(old, new, znodes)

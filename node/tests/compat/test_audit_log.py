@@ -10,8 +10,7 @@ from tests.compat.transcript.recording import Recording
 from tests.compat.transcript.run import Run
 from tests.compat.transcript.verbs import create_op, delete_op, set_data_op
 
-from harness.cluster import Ensemble, PeerSettings, RaftKeeper, ZooKeeper
-from harness.cluster.process import Peer
+from harness.cluster import Ensemble, RaftKeeper, Server, ServerProfile, ZooKeeper
 
 pytestmark = pytest.mark.compat
 
@@ -19,7 +18,7 @@ FILE = "audit.log"
 JAVA_OPTIONS = (
     "-Dzookeeper.audit.enable=true -Dorg.slf4j.simpleLogger.log.org.apache.zookeeper.audit=info"
 )
-SETTINGS = PeerSettings(
+SETTINGS = ServerProfile(
     environment={"JAVA_TOOL_OPTIONS": JAVA_OPTIONS, "RAFTKEEPER__LOG__AUDIT_FILE": FILE}
 )
 EPHEMERAL, SEQUENTIAL = 1, 2
@@ -35,13 +34,13 @@ def test_lines_are_those_of_zookeeper() -> None:
 def test_ensemble_tells_each_write_once() -> None:
     """At the member that was asked."""
     alone = _audit(RaftKeeper(SETTINGS))
-    together = _audit(Ensemble(RaftKeeper, SETTINGS))
+    together = _audit(Ensemble(server=RaftKeeper, profile=SETTINGS))
     assert sorted(line for line in together if "server" not in line) == sorted(
         line for line in alone if "server" not in line
     )
 
 
-def _audit(peer: Peer | Ensemble) -> Sequence[str]:
+def _audit(peer: Server | Ensemble) -> Sequence[str]:
     """The lines without times, sessions, and the order of users, which is by chance in a ZooKeeper."""
     with peer:
         run = Run(peer, Recording("audit", ""))

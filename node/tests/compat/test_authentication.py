@@ -10,7 +10,7 @@ from tests.compat.transcript.recording import Recording, Step
 from tests.compat.transcript.run import Run
 from tests.compat.transcript.verbs import Verbs
 
-from harness.cluster import PeerSettings, RaftKeeper, ZooKeeper
+from harness.cluster import RaftKeeper, ServerProfile, ZooKeeper
 
 pytestmark = pytest.mark.compat
 
@@ -20,7 +20,7 @@ SUPER_DIGEST = "super:wjySwxg860UATFtciuZ1lpzrCHrPeov6SPu/ZD56uig="
 
 def test_strangers_are_refused_and_others_known_by_the_same_ids() -> None:
     """With `enforce.auth` and another `digestAlg`."""
-    settings = PeerSettings(
+    settings = ServerProfile(
         digest_algorithm="SHA-256", super_digest=SUPER_DIGEST, required_schemes="digest"
     )
     node = _compare(settings, _require_digest)
@@ -30,13 +30,13 @@ def test_strangers_are_refused_and_others_known_by_the_same_ids() -> None:
 
 def test_digest_can_be_switched_off() -> None:
     """Nobody authenticates by a password then."""
-    node = _compare(PeerSettings(digest_algorithm="none"), _try_digest)
+    node = _compare(ServerProfile(digest_algorithm="none"), _try_digest)
     assert any("AUTHFAILED" in line for line in _lines(node))
 
 
 def test_client_of_another_ensemble_is_sent_on() -> None:
     """It gets no answer, so it tries its next address."""
-    node = _compare(PeerSettings(ensemble_names="blue,green"), _name_ensembles)
+    node = _compare(ServerProfile(ensemble_names="blue,green"), _name_ensembles)
     assert _lines(node)
 
 
@@ -79,7 +79,7 @@ def _try_digest(run: Run) -> None:
     client.await_hang_up()
 
 
-def _compare(settings: PeerSettings, tell: Callable[[Run], None]) -> Sequence[Step]:
+def _compare(settings: ServerProfile, tell: Callable[[Run], None]) -> Sequence[Step]:
     """The steps of the node, which are those of ZooKeeper."""
     told = []
     for kind in (ZooKeeper, RaftKeeper):

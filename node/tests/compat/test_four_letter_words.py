@@ -14,7 +14,7 @@ from tests.compat.transcript.recording import Recording
 from tests.compat.transcript.run import SETTINGS, Run
 from tests.compat.transcript.verbs import EPHEMERAL, WATCH_MODE_PERSISTENT
 
-from harness.cluster import Peer, RaftKeeper, ZooKeeper
+from harness.cluster import RaftKeeper, Server, ZooKeeper
 
 pytestmark = pytest.mark.compat
 
@@ -46,7 +46,7 @@ MONITOR_KEYS = {
 
 
 @pytest.fixture(scope="module")
-def peers() -> Iterator[tuple[Peer, Peer]]:
+def peers() -> Iterator[tuple[Server, Server]]:
     """Both servers, each with two sessions, watches and an ephemeral znode."""
     with ZooKeeper(SETTINGS) as zookeeper, RaftKeeper(SETTINGS) as node:
         runs = [_furnish(zookeeper), _furnish(node)]
@@ -55,7 +55,7 @@ def peers() -> Iterator[tuple[Peer, Peer]]:
             run.finish()
 
 
-def _furnish(peer: Peer) -> Run:
+def _furnish(peer: Server) -> Run:
     run = Run(peer, Recording("four_letter_words", ""))
     a, b = run.client("a"), run.client("b")
     a.create("/words", b"")
@@ -69,13 +69,13 @@ def _furnish(peer: Peer) -> Run:
 
 
 @pytest.mark.parametrize("word", WORDS)
-def test_word_has_the_text_of_zookeeper(peers: tuple[Peer, Peer], word: str) -> None:
+def test_word_has_the_text_of_zookeeper(peers: tuple[Server, Server], word: str) -> None:
     """The same lines, whatever the numbers in them."""
     zookeeper, node = (_lines(peer.four_letter(word)) for peer in peers)
     assert node == zookeeper
 
 
-def test_monitor_has_the_keys_of_zookeeper(peers: tuple[Peer, Peer]) -> None:
+def test_monitor_has_the_keys_of_zookeeper(peers: tuple[Server, Server]) -> None:
     """Every key that is looked at is there, once, on both, with a value."""
     for peer in peers:
         rows = [line.partition("\t") for line in peer.four_letter("mntr").splitlines()]
@@ -86,7 +86,7 @@ def test_monitor_has_the_keys_of_zookeeper(peers: tuple[Peer, Peer]) -> None:
 
 
 @pytest.mark.parametrize("word", ["xxxx", "RUOK", "rou\n"])
-def test_other_four_bytes_are_no_word(peers: tuple[Peer, Peer], word: str) -> None:
+def test_other_four_bytes_are_no_word(peers: tuple[Server, Server], word: str) -> None:
     """They are the length of a frame, far too large: both hang up without a word."""
     for peer in peers:
         assert peer.four_letter(word) == ""

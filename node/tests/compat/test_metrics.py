@@ -12,7 +12,7 @@ import pytest
 from kazoo.client import KazooClient
 from tests.compat.dashboard import ALERTS, panels
 
-from harness.cluster import Ensemble, Peer, PeerSettings, RaftKeeper, ZooKeeper
+from harness.cluster import Ensemble, RaftKeeper, Server, ServerProfile, ZooKeeper
 
 pytestmark = pytest.mark.compat
 
@@ -22,10 +22,12 @@ MONITORING = Path(__file__).parents[3] / "docs" / "operating" / "monitoring.md"
 class Page:
     """What an ensemble of three shows in all, after some requests."""
 
-    def __init__(self, kind: type[Peer]) -> None:
+    def __init__(self, kind: type[Server]) -> None:
         self.types: dict[str, str] = {}
         self.samples: set[str] = set()
-        with Ensemble(kind, PeerSettings(metrics=True, java_heap="300m")) as ensemble:
+        with Ensemble(
+            server=kind, profile=ServerProfile(metrics=True, java_heap="300m")
+        ) as ensemble:
             client = KazooClient(ensemble.address)
             client.start(timeout=30)
             client.create("/a", b"")

@@ -12,16 +12,16 @@ from tests.compat.convert.load import SUPER, SUPER_DIGEST, clients_writing, conn
 from tests.compat.convert.old_zookeeper import OldZooKeeper
 from tests.integration.migration_process import MigrationProcess, read_tree
 
-from harness.cluster import Peer, PeerSettings, RaftKeeper
+from harness.cluster import RaftKeeper, Server, ServerProfile
 
 # The first run fetches the releases.
 pytestmark = [pytest.mark.compat, pytest.mark.timeout(600)]
 
-SETTINGS = PeerSettings(min_session_timeout_ms=4_000, super_digest=SUPER_DIGEST)
+SETTINGS = ServerProfile(min_session_timeout_ms=4_000, super_digest=SUPER_DIGEST)
 WRITING_S = 5
 
 
-def served(peer: Peer) -> dict[str, Any]:
+def served(peer: Server) -> dict[str, Any]:
     with closing(connect(peer)) as client:
         tree: dict[str, Any] = read_tree(client)
         client.stop()

@@ -6,11 +6,11 @@ import pytest
 from kazoo.client import KazooClient
 from kazoo.exceptions import KazooException
 
-from harness.cluster import PeerSettings, make
+from harness.cluster import ServerProfile, make
 
 pytestmark = [pytest.mark.compat, pytest.mark.timeout(300)]
 
-SETTINGS = PeerSettings(super_digest="super:D/InIHSb7yEEbrWz8b9l71RjZJU=", reconfig=True)
+SETTINGS = ServerProfile(super_digest="super:D/InIHSb7yEEbrWz8b9l71RjZJU=", reconfig=True)
 
 
 def roles(config: str) -> dict[str, str]:

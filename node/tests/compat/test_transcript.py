@@ -19,7 +19,7 @@ from tests.compat.transcript.run import SETTINGS, Run
 from tests.compat.transcript.runner import run_stories, story_names
 from tests.compat.transcript.verbs import CONTAINER, EPHEMERAL, PERSISTENT, SEQUENTIAL
 
-from harness.cluster import Ensemble, Peer, RaftKeeper, ZooKeeper
+from harness.cluster import Ensemble, RaftKeeper, Server, ZooKeeper
 
 REQUESTS_MIN = 400
 
@@ -47,25 +47,25 @@ UNREACHABLE = {
 
 
 @pytest.fixture(scope="module")
-def node() -> Iterator[Peer]:
+def node() -> Iterator[Server]:
     with RaftKeeper(SETTINGS) as peer:
         yield peer
 
 
 @pytest.fixture(scope="module")
-def zookeeper() -> Iterator[Peer]:
+def zookeeper() -> Iterator[Server]:
     with ZooKeeper(SETTINGS) as peer:
         yield peer
 
 
 @pytest.fixture(scope="module")
 def ensemble() -> Iterator[Ensemble]:
-    with Ensemble(RaftKeeper, SETTINGS) as peer:
+    with Ensemble(server=RaftKeeper, profile=SETTINGS) as peer:
         yield peer
 
 
 @pytest.mark.parametrize("story", story_names())
-def test_node_answers_as_zookeeper_did(node: Peer, story: str) -> None:
+def test_node_answers_as_zookeeper_did(node: Server, story: str) -> None:
     """Every difference is listed as intended, and every listed one is still there."""
     complaints = judge(story, _found(node, story), load_divergences())
     assert not complaints, "\n".join(complaints)
@@ -73,7 +73,7 @@ def test_node_answers_as_zookeeper_did(node: Peer, story: str) -> None:
 
 @pytest.mark.compat
 @pytest.mark.parametrize("story", story_names())
-def test_node_and_zookeeper_answer_alike(node: Peer, zookeeper: Peer, story: str) -> None:
+def test_node_and_zookeeper_answer_alike(node: Server, zookeeper: Server, story: str) -> None:
     """Both are asked the same now; ZooKeeper says, word for word, what was recorded from it."""
     theirs = _found(zookeeper, story)
     assert not theirs, "\n".join(difference.text() for difference in theirs)
@@ -127,7 +127,7 @@ def test_document_and_list_name_the_same_divergences() -> None:
     assert {entry.id for entry in load_divergences()} == headings
 
 
-def test_node_refuses_what_zookeeper_dies_of(node: Peer) -> None:
+def test_node_refuses_what_zookeeper_dies_of(node: Server) -> None:
     """A createTTL without a TTL mode and with ttl -1 is a bad argument; the node goes on."""
     run = Run(node, recording := Recording("alone", ""))
     client = run.client("a")
@@ -140,7 +140,7 @@ def test_node_refuses_what_zookeeper_dies_of(node: Peer) -> None:
     assert "err=NONODE" in answers[-1]
 
 
-def test_node_opens_no_second_session_on_a_connection(node: Peer) -> None:
+def test_node_opens_no_second_session_on_a_connection(node: Server) -> None:
     """Opcode -10 with a timeout, which ZooKeeper takes from any client, is an unknown one."""
     run = Run(node, recording := Recording("alone", ""))
     client = run.client("a")
@@ -151,7 +151,7 @@ def test_node_opens_no_second_session_on_a_connection(node: Peer) -> None:
     assert "err=OK" in recording.steps[2].received[0]
 
 
-def _found(peer: Peer | Ensemble, story: str) -> list:
+def _found(peer: Server | Ensemble, story: str) -> list:
     (recording,) = run_stories(peer, [story])
     golden: list[Step] = read_golden(story)
     return differences(story, golden, recording.steps)

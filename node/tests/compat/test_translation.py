@@ -12,8 +12,8 @@ from tests.compat.transcript.recording import Recording
 from tests.compat.transcript.run import SUPER_DIGEST, SUPER_PASSWORD, Run
 from tests.compat.transcript.verbs import Verbs
 
-from harness.cluster import Peer, RaftKeeper, ZooKeeper
-from harness.cluster.process import HOST
+from harness.cluster import RaftKeeper, Server, ZooKeeper
+from harness.cluster.ports import HOST
 from harness.cluster.zookeeper import class_path, java
 from raftkeeper.migration.config import translate_config
 from raftkeeper.server.settings import FOUR_LETTER_WORDS
@@ -63,7 +63,7 @@ REQUESTS: dict[str, Callable[[Verbs], None]] = {
 }
 
 
-def write_configuration(peer: Peer, case: str) -> tuple[Path, list[str]]:
+def write_configuration(peer: Server, case: str) -> tuple[Path, list[str]]:
     """Write zoo.cfg and java.env. Return the former and the Java properties."""
     words = CASES[case].split()
     properties = [word for word in words if word.startswith("-D")]
@@ -109,7 +109,7 @@ class TranslatedRaftKeeper(RaftKeeper):
         return [sys.executable, "-m", "raftkeeper", "server", *options]
 
 
-def probe(peer: Peer) -> dict[str, str]:
+def probe(peer: Server) -> dict[str, str]:
     """Return the result of each request for each identity, and of each four-letter command."""
     results = {}
     for identity, credential in CREDENTIALS.items():

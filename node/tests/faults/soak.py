@@ -21,12 +21,9 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import NamedTuple
 
-from tests.integration.node_process import NodeProcess
-from tests.integration.tls_nodes import TlsEnsemble
-from tests.integration.wire import Wire, four_letter
-
+from harness.cluster import Ensemble, Node, four_letter
+from harness.raw_client import RawClient
 from raftkeeper.client import wire
-from raftkeeper.server.tls import build_client_context
 
 MIB = 1024 * 1024
 LIMIT_MIB = 256
@@ -68,9 +65,9 @@ def find_leaks(samples: Sequence[Sample]) -> list[str]:
 class Workload:
     """Client activities, each repeated by its own thread against randomly chosen members."""
 
-    def __init__(self, ensemble: TlsEnsemble) -> None:
+    def __init__(self, ensemble: Ensemble) -> None:
         self._ensemble = ensemble
-        self._tls = build_client_context(ensemble.authority.file)
+        self._tls = ensemble.authority.client_context()
         self._stop = threading.Event()
         self.completed: Counter[str] = Counter()
         self.failed: Counter[str] = Counter()
@@ -119,18 +116,22 @@ class Workload:
         """Send one of the requests that probes and monitoring agents send."""
         node = random.choice(list(self._ensemble.nodes.values()))
         assert four_letter(node.port, random.choice(["mntr", "srvr", "cons", "wchs", "ruok"]))
-        assert node.page(random.choice(["/metrics", "/health/live", "/commands/monitor"]))
+        assert node.http_get(random.choice(["/metrics", "/health/live", "/commands/monitor"]))
 
     def bad_connections(self) -> None:
         """Connect to a port and disconnect without completing a handshake, like a port scanner."""
         ensemble = self._ensemble
-        ports = [*ensemble.tls_ports, *ensemble.peer_ports.values()]
-        ports += [port for node in ensemble.nodes.values() for port in (node.port, node.http_port)]
+        ports = list(ensemble.peer_ports.values())
+        ports += [
+            port
+            for node in ensemble.nodes.values()
+            for port in (node.port, node.tls_port, node.http_port)
+        ]
         with socket.create_connection(("127.0.0.1", random.choice(ports)), 30) as sock:
             sock.sendall(random.randbytes(random.randrange(64)))
 
-    def _connect(self) -> Wire:
-        client = Wire(random.choice(self._ensemble.tls_ports), timeout_s=30)
+    def _connect(self) -> RawClient:
+        client = RawClient(random.choice(self._ensemble.members).tls_port, timeout_s=30)
         client.sock = self._tls.wrap_socket(client.sock, server_hostname="localhost")
         return client
 
@@ -144,7 +145,7 @@ class Workload:
                 self.completed[activity.__name__] += 1
 
 
-def limit_memory(node: NodeProcess, cleanup: contextlib.ExitStack) -> str:
+def limit_memory(node: Node, cleanup: contextlib.ExitStack) -> str:
     """Limit the node to LIMIT_MIB with a cgroup or, if that is not permitted, a setting. Returns which."""
     lines = Path("/proc/self/cgroup").read_text().splitlines()
     own = {name: path for _, name, path in (line.split(":", 2) for line in lines)}
@@ -164,10 +165,10 @@ def limit_memory(node: NodeProcess, cleanup: contextlib.ExitStack) -> str:
     return "a cgroup"
 
 
-def measure(node: NodeProcess) -> Sample:
+def measure(node: Node) -> Sample:
     """Return the node's current usage. Raises AssertionError if it exited or exceeds the limit."""
-    assert node.running.poll() is None, f"a member exited, see {node.log_path}"
-    process = Path(f"/proc/{node.running.pid}")
+    assert node.process.poll() is None, f"a member exited, see {node.log_path}"
+    process = Path(f"/proc/{node.process.pid}")
     mib = int((process / "statm").read_text().split()[1]) * os.sysconf("SC_PAGE_SIZE") / MIB
     assert mib < LIMIT_MIB, f"a member uses {mib:.0f} MiB of {LIMIT_MIB}, see {node.log_path}"
     return Sample(mib, len(list((process / "fd").iterdir())))
@@ -175,7 +176,7 @@ def measure(node: NodeProcess) -> Sample:
 
 def soak(directory: Path, minutes: float) -> list[str]:
     """Run the ensemble in `directory`, print its usage, and return the problems found."""
-    ensemble = TlsEnsemble(directory)
+    ensemble = Ensemble(directory, tls=True)
     workload = Workload(ensemble)
     samples: dict[int, list[Sample]] = {number: [] for number in ensemble.nodes}
     with contextlib.ExitStack() as stack:

@@ -9,7 +9,8 @@ from typing import Any, Self
 
 from kazoo.client import KazooClient
 from kazoo.security import make_digest_acl
-from tests.integration.node_process import wait_until
+
+from harness.polling import wait_until
 
 AUTH = ("digest", "owner:secret")
 DEADLINE_S = 120
@@ -48,7 +49,9 @@ class MigrationProcess:
 
     def follow(self) -> Self:
         """Returns when everything is copied."""
-        wait_until(lambda: "changes are followed" in self.said() or self.ended(), DEADLINE_S)
+        wait_until(
+            lambda: "changes are followed" in self.said() or self.ended(), timeout_s=DEADLINE_S
+        )
         return self
 
     def ended(self) -> bool:

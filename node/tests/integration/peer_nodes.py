@@ -10,6 +10,7 @@ from typing import Any
 
 import uvloop
 
+from harness.polling import async_wait_until
 from raftkeeper.raft import Member
 from raftkeeper.server.clock import SystemClock
 from raftkeeper.server.peers import PeerSettings, PeerTransport
@@ -19,7 +20,6 @@ from raftkeeper.server.tls import PeerTlsSettings
 from raftkeeper.storage import Identity
 
 CLUSTER = b"c" * 16
-DEADLINE_S = 60.0
 
 
 def disk(member_id: int) -> bytes:
@@ -150,15 +150,6 @@ def bound(port: int = 0) -> socket.socket:
     return sock
 
 
-async def until(condition: Callable[[], Any], deadline_s: float = DEADLINE_S) -> None:
-    """Waits until something becomes true."""
-    loop = asyncio.get_running_loop()
-    deadline = loop.time() + deadline_s
-    while not condition():
-        assert loop.time() < deadline, "it did not come true in time"
-        await asyncio.sleep(0.002)
-
-
 async def stop(*nodes: Node) -> None:
     """Ends them all."""
     await asyncio.gather(*(node.transport.stop() for node in nodes))
@@ -173,7 +164,7 @@ async def linked_pair() -> AsyncIterator[tuple[Node, Node]]:
     try:
         one.knows(two)
         two.knows(one)
-        await until(lambda: one.is_up(two) and two.is_up(one))
+        await async_wait_until(lambda: one.is_up(two) and two.is_up(one))
         yield one, two
     finally:
         await stop(one, two)

@@ -11,10 +11,12 @@ from pathlib import Path
 
 import pytest
 from kazoo.client import KazooClient
-from tests.integration.admin_ensemble import TOKEN, AdminEnsemble
-from tests.integration.ensemble_process import four_letter, wait_until
 from tests.integration.inspecting import inspect_folder
 
+from harness.cluster import four_letter
+from harness.cluster.admin import AdminEnsemble
+from harness.cluster.node import TOKEN
+from harness.polling import wait_until
 from raftkeeper.client.admin import AdminError
 from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
 
@@ -164,13 +166,13 @@ def test_removed_members_say_so_and_serve_nobody(
     for removed in (present, away):
         node = ensemble.nodes[removed]
         wait_until(lambda node=node: node.events("ensemble.removed"), "it knows")  # type: ignore[misc]
-        code, body = node.ready()
+        code, body = node.readiness()
         assert code == 503
         assert "was removed from the ensemble" in str(body)
     wait_until(lambda: not at_removed.connected, "its client was sent away")
     at_removed.stop()
     at_removed.close()
-    assert node.running.poll() is None
+    assert node.process.poll() is None
     client.create("/goes-on")
 
 
@@ -198,15 +200,15 @@ def test_leadership_goes_where_it_is_sent(ensemble: AdminEnsemble, client: Kazoo
     asker = next(number for number in (1, 2, 3) if number != target)
 
     def asked() -> bool:
-        four_letter(ensemble.nodes[asker].port, b"rqld")
+        four_letter(ensemble.nodes[asker].port, "rqld")
         return ensemble.leader() == asker
 
     wait_until(asked, "who asks for leadership gets it")
-    assert four_letter(ensemble.nodes[asker].port, b"ydld") == "Sent yield leadership request.\n"
+    assert four_letter(ensemble.nodes[asker].port, "ydld") == "Sent yield leadership request.\n"
 
     def yielded() -> bool:
         # A transfer is aborted after an election timeout, which a busy machine can exceed.
-        four_letter(ensemble.nodes[asker].port, b"ydld")
+        four_letter(ensemble.nodes[asker].port, "ydld")
         return ensemble.leader() != asker
 
     wait_until(yielded, "who gives it away loses it")
@@ -263,7 +265,7 @@ def test_members_have_the_zone_and_priority_of_their_configuration(tmp_path: Pat
         node.settings |= {"ensemble_zone": f"zone{number}", "ensemble_priority": number}
     with ensemble:
         admin = ensemble.client()
-        ensemble.common |= {"ensemble_zone": "zone4", "ensemble_priority": 4}
+        ensemble.options |= {"ensemble_zone": "zone4", "ensemble_priority": 4}
         admin.change("POST", "/v1/members", {"address": ensemble.start_waiting(4)}, None)
         rows = ensemble.client().members()["members"]
         known = {row["id"]: (row["zone"], row["priority"]) for row in rows}
@@ -284,7 +286,7 @@ def test_status_is_served_without_a_quorum(ensemble: AdminEnsemble) -> None:
         if number != survivor:
             node.kill()
     wait_until(lambda: ensemble.status(survivor)["leader_id"] == 0, "the leader gives up")
-    code, body = ensemble.nodes[survivor].ready()
+    code, body = ensemble.nodes[survivor].readiness()
     assert (code, body["has_quorum"]) == (503, False)
     assert len(ensemble.status(survivor)["config"]) == 3
     with pytest.raises(AdminError) as caught:

@@ -9,30 +9,30 @@ from pathlib import Path
 
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
-from tests.integration.node_process import NodeProcess
-from tests.integration.wire import Wire, four_letter
 
+from harness.cluster import Node, four_letter
+from harness.raw_client import RawClient
 from raftkeeper.client.wire import EPHEMERAL, GET_DATA, read_body
 
 
 @pytest.fixture
-def node(tmp_path: Path) -> Iterator[NodeProcess]:
+def node(tmp_path: Path) -> Iterator[Node]:
     """A node that serves."""
-    with NodeProcess(tmp_path) as node:
+    with Node(tmp_path) as node:
         yield node
 
 
 @pytest.fixture
-def client(node: NodeProcess) -> Iterator[Wire]:
+def client(node: Node) -> Iterator[RawClient]:
     """A session with an ephemeral and a watch."""
-    with Wire(node.port) as client:
+    with RawClient(node.port) as client:
         client.handshake(timeout_ms=30_000)
         client.create("/mine", b"data", EPHEMERAL)
         client.call(GET_DATA, read_body("/mine", watch=True))
         yield client
 
 
-def test_mntr_counts_what_clients_did(node: NodeProcess, client: Wire) -> None:
+def test_mntr_counts_what_clients_did(node: Node, client: RawClient) -> None:
     """One session, one ephemeral, one watch."""
     lines = four_letter(node.port, "mntr").splitlines()
     values = dict(line.split("\t") for line in lines)
@@ -44,7 +44,7 @@ def test_mntr_counts_what_clients_did(node: NodeProcess, client: Wire) -> None:
     assert int(values["zk_cnt_fsynctime"]) >= 1
 
 
-def test_cons_shows_the_connection_in_zookeepers_form(node: NodeProcess, client: Wire) -> None:
+def test_cons_shows_the_connection_in_zookeepers_form(node: Node, client: RawClient) -> None:
     """First the one that asks; the client with its own port, the session and the last request."""
     port = client.sock.getsockname()[1]
     pattern = (
@@ -56,7 +56,7 @@ def test_cons_shows_the_connection_in_zookeepers_form(node: NodeProcess, client:
     assert re.fullmatch(pattern, four_letter(node.port, "cons"))
 
 
-def test_dump_and_watches_show_the_session(node: NodeProcess, client: Wire) -> None:
+def test_dump_and_watches_show_the_session(node: Node, client: RawClient) -> None:
     """By its id in hexadecimal."""
     name = f"0x{client.session:x}"
     assert f"{name}:\n\t/mine\n" in four_letter(node.port, "dump")
@@ -66,10 +66,10 @@ def test_dump_and_watches_show_the_session(node: NodeProcess, client: Wire) -> N
 
 
 @pytest.mark.usefixtures("client")
-def test_metrics_page_is_prometheus_text(node: NodeProcess) -> None:
+def test_metrics_page_is_prometheus_text(node: Node) -> None:
     """With ZooKeeper's names and latency histograms that add up."""
     samples = {}
-    for family in text_string_to_metric_families(node.page("/metrics")):
+    for family in text_string_to_metric_families(node.http_get("/metrics")):
         for sample in family.samples:
             if "le" not in sample.labels:
                 samples[sample.name] = sample.value
@@ -79,16 +79,16 @@ def test_metrics_page_is_prometheus_text(node: NodeProcess) -> None:
 
 
 @pytest.mark.usefixtures("client")
-def test_admin_server_commands_are_json(node: NodeProcess) -> None:
+def test_admin_server_commands_are_json(node: Node) -> None:
     """ZooKeeper's fields."""
-    body = json.loads(node.page("/commands/srvr"))
+    body = json.loads(node.http_get("/commands/srvr"))
     assert (body["command"], body["error"]) == ("server_stats", None)
     assert body["server_stats"]["server_state"] == "standalone"
-    assert json.loads(node.page("/commands/wchs"))["num_total_watches"] == 1
+    assert json.loads(node.http_get("/commands/wchs"))["num_total_watches"] == 1
 
 
 @pytest.mark.usefixtures("client")
-def test_status_shows_a_node_to_a_person(node: NodeProcess) -> None:
+def test_status_shows_a_node_to_a_person(node: Node) -> None:
     """Through the command."""
     command = [sys.executable, "-m", "raftkeeper", "status", f"127.0.0.1:{node.port}"]
     done = subprocess.run(command, capture_output=True, text=True, check=True, timeout=20)
@@ -99,7 +99,7 @@ def test_status_shows_a_node_to_a_person(node: NodeProcess) -> None:
 def test_default_whitelist_refuses_costly_commands(tmp_path: Path) -> None:
     """In ZooKeeper's words; the cheap ones answer."""
     default = "conf cons crst dirs envi isro lgif mntr ruok srst srvr stat uptm wchs"
-    with NodeProcess(tmp_path, four_letter_whitelist=default) as node:
+    with Node(tmp_path, four_letter_whitelist=default) as node:
         assert four_letter(node.port, "ruok") == "imok"
         assert four_letter(node.port, "wchc") == (
             "wchc is not executed because it is not in the whitelist.\n"

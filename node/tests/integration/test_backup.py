@@ -13,14 +13,15 @@ from typing import Any
 
 import pytest
 from kazoo.client import KazooClient
-from tests.integration.admin_ensemble import TOKEN, AdminEnsemble
-from tests.integration.ensemble_process import wait_until
 from tests.integration.migration_process import AUTH, furnish, read_tree
-from tests.integration.node_process import NodeProcess
-from tests.integration.wire import Wire
 from tests.unit.backup.s3_server import BUCKET, run_s3_server
 
+from harness.cluster import Node
+from harness.cluster.admin import AdminEnsemble
+from harness.cluster.node import TOKEN
 from harness.cluster.ports import free_port
+from harness.polling import wait_until
+from harness.raw_client import RawClient
 from raftkeeper.client.admin import Access, AdminClient
 from raftkeeper.client.wire import EPHEMERAL
 from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
@@ -116,12 +117,10 @@ def test_backup_under_load_becomes_another_ensemble_that_grows(
     assert restored["cluster_id"] != made["cluster_id"]
     token_file, admin_port = tmp_path / "token", free_port()
     common = {"admin_token_file": token_file, "peer_secret_file": tmp_path / "secret"}
-    first = NodeProcess(
-        target, peer_enabled="true", peer_port=peer_port, admin_port=admin_port, **common
-    )
+    first = Node(target, peer_enabled="true", peer_port=peer_port, admin_port=admin_port, **common)
     second_port = free_port()
     (tmp_path / "second").mkdir()
-    second = NodeProcess(tmp_path / "second", ensemble_join="true", peer_port=second_port, **common)
+    second = Node(tmp_path / "second", ensemble_join="true", peer_port=second_port, **common)
     with first:
         assert first.events("ensemble.feature_level")[0]["in_use"] == FEATURE_LEVEL, "as it was"
         client = client_of(f"127.0.0.1:{first.port}")
@@ -137,7 +136,7 @@ def test_backup_under_load_becomes_another_ensemble_that_grows(
             address = {"address": f"127.0.0.1:{second_port}"}
             added = admin.change("POST", "/v1/members", address, None)
             assert added["member_id"] == 4, "ids of the old ensemble are not given out again"
-            wait_until(lambda: second.ready()[0] == 200, "the second node serves")
+            wait_until(lambda: second.readiness()[0] == 200, "the second node serves")
             reader = client_of(f"127.0.0.1:{second.port}")
             reader.sync("/after")
             assert reader.get("/after")[0] == b"new"
@@ -151,13 +150,13 @@ def test_backup_under_load_becomes_another_ensemble_that_grows(
 
 
 @pytest.fixture
-def single(tmp_path: Path) -> Iterator[tuple[NodeProcess, str]]:
+def single(tmp_path: Path) -> Iterator[tuple[Node, str]]:
     """A node that is alone, with some znodes; and its admin endpoint."""
     (tmp_path / "token").write_text(f"{TOKEN}\n")
     (tmp_path / "node").mkdir()
     port = free_port()
     settings = {"admin_port": port, "admin_token_file": tmp_path / "token"}
-    with NodeProcess(tmp_path / "node", **settings) as node:
+    with Node(tmp_path / "node", **settings) as node:
         client = KazooClient(f"127.0.0.1:{node.port}", timeout=10)
         client.start(timeout=20)
         client.create("/kept", b"value")
@@ -168,7 +167,7 @@ def single(tmp_path: Path) -> Iterator[tuple[NodeProcess, str]]:
 
 @pytest.mark.slow
 def test_clients_of_before_a_restore_are_told_that_they_expired(
-    single: tuple[NodeProcess, str], tmp_path: Path
+    single: tuple[Node, str], tmp_path: Path
 ) -> None:
     """Each time the same backup is restored: nobody gets another's session, or is refused for ever."""
     node, endpoint = single
@@ -178,15 +177,15 @@ def test_clients_of_before_a_restore_are_told_that_they_expired(
     for folder in ("first", "second"):
         (tmp_path / folder).mkdir()
         run("restore", made["location"], "--data-dir", tmp_path / folder / "data")
-        with NodeProcess(tmp_path / folder) as restored:
+        with Node(tmp_path / folder) as restored:
             now = _hold_a_lock(restored)
             for session, password, zxid in before:
                 assert now[0] > session
                 assert now[2] > zxid
-                with Wire(restored.port) as client:
+                with RawClient(restored.port) as client:
                     client.handshake(session=session, password=password, last_zxid=zxid)
                     assert (client.timeout_ms, client.session) == (0, 0), "it has expired"
-                with Wire(restored.port) as client:
+                with RawClient(restored.port) as client:
                     client.handshake(last_zxid=zxid)
                     assert client.exists("/kept").error == 0
             before.append(now)
@@ -194,7 +193,7 @@ def test_clients_of_before_a_restore_are_told_that_they_expired(
 
 @pytest.mark.slow
 def test_a_part_is_kept_and_comes_back_into_the_running_ensemble(
-    single: tuple[NodeProcess, str], tmp_path: Path, client_of: Any
+    single: tuple[Node, str], tmp_path: Path, client_of: Any
 ) -> None:
     """Numbers of sequential znodes go on; what stands beside it is left alone."""
     node, endpoint = single
@@ -225,16 +224,16 @@ def test_a_part_is_kept_and_comes_back_into_the_running_ensemble(
     _, refused = run("restore", tmp_path / "parts", "--data-dir", tmp_path / "whole", code=1)
     assert "there is no backup" in refused, "a part is not taken for the newest whole one"
     run("restore", made["location"], "--data-dir", tmp_path / "alone" / "data")
-    with NodeProcess(tmp_path / "alone") as alone:
+    with Node(tmp_path / "alone") as alone:
         reader = client_of(f"127.0.0.1:{alone.port}")
         reader.add_auth(*AUTH)
         assert below_app(read_tree(reader)) == below_app(before)
         assert sorted(reader.get_children("/")) == ["app", "zookeeper"]
 
 
-def _hold_a_lock(node: NodeProcess) -> tuple[int, bytes, int]:
+def _hold_a_lock(node: Node) -> tuple[int, bytes, int]:
     """A session that took one and lost its connection: id, password, and the last zxid that it has seen."""
-    with Wire(node.port) as client:
+    with RawClient(node.port) as client:
         client.handshake()
         created = client.create("/lock", flags=EPHEMERAL)
         assert created.error == 0, "nobody else has it"
@@ -243,7 +242,7 @@ def _hold_a_lock(node: NodeProcess) -> tuple[int, bytes, int]:
 
 @pytest.mark.slow
 def test_backups_in_a_bucket_are_taken_listed_restored_and_pruned(
-    single: tuple[NodeProcess, str], tmp_path: Path
+    single: tuple[Node, str], tmp_path: Path
 ) -> None:
     """The same commands, another place."""
     _, endpoint = single
@@ -273,7 +272,7 @@ def test_backups_in_a_bucket_are_taken_listed_restored_and_pruned(
 
 @pytest.mark.slow
 def test_init_container_restores_once_and_on_the_founder_only(
-    single: tuple[NodeProcess, str], tmp_path: Path
+    single: tuple[Node, str], tmp_path: Path
 ) -> None:
     """All pods run the same command, at every start."""
     _, endpoint = single
@@ -303,7 +302,7 @@ def test_init_container_restores_once_and_on_the_founder_only(
 
 
 @pytest.mark.slow
-def test_altered_backup_is_not_restored(single: tuple[NodeProcess, str], tmp_path: Path) -> None:
+def test_altered_backup_is_not_restored(single: tuple[Node, str], tmp_path: Path) -> None:
     """Its digest is in the record; without a record its own checksums tell."""
     _, endpoint = single
     backups = tmp_path / "backups"

@@ -5,10 +5,10 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from tests.integration.ensemble_process import EnsembleProcess, wait_until
-from tests.integration.node_process import NodeProcess
-from tests.integration.wire import Wire, four_letter
 
+from harness.cluster import Ensemble, Node, four_letter
+from harness.polling import wait_until
+from harness.raw_client import RawClient
 from raftkeeper.client import wire
 
 FLAGS = "/keeper/feature_flags"
@@ -24,10 +24,10 @@ END = struct.pack(">i?i", -1, True, -1)
 def ports(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[list[int]]:
     """The client ports of all nodes; the leader's comes last, so that writes go to a follower."""
     if request.param == "alone":
-        with NodeProcess(tmp_path) as node:
+        with Node(tmp_path) as node:
             yield [node.port]
     else:
-        with EnsembleProcess(tmp_path) as running:
+        with Ensemble(tmp_path) as running:
             leader = running.leader()
             yield [
                 running.nodes[number].port
@@ -37,7 +37,7 @@ def ports(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[list[int]]
 
 def test_writes_of_clickhouse_are_the_same_on_every_node(ports: list[int]) -> None:
     """A subtree goes at once, alone and in a multi; other nodes show what this one does."""
-    with Wire(ports[0]) as client, Wire(ports[-1]) as other:
+    with RawClient(ports[0]) as client, RawClient(ports[-1]) as other:
         client.handshake()
         other.handshake()
         for wired in (client, other):
@@ -68,7 +68,7 @@ def test_a_client_that_reads_the_flags_gets_multi_reads_as_clickhouse_expects(
     absent = _part(wire.GET_DATA, wire.read_body("/absent")) + END
     error = struct.pack(">i?i", wire.GET_DATA, False, wire.NO_NODE)
     for port in ports:
-        with Wire(port) as client:
+        with RawClient(port) as client:
             client.handshake()
             zookeeper_error = struct.pack(">i?ii", -1, False, wire.NO_NODE, wire.NO_NODE)
             assert client.call(MULTI_READ, absent).body == zookeeper_error + END
@@ -78,7 +78,7 @@ def test_a_client_that_reads_the_flags_gets_multi_reads_as_clickhouse_expects(
 
 def test_filtered_list_is_served_without_reading_the_flags(ports: list[int]) -> None:
     """Clients of RaftKeeper 2.x send it as their first request."""
-    with Wire(ports[0]) as client:
+    with RawClient(ports[0]) as client:
         client.handshake()
         for path, flags in (("/t", 0), ("/t/persistent", 0), ("/t/ephemeral", 1)):
             assert client.create(path, flags=flags).error == wire.OK
@@ -89,7 +89,7 @@ def test_filtered_list_is_served_without_reading_the_flags(ports: list[int]) -> 
 def test_multi_read_may_exceed_the_frame_limit_and_the_budget(tmp_path: Path) -> None:
     """A replica loads its whole queue with one request. This one has 3 MiB, and its response 22 MiB."""
     path, count = "/" + "q" * 140, 20_000
-    with NodeProcess(tmp_path, memory_limit_bytes=128 * MIB) as node, Wire(node.port, 60) as client:
+    with Node(tmp_path, memory_limit_bytes=128 * MIB) as node, RawClient(node.port, 60) as client:
         client.handshake(40_000)
         assert client.get("/keeper/max_request_size").data() == b"%d" % (4 * MIB)
         client.get(FLAGS)
@@ -104,10 +104,10 @@ def test_multi_read_may_exceed_the_frame_limit_and_the_budget(tmp_path: Path) ->
 def test_largest_write_is_replicated_and_survives_a_restart(tmp_path: Path) -> None:
     """A follower forwards it twice, so that the log has to change segments."""
     value = bytes(24 * MIB - 8 - len(wire.set_body("/a", b"")))
-    with EnsembleProcess(tmp_path, memory_limit_bytes=1024 * MIB) as ensemble:
+    with Ensemble(tmp_path, memory_limit_bytes=1024 * MIB) as ensemble:
         leader = ensemble.leader()
         follower = next(node for number, node in ensemble.nodes.items() if number != leader)
-        with Wire(follower.port, 60) as client:
+        with RawClient(follower.port, 60) as client:
             client.handshake(40_000)
             client.get(FLAGS)
             client.create("/a")
@@ -116,7 +116,7 @@ def test_largest_write_is_replicated_and_survives_a_restart(tmp_path: Path) -> N
         follower.kill()
         follower.start()
         for node in ensemble.nodes.values():
-            with Wire(node.port, 60) as client:
+            with RawClient(node.port, 60) as client:
                 client.handshake(40_000)
                 client.call(wire.SYNC, wire.string("/"))
                 data, stat = wire.parse_data_and_stat(client.get("/a").body)
@@ -126,7 +126,7 @@ def test_largest_write_is_replicated_and_survives_a_restart(tmp_path: Path) -> N
 def test_words_say_what_the_znodes_say(ports: list[int]) -> None:
     """`apiv` and `ftfl` are for people; clients read the same below /keeper."""
     for port in ports:
-        with Wire(port) as client:
+        with RawClient(port) as client:
             client.handshake()
             wait_until(
                 lambda client=client: client.get(FLAGS).data() == ALL_FLAGS, "all members know"
@@ -150,11 +150,11 @@ def _limited(path: str, limit: int) -> bytes:
     return wire.string(path) + struct.pack(">I", limit)
 
 
-def _remove(client: Wire, path: str, limit: int) -> int:
+def _remove(client: RawClient, path: str, limit: int) -> int:
     return client.call(REMOVE_RECURSIVE, _limited(path, limit)).error
 
 
-def _paths(client: Wire, path: str) -> set[str]:
+def _paths(client: RawClient, path: str) -> set[str]:
     """All below a znode, by a node that has caught up."""
     client.call(wire.SYNC, wire.string("/"))
     return set(wire.parse_names(client.call(LIST_RECURSIVE, _limited(path, 1000)).body))

@@ -8,26 +8,27 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from tests.integration.node_process import NodeProcess, wait_until
 
+from harness.cluster import Node
+from harness.polling import wait_until
 from raftkeeper.cli.status import fetch_status
 
 TIMEOUT_S = 30
 
 
 @pytest.fixture(scope="module")
-def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[NodeProcess]:
+def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
     """One for all of them; each cleans up what it made."""
-    with NodeProcess(tmp_path_factory.mktemp("node")) as node:
+    with Node(tmp_path_factory.mktemp("node")) as node:
         yield node
 
 
-def command(node: NodeProcess, *words: str) -> list[str]:
+def command(node: Node, *words: str) -> list[str]:
     address = f"127.0.0.1:{node.port}"
     return [sys.executable, "-m", "raftkeeper", "client", "--server", address, *words]
 
 
-def client(node: NodeProcess, *words: str, given: bytes = b"") -> str:
+def client(node: Node, *words: str, given: bytes = b"") -> str:
     """What it printed; it must end with 0."""
     done = subprocess.run(
         command(node, *words), capture_output=True, input=given, timeout=TIMEOUT_S, check=False
@@ -36,7 +37,7 @@ def client(node: NodeProcess, *words: str, given: bytes = b"") -> str:
     return done.stdout.decode()
 
 
-def refused(node: NodeProcess, *words: str) -> str:
+def refused(node: Node, *words: str) -> str:
     """What it said when it ended with 1."""
     done = subprocess.run(
         command(node, *words), capture_output=True, timeout=TIMEOUT_S, check=False
@@ -45,7 +46,7 @@ def refused(node: NodeProcess, *words: str) -> str:
     return done.stderr.decode()
 
 
-def test_a_znode_is_created_read_changed_listed_and_deleted(node: NodeProcess) -> None:
+def test_a_znode_is_created_read_changed_listed_and_deleted(node: Node) -> None:
     """What a person does in the first minute."""
     assert client(node, "create", "-p", "/shop/stock", "12") == "/shop/stock\n"
     assert client(node, "get", "/shop/stock") == "12"
@@ -61,7 +62,7 @@ def test_a_znode_is_created_read_changed_listed_and_deleted(node: NodeProcess) -
     assert client(node, "ls", "/") == "zookeeper\n"
 
 
-def test_a_refusal_is_one_line(node: NodeProcess) -> None:
+def test_a_refusal_is_one_line(node: Node) -> None:
     """The server's reason, and exit code 1."""
     assert refused(node, "get", "/nobody") == "raftkeeper: no node\n"
     client(node, "create", "/guarded", "x")
@@ -82,7 +83,7 @@ def test_a_server_that_is_not_there_is_one_line() -> None:
     assert done.stderr.decode() == "raftkeeper: cannot reach 127.0.0.1:1 within 1 s\n"
 
 
-def test_an_ephemeral_lives_as_long_as_its_command(node: NodeProcess) -> None:
+def test_an_ephemeral_lives_as_long_as_its_command(node: Node) -> None:
     """It is there once its path is printed, and gone when the command has ended."""
     words = command(node, "create", "--ephemeral", "/lease", "me")
     with subprocess.Popen(words, stdout=subprocess.PIPE, text=True) as holder:
@@ -94,7 +95,7 @@ def test_an_ephemeral_lives_as_long_as_its_command(node: NodeProcess) -> None:
     assert refused(node, "get", "/lease") == "raftkeeper: no node\n"
 
 
-def test_watch_prints_each_event(node: NodeProcess, tmp_path: Path) -> None:
+def test_watch_prints_each_event(node: Node, tmp_path: Path) -> None:
     """Also the second one, though a watch fires once."""
     log = tmp_path / "events"
 

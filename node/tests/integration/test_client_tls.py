@@ -11,10 +11,10 @@ import pytest
 from kazoo.client import KazooClient
 from kazoo.exceptions import NoAuthError
 from kazoo.security import ACL, Id, Permissions
-from tests.integration.certificates import CertificateAuthority
-from tests.integration.node_process import wait_until
-from tests.integration.tls_nodes import TlsNode
 
+from harness.cluster import Node
+from harness.cluster.certificates import CertificateAuthority, subject
+from harness.polling import wait_until
 from raftkeeper.client.wire import (
     CREATE,
     GET_DATA,
@@ -26,7 +26,7 @@ from raftkeeper.client.wire import (
     set_body,
     string,
 )
-from raftkeeper.client.wire import connect as connect_frame
+from raftkeeper.client.wire import connect_frame
 
 Connect = Callable[..., KazooClient]
 
@@ -42,7 +42,7 @@ def connect() -> Iterator[Connect]:
     """Makes clients, and ends them."""
     clients: list[KazooClient] = []
 
-    def make(node: TlsNode, certificate: Path | None = None) -> KazooClient:
+    def make(node: Node, certificate: Path | None = None) -> KazooClient:
         client = KazooClient(
             f"127.0.0.1:{node.tls_port}",
             timeout=10,
@@ -63,7 +63,7 @@ def connect() -> Iterator[Connect]:
 
 def test_client_over_tls_is_served_as_any(tmp_path: Path, connect: Connect) -> None:
     """Requests of a megabyte and pipelines; what it wrote is seen in plain too."""
-    with TlsNode(tmp_path) as node:
+    with Node(tmp_path, tls=True) as node:
         client = connect(node)
         for length in range(1_000_000, 0, -90_001):
             client.create(f"/large-{length}", b"x" * length)
@@ -82,9 +82,9 @@ def test_each_frame_has_a_tls_record_of_its_own(tmp_path: Path) -> None:
     kazoo and ZooKeeper's C client wait for the socket while the rest of a record is in their TLS library.
     """
     with (
-        TlsNode(tmp_path) as node,
+        Node(tmp_path, tls=True) as node,
         socket.create_connection(("127.0.0.1", node.tls_port), 5) as sock,
-        node.context().wrap_socket(sock, server_hostname="localhost") as secure,
+        node.authority.client_context().wrap_socket(sock, server_hostname="localhost") as secure,
     ):
         # The first record after the handshake may be a session ticket, so only what is read counts.
         secure.sendall(connect_frame(10_000))
@@ -115,7 +115,7 @@ def frame_alone(secure: ssl.SSLSocket) -> bytes:
 
 def test_openssl_shakes_hands_and_asks_ruok(tmp_path: Path) -> None:
     """Somebody else's TLS; four-letter commands are answered over it."""
-    with TlsNode(tmp_path) as node:
+    with Node(tmp_path, tls=True) as node:
         done = subprocess.run(
             [
                 *("openssl", "s_client", "-connect", f"127.0.0.1:{node.tls_port}", "-quiet"),
@@ -131,13 +131,12 @@ def test_openssl_shakes_hands_and_asks_ruok(tmp_path: Path) -> None:
 
 def test_subject_of_a_certificate_is_an_identity(tmp_path: Path, connect: Connect) -> None:
     """Scheme x509: what belongs to a subject is closed to all others, and open to the super one."""
-    with TlsNode(
-        tmp_path, client_tls_client_auth="want", auth_super_subject="O=Example,CN=root"
+    with Node(
+        tmp_path, tls=True, client_tls_client_auth="want", auth_super_subject=subject("root")
     ) as node:
-        reader = node.authority.sign("/CN=reader/O=Example", tmp_path / "reader.pem")
-        root = node.authority.sign("/CN=root/O=Example", tmp_path / "root.pem")
-        subject = "O=Example,CN=reader"
-        acl = [ACL(Permissions.ALL, Id("x509", subject))]
+        reader = node.authority.issue("reader", tmp_path / "reader.pem")
+        root = node.authority.issue("root", tmp_path / "root.pem")
+        acl = [ACL(Permissions.ALL, Id("x509", subject("reader")))]
         owner = connect(node, reader)
         owner.create("/own", b"mine", acl=acl)
         nobody = connect(node)
@@ -145,20 +144,20 @@ def test_subject_of_a_certificate_is_an_identity(tmp_path: Path, connect: Connec
             nobody.get("/own")
         assert connect(node, reader).get("/own")[0] == b"mine"
         assert connect(node, root).get("/own")[0] == b"mine"
-        assert owner.get_acls("/own")[0][0].id == Id("x509", subject)
+        assert owner.get_acls("/own")[0][0].id == Id("x509", subject("reader"))
 
 
 def test_needed_certificate_keeps_others_out(tmp_path: Path, connect: Connect) -> None:
     """None at all, and one of another CA."""
-    with TlsNode(tmp_path, client_tls_client_auth="need") as node:
-        client = node.authority.sign("/CN=client", tmp_path / "client.pem")
+    with Node(tmp_path, tls=True, client_tls_client_auth="need") as node:
+        client = node.authority.issue("client", tmp_path / "client.pem")
         connect(node, client).create("/in")
-        stranger = CertificateAuthority(tmp_path / "other").sign("/CN=client", tmp_path / "no.pem")
+        stranger = CertificateAuthority(tmp_path / "other").issue("client", tmp_path / "no.pem")
         for certificate in (None, stranger):
             with pytest.raises((ssl.SSLError, ConnectionError)):  # TLS 1.3 tells at the first read
-                speak(node, node.context(certificate))
-        wait_until(lambda: node.figure("unsuccessful_handshake") == 2)
-        assert node.figure("outstanding_tls_handshake") == 0
+                speak(node, node.authority.client_context(certificate))
+        wait_until(lambda: node.metric("unsuccessful_handshake") == 2)
+        assert node.metric("outstanding_tls_handshake") == 0
 
 
 @pytest.mark.parametrize("version", [ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3])
@@ -166,51 +165,62 @@ def test_old_certificate_without_extensions_is_believed(
     tmp_path: Path, version: ssl.TLSVersion
 ) -> None:
     """`openssl x509 -req` makes such ones, and so does the script that comes with ZooKeeper."""
-    with TlsNode(tmp_path, client_tls_client_auth="need") as node:
-        context = node.context(node.authority.sign("/CN=old", tmp_path / "old.pem", extended=False))
+    with Node(tmp_path, tls=True, client_tls_client_auth="need") as node:
+        context = node.authority.client_context(
+            node.authority.issue_without_extensions("old", tmp_path / "old.pem")
+        )
         context.minimum_version = context.maximum_version = version
         assert speak(node, context) == b"imok"
 
 
 def test_plain_port_can_be_left_closed(tmp_path: Path, connect: Connect) -> None:
     """TLS is then the only way in."""
-    with TlsNode(tmp_path, client_plaintext="false") as node:
+    with Node(tmp_path, tls=True, client_plaintext="false") as node:
         connect(node).create("/in")
         with pytest.raises(ConnectionRefusedError):
             socket.create_connection(("127.0.0.1", node.port), 5)
 
 
+def certificate_serial(node: Node) -> str:
+    """Return the serial number of the certificate that the node presents to a new connection."""
+    with (
+        socket.create_connection(("127.0.0.1", node.tls_port), 5) as sock,
+        node.authority.client_context().wrap_socket(sock, server_hostname="localhost") as secure,
+    ):
+        return str((secure.getpeercert() or {})["serialNumber"])
+
+
 def test_renewed_certificate_is_shown_without_a_restart(tmp_path: Path, connect: Connect) -> None:
     """Whoever is connected stays; a file that cannot be read changes nothing."""
-    with TlsNode(tmp_path) as node:
+    with Node(tmp_path, tls=True) as node:
         client = connect(node)
         session = client.client_id
-        before = node.serial()
-        node.authority.sign("/CN=node", node.certificate)
-        wait_until(lambda: node.serial() != before)
-        after = node.serial()
+        before = certificate_serial(node)
+        node.authority.issue("node", node.certificate)
+        wait_until(lambda: certificate_serial(node) != before)
+        after = certificate_serial(node)
         node.certificate.write_text("half of a certif")
         wait_until(lambda: bool(node.events("files.reload_failed")))
-        assert node.serial() == after
+        assert certificate_serial(node) == after
         client.create("/still")
         assert client.client_id == session
 
 
 def test_silent_and_garbled_strangers_keep_nobody_out(tmp_path: Path, connect: Connect) -> None:
     """A hundred sockets that say nothing, and some that speak no TLS, beside a client that does."""
-    with TlsNode(tmp_path) as node:
+    with Node(tmp_path, tls=True) as node:
         place = ("127.0.0.1", node.tls_port)
         silent = [socket.create_connection(place, 5) for _ in range(100)]
         garbled = [socket.create_connection(place, 5) for _ in range(10)]
         for sock in garbled:
             sock.sendall(b"ruok" * 100)
-        wait_until(lambda: node.figure("unsuccessful_handshake") == 10)
-        assert node.figure("outstanding_tls_handshake") == 100
+        wait_until(lambda: node.metric("unsuccessful_handshake") == 10)
+        assert node.metric("outstanding_tls_handshake") == 100
         connect(node).create("/in")
         for sock in (*silent, *garbled):
             sock.close()
-        wait_until(lambda: node.figure("outstanding_tls_handshake") == 0)
-        assert node.figure("num_alive_connections") == 1
+        wait_until(lambda: node.metric("outstanding_tls_handshake") == 0)
+        assert node.metric("num_alive_connections") == 1
 
 
 @pytest.mark.parametrize(
@@ -227,32 +237,34 @@ def test_stalled_handshakes_do_not_block_other_clients(
     tmp_path: Path, sent: bytes, *, takes_slots: bool
 ) -> None:
     """An incomplete record takes no handshake slot, and a stalled handshake loses its slot."""
-    with TlsNode(tmp_path) as node, ExitStack() as stack:
+    with Node(tmp_path, tls=True) as node, ExitStack() as stack:
         place = ("127.0.0.1", node.tls_port)
         for _ in range(300):
             stack.enter_context(socket.create_connection(place, 30, ("127.0.0.2", 0))).sendall(sent)
         late = socket.create_connection(place, 30)
-        with node.context().wrap_socket(late, server_hostname="localhost") as secure:
+        with node.authority.client_context().wrap_socket(
+            late, server_hostname="localhost"
+        ) as secure:
             secure.sendall(b"ruok")
             assert secure.recv(100) == b"imok"
-        assert bool(node.figure("tls_handshake_exceeded")) == takes_slots
-        assert bool(node.figure("connection_slots_evicted")) == takes_slots
+        assert bool(node.metric("tls_handshake_exceeded")) == takes_slots
+        assert bool(node.metric("connection_slots_evicted")) == takes_slots
 
 
 def test_node_with_handshakes_under_way_stops_at_once(tmp_path: Path) -> None:
     """SIGTERM waits for nobody who has not said who it is."""
-    with TlsNode(tmp_path) as node:
+    with Node(tmp_path, tls=True) as node:
         silent = [socket.create_connection(("127.0.0.1", node.tls_port), 5) for _ in range(5)]
-        wait_until(lambda: node.figure("outstanding_tls_handshake") == 5)
+        wait_until(lambda: node.metric("outstanding_tls_handshake") == 5)
         assert node.terminate() == 0
-        assert not [line for line in node.lines() if line["level"] in {"error", "critical"}]
+        assert not [line for line in node.log_records() if line["level"] in {"error", "critical"}]
         for sock in silent:
             sock.close()
 
 
 def test_certificate_that_cannot_be_used_is_one_sentence(tmp_path: Path) -> None:
     """And the node ends."""
-    node = TlsNode(tmp_path)
+    node = Node(tmp_path, tls=True)
     node.certificate.write_text("no certificate")
     node.launch()
     assert node.wait() == 1
@@ -260,7 +272,7 @@ def test_certificate_that_cannot_be_used_is_one_sentence(tmp_path: Path) -> None
     assert failed["reason"].startswith("client.tls_certificate, tls_key or tls_ca cannot be used")
 
 
-def speak(node: TlsNode, context: ssl.SSLContext) -> bytes:
+def speak(node: Node, context: ssl.SSLContext) -> bytes:
     """One command over TLS."""
     with (
         socket.create_connection(("127.0.0.1", node.tls_port), 5) as sock,

@@ -6,11 +6,11 @@ from pathlib import Path
 
 import pytest
 from kazoo.client import KazooClient
-from tests.integration.admin_ensemble import AdminEnsemble
-from tests.integration.ensemble_process import wait_until
 from tests.integration.inspecting import inspect_folder
-from tests.integration.node_process import NodeProcess
 
+from harness.cluster import Node
+from harness.cluster.admin import AdminEnsemble
+from harness.polling import wait_until
 from raftkeeper._engine import encode_mark, scan_block
 from raftkeeper.storage.data_faults import DataFault, write_fault
 from raftkeeper.storage.files import RealFiles
@@ -105,8 +105,8 @@ def test_damaged_member_stays_and_says_so_while_the_others_go_on(
     assert (status["role"], status["ready"]) == ("corrupt", False)
     assert status["corruption"] == status["reason"]
     assert "start it with an empty directory" in status["corruption"]
-    assert '"live": true' in node.page("/health/live")
-    code, body = node.ready()
+    assert '"live": true' in node.http_get("/health/live")
+    code, body = node.readiness()
     assert (code, body["reason"]) == (503, status["corruption"])
     client = KazooClient(ensemble.hosts(*(n for n in ensemble.nodes if n != number)), timeout=10)
     client.start(timeout=20)
@@ -136,7 +136,7 @@ def test_member_that_has_lost_the_end_of_its_log_gets_it_from_the_others(
     hurt(node.directory / "data")
     assert "the other members bring back" in inspect_folder(node.directory / "data").stdout
     node.launch()
-    wait_until(lambda: node.ready()[0] == 200, "it serves again")
+    wait_until(lambda: node.readiness()[0] == 200, "it serves again")
     (said,) = node.events("log.tail_lost")
     assert "was durable up to byte" in said["reason"]
     client = KazooClient(ensemble.hosts(number), timeout=10)
@@ -193,7 +193,7 @@ def test_majority_that_takes_its_disks_for_damaged_comes_back_with_everything(
         mark.unlink()
         node.launch()
     for node in ensemble.nodes.values():
-        wait_until(node.serves, "it serves again")
+        wait_until(node.check_ready, "it serves again")
     client = KazooClient(ensemble.hosts(), timeout=10)
     client.start(timeout=20)
     assert len([name for name in client.get_children("/") if name.startswith("n-")]) == 50
@@ -203,7 +203,7 @@ def test_majority_that_takes_its_disks_for_damaged_comes_back_with_everything(
 
 def test_node_that_is_alone_ends_with_the_reason(tmp_path: Path) -> None:
     """Nobody else serves meanwhile: who started it should see it at once."""
-    with NodeProcess(tmp_path) as node:
+    with Node(tmp_path) as node:
         client = KazooClient(f"127.0.0.1:{node.port}", timeout=10)
         client.start(timeout=20)
         for number in range(50):
@@ -218,7 +218,7 @@ def test_node_that_is_alone_ends_with_the_reason(tmp_path: Path) -> None:
 
 def test_folder_that_cannot_be_written_is_one_sentence(tmp_path: Path) -> None:
     """A read-only file system under the data folder, or another's."""
-    node = NodeProcess(tmp_path, storage_data_dir="/proc/raftkeeper")
+    node = Node(tmp_path, storage_data_dir="/proc/raftkeeper")
     node.launch()
     assert node.wait() == 1
     (failed,) = node.events("node.failed")

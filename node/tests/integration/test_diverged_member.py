@@ -5,9 +5,10 @@ from pathlib import Path
 
 import pytest
 from kazoo.client import KazooClient
-from tests.integration.ensemble_process import EnsembleProcess, wait_until
 from tests.integration.inspecting import inspect_folder
 
+from harness.cluster import Ensemble
+from harness.polling import wait_until
 from raftkeeper._engine import Engine
 from raftkeeper.raft import EntryKind, Membership
 from raftkeeper.storage import DataDirectory, DataFault, SnapshotMeta, StorageOptions
@@ -16,9 +17,9 @@ pytestmark = pytest.mark.slow
 
 
 @pytest.fixture
-def ensemble(tmp_path: Path) -> Iterator[EnsembleProcess]:
+def ensemble(tmp_path: Path) -> Iterator[Ensemble]:
     """All three serve."""
-    with EnsembleProcess(tmp_path) as running:
+    with Ensemble(tmp_path) as running:
         yield running
 
 
@@ -80,7 +81,7 @@ class NoDisk:
     def close(self) -> None: ...
 
 
-def test_member_whose_state_differs_says_so_and_heals(ensemble: EnsembleProcess) -> None:
+def test_member_whose_state_differs_says_so_and_heals(ensemble: Ensemble) -> None:
     """As soon as it has caught up, without a write; afterwards it serves the right state again."""
     leader = ensemble.leader()
     wrong = next(number for number in ensemble.nodes if number != leader)
@@ -95,7 +96,7 @@ def test_member_whose_state_differs_says_so_and_heals(ensemble: EnsembleProcess)
     node.launch()
     wait_until(lambda: bool(node.events("digest.diverged")), "it notices")
     wait_until(lambda: bool(node.events("digest.repaired")), "it heals")
-    wait_until(lambda: node.ready()[0] == 200, "it serves again")
+    wait_until(lambda: node.readiness()[0] == 200, "it serves again")
     assert ensemble_has(ensemble, wrong, "/forgotten")
     assert not (node.directory / "data" / "diverged").exists()
     writer.stop()
@@ -103,7 +104,7 @@ def test_member_whose_state_differs_says_so_and_heals(ensemble: EnsembleProcess)
 
 
 def test_member_that_knew_its_state_to_be_wrong_knows_it_after_a_start(
-    ensemble: EnsembleProcess,
+    ensemble: Ensemble,
 ) -> None:
     """It serves nobody before it has the state of one that was right, and then forgets it for good."""
     leader = ensemble.leader()
@@ -123,11 +124,11 @@ def test_member_that_knew_its_state_to_be_wrong_knows_it_after_a_start(
     wait_until(lambda: bool(node.events("digest.repaired")), "it heals")
     (known,) = node.events("digest.diverged")
     assert known["effect"] == "known from before the start"
-    wait_until(node.serves, "it serves again")
+    wait_until(node.check_ready, "it serves again")
     assert not (directory / "diverged").exists()
 
 
-def ensemble_has(ensemble: EnsembleProcess, number: int, path: str) -> bool:
+def ensemble_has(ensemble: Ensemble, number: int, path: str) -> bool:
     """Whether a node's own state has this znode."""
     client = KazooClient(ensemble.hosts(number), timeout=10)
     client.start()

@@ -3,8 +3,9 @@
 import resource
 from pathlib import Path
 
-from tests.integration.node_process import NodeProcess, wait_until
-from tests.integration.wire import Wire
+from harness.cluster import Node
+from harness.polling import wait_until
+from harness.raw_client import RawClient
 
 MIB = 1024 * 1024
 
@@ -14,13 +15,13 @@ def test_failed_write_of_the_log_stops_the_node(tmp_path: Path) -> None:
 
     A limit on the size of files that is set while the node runs makes its next write fail.
     """
-    with NodeProcess(tmp_path) as node:
+    with Node(tmp_path) as node:
         acknowledged = 0
-        with Wire(node.port) as client:
+        with RawClient(node.port) as client:
             client.handshake()
             client.create("/a", b"0")
             wait_until(lambda: segments_ready(tmp_path / "data" / "log"))
-            resource.prlimit(node.running.pid, resource.RLIMIT_FSIZE, (MIB, MIB))
+            resource.prlimit(node.process.pid, resource.RLIMIT_FSIZE, (MIB, MIB))
             try:
                 for number in range(1, 64):
                     data = b"%d" % number + b" " * 100_000
@@ -34,7 +35,7 @@ def test_failed_write_of_the_log_stops_the_node(tmp_path: Path) -> None:
         assert str(tmp_path / "data") in line["reason"]
         assert "Traceback" not in node.log_path.read_text()
         node.start()
-        with Wire(node.port) as client:
+        with RawClient(node.port) as client:
             client.handshake()
             assert int(client.get("/a").data()) >= acknowledged
 

@@ -12,10 +12,10 @@ from unittest import mock
 
 import pytest
 from kazoo.client import KazooClient
-from tests.integration.admin_ensemble import AdminEnsemble
-from tests.integration.ensemble_process import four_letter, wait_until
-from tests.integration.node_process import NodeProcess
 
+from harness.cluster import Node, four_letter
+from harness.cluster.admin import AdminEnsemble
+from harness.polling import wait_until
 from raftkeeper.backup.inspection import Inspector
 from raftkeeper.client.admin import AdminError
 from raftkeeper.raft import EntryKind, Membership
@@ -49,11 +49,6 @@ def next_release(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 class MixedEnsemble(AdminEnsemble):
     """Three members, of which some may be of another release."""
-
-    def launch(self) -> None:
-        """Starts all, and waits for nobody."""
-        for node in self.nodes.values():
-            node.launch()
 
     def level_in_use(self, number: int) -> int:
         """As the member sees it."""
@@ -95,7 +90,7 @@ def test_level_is_raised_only_when_the_last_member_is_updated(tmp_path: Path) ->
             status = ensemble.status(number)
             assert status["ensemble_feature_level"] == CURRENT_LEVEL
             assert status["feature_level"] == NEXT_LEVEL - (number == ODD)
-        metrics = four_letter(ensemble.nodes[1].port, b"mntr").splitlines()
+        metrics = four_letter(ensemble.nodes[1].port, "mntr").splitlines()
         assert f"zk_ensemble_feature_level\t{CURRENT_LEVEL}" in metrics
         assert f"zk_feature_level\t{NEXT_LEVEL}" in metrics
         old.terminate()
@@ -127,7 +122,7 @@ def test_release_below_the_level_in_use_gets_in_nowhere(tmp_path: Path) -> None:
         assert member.launch().wait() != 0
         assert member.events("node.failed")[-1]["reason"].startswith(in_use)
 
-        ensemble.common["ensemble_feature_level_max"] = CURRENT_LEVEL
+        ensemble.options["ensemble_feature_level_max"] = CURRENT_LEVEL
         address = ensemble.start_waiting(4)
         with pytest.raises(AdminError) as refused:
             ensemble.client(1, 2).change("POST", "/v1/members", {"address": address}, None)
@@ -143,7 +138,7 @@ def test_release_below_the_level_in_use_gets_in_nowhere(tmp_path: Path) -> None:
         told = (4, ensemble.leader())
         wait_until(lambda: all(map(ensemble.refusals, told)), "both sides say why it is refused")
         assert all(ensemble.refusals(number)[0]["reason"].startswith(in_use) for number in told)
-        assert ensemble.waits(4)
+        assert ensemble.is_waiting(4)
         late.terminate()
         del late.settings["ensemble_feature_level_max"]
         late.start()
@@ -152,7 +147,7 @@ def test_release_below_the_level_in_use_gets_in_nowhere(tmp_path: Path) -> None:
 
 def test_node_that_is_alone_raises_its_level_at_once(tmp_path: Path) -> None:
     """As soon as it runs the newer release, and for good: the one before does not start any more."""
-    node = NodeProcess(tmp_path, ensemble_feature_level_max=CURRENT_LEVEL)
+    node = Node(tmp_path, ensemble_feature_level_max=CURRENT_LEVEL)
     with node:
         assert node.events("ensemble.feature_level")[-1]["in_use"] == CURRENT_LEVEL
         node.terminate()
@@ -176,7 +171,7 @@ def test_member_two_levels_ahead_is_refused_and_told_why(tmp_path: Path) -> None
     try:
         ensemble.launch()
         for number in (1, 2):
-            wait_until(lambda n=number: ensemble.nodes[n].ready()[0] == 200, "the others serve")  # type: ignore[misc]
+            wait_until(lambda n=number: ensemble.nodes[n].readiness()[0] == 200, "the others serve")  # type: ignore[misc]
         wait_until(lambda: _told(ensemble), "each side has told that it refuses the other")
         here = f"the local feature level is {NEXT_LEVEL} and the peer's is {level}"
         there = f"the local feature level is {level} and the peer's is {NEXT_LEVEL}"
@@ -186,7 +181,7 @@ def test_member_two_levels_ahead_is_refused_and_told_why(tmp_path: Path) -> None
             assert line["reason"].startswith((here, there))
             assert line["reason"].endswith("upgrade members one release at a time")
         _ask(ensemble, 1, "create", "/goes-on", b"")
-        assert ensemble.nodes[ODD].ready()[0] != 200
+        assert ensemble.nodes[ODD].readiness()[0] != 200
         assert ensemble.status(ODD)["leader_id"] == 0
     finally:
         for node in ensemble.nodes.values():
@@ -223,5 +218,5 @@ def _ask(ensemble: MixedEnsemble, number: int, what: str, *arguments: object) ->
 
 def _wait_for_level(ensemble: MixedEnsemble, level: int) -> None:
     for number, node in ensemble.nodes.items():
-        wait_until(lambda n=node: n.ready()[0] == 200, "the member serves")  # type: ignore[misc]
+        wait_until(lambda n=node: n.readiness()[0] == 200, "the member serves")  # type: ignore[misc]
         wait_until(lambda n=number: ensemble.level_in_use(n) == level, "it knows the level")  # type: ignore[misc]

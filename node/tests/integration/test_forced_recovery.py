@@ -14,9 +14,10 @@ import pytest
 from kazoo.client import KazooClient, KazooState
 from kazoo.exceptions import KazooException
 from kazoo.retry import KazooRetry
-from tests.integration.admin_ensemble import AdminEnsemble
-from tests.integration.ensemble_process import wait_until
 from tests.integration.test_backup import run
+
+from harness.cluster.admin import AdminEnsemble
+from harness.polling import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -102,14 +103,14 @@ def lose(ensemble: AdminEnsemble, *numbers: int) -> dict[int, Path]:
 
 def take_in(ensemble: AdminEnsemble, number: int, *voters: int) -> int:
     """Adds the node that waits at this number, and promotes it; its id."""
-    wait_until(lambda: ensemble.waits(number), "the node waits")
+    wait_until(lambda: ensemble.is_waiting(number), "the node waits")
     incarnation = ensemble.status(number)["identity"]["incarnation"]
     admin = ensemble.client(*voters)
     body = {"address": address(ensemble, number), "incarnation": incarnation}
     new = int(admin.change("POST", "/v1/members", body, None)["member_id"])
     wait_until(lambda: ensemble.caught_up(new), "the learner has caught up")
     assert admin.change("POST", f"/v1/members/{new}/promote", {}, None)["changed"]
-    wait_until(lambda: ensemble.nodes[number].ready()[0] == 200, "the new member serves")
+    wait_until(lambda: ensemble.nodes[number].readiness()[0] == 200, "the new member serves")
     return new
 
 
@@ -177,7 +178,7 @@ def test_survivor_is_recovered_and_the_old_disks_are_fenced(ensemble: AdminEnsem
         shutil.rmtree(data(ensemble, back))
         kept[back].rename(data(ensemble, back))
         node.launch()
-        wait_until(lambda: ensemble.waits(back), "the old disk waits")
+        wait_until(lambda: ensemble.is_waiting(back), "the old disk waits")
         assert node.events("data.set_aside")
         assert (data(ensemble, back) / "discarded-1/identity").exists()
         assert identity(ensemble, back)["recovery_epoch"] == 1
@@ -200,12 +201,12 @@ def test_order_alone_makes_one_leader_and_sets_the_others_aside(ensemble: AdminE
         for node in ensemble.nodes.values():
             node.settings["ensemble_recovery"] = f"1@{address(ensemble, 3)}"
             node.launch()
-        wait_until(lambda: ensemble.nodes[3].ready()[0] == 200, "the survivor serves")
+        wait_until(lambda: ensemble.nodes[3].readiness()[0] == 200, "the survivor serves")
         (recovered,) = ensemble.nodes[3].events("ensemble.recovered")
         load.wait_for(len(load.acknowledged) + 1)  # in its next session
         assert check_load(load, load.client, int(recovered["zxid"], 16)) >= WRITES // 2
         for number in (1, 2):
-            wait_until(lambda number=number: ensemble.waits(number), "it waits")  # type: ignore[misc]
+            wait_until(lambda number=number: ensemble.is_waiting(number), "it waits")  # type: ignore[misc]
             assert identity(ensemble, number)["cluster_id"] == ""
         assert identity(ensemble, 3)["cluster_id"] != old_cluster
         for number in (1, 2):
@@ -231,11 +232,11 @@ def test_old_member_without_the_order_is_refused_by_the_new_ensemble(
     wait_until(
         lambda: any(
             "cluster" in str(line.get("reason", "")) and said["cluster_id"] in str(line)
-            for line in ensemble.nodes[2].lines()
+            for line in ensemble.nodes[2].log_records()
         ),
         "the old member is turned away",
     )
-    assert ensemble.nodes[2].ready()[0] != 200
+    assert ensemble.nodes[2].readiness()[0] != 200
     assert ensemble.status(2)["leader_id"] == 0
     assert ensemble.status(1)["role"] == "leader"
     assert {member["id"] for member in ensemble.status(1)["config"]} == {4}

@@ -9,9 +9,10 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from tests.integration.node_process import NodeProcess, wait_until
-from tests.integration.wire import Wire
 
+from harness.cluster import Node
+from harness.polling import wait_until
+from harness.raw_client import RawClient
 from raftkeeper.client.wire import explain
 
 MIB = 1024 * 1024
@@ -35,7 +36,7 @@ def test_full_disk_refuses_writes_and_heals(tmp_path: Path, mount_namespace: int
     """SYSTEMERROR for writes, reads as ever; after space returned, writes again, and no restart."""
     small_disk = Path(f"/proc/{mount_namespace}/root{tmp_path}/disk")
     ballast = small_disk / "ballast"
-    node = NodeProcess(
+    node = Node(
         tmp_path,
         storage_data_dir=tmp_path / "disk" / "data",
         storage_segment_bytes=9 * MIB,
@@ -45,7 +46,7 @@ def test_full_disk_refuses_writes_and_heals(tmp_path: Path, mount_namespace: int
         *("nsenter", f"--target={mount_namespace}", "--user", "--mount", "--preserve-credentials")
     ]
     with node:
-        with Wire(node.port) as client:
+        with RawClient(node.port) as client:
             client.handshake(timeout_ms=30_000)
             client.create("/a", b"before")
             fill(ballast, small_disk)
@@ -56,14 +57,14 @@ def test_full_disk_refuses_writes_and_heals(tmp_path: Path, mount_namespace: int
             assert error == -1, f"{written} writes of 0.5 MB were taken by a full disk"
             assert "full disk" in explain(error), "so a migration into this node names it"
             assert len(client.get("/a").data()) == 500_000
-            assert node.ready()[1]["writes_rejected"]
+            assert node.readiness()[1]["writes_rejected"]
             assert node.events("storage.full")
             ballast.unlink()
             wait_until(lambda: client.set("/a", b"after").error == 0)
             assert node.events("storage.space_available")
         node.kill()
         node.start()
-        with Wire(node.port) as client:
+        with RawClient(node.port) as client:
             client.handshake()
             assert client.get("/a").data() == b"after"
 
@@ -71,14 +72,12 @@ def test_full_disk_refuses_writes_and_heals(tmp_path: Path, mount_namespace: int
 def test_node_without_descriptors_refuses_writes_and_heals(tmp_path: Path) -> None:
     """As with a full disk. Its limit is lowered while it runs: whoever else may have taken them all."""
     with (
-        NodeProcess(
-            tmp_path, storage_segment_bytes=9 * MIB, storage_batch_bytes_max=64 * 1024
-        ) as node,
-        Wire(node.port) as client,
+        Node(tmp_path, storage_segment_bytes=9 * MIB, storage_batch_bytes_max=64 * 1024) as node,
+        RawClient(node.port) as client,
     ):
         client.handshake(timeout_ms=30_000)
         client.create("/a", b"before")
-        process = node.running.pid
+        process = node.process.pid
         limit = resource.prlimit(process, resource.RLIMIT_NOFILE)
         resource.prlimit(process, resource.RLIMIT_NOFILE, (8, limit[1]))
         wait_until(lambda: client.set("/a", b"x" * 500_000).error != 0)
@@ -86,7 +85,7 @@ def test_node_without_descriptors_refuses_writes_and_heals(tmp_path: Path) -> No
         resource.prlimit(process, resource.RLIMIT_NOFILE, limit)
         wait_until(lambda: client.set("/a", b"after").error == 0)
         assert "file descriptor" in node.events("storage.full")[0]["reason"]
-        with Wire(node.port) as another:
+        with RawClient(node.port) as another:
             another.handshake()
 
 

@@ -6,25 +6,26 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from tests.integration.node_process import NodeProcess, wait_until
-from tests.integration.wire import Wire
 
+from harness.cluster import Node
+from harness.polling import wait_until
+from harness.raw_client import RawClient
 from raftkeeper.client.wire import GET_DATA, buffer, read_request_frame
 
 
 @pytest.fixture
-def node(tmp_path: Path) -> Iterator[NodeProcess]:
+def node(tmp_path: Path) -> Iterator[Node]:
     """A node with small bounds on what is unsent, and a patience of a second."""
-    with NodeProcess(
+    with Node(
         tmp_path, client_unsent_bytes_max=4 * 1024 * 1024, client_unsent_stall_ms=1000
     ) as node:
         yield node
 
 
 @pytest.fixture
-def witness(node: NodeProcess) -> Iterator[Wire]:
+def witness(node: Node) -> Iterator[RawClient]:
     """A well-behaved client that must not notice anything."""
-    with Wire(node.port) as client:
+    with RawClient(node.port) as client:
         client.handshake(timeout_ms=30_000)
         client.create("/witness", b"here")
         yield client
@@ -44,49 +45,45 @@ def witness(node: NodeProcess) -> Iterator[Wire]:
     ],
     ids=["http", "length of 2 GiB", "negative length", "empty", "no handshake", "noise"],
 )
-def test_garbage_in_place_of_a_handshake_closes_its_connection(
-    node: NodeProcess, said: bytes
-) -> None:
+def test_garbage_in_place_of_a_handshake_closes_its_connection(node: Node, said: bytes) -> None:
     """At once, and nothing is kept of it."""
-    with Wire(node.port) as hostile:
+    with RawClient(node.port) as hostile:
         hostile.sock.sendall(said)
         if said == buffer(b"\xff" * 45):
             hostile.sock.shutdown(socket.SHUT_WR)
-        assert hostile.at_end()
+        assert hostile.closed_by_server()
 
 
 @pytest.mark.usefixtures("witness")
 @pytest.mark.parametrize("length", [2**31 - 1, -5, 0x100000])
-def test_bad_length_after_the_handshake_closes_its_connection(
-    node: NodeProcess, length: int
-) -> None:
+def test_bad_length_after_the_handshake_closes_its_connection(node: Node, length: int) -> None:
     """A frame longer than allowed is refused before it is read."""
-    with Wire(node.port) as hostile:
+    with RawClient(node.port) as hostile:
         hostile.handshake()
         hostile.sock.sendall(struct.pack(">i", length) + b"x" * 100)
-        assert hostile.at_end()
+        assert hostile.closed_by_server()
 
 
-def test_half_a_frame_waits_without_harm(node: NodeProcess, witness: Wire) -> None:
+def test_half_a_frame_waits_without_harm(node: Node, witness: RawClient) -> None:
     """The rest may come later; others are served meanwhile."""
-    with Wire(node.port) as slow:
+    with RawClient(node.port) as slow:
         slow.handshake()
         request = read_request_frame(1, GET_DATA, "/witness")
         slow.sock.sendall(request[:7])
         for _ in range(3):
             assert witness.get("/witness").error == 0
         slow.sock.sendall(request[7:])
-        assert slow.read_reply().data() == b"here"
+        assert slow.read_response().data() == b"here"
 
 
 def test_client_that_never_reads_is_closed_and_costs_bounded_memory(
-    node: NodeProcess, witness: Wire
+    node: Node, witness: RawClient
 ) -> None:
     """It asks for gigabytes; the node holds megabytes, and closes it at its bound."""
     witness.create("/big", b"x" * 1_000_000)
     before = int(dict(read_monitor(node))["zk_resident_memory_bytes"])
     request = read_request_frame(1, GET_DATA, "/big")
-    with Wire(node.port, timeout_s=2.0) as greedy:
+    with RawClient(node.port, timeout_s=2.0) as greedy:
         greedy.handshake()
         try:
             greedy.sock.sendall(request * 5_000)
@@ -100,23 +97,23 @@ def test_client_that_never_reads_is_closed_and_costs_bounded_memory(
 
 
 @pytest.mark.usefixtures("witness")
-def test_reading_client_gets_all_it_asked_for_at_once(node: NodeProcess) -> None:
+def test_reading_client_gets_all_it_asked_for_at_once(node: Node) -> None:
     """Backpressure delays a client that reads; it does not lose its answers."""
     request = read_request_frame(7, GET_DATA, "/big")
-    with Wire(node.port) as client:
+    with RawClient(node.port) as client:
         client.handshake()
         client.create("/big", b"x" * 100_000)
         client.sock.sendall(request * 200)
-        sizes = {len(client.read_reply().data()) for _ in range(200)}
+        sizes = {len(client.read_response().data()) for _ in range(200)}
     assert sizes == {100_000}
 
 
 def test_connections_above_the_bound_are_refused(tmp_path: Path) -> None:
     """The door is shut for the one too many, and opens when one leaves."""
-    with NodeProcess(tmp_path, client_connections_per_address_max=2) as node:
-        first, second = Wire(node.port).handshake(), Wire(node.port).handshake()
-        with Wire(node.port) as third:
-            assert third.at_end()
+    with Node(tmp_path, client_connections_per_address_max=2) as node:
+        first, second = RawClient(node.port).handshake(), RawClient(node.port).handshake()
+        with RawClient(node.port) as third:
+            assert third.closed_by_server()
         wait_until(lambda: bool(node.events("client.rejected")))
         second.sock.close()
         wait_until(lambda: session_of(node.port) != 0)
@@ -126,13 +123,13 @@ def test_connections_above_the_bound_are_refused(tmp_path: Path) -> None:
 def session_of(port: int) -> int:
     """A session's id, 0 when there was no way in."""
     try:
-        with Wire(port) as client:
+        with RawClient(port) as client:
             return client.handshake().session
     except (EOFError, ConnectionError):
         return 0
 
 
-def read_monitor(node: NodeProcess) -> list[tuple[str, str]]:
+def read_monitor(node: Node) -> list[tuple[str, str]]:
     """The metrics of `mntr`."""
     with socket.create_connection(("127.0.0.1", node.port), 5.0) as sock:
         sock.sendall(b"mntr")
@@ -143,7 +140,7 @@ def read_monitor(node: NodeProcess) -> list[tuple[str, str]]:
     return [(name, value) for name, _, value in pairs]
 
 
-def test_malformed_http_requests_do_not_fill_the_log(node: NodeProcess) -> None:
+def test_malformed_http_requests_do_not_fill_the_log(node: Node) -> None:
     """Each request is either logged in truncated form or counted as suppressed."""
     count = 200
     for _ in range(count):
@@ -151,7 +148,7 @@ def test_malformed_http_requests_do_not_fill_the_log(node: NodeProcess) -> None:
             sock.sendall(b"GET / HTTP/1.1\r\n" + b"\1" * 4000 + b"\r\n\r\n")
             assert b" 400 " in sock.recv(100)
     assert node.terminate() == 0
-    logged = [line["exception"] for line in node.lines() if "exception" in line]
+    logged = [line["exception"] for line in node.log_records() if "exception" in line]
     suppressed = sum(sum(line["counts"].values()) for line in node.events("log.suppressed"))
     assert 0 < suppressed == count - len(logged)
     assert max(map(len, logged)) < 4000

@@ -10,10 +10,10 @@ from typing import Any
 
 import pytest
 from tests.integration.inspecting import inspect_folder
-from tests.integration.node_process import NodeProcess
-from tests.integration.wire import Wire
 
+from harness.cluster import Node
 from harness.cluster.ports import free_port
+from harness.raw_client import RawClient
 from raftkeeper._engine import encode_mark
 from raftkeeper.client.wire import EPHEMERAL
 from raftkeeper.storage import SnapshotMeta, SnapshotStore, StorageOptions
@@ -34,7 +34,7 @@ def origin(tmp_path_factory: pytest.TempPathFactory) -> Path:
     token = directory / "token"
     token.write_text(TOKEN)
     settings = {"admin_token_file": token, "admin_port": free_port()}
-    with NodeProcess(directory, **settings) as node, Wire(node.port) as client:
+    with Node(directory, **settings) as node, RawClient(node.port) as client:
         client.handshake(timeout_ms=30_000)
         client.create("/before", b"saved")
         client.create("/before/child", b"")

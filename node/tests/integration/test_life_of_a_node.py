@@ -5,30 +5,31 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from tests.integration.node_process import NodeProcess, wait_until
-from tests.integration.wire import Wire
 
+from harness.cluster import Node
+from harness.polling import wait_until
+from harness.raw_client import RawClient
 from raftkeeper.client.wire import EPHEMERAL, PING
 
 
 @pytest.fixture
-def node(tmp_path: Path) -> Iterator[NodeProcess]:
+def node(tmp_path: Path) -> Iterator[Node]:
     """A node that serves."""
-    with NodeProcess(tmp_path) as node:
+    with Node(tmp_path) as node:
         yield node
 
 
-def test_session_is_given_with_a_timeout_in_bounds(node: NodeProcess) -> None:
+def test_session_is_given_with_a_timeout_in_bounds(node: Node) -> None:
     """Wishes are clamped to 4 s and 40 s."""
     for wish, given in ((1, 4_000), (10_000, 10_000), (100_000, 40_000)):
-        with Wire(node.port) as client:
+        with RawClient(node.port) as client:
             client.handshake(timeout_ms=wish)
             assert (client.timeout_ms, client.session != 0) == (given, True)
 
 
-def test_created_znode_can_be_read_and_written(node: NodeProcess) -> None:
+def test_created_znode_can_be_read_and_written(node: Node) -> None:
     """The shortest useful conversation."""
-    with Wire(node.port) as client:
+    with RawClient(node.port) as client:
         client.handshake()
         assert client.create("/a", b"one").data() == b"/a"
         assert client.get("/a").data() == b"one"
@@ -37,29 +38,29 @@ def test_created_znode_can_be_read_and_written(node: NodeProcess) -> None:
         assert client.get("/b").error == -101
 
 
-def test_restart_keeps_data_and_sessions(node: NodeProcess) -> None:
+def test_restart_keeps_data_and_sessions(node: Node) -> None:
     """An orderly stop exits 0; the same session goes on afterwards, its ephemeral still there."""
-    with Wire(node.port) as client:
+    with RawClient(node.port) as client:
         client.handshake(timeout_ms=30_000)
         client.create("/kept", b"data")
         client.create("/mine", b"", EPHEMERAL)
     assert node.terminate() == 0
     node.start()
-    with Wire(node.port) as again:
+    with RawClient(node.port) as again:
         again.handshake(30_000, client.session, client.password)
         assert again.session == client.session
         assert again.get("/kept").data() == b"data"
         assert again.exists("/mine").error == 0
 
 
-def test_session_is_not_given_to_a_wrong_password(node: NodeProcess) -> None:
+def test_session_is_not_given_to_a_wrong_password(node: Node) -> None:
     """Guessing an id is not enough."""
-    with Wire(node.port) as client:
+    with RawClient(node.port) as client:
         client.handshake(timeout_ms=30_000)
-        with Wire(node.port) as thief:
+        with RawClient(node.port) as thief:
             thief.handshake(30_000, client.session, b"x" * 16)
             assert (thief.session, thief.timeout_ms) == (0, 0)
-            assert thief.at_end()
+            assert thief.closed_by_server()
 
 
 class WriteLoad:
@@ -72,17 +73,17 @@ class WriteLoad:
         self._thread.start()
         wait_until(lambda: len(self.acknowledged) > 300)
 
-    def missing_after_restart(self, node: NodeProcess) -> list[str]:
+    def missing_after_restart(self, node: Node) -> list[str]:
         """What was acknowledged and is not there."""
         self._thread.join(10)
         node.start()
-        with Wire(node.port) as client:
+        with RawClient(node.port) as client:
             client.handshake()
             return [path for path in self.acknowledged if client.exists(path).error]
 
     def _write_on(self) -> None:
         try:
-            with Wire(self._port) as client:
+            with RawClient(self._port) as client:
                 client.handshake()
                 for number in range(1_000_000):
                     assert client.create(f"/n{number}").error == 0
@@ -91,20 +92,20 @@ class WriteLoad:
             return
 
 
-def test_sigkill_loses_no_acknowledged_write(node: NodeProcess) -> None:
+def test_sigkill_loses_no_acknowledged_write(node: Node) -> None:
     """Killed under a write load; everything that was answered is there afterwards."""
     load = WriteLoad(node.port)
     node.kill()
     assert load.missing_after_restart(node) == []
 
 
-def test_sigterm_under_load_ends_in_order(node: NodeProcess) -> None:
+def test_sigterm_under_load_ends_in_order(node: Node) -> None:
     """Exit code 0, clients closed, and everything that was answered is there afterwards."""
     load = WriteLoad(node.port)
-    with Wire(node.port) as idle:
+    with RawClient(node.port) as idle:
         idle.handshake()
         assert node.terminate() == 0
-        assert idle.at_end()
+        assert idle.closed_by_server()
     assert node.events("node.stopped")
     assert node.events("node.drain_timeout") == []
     assert load.missing_after_restart(node) == []
@@ -113,9 +114,9 @@ def test_sigterm_under_load_ends_in_order(node: NodeProcess) -> None:
 def test_expired_session_takes_its_ephemerals(tmp_path: Path) -> None:
     """Silence for longer than the timeout ends a session, and only that one."""
     with (
-        NodeProcess(tmp_path, session_min_timeout_ms=500) as node,
-        Wire(node.port) as silent,
-        Wire(node.port) as lively,
+        Node(tmp_path, session_min_timeout_ms=500) as node,
+        RawClient(node.port) as silent,
+        RawClient(node.port) as lively,
     ):
         silent.handshake(timeout_ms=500)
         lively.handshake(timeout_ms=4_000)
@@ -123,13 +124,13 @@ def test_expired_session_takes_its_ephemerals(tmp_path: Path) -> None:
         lively.create("/lively", b"", EPHEMERAL)
         wait_until(lambda: lively.exists("/silent").error == -101)
         assert lively.exists("/lively").error == 0
-        assert silent.at_end()
+        assert silent.closed_by_server()
 
 
 def test_snapshot_and_log_together_hold_everything(tmp_path: Path) -> None:
     """Snapshots are taken under load, and a killed node comes back from the newest and the log."""
-    with NodeProcess(tmp_path, snapshot_every_entries=100) as node:
-        with Wire(node.port) as client:
+    with Node(tmp_path, snapshot_every_entries=100) as node:
+        with RawClient(node.port) as client:
             client.handshake(timeout_ms=30_000)
             for number in range(250):
                 client.create(f"/n{number}", b"x" * 100)
@@ -139,7 +140,7 @@ def test_snapshot_and_log_together_hold_everything(tmp_path: Path) -> None:
         node.kill()
         node.start()
         assert node.events("snapshot.restore")
-        with Wire(node.port) as client:
+        with RawClient(node.port) as client:
             client.handshake()
             assert [n for n in range(300) if client.get(f"/n{n}").data() != b"x" * 100] == []
             assert client.call(PING, b"").error == 0
@@ -147,13 +148,13 @@ def test_snapshot_and_log_together_hold_everything(tmp_path: Path) -> None:
 
 def test_snapshot_on_exit_is_taken_when_asked(tmp_path: Path) -> None:
     """The next start begins from it."""
-    with NodeProcess(tmp_path, snapshot_on_exit="true") as node:
-        with Wire(node.port) as client:
+    with Node(tmp_path, snapshot_on_exit="true") as node:
+        with RawClient(node.port) as client:
             client.handshake()
             client.create("/a", b"data")
         assert node.terminate() == 0
         assert node.events("snapshot.taken")
         node.start()
-        with Wire(node.port) as client:
+        with RawClient(node.port) as client:
             client.handshake()
             assert client.get("/a").data() == b"data"

@@ -11,8 +11,9 @@ from pathlib import Path
 import pytest
 from kazoo.client import KazooClient
 from kazoo.retry import KazooRetry
-from tests.integration.admin_ensemble import AdminEnsemble
-from tests.integration.ensemble_process import wait_until
+
+from harness.cluster.admin import AdminEnsemble
+from harness.polling import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -50,7 +51,7 @@ def wipe(ensemble: AdminEnsemble, number: int) -> str:
         node.settings.pop(name, None)
     node.settings["ensemble_join"] = "true"
     node.launch()
-    wait_until(lambda: ensemble.waits(number), "the wiped node waits")
+    wait_until(lambda: ensemble.is_waiting(number), "the wiped node waits")
     return str(ensemble.status(number)["identity"]["incarnation"])
 
 
@@ -86,7 +87,7 @@ def test_wiped_member_takes_its_own_place_at_the_same_address(
     incarnation = wipe(ensemble, number)
     status = ensemble.status(number)
     assert (status["role"], status["ready"]) == ("waiting", False)
-    assert "live" in ensemble.nodes[number].page("/health/live")
+    assert "live" in ensemble.nodes[number].http_get("/health/live")
     client.retry(client.set, "/kept", b"between")
     new = take_in(ensemble, number, number, incarnation)
     assert new == 4
@@ -135,5 +136,5 @@ def test_wiped_founder_with_its_first_settings_waits_and_is_taken_in(
     wait_until(lambda: "ensemble.exists" in node.log_path.read_text(), "it finds the ensemble")
     incarnation = ensemble.status(1)["identity"]["incarnation"]
     assert take_in(ensemble, 1, 1, incarnation) == 4
-    wait_until(lambda: node.ready()[0] == 200, "it serves")
+    wait_until(lambda: node.readiness()[0] == 200, "it serves")
     client.retry(client.set, "/kept", b"after")

@@ -7,14 +7,15 @@ from pathlib import Path
 import pytest
 from kazoo.client import KazooClient
 from kazoo.exceptions import SystemZookeeperError
-from tests.integration.ensemble_process import EnsembleProcess, four_letter, wait_until
-from tests.integration.node_process import NodeProcess
+
+from harness.cluster import Ensemble, Node, four_letter
+from harness.polling import wait_until
 
 LIMIT_BYTES = 128 << 20
 
 
-def metric(node: NodeProcess, name: str) -> int:
-    found = re.search(rf"^zk_{name}\t(\d+)", four_letter(node.port, b"mntr"), re.MULTILINE)
+def metric(node: Node, name: str) -> int:
+    found = re.search(rf"^zk_{name}\t(\d+)", four_letter(node.port, "mntr"), re.MULTILINE)
     return int(found[1]) if found else -1
 
 
@@ -32,7 +33,7 @@ def fill(client: KazooClient) -> None:
 @pytest.mark.slow
 def test_full_ensemble_rejects_growth_and_recovers_after_deletes(tmp_path: Path) -> None:
     """The alarm survives a restart, and scattered deletes return memory to the operating system."""
-    with EnsembleProcess(
+    with Ensemble(
         tmp_path, memory_limit_bytes=LIMIT_BYTES, ensemble_election_ticks=100
     ) as ensemble:
         number = ensemble.leader()
@@ -47,10 +48,10 @@ def test_full_ensemble_rejects_growth_and_recovers_after_deletes(tmp_path: Path)
             assert 0 < full_bytes < LIMIT_BYTES
             follower.kill()
             follower.launch()
-            wait_until(follower.serves, "the follower serves again")
+            wait_until(follower.check_ready, "the follower serves again")
             assert metric(follower, "memory_alarm") == 1
             wait_until(
-                lambda: any(line["event"] == "memory.alarm" for line in leader.lines()),
+                lambda: any(line["event"] == "memory.alarm" for line in leader.log_records()),
                 "the alarm is logged",
             )
 

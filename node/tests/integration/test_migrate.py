@@ -8,7 +8,6 @@ from pathlib import Path
 import pytest
 from kazoo.client import KazooClient
 from kazoo.security import OPEN_ACL_UNSAFE, make_digest_acl, make_digest_acl_credential
-from tests.integration.ensemble_process import EnsembleProcess
 from tests.integration.migration_process import (
     DEADLINE_S,
     MigrationProcess,
@@ -16,9 +15,9 @@ from tests.integration.migration_process import (
     furnish,
     read_tree,
 )
-from tests.integration.node_process import NodeProcess, wait_until
-from tests.integration.tls_nodes import TlsNode
 
+from harness.cluster import Ensemble, Node
+from harness.polling import wait_until
 from harness.tcp_proxy import TcpProxy
 from raftkeeper.client.session import MigrationError, Server
 from raftkeeper.migration.live.migration import Migration, Plan
@@ -30,10 +29,10 @@ def running(directory: Path, nodes: int) -> Iterator[str]:
     """The connection string of a node alone, or of three."""
     directory.mkdir()
     if nodes == 1:
-        with NodeProcess(directory) as node:
+        with Node(directory) as node:
             yield f"127.0.0.1:{node.port}"
     else:
-        with EnsembleProcess(directory) as ensemble:
+        with Ensemble(directory) as ensemble:
             yield ensemble.hosts()
 
 
@@ -81,21 +80,21 @@ def test_changes_are_followed_until_the_cut_over(both: tuple[str, str]) -> None:
 
 
 @pytest.fixture
-def lone(tmp_path: Path) -> Iterator[tuple[NodeProcess, NodeProcess]]:
+def lone(tmp_path: Path) -> Iterator[tuple[Node, Node]]:
     """Two nodes alone."""
     (tmp_path / "a").mkdir()
     (tmp_path / "b").mkdir()
-    with NodeProcess(tmp_path / "a") as source, NodeProcess(tmp_path / "b") as target:
+    with Node(tmp_path / "a") as source, Node(tmp_path / "b") as target:
         yield source, target
 
 
-def address(node: NodeProcess) -> str:
+def address(node: Node) -> str:
     return f"127.0.0.1:{node.port}"
 
 
 @pytest.mark.slow
 def test_it_goes_on_when_either_side_restarts_or_it_is_interrupted(
-    lone: tuple[NodeProcess, NodeProcess],
+    lone: tuple[Node, Node],
 ) -> None:
     """What was changed meanwhile comes along. A target that has znodes is only changed when told so."""
     source, target = lone
@@ -124,7 +123,7 @@ def test_it_goes_on_when_either_side_restarts_or_it_is_interrupted(
 
 
 @pytest.mark.slow
-def test_other_writers_of_the_target_are_reported(lone: tuple[NodeProcess, NodeProcess]) -> None:
+def test_other_writers_of_the_target_are_reported(lone: tuple[Node, Node]) -> None:
     """Their changes stay until --resume discards them."""
     source, target = lone
     with client_of(address(source)) as old, client_of(address(target)) as new:
@@ -143,7 +142,9 @@ def test_other_writers_of_the_target_are_reported(lone: tuple[NodeProcess, NodeP
         with MigrationProcess(address(source), address(target), "--resume") as migration:
             migration.follow()
             new.create("/second")
-            wait_until(lambda: "another client changed /second" in migration.said(), DEADLINE_S)
+            wait_until(
+                lambda: "another client changed /second" in migration.said(), timeout_s=DEADLINE_S
+            )
             source.terminate()
             source.start()
             assert migration.process.wait(DEADLINE_S) == 1
@@ -161,8 +162,8 @@ def test_import_needs_a_superuser_or_the_token_file(tmp_path: Path) -> None:
     digest = make_digest_acl_credential("super", "secret")
     token = tmp_path / "b" / "data" / "superuser-token"
     with (
-        NodeProcess(tmp_path / "a") as source,
-        NodeProcess(tmp_path / "b", auth_super_digest=digest) as target,
+        Node(tmp_path / "a") as source,
+        Node(tmp_path / "b", auth_super_digest=digest) as target,
     ):
         ends = address(source), address(target)
         assert token.stat().st_mode & 0o777 == 0o600
@@ -184,7 +185,7 @@ def test_migration_resumes_after_the_tool_and_the_leader_are_killed(tmp_path: Pa
     (tmp_path / "target").mkdir()
     with (
         running(tmp_path / "source", 1) as source,
-        EnsembleProcess(tmp_path / "target") as ensemble,
+        Ensemble(tmp_path / "target") as ensemble,
         client_of(source) as old,
     ):
         furnish(old)
@@ -213,7 +214,7 @@ def test_a_source_that_gives_few_connections_is_copied_too(tmp_path: Path) -> No
     (tmp_path / "a").mkdir()
     (tmp_path / "b").mkdir()
     few = {"client_connections_per_address_max": 3}
-    with NodeProcess(tmp_path / "a", **few) as source, NodeProcess(tmp_path / "b") as target:
+    with Node(tmp_path / "a", **few) as source, Node(tmp_path / "b") as target:
         with client_of(address(source)) as old:
             furnish(old)
             with MigrationProcess(address(source), address(target), "--cut-over") as migration:
@@ -224,7 +225,7 @@ def test_a_source_that_gives_few_connections_is_copied_too(tmp_path: Path) -> No
 
 
 @pytest.mark.slow
-def test_what_cannot_be_read_is_named(lone: tuple[NodeProcess, NodeProcess]) -> None:
+def test_what_cannot_be_read_is_named(lone: tuple[Node, Node]) -> None:
     """It makes the end no success, and a dry run says it before."""
     source, target = lone
     with client_of(address(source)) as old:
@@ -241,7 +242,7 @@ def test_what_cannot_be_read_is_named(lone: tuple[NodeProcess, NodeProcess]) -> 
 
 @pytest.mark.slow
 async def test_a_source_that_stays_away_ends_it_with_the_way_on(
-    lone: tuple[NodeProcess, NodeProcess], monkeypatch: pytest.MonkeyPatch
+    lone: tuple[Node, Node], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """What was copied until then need not be copied again."""
     source, target = lone
@@ -254,7 +255,7 @@ async def test_a_source_that_stays_away_ends_it_with_the_way_on(
 
 
 @pytest.mark.slow
-def test_a_dry_run_looks_at_both_sides(lone: tuple[NodeProcess, NodeProcess]) -> None:
+def test_a_dry_run_looks_at_both_sides(lone: tuple[Node, Node]) -> None:
     """A target that is away, or that has znodes, is named before the day of the move. Nothing is written."""
     source, target = lone
     with client_of(address(target)) as new:
@@ -274,7 +275,7 @@ def test_a_dry_run_looks_at_both_sides(lone: tuple[NodeProcess, NodeProcess]) ->
 
 @pytest.mark.slow
 def test_a_subtree_comes_with_the_parents_that_are_missing(
-    lone: tuple[NodeProcess, NodeProcess],
+    lone: tuple[Node, Node],
 ) -> None:
     """What stands beside it on either side stays as it is."""
     source, target = lone
@@ -291,7 +292,7 @@ def test_a_subtree_comes_with_the_parents_that_are_missing(
 
 @pytest.mark.slow
 async def test_cut_over_fails_while_the_source_is_written(
-    lone: tuple[NodeProcess, NodeProcess], monkeypatch: pytest.MonkeyPatch
+    lone: tuple[Node, Node], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """A write precedes every request of the tool, so no pause of the writer can look like its end."""
     source, target = lone
@@ -311,7 +312,7 @@ async def test_cut_over_fails_while_the_source_is_written(
 
 @pytest.mark.slow
 async def test_write_to_the_source_after_the_cut_over_fails_the_migration(
-    lone: tuple[NodeProcess, NodeProcess],
+    lone: tuple[Node, Node],
 ) -> None:
     """The second read of the source finds it."""
     source, target = lone
@@ -333,7 +334,7 @@ def test_either_side_may_want_tls(tmp_path: Path) -> None:
     """Each with a CA of its own. A server that another CA has signed gets nothing."""
     (tmp_path / "a").mkdir()
     (tmp_path / "b").mkdir()
-    with TlsNode(tmp_path / "a") as source, TlsNode(tmp_path / "b") as target:
+    with Node(tmp_path / "a", tls=True) as source, Node(tmp_path / "b", tls=True) as target:
         with client_of(address(source)) as old:
             old.create("/a", b"1")
         ends = f"127.0.0.1:{source.tls_port}", f"127.0.0.1:{target.tls_port}"

@@ -16,12 +16,12 @@ from pathlib import Path
 
 import pytest
 from kazoo.client import KazooClient
-from tests.integration.node_process import NodeProcess, wait_until
 from tests.unit.migration.offline.test_keeper_source import write_clickhouse, write_raftkeeper
 from tests.unit.migration.offline.zookeeper_files import Server, log
 
-from harness.cluster import RaftKeeper
+from harness.cluster import Node, RaftKeeper
 from harness.cluster.ports import free_port
+from harness.polling import wait_until
 from raftkeeper.cli.main import main
 
 pytestmark = pytest.mark.slow
@@ -180,12 +180,16 @@ def test_guide_leads_to_an_ensemble_with_the_data(tmp_path: Path, source: str) -
         for block in steps(source):
             machines.run(block)
             if "raftkeeper server" in block:
-                wait_until(lambda: "node.serving" in machines.log(1), DEADLINE_S)
+                wait_until(lambda: "node.serving" in machines.log(1), timeout_s=DEADLINE_S)
                 for number in (2, 3):
-                    wait_until(lambda n=number: "node.waiting" in machines.log(n), DEADLINE_S)
+                    wait_until(
+                        lambda n=number: "node.waiting" in machines.log(n), timeout_s=DEADLINE_S
+                    )
             if "add-learner" in block:
                 for number in (2, 3):
-                    wait_until(lambda n=number: "node.serving" in machines.log(n), DEADLINE_S)
+                    wait_until(
+                        lambda n=number: "node.serving" in machines.log(n), timeout_s=DEADLINE_S
+                    )
         for number in MACHINES:
             client = KazooClient(f"127.0.0.1:{machines.clients[number]}", timeout=30)
             with closing(client):
@@ -203,7 +207,7 @@ def test_running_node_takes_converted_data_in(tmp_path: Path) -> None:
     write_clickhouse(old)
     assert main(["convert", str(old), "--to", str(new)]) == 0
     (snapshot,) = new.glob("snapshots/*.snap")
-    with NodeProcess(tmp_path, auth_skip_acl="true") as node:
+    with Node(tmp_path, auth_skip_acl="true") as node:
         address = f"127.0.0.1:{node.port}"
         with closing(KazooClient(address, timeout=30)) as client:
             client.start(timeout=DEADLINE_S)

@@ -11,8 +11,9 @@ from itertools import cycle, islice
 from pathlib import Path
 
 import pytest
-from tests.integration.ensemble_process import DEADLINE_S, EnsembleProcess, wait_until
 
+from harness.cluster import Ensemble
+from harness.polling import TIMEOUT_S, wait_until
 from raftkeeper.client import wire
 
 pytestmark = pytest.mark.slow
@@ -113,7 +114,7 @@ class Session:
 
     def _connect(self) -> bool:
         self._socket = socket.socket()
-        self._socket.settimeout(DEADLINE_S)
+        self._socket.settimeout(TIMEOUT_S)
         self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self._input = self._socket.makefile("rb")
         try:
@@ -156,7 +157,7 @@ def work(sessions: list[Session], fault: Callable[[], object]) -> None:
 def test_sessions_see_everything_in_order_while_members_are_killed(tmp_path: Path) -> None:
     """The leader, a follower, and the next leader."""
     (tmp_path / "sitecustomize.py").write_text(MORE_THREADS)
-    ensemble = EnsembleProcess(tmp_path)
+    ensemble = Ensemble(tmp_path)
     for node in ensemble.nodes.values():
         node.environment["PYTHONPATH"] = str(tmp_path)
     ports = [node.port for node in ensemble.nodes.values()]
@@ -164,7 +165,7 @@ def test_sessions_see_everything_in_order_while_members_are_killed(tmp_path: Pat
         sessions = [
             stack.enter_context(closing(Session(number, ports))) for number in range(SESSIONS)
         ]
-        threads = Path(f"/proc/{ensemble.nodes[1].running.pid}/task").glob("*/comm")
+        threads = Path(f"/proc/{ensemble.nodes[1].process.pid}/task").glob("*/comm")
         assert sum("raftkeeper-io" in name.read_text() for name in threads) == IO_THREADS
         for kills_leader in (True, False, True):
             leader = ensemble.leader()

@@ -9,8 +9,9 @@ import sys
 import textwrap
 
 import pytest
-from tests.integration.peer_nodes import CLUSTER, Node, disk, linked_pair, on_uvloop, stop, until
+from tests.integration.peer_nodes import CLUSTER, Node, disk, linked_pair, on_uvloop, stop
 
+from harness.polling import async_wait_until
 from harness.tcp_proxy import TcpProxy
 from raftkeeper._engine import frame_body
 from raftkeeper.raft import Entry
@@ -31,7 +32,7 @@ async def test_messages_pass_both_ways_on_one_connection() -> None:
         two.transport.send_touches(1, 3, b"touches")
         two.transport.send_eligibility(1, 3, "no space")
         two.transport.send_digest(1, 5, 6, (1 << 64) - 1)
-        await until(lambda: len(one.heard) == 5 and two.heard)
+        await async_wait_until(lambda: len(one.heard) == 5 and two.heard)
         assert two.heard == [append]
         assert one.heard == [
             beat,
@@ -57,10 +58,10 @@ async def test_dials_that_cross_end_in_one_link() -> None:
             node.knows(other)
 
         await asyncio.gather(meet(one, two), meet(two, one))
-        await until(lambda one=one, two=two: one.is_up(two) and two.is_up(one))
+        await async_wait_until(lambda one=one, two=two: one.is_up(two) and two.is_up(one))
         one.transport.send_batch(2, ForwardedBatch(1, 1, b"there"))
         two.transport.send_batch(1, ForwardedBatch(1, 1, b"back"))
-        await until(lambda one=one, two=two: one.heard and two.heard)
+        await async_wait_until(lambda one=one, two=two: one.heard and two.heard)
         assert (one.events, two.events) == ([("up", 2)], [("up", 1)])
         await stop(one, two)
 
@@ -70,9 +71,9 @@ async def test_a_member_whose_membership_is_old_answers_the_new_leader() -> None
     """It knows neither the caller nor its address, and the reply finds its way all the same."""
     old, new = await Node(1).serve(), await Node(9).serve()
     new.knows(old)
-    await until(lambda: old.is_up(new))
+    await async_wait_until(lambda: old.is_up(new))
     old.transport.send(Heartbeat(1, 9, 1, 1, 1))
-    await until(lambda: new.heard)
+    await async_wait_until(lambda: new.heard)
     await stop(old, new)
 
 
@@ -81,8 +82,8 @@ async def test_a_leaving_process_is_noticed_at_once() -> None:
     """The link's end is told as a reset, once, though redials are refused again and again."""
     async with linked_pair() as (one, two):
         await two.transport.stop()
-        await until(lambda: one.events[1:])
-        await until(lambda: one.transport.metrics.connects_failed >= 3)
+        await async_wait_until(lambda: one.events[1:])
+        await async_wait_until(lambda: one.transport.metrics.connects_failed >= 3)
         assert one.events == [("up", 2), ("lost", 2, "reset")]
 
 
@@ -91,11 +92,11 @@ async def test_a_member_that_is_back_is_linked_again() -> None:
     """Under its old address; the new link carries nothing of the old."""
     async with linked_pair() as (one, two):
         await two.transport.stop()
-        await until(lambda: one.events[1:])
+        await async_wait_until(lambda: one.events[1:])
         again = await Node(2, port=two.port).serve()
-        await until(lambda: one.is_up(again))
+        await async_wait_until(lambda: one.is_up(again))
         one.transport.send(Heartbeat(1, 2, 1, 1, 1))
-        await until(lambda: again.heard)
+        await async_wait_until(lambda: again.heard)
         assert one.events == [("up", 2), ("lost", 2, "reset"), ("up", 2)]
         await stop(again)
 
@@ -105,9 +106,9 @@ async def test_a_changed_address_is_dialed() -> None:
     """The membership moves a member to another address while it cannot be reached."""
     one, two = await Node(1).serve(), await Node(2).serve()
     one.knows(two, m2="127.0.0.1:1")
-    await until(lambda: one.transport.metrics.connects_failed)
+    await async_wait_until(lambda: one.transport.metrics.connects_failed)
     one.knows(two)
-    await until(lambda: one.is_up(two))
+    await async_wait_until(lambda: one.is_up(two))
     await stop(one, two)
 
 
@@ -134,7 +135,7 @@ async def test_a_name_is_looked_up_at_every_attempt(monkeypatch: pytest.MonkeyPa
         "raftkeeper.server.peers.peer_connection.asyncio.get_running_loop", Resolving
     )
     one.knows(two, m2="node-2.test:2182")
-    await until(lambda: one.is_up(two))
+    await async_wait_until(lambda: one.is_up(two))
     monkeypatch.undo()
     assert asked[:3] == ["node-2.test"] * 3
     await stop(one, two)
@@ -146,7 +147,7 @@ async def test_a_member_that_is_removed_is_let_go() -> None:
     async with linked_pair() as (one, two):
         two.knows()
         one.knows()
-        await until(lambda: not one.is_up(two) and not two.is_up(one))
+        await async_wait_until(lambda: not one.is_up(two) and not two.is_up(one))
         assert one.transport.views() == ()
 
 
@@ -155,10 +156,10 @@ async def test_a_guest_with_another_disk_than_the_membership_names_is_cut_off() 
     """It came in while its id was not known here, and must not be taken for the one that has it."""
     one, guest = await Node(1).serve(), await Node(4).serve(incarnation=b"x" * 16)
     guest.knows(one)
-    await until(lambda: one.is_up(guest))
+    await async_wait_until(lambda: one.is_up(guest))
     one.knows(guest)
-    await until(lambda: not one.is_up(guest))
-    await until(lambda: one.transport.metrics.refusals["incarnation"] >= 3)
+    await async_wait_until(lambda: not one.is_up(guest))
+    await async_wait_until(lambda: one.transport.metrics.refusals["incarnation"] >= 3)
     assert one.events == [("up", 4), ("lost", 4, "silent")]
     await stop(one, guest)
 
@@ -168,8 +169,8 @@ async def test_a_dropped_link_is_made_again() -> None:
     """The driver ends a link that brought nonsense; the other side resends from the start."""
     async with linked_pair() as (one, two):
         one.transport.drop(2, "a malformed batch")
-        await until(lambda: one.events[1:] and one.is_up(two) and two.is_up(one))
-        await until(lambda: two.events[-1] == ("up", 1))
+        await async_wait_until(lambda: one.events[1:] and one.is_up(two) and two.is_up(one))
+        await async_wait_until(lambda: two.events[-1] == ("up", 1))
         assert one.events[:2] == [("up", 2), ("lost", 2, "silent")]
 
 
@@ -186,7 +187,7 @@ async def test_who_does_not_belong_gets_no_link(
     one.knows(two)
     two.knows(one)
     for node in (one, two):
-        await until(lambda node=node: node.transport.metrics.refusals[cause] >= 3)
+        await async_wait_until(lambda node=node: node.transport.metrics.refusals[cause] >= 3)
     assert one.events == two.events == []
     await stop(one, two)
 
@@ -211,7 +212,7 @@ async def test_a_waiting_node_is_adopted_by_who_knows_its_disk() -> None:
         disk(4),
     )
     leader.knows(fresh)
-    await until(lambda: leader.is_up(fresh) and fresh.is_up(leader))
+    await async_wait_until(lambda: leader.is_up(fresh) and fresh.is_up(leader))
     assert adopted == [(CLUSTER, 4)]
     await stop(leader, fresh)
 
@@ -223,7 +224,7 @@ async def test_a_waiting_node_refuses_who_means_another_disk() -> None:
     await fresh.transport.start(fresh.socket)
     fresh.transport.wait(b"z" * 16, lambda *_: pytest.fail("adopted"))
     leader.knows(fresh)
-    await until(lambda: leader.transport.metrics.refusals["waiting"] >= 2)
+    await async_wait_until(lambda: leader.transport.metrics.refusals["waiting"] >= 2)
     await stop(leader, fresh)
 
 
@@ -262,9 +263,9 @@ async def test_a_stranger_harms_only_its_own_connection(words: bytes) -> None:
         with pytest.raises((asyncio.IncompleteReadError, ConnectionError)):
             await asyncio.wait_for(reader.readexactly(1), 10.0)
         writer.close()
-        await until(lambda: one.transport.metrics.handshakes_failed > failed)
+        await async_wait_until(lambda: one.transport.metrics.handshakes_failed > failed)
         two.transport.send(Heartbeat(2, 1, 1, 1, 1))
-        await until(lambda: one.heard)
+        await async_wait_until(lambda: one.heard)
         assert one.events == [("up", 2)]
 
 
@@ -291,15 +292,15 @@ async def test_a_cut_network_is_healed_by_itself() -> None:
     one, two = await Node(1).serve(), await Node(2).serve()
     async with TcpProxy(("127.0.0.1", two.port)) as proxy:
         one.knows(two, m2=proxy.address)
-        await until(lambda: one.is_up(two))
+        await async_wait_until(lambda: one.is_up(two))
         proxy.refuse()
         proxy.cut()
-        await until(lambda: one.events[-1] == ("lost", 2, "reset"))
-        await until(lambda: one.transport.metrics.connects_failed >= 2)
+        await async_wait_until(lambda: one.events[-1] == ("lost", 2, "reset"))
+        await async_wait_until(lambda: one.transport.metrics.connects_failed >= 2)
         proxy.listen()
-        await until(lambda: one.is_up(two) and two.is_up(one))
+        await async_wait_until(lambda: one.is_up(two) and two.is_up(one))
         one.transport.send(Heartbeat(1, 2, 1, 1, 1))
-        await until(lambda: two.heard)
+        await async_wait_until(lambda: two.heard)
     await stop(one, two)
 
 
@@ -309,15 +310,15 @@ async def test_a_frozen_direction_delays_and_loses_nothing() -> None:
     one, two = await Node(1).serve(), await Node(2).serve()
     async with TcpProxy(("127.0.0.1", two.port)) as proxy:
         one.knows(two, m2=proxy.address)
-        await until(lambda: one.is_up(two) and two.is_up(one))
+        await async_wait_until(lambda: one.is_up(two) and two.is_up(one))
         proxy.there.freeze()
         for number in range(1, 6):
             one.transport.send_batch(2, ForwardedBatch(1, number, b"x"))
         two.transport.send(Heartbeat(2, 1, 1, 1, 1))
-        await until(lambda: one.heard)
+        await async_wait_until(lambda: one.heard)
         assert two.heard == []
         proxy.there.thaw()
-        await until(lambda: len(two.heard) == 5)
+        await async_wait_until(lambda: len(two.heard) == 5)
         assert [batch.number for _, batch in two.heard] == [1, 2, 3, 4, 5]
         assert one.events == [("up", 2)]
     await stop(one, two)
@@ -329,7 +330,7 @@ async def test_a_stuck_receiver_costs_bounded_memory() -> None:
     one, two = await Node(1).serve(), await Node(2).serve()
     async with TcpProxy(("127.0.0.1", two.port)) as proxy:
         one.knows(two, m2=proxy.address)
-        await until(lambda: one.is_up(two))
+        await async_wait_until(lambda: one.is_up(two))
         proxy.freeze()
         payload = bytes(1 << 20)
         metrics = one.transport.metrics
@@ -344,7 +345,7 @@ async def test_a_stuck_receiver_costs_bounded_memory() -> None:
         for number in range(1, 20):
             one.transport.send_batch(2, ForwardedBatch(1, number, payload))
         assert metrics.links_reset_full == 1
-        await until(lambda: one.events[-1][0] == "lost")
+        await async_wait_until(lambda: one.events[-1][0] == "lost")
         assert one.events[-1] == ("lost", 2, "silent")
     await stop(one, two)
 
@@ -378,13 +379,13 @@ async def test_a_killed_process_is_noticed_at_once_and_a_stopped_one_is_not() ->
     one = await Node(1).serve()
     process = start_other(one.address)
     try:
-        await until(lambda: one.transport.is_up(2))
+        await async_wait_until(lambda: one.transport.is_up(2))
         process.send_signal(signal.SIGSTOP)
         one.transport.send(Heartbeat(1, 2, 1, 1, 1))
         await asyncio.sleep(0.2)  # that nothing happens takes some time to see
         assert one.events == [("up", 2)]
         process.kill()
-        await until(lambda: one.events[1:])
+        await async_wait_until(lambda: one.events[1:])
         assert one.events[1] == ("lost", 2, "reset")
     finally:
         process.kill()

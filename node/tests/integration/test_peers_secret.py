@@ -6,9 +6,10 @@ from pathlib import Path
 
 import pytest
 from structlog.testing import capture_logs
-from tests.integration.peer_nodes import CLUSTER, Node, disk, on_uvloop, stop, until
+from tests.integration.peer_nodes import CLUSTER, Node, disk, on_uvloop, stop
 from tests.integration.test_peers_tls import Authority
 
+from harness.polling import async_wait_until
 from raftkeeper._engine import FrameReader, frame_body
 from raftkeeper.server.peers import link_limits
 from raftkeeper.server.peers.authentication import is_challenge
@@ -79,14 +80,14 @@ async def test_members_without_the_same_secret_get_no_link(tmp_path: Path) -> No
     two.knows(one)
     three.knows(one)
     for node in (one, two, three):
-        await until(lambda node=node: node.transport.metrics.refusals["secret"] >= 3)
+        await async_wait_until(lambda node=node: node.transport.metrics.refusals["secret"] >= 3)
     assert one.events == two.events == []
     for dialer, dialed in ((three, one), (one, three)):
         with capture_logs() as lines:
             assert await dialer.transport.discover(dialed.address, 5.0) is None
         (line,) = (line for line in lines if line.get("peer") == dialed.address)
         assert "peer.secret_file" in line["reason"]
-    await until(lambda: "peer.secret_file" in one.transport.views()[0].trouble)
+    await async_wait_until(lambda: "peer.secret_file" in one.transport.views()[0].trouble)
     await stop(one, two, three)
 
 
@@ -98,7 +99,7 @@ async def test_the_secret_is_replaced_while_members_run(tmp_path: Path) -> None:
         await Node(number, secret_file=file).serve() for number, file in enumerate(files, 1)
     ]
     one.knows(two)
-    await until(lambda: one.is_up(two) and two.is_up(one))
+    await async_wait_until(lambda: one.is_up(two) and two.is_up(one))
     for file, lines in (
         (files[0], f"{OURS}\n{NEW}"),
         (files[1], f"{OURS}\n{NEW}"),
@@ -108,7 +109,9 @@ async def test_the_secret_is_replaced_while_members_run(tmp_path: Path) -> None:
         file.write_text(lines)
         links = one.transport.metrics.links_made
         one.transport.drop(2, "to dial again")
-        await until(lambda links=links: one.transport.metrics.links_made > links and one.is_up(two))
+        await async_wait_until(
+            lambda links=links: one.transport.metrics.links_made > links and one.is_up(two)
+        )
     await stop(one, two)
 
 
@@ -128,12 +131,12 @@ async def test_silent_connections_keep_no_member_out(
     ]
     listener = one.transport._listener
     assert listener is not None
-    await until(lambda: len(listener._greetings) == link_limits.HANDSHAKES_MAX)
+    await async_wait_until(lambda: len(listener._greetings) == link_limits.HANDSHAKES_MAX)
     two = await Node(2, secret_file=file, tls=shown[1]).serve()
     two.knows(one)
-    await until(lambda: one.is_up(two))
+    await async_wait_until(lambda: one.is_up(two))
     assert one.transport.metrics.handshakes_overflowed > 0
     for sock in silent:
         sock.close()
-    await until(lambda: not listener._greetings)
+    await async_wait_until(lambda: not listener._greetings)
     await stop(one, two)

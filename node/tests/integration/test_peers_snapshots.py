@@ -6,8 +6,9 @@ import threading
 from typing import Any
 
 import pytest
-from tests.integration.peer_nodes import Node, on_uvloop, stop, until
+from tests.integration.peer_nodes import Node, on_uvloop, stop
 
+from harness.polling import async_wait_until
 from harness.tcp_proxy import TcpProxy
 from raftkeeper.server.peers import link_limits
 from raftkeeper.storage import StorageError
@@ -105,10 +106,10 @@ async def test_a_snapshot_arrives_whole() -> None:
     content = os.urandom(3_000_000)
     leader, follower, disk = await members(content)
     follower.transport.fetch_snapshot(1, 7)
-    await until(lambda: follower.snapshots)
+    await async_wait_until(lambda: follower.snapshots)
     assert follower.snapshots == [(7, 2, len(content))]
     assert disk.finished == [content]
-    await until(lambda: leader.transport.metrics.snapshots_sent == 1)
+    await async_wait_until(lambda: leader.transport.metrics.snapshots_sent == 1)
     await stop(leader, follower)
 
 
@@ -123,9 +124,9 @@ async def test_a_cut_transfer_goes_on_where_it_was(monkeypatch: pytest.MonkeyPat
         follower.knows(leader, m1=proxy.address)
         follower.transport.fetch_snapshot(1, 7)
         metrics = follower.transport.metrics
-        await until(lambda: metrics.snapshot_bytes_fetched > 500_000)
+        await async_wait_until(lambda: metrics.snapshot_bytes_fetched > 500_000)
         proxy.cut()
-        await until(lambda: follower.snapshots)
+        await async_wait_until(lambda: follower.snapshots)
     assert disk.finished == [content]
     assert disk.offsets[0] == 0
     assert disk.offsets[-1] >= 500_000
@@ -140,7 +141,7 @@ async def test_a_send_keeps_to_its_rate() -> None:
     loop = asyncio.get_running_loop()
     began = loop.time()
     follower.transport.fetch_snapshot(1, 7)
-    await until(lambda: follower.snapshots)
+    await async_wait_until(lambda: follower.snapshots)
     assert loop.time() - began > 0.3
     await stop(leader, follower)
 
@@ -151,7 +152,7 @@ async def test_a_snapshot_that_covers_too_little_is_given_up_at_once(content: by
     """None there, or only an older one: the core hears it without a row of tries."""
     leader, follower, disk = await members(content)
     follower.transport.fetch_snapshot(1, 8)
-    await until(lambda: follower.snapshots)
+    await async_wait_until(lambda: follower.snapshots)
     assert follower.snapshots == [None]
     assert disk.offsets == []
     await stop(leader, follower)
@@ -163,12 +164,12 @@ async def test_a_damaged_snapshot_is_dropped_and_given_up() -> None:
     leader, follower, disk = await members(b"x" * 1000)
     disk.damaged = True
     follower.transport.fetch_snapshot(1, 7)
-    await until(lambda: follower.snapshots)
+    await async_wait_until(lambda: follower.snapshots)
     assert follower.snapshots == [None]
     assert disk.parts == {}
     disk.damaged = False
     follower.transport.fetch_snapshot(1, 7)
-    await until(lambda: len(follower.snapshots) == 2)
+    await async_wait_until(lambda: len(follower.snapshots) == 2)
     assert disk.finished == [b"x" * 1000]
     await stop(leader, follower)
 
@@ -181,11 +182,11 @@ async def test_who_asks_for_the_same_again_has_the_sender_look_at_it() -> None:
     sender.before = b"older, and whole"
     disk.damaged = True
     follower.transport.fetch_snapshot(1, 7)
-    await until(lambda: follower.snapshots)
+    await async_wait_until(lambda: follower.snapshots)
     assert (follower.snapshots, sender.looked_at) == ([None], 0)
     disk.damaged = False
     follower.transport.fetch_snapshot(1, 7)
-    await until(lambda: len(follower.snapshots) == 2)
+    await async_wait_until(lambda: len(follower.snapshots) == 2)
     assert sender.looked_at == 1
     assert disk.finished == [b"older, and whole"]
     await stop(leader, follower)
@@ -197,7 +198,7 @@ async def test_an_unreachable_sender_is_given_up(monkeypatch: pytest.MonkeyPatch
     monkeypatch.setattr(link_limits, "SNAPSHOT_RETRY_S", 0.01)
     follower = await Node(2).serve(snapshots=Disk())
     follower.transport.fetch_snapshot(1, 7)
-    await until(lambda: follower.snapshots)
+    await async_wait_until(lambda: follower.snapshots)
     assert follower.snapshots == [None]
     assert follower.transport.metrics.snapshots_given_up == 1
     await stop(follower)
@@ -208,10 +209,10 @@ async def test_nothing_is_told_of_a_cancelled_fetch() -> None:
     """And the next one is told of alone."""
     leader, follower, disk = await members(bytes(2_000_000), bytes_per_s=1_000_000)
     follower.transport.fetch_snapshot(1, 7)
-    await until(lambda: disk.offsets)
+    await async_wait_until(lambda: disk.offsets)
     follower.transport.cancel_fetch()
     follower.transport.fetch_snapshot(1, 8)
-    await until(lambda: follower.snapshots)
+    await async_wait_until(lambda: follower.snapshots)
     assert follower.snapshots == [None]
     await stop(leader, follower)
 
@@ -222,11 +223,11 @@ async def test_a_fetch_that_is_cancelled_while_its_file_is_opened_closes_it() ->
     leader, follower, disk = await members(b"x" * 1000)
     disk.may_receive.clear()
     follower.transport.fetch_snapshot(1, 7)
-    await until(disk.receiving.is_set)
+    await async_wait_until(disk.receiving.is_set)
     follower.transport.cancel_fetch()
     await asyncio.sleep(0)
     disk.may_receive.set()
-    await until(lambda: disk.closed == 1)
+    await async_wait_until(lambda: disk.closed == 1)
     await stop(leader, follower)
 
 
@@ -245,12 +246,12 @@ async def test_a_member_whose_state_is_wrong_sends_no_snapshot(
     follower.knows(leader)
     leader.knows(follower)
     follower.transport.fetch_snapshot(1, 7)
-    await until(lambda: follower.snapshots)
+    await async_wait_until(lambda: follower.snapshots)
     assert (follower.snapshots, disk.finished) == ([None], [])
     assert leader.transport.metrics.refusals["busy"]
     wrong[0] = ""
     follower.transport.fetch_snapshot(1, 7)
-    await until(lambda: len(follower.snapshots) == 2)
+    await async_wait_until(lambda: len(follower.snapshots) == 2)
     assert disk.finished == [b"x" * 1000]
     await stop(leader, follower)
 
@@ -267,6 +268,6 @@ async def test_sender_waits_for_acknowledgements(monkeypatch: pytest.MonkeyPatch
 
     monkeypatch.setattr(Receipt, "add", record)
     follower.transport.fetch_snapshot(1, 7)
-    await until(lambda: follower.snapshots)
+    await async_wait_until(lambda: follower.snapshots)
     assert all(sent - got <= 2 * (link_limits.WINDOW_BYTES_MIN + got) for got, sent in progress)
     await stop(leader, follower)

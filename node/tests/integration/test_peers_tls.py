@@ -2,45 +2,26 @@
 
 import asyncio
 import os
+import shutil
 from pathlib import Path
 
 import pytest
-from tests.integration.certificates import openssl
-from tests.integration.peer_nodes import Node, on_uvloop, stop, until
+from tests.integration.peer_nodes import Node, on_uvloop, stop
 
+from harness.cluster.certificates import CertificateAuthority
+from harness.polling import async_wait_until
 from raftkeeper.raft.messages import Heartbeat
 from raftkeeper.server.node_error import NodeError
 from raftkeeper.server.tls import PeerTls, PeerTlsSettings
 from raftkeeper.server.write_path.interfaces import ForwardedBatch
 
 
-class Authority:
-    """A CA, made with the openssl command."""
-
-    def __init__(self, directory: Path) -> None:
-        directory.mkdir(exist_ok=True)
-        self.directory = directory
-        self.key, self.file = directory / "ca.key", directory / "ca.pem"
-        openssl(
-            *("req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"),
-            *("-keyout", self.key, "-out", self.file, "-days", "2", "-subj", "/CN=test"),
-        )
-
-    def sign(self, name: str, at: Path | None = None) -> PeerTlsSettings:
-        """A certificate for a DNS name."""
-        base = at or self.directory / name
-        key, request, signed = (Path(f"{base}.{end}") for end in ("key", "csr", "pem"))
-        extension = self.directory / "extension"
-        extension.write_text(f"subjectAltName=DNS:{name}\n")
-        openssl(
-            *("req", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"),
-            *("-keyout", key, "-out", request, "-subj", f"/CN={name}"),
-        )
-        openssl(
-            *("x509", "-req", "-in", request, "-CA", self.file, "-CAkey", self.key, "-days", "2"),
-            *("-CAcreateserial", "-extfile", extension, "-out", signed),
-        )
-        return PeerTlsSettings(signed, key, self.file)
+class Authority(CertificateAuthority):
+    def sign(self, name: str) -> PeerTlsSettings:
+        """Issue or renew the certificate for a DNS name."""
+        file = self.issue(name, self.directory / f"{name}.pem", hosts=[name])
+        key_file = shutil.copyfile(file, file.with_suffix(".key"))
+        return PeerTlsSettings(file, key_file, self.file)
 
 
 @on_uvloop
@@ -50,15 +31,15 @@ async def test_members_of_one_ca_speak_in_secret(tmp_path: Path) -> None:
     first, second = authority.sign("node-1"), authority.sign("node-2")
     one, two = await Node(1, tls=first).serve(), await Node(2, tls=second).serve()
     one.knows(two)
-    await until(lambda: one.is_up(two) and two.is_up(one))
+    await async_wait_until(lambda: one.is_up(two) and two.is_up(one))
     one.transport.send(Heartbeat(1, 2, 1, 1, 1))
     two.transport.send_batch(1, ForwardedBatch(1, 1, os.urandom(1_000_000)))
-    await until(lambda: two.heard and one.heard)
-    authority.sign("node-2", at=second.certificate_file.with_suffix(""))
+    await async_wait_until(lambda: two.heard and one.heard)
+    authority.sign("node-2")
     tls = two.transport._credentials.tls
     assert tls is not None
     one.transport.drop(2, "to dial again")
-    await until(lambda: tls.reloads == 1 and one.is_up(two) and len(one.events) == 3)
+    await async_wait_until(lambda: tls.reloads == 1 and one.is_up(two) and len(one.events) == 3)
     await stop(one, two)
 
 
@@ -72,7 +53,7 @@ async def test_strangers_get_no_link(tmp_path: Path) -> None:
     for node, others in ((one, (two, three)), (two, (one,)), (three, (one,))):
         node.knows(*others)
     for node in (one, two, three):
-        await until(lambda node=node: node.transport.metrics.connects_failed >= 3)
+        await async_wait_until(lambda node=node: node.transport.metrics.connects_failed >= 3)
     assert [event for node in (one, two, three) for event in node.events if event[0] == "up"] == []
     await stop(one, two, three)
 
@@ -88,8 +69,8 @@ async def test_a_name_that_is_not_allowed_is_refused(tmp_path: Path) -> None:
     three = await Node(3, tls=authority.sign("printer")).serve()
     for node in (two, three):
         node.knows(one)
-    await until(lambda: two.is_up(one))
-    await until(lambda: three.transport.metrics.refusals["name"] >= 2)
+    await async_wait_until(lambda: two.is_up(one))
+    await async_wait_until(lambda: three.transport.metrics.refusals["name"] >= 2)
     assert not three.is_up(one)
     await stop(one, two, three)
 

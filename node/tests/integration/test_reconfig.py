@@ -12,9 +12,9 @@ from kazoo.exceptions import (
     NoAuthError,
     ReconfigInProcessError,
 )
-from tests.integration.admin_ensemble import AdminEnsemble
-from tests.integration.ensemble_process import wait_until
 
+from harness.cluster.admin import AdminEnsemble
+from harness.polling import wait_until
 from raftkeeper.server.ensemble.zookeeper_config import ELECTION_PORT_STEP
 
 pytestmark = pytest.mark.slow

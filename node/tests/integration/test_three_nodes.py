@@ -11,10 +11,10 @@ from typing import Any
 import pytest
 from kazoo.client import KazooClient
 from kazoo.retry import KazooRetry
-from tests.integration.ensemble_process import EnsembleProcess, wait_until
-from tests.integration.node_process import NodeProcess
-from tests.integration.wire import Wire
 
+from harness.cluster import Ensemble, Node
+from harness.polling import wait_until
+from harness.raw_client import RawClient
 from raftkeeper.client.wire import GET_DATA, read_request_frame
 from raftkeeper.server import limits
 
@@ -22,9 +22,9 @@ Connect = Callable[[str], KazooClient]
 
 
 @pytest.fixture
-def ensemble(tmp_path: Path) -> Iterator[EnsembleProcess]:
+def ensemble(tmp_path: Path) -> Iterator[Ensemble]:
     """All three serve."""
-    with EnsembleProcess(tmp_path) as running:
+    with Ensemble(tmp_path) as running:
         yield running
 
 
@@ -47,7 +47,7 @@ def connect() -> Iterator[Connect]:
 
 
 def test_every_node_takes_writes_and_sees_those_of_the_others(
-    ensemble: EnsembleProcess, connect: Connect
+    ensemble: Ensemble, connect: Connect
 ) -> None:
     """A follower forwards and answers itself; after a sync it is up to date."""
     clients = {number: connect(ensemble.hosts(number)) for number in ensemble.nodes}
@@ -67,21 +67,19 @@ def test_every_node_takes_writes_and_sees_those_of_the_others(
     ]
 
 
-def test_first_start_has_nothing_to_warn_of(ensemble: EnsembleProcess) -> None:
+def test_first_start_has_nothing_to_warn_of(ensemble: Ensemble) -> None:
     """Whoever reads the log of a new ensemble finds what is wrong, and no more."""
     warned = {
         line["event"]
         for node in ensemble.nodes.values()
-        for line in node.lines()
+        for line in node.log_records()
         if line["level"] not in {"info", "debug"}
     }
     # The first election may take longer than one timeout, on a machine that is busy.
     assert warned <= {"ensemble.no_leader"}
 
 
-def test_order_of_one_session_holds_over_a_follower(
-    ensemble: EnsembleProcess, connect: Connect
-) -> None:
+def test_order_of_one_session_holds_over_a_follower(ensemble: Ensemble, connect: Connect) -> None:
     """Writes and reads in a pipeline come back as if they were alone in the world."""
     leader = ensemble.leader()
     client = connect(ensemble.hosts(next(n for n in ensemble.nodes if n != leader)))
@@ -95,9 +93,7 @@ def test_order_of_one_session_holds_over_a_follower(
         assert expected is None or result[0] == expected
 
 
-def test_writes_go_on_when_the_leader_is_killed(
-    ensemble: EnsembleProcess, connect: Connect
-) -> None:
+def test_writes_go_on_when_the_leader_is_killed(ensemble: Ensemble, connect: Connect) -> None:
     """Nothing acknowledged is lost, the session and its ephemeral live on, watches fire once."""
     leader = ensemble.leader()
     others = [number for number in ensemble.nodes if number != leader]
@@ -116,9 +112,7 @@ def test_writes_go_on_when_the_leader_is_killed(
     assert ensemble.leader() in others
 
 
-def test_session_of_a_killed_node_moves_to_another(
-    ensemble: EnsembleProcess, connect: Connect
-) -> None:
+def test_session_of_a_killed_node_moves_to_another(ensemble: Ensemble, connect: Connect) -> None:
     """The client reconnects elsewhere with the same session, and its ephemeral is still there."""
     leader = ensemble.leader()
     client = connect(ensemble.hosts(leader, *(n for n in ensemble.nodes if n != leader)))
@@ -132,7 +126,7 @@ def test_session_of_a_killed_node_moves_to_another(
     assert client.exists("/mine").ephemeralOwner == session
 
 
-def test_restarted_member_catches_up(ensemble: EnsembleProcess, connect: Connect) -> None:
+def test_restarted_member_catches_up(ensemble: Ensemble, connect: Connect) -> None:
     """What was written without it is there when it serves again, without a sync."""
     leader = ensemble.leader()
     away = next(number for number in ensemble.nodes if number != leader)
@@ -145,9 +139,7 @@ def test_restarted_member_catches_up(ensemble: EnsembleProcess, connect: Connect
     assert len([name for name in reader.get_children("/") if name.startswith("n")]) == 100
 
 
-def test_all_killed_at_once_remember_everything(
-    ensemble: EnsembleProcess, connect: Connect
-) -> None:
+def test_all_killed_at_once_remember_everything(ensemble: Ensemble, connect: Connect) -> None:
     """A power cut in the whole house."""
     client = connect(ensemble.hosts())
     for number in range(20):
@@ -162,7 +154,7 @@ def test_all_killed_at_once_remember_everything(
 
 
 def test_full_load_of_reads_costs_no_leader_its_office(
-    ensemble: EnsembleProcess, connect: Connect
+    ensemble: Ensemble, connect: Connect
 ) -> None:
     """The threads that serve its clients are never idle, and share the engine with consensus."""
     leader = ensemble.leader()
@@ -173,7 +165,7 @@ def test_full_load_of_reads_costs_no_leader_its_office(
     over = threading.Event()
 
     def read_all_the_time() -> None:
-        with Wire(ensemble.nodes[leader].port) as reader:
+        with RawClient(ensemble.nodes[leader].port) as reader:
             reader.handshake(timeout_ms=30_000)
             one = read_request_frame(7, GET_DATA, "/read")
             reader.sock.sendall(one)
@@ -198,29 +190,27 @@ def test_full_load_of_reads_costs_no_leader_its_office(
 
 
 def test_terminated_leader_hands_over_without_a_failed_write(
-    ensemble: EnsembleProcess, connect: Connect
+    ensemble: Ensemble, connect: Connect
 ) -> None:
     """SIGTERM moves leadership first, so a client of another node sees no error."""
     leader = ensemble.leader()
     client = connect(ensemble.hosts(*(n for n in ensemble.nodes if n != leader)))
     client.create("/count")
     asked = [client.set_async("/count", b"%d" % value) for value in range(200)]
-    ensemble.nodes[leader].running.terminate()
+    ensemble.nodes[leader].process.terminate()
     asked += [client.set_async("/count", b"%d" % value) for value in range(200, 400)]
     assert [answer.get(timeout=20).version for answer in asked] == list(range(1, 401))
     assert ensemble.nodes[leader].wait() == 0
 
 
-def test_all_told_to_stop_at_once_wait_for_nobody(
-    ensemble: EnsembleProcess, connect: Connect
-) -> None:
+def test_all_told_to_stop_at_once_wait_for_nobody(ensemble: Ensemble, connect: Connect) -> None:
     """None waits out its deadline for a quorum that is going as well."""
     client = connect(ensemble.hosts())
     client.create("/busy")
     for _ in range(500):
         client.set_async("/busy", b"")
     for node in ensemble.nodes.values():
-        node.running.terminate()
+        node.process.terminate()
     assert [node.wait() for node in ensemble.nodes.values()] == [0, 0, 0]
     for node in ensemble.nodes.values():
         assert node.events("node.leader_transfer_timeout") == []
@@ -228,9 +218,7 @@ def test_all_told_to_stop_at_once_wait_for_nobody(
         assert _seconds(stopped) - _seconds(stopping) < limits.LEADER_TRANSFER_TIMEOUT_S
 
 
-def test_wiped_member_neither_votes_nor_bootstraps(
-    ensemble: EnsembleProcess, connect: Connect
-) -> None:
+def test_wiped_member_neither_votes_nor_bootstraps(ensemble: Ensemble, connect: Connect) -> None:
     """Its empty disk is another incarnation: it waits, even where it was the founder."""
     client = connect(ensemble.hosts(2, 3))
     client.create("/before")
@@ -242,7 +230,7 @@ def test_wiped_member_neither_votes_nor_bootstraps(
         lambda: "ensemble.exists" in wiped.log_path.read_text(), "the founder finds the ensemble"
     )
     client.create("/after")
-    assert wiped.ready()[0] == 503
+    assert wiped.readiness()[0] == 503
     ensemble.nodes[2].kill()  # two of three disks are gone: there must be no quorum now
     wait_until(lambda: ensemble.mode(3) not in {"leader", ""}, "member 3 has no quorum")
     log = wiped.log_path.read_text()
@@ -255,9 +243,9 @@ def _seconds(line: dict[str, Any]) -> float:
     return datetime.fromisoformat(line["timestamp"]).timestamp()
 
 
-def _figure(node: NodeProcess, name: str) -> str:
+def _figure(node: Node, name: str) -> str:
     """One of /metrics."""
-    lines = node.page("/metrics").splitlines()
+    lines = node.http_get("/metrics").splitlines()
     return next(line for line in lines if line.startswith(f"{name} "))
 
 

@@ -1,7 +1,6 @@
 """The Lease: it has one holder, another replica takes over when it has expired, and a holder gives up in time."""
 
 import threading
-import time
 from collections.abc import Callable
 from typing import Any
 
@@ -9,6 +8,7 @@ import pytest
 from tests.fake_api.objects import Refusal
 from tests.fake_api.server import FakeApi
 
+from harness.polling import wait_until
 from raftkeeper_operator.app import lease as lease_module
 from raftkeeper_operator.app.lease import Lease, LeaseName
 from raftkeeper_operator.clients.kube_access import Call
@@ -48,20 +48,13 @@ def acquire_within(lease: Lease, seconds: float) -> bool:
         timer.cancel()
 
 
-def wait_for(condition: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + DEADLINE_S
-    while not condition():
-        assert time.monotonic() < deadline
-        time.sleep(0.01)
-
-
 def test_the_first_gets_it_and_renews_it(api: FakeApi) -> None:
     """The Lease is created, and its renewal time changes."""
     lease = make(api, "one")
     assert acquire_within(lease, DEADLINE_S)
     assert holder(api) == "one"
     first = api.objects.get(KEY)["spec"]["renewTime"]
-    wait_for(lambda: api.objects.get(KEY)["spec"]["renewTime"] != first)
+    wait_until(lambda: api.objects.get(KEY)["spec"]["renewTime"] != first)
     lease.release()
     assert holder(api) == ""
 
@@ -115,7 +108,7 @@ def test_it_is_lost_when_nobody_answers_for_too_long(api: FakeApi) -> None:
     api.faults.append(lambda _method, _path: Refusal(503, "ServiceUnavailable", "down"))
     now[0] = lease_module.GIVE_UP_S - 0.1
     asked = len(api.requests)
-    wait_for(lambda: len(api.requests) > asked + 2)
+    wait_until(lambda: len(api.requests) > asked + 2)
     assert not lost.is_set()
     now[0] = lease_module.GIVE_UP_S + 0.1
     assert lost.wait(DEADLINE_S)
@@ -128,10 +121,10 @@ def test_a_short_silence_is_survived(api: FakeApi) -> None:
     assert acquire_within(lease, DEADLINE_S)
     api.faults.append(lambda _method, _path: Refusal(503, "ServiceUnavailable", "down"))
     asked = len(api.requests)
-    wait_for(lambda: len(api.requests) > asked + 2)
+    wait_until(lambda: len(api.requests) > asked + 2)
     api.faults.clear()
     first = api.objects.get(KEY)["spec"]["renewTime"]
-    wait_for(lambda: api.objects.get(KEY)["spec"]["renewTime"] != first)
+    wait_until(lambda: api.objects.get(KEY)["spec"]["renewTime"] != first)
     assert not lost.is_set()
     lease.release()
 
@@ -160,7 +153,7 @@ def test_of_two_that_see_it_run_out_one_gets_it(api: FakeApi) -> None:
     ]
     for thread in threads:
         thread.start()
-    wait_for(lambda: len(got) == 1)
+    wait_until(lambda: len(got) == 1)
     assert not [thread for thread in threads if thread.join(0.1) or not thread.is_alive()][1:]
     given_up.set()
     for thread in threads:
@@ -191,4 +184,4 @@ def test_it_is_lost_when_its_thread_fails(api: FakeApi) -> None:
     assert lease.held
     access.broken.set()
     assert lost.wait(DEADLINE_S)
-    wait_for(lambda: not lease.held)
+    wait_until(lambda: not lease.held)

@@ -13,6 +13,7 @@ import yaml
 from tests.fake_api.objects import Object
 from tests.fake_api.server import FakeApi
 
+from harness.polling import WaitTimeoutError, wait_until
 from raftkeeper_operator.app.failpoints import EXIT_FAILPOINT
 from raftkeeper_operator.app.lease import EXIT_LOST
 
@@ -70,11 +71,18 @@ class Operator:
 
     def wait_for(self, condition: Callable[[], bool]) -> None:
         """Waits until the condition holds, while the process runs."""
-        deadline = time.monotonic() + DEADLINE_S
-        while not condition():
+
+        def check() -> bool:
+            if condition():
+                return True
             assert self.process.poll() is None, self.log.read_text()
-            assert time.monotonic() < deadline, self.log.read_text()
-            time.sleep(0.02)
+            return False
+
+        try:
+            wait_until(check, timeout_s=DEADLINE_S)
+        except WaitTimeoutError as error:
+            error.add_note(self.log.read_text())
+            raise
 
     def ends_with(self) -> int:
         return self.process.wait(DEADLINE_S)

@@ -1,11 +1,8 @@
 """The client of the members' admin API, against a real node. TLS is tested against a server of the tests."""
 
 import asyncio
-import os
 import socket
 import ssl
-import subprocess
-import sys
 import time
 from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
@@ -14,6 +11,9 @@ import pytest
 from aiohttp import web
 from tests.flow.keepers import Disk, Keepers, KeeperServers, Node
 
+from harness import cluster
+from harness.cluster.node import TOKEN
+from harness.cluster.ports import free_port
 from raftkeeper_operator.clients import keeper as keeper_module
 from raftkeeper_operator.clients.keeper import (
     Change,
@@ -26,7 +26,6 @@ from raftkeeper_operator.clients.keeper import (
 from raftkeeper_operator.observe.members import ask_members
 from raftkeeper_operator.tls.rotation import renew_authority, renew_leaf
 
-TOKEN = "a token for tests"
 START_S = 40.0
 
 
@@ -37,50 +36,20 @@ async def client() -> AsyncIterator[KeeperClient]:
         yield KeeperClient(session)
 
 
-def free_port() -> int:
-    with socket.socket() as sock:
-        sock.bind(("127.0.0.1", 0))
-        return int(sock.getsockname()[1])
-
-
 @pytest.fixture(scope="module")
 def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
     """A real node that runs alone, with its admin API on the loopback address. Gives its endpoint."""
     pytest.importorskip("raftkeeper._engine", reason="the node is not built in this environment")
-    folder = tmp_path_factory.mktemp("node")
-    (folder / "token").write_text(TOKEN)
-    admin, peer = free_port(), free_port()
-    settings = {
-        "CLIENT__LISTEN": "127.0.0.1",
-        "CLIENT__PORT": free_port(),
-        "HTTP__LISTEN": "127.0.0.1",
-        "HTTP__PORT": free_port(),
-        "PEER__LISTEN": "127.0.0.1",
-        "PEER__PORT": peer,
-        "PEER__ADDRESS": f"127.0.0.1:{peer}",
-        "ADMIN__LISTEN": "127.0.0.1",
-        "ADMIN__PORT": admin,
-        "ADMIN__TOKEN_FILE": folder / "token",
-        "STORAGE__DATA_DIR": folder / "data",
-        "ENSEMBLE__MEMBERS": f"1=127.0.0.1:{peer}",
-        "ENSEMBLE__BOOTSTRAP": "true",
-    }
-    environment = {**os.environ, **{f"RAFTKEEPER__{k}": str(v) for k, v in settings.items()}}
-    command = [str(Path(sys.executable).with_name("raftkeeper")), "server"]
-    with (folder / "log").open("wb") as log:
-        process = subprocess.Popen(command, env=environment, stdout=log, stderr=log)
-    deadline = time.monotonic() + START_S
-    while True:
-        assert process.poll() is None, (folder / "log").read_text()
-        assert time.monotonic() < deadline, (folder / "log").read_text()
-        try:
-            socket.create_connection(("127.0.0.1", admin), 1).close()
-            break
-        except OSError:
-            time.sleep(0.05)
-    yield f"127.0.0.1:{admin}"
-    process.terminate()
-    process.wait(20)
+    peer_port = free_port()
+    with cluster.Node(
+        tmp_path_factory.mktemp("node"),
+        admin=True,
+        peer_port=peer_port,
+        peer_address=f"127.0.0.1:{peer_port}",
+        ensemble_members=f"1=127.0.0.1:{peer_port}",
+        ensemble_bootstrap="true",
+    ) as started:
+        yield f"127.0.0.1:{started.admin_port}"
 
 
 async def refusal(request: object) -> str:

@@ -1,33 +1,43 @@
-"""Servers to compare with one another: a real ZooKeeper and a RaftKeeper node behind one interface.
+"""Launchers for the servers that tests and benchmarks run: RaftKeeper nodes, ZooKeeper, and ensembles of either.
 
-A peer is one server process on a loopback port with a data directory of its own, or several of one
-kind as an ensemble. The comparison
-scripts, the client suites and the benchmarks start their servers here and nowhere else, so that both
-sides always run with the same settings. Nothing here knows the protocol beyond four-letter words.
+`Node` runs `raftkeeper server` with any settings. `RaftKeeper` and `ZooKeeper` are configured from the same
+`ServerProfile`, so that the two can be compared.
+
+kazoo's own test suite imports this package from a separate virtual environment, so importing it must require only
+the standard library.
 """
 
-from .ensemble import Ensemble, applied_zxid
-from .process import Peer, PeerError, PeerSettings
-from .raftkeeper import RaftKeeper
+from .ensemble import Ensemble
+from .node import Node, RaftKeeper
+from .process import ProcessError
+from .server import Server, ServerProfile, applied_zxid, four_letter
 from .zookeeper import ZooKeeper
 
-PEERS: dict[str, type[Peer]] = {"zookeeper": ZooKeeper, "raftkeeper": RaftKeeper}
-"""Single servers, by name."""
+SERVERS: dict[str, type[ZooKeeper | RaftKeeper]] = {
+    "zookeeper": ZooKeeper,
+    "raftkeeper": RaftKeeper,
+}
 
 
-def make(kind: str, settings: PeerSettings | None = None, nodes: int = 1) -> Peer | Ensemble:
-    """A server of this kind, or an ensemble of several; not started yet."""
-    return PEERS[kind](settings) if nodes == 1 else Ensemble(PEERS[kind], settings, size=nodes)
+def make(
+    kind: str, profile: ServerProfile | None = None, nodes: int = 1
+) -> Server | Ensemble[Server]:
+    """Create a standalone server of the given kind, or an ensemble if `nodes` is above 1, without starting it."""
+    if nodes == 1:
+        return SERVERS[kind](profile)
+    return Ensemble(server=SERVERS[kind], size=nodes, profile=profile)
 
 
 __all__ = [
-    "PEERS",
+    "SERVERS",
     "Ensemble",
-    "Peer",
-    "PeerError",
-    "PeerSettings",
+    "Node",
+    "ProcessError",
     "RaftKeeper",
+    "Server",
+    "ServerProfile",
     "ZooKeeper",
     "applied_zxid",
+    "four_letter",
     "make",
 ]

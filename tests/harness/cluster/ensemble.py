@@ -1,140 +1,161 @@
-"""Several servers of one kind that are one service: started, stopped and asked together.
-
-It is what a client sees of an ensemble: a list of addresses. Connections are spread over all members in
-turn, so whatever runs against it also shows that it does not matter to whom a client speaks.
-"""
+"""The launcher for an ensemble of RaftKeeper nodes or ZooKeeper servers on loopback ports."""
 
 from __future__ import annotations
 
-import re
 import shutil
 import tempfile
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
+from contextlib import ExitStack
 from itertools import cycle
 from pathlib import Path
-from typing import Self
+from typing import Any, Generic, Self, TypeVar
 
+from harness.polling import wait_until
+
+from .certificates import CertificateAuthority
 from .lifetime import Lifetime
+from .node import Node
 from .ports import free_ports
-from .process import HOST, MemberPorts, Membership, Peer, PeerSettings, wait_for
+from .server import MemberPorts, Membership, Server, applied_zxid
 
-SIZE = 3
-PORTS_EACH = 3
+CATCH_UP_TIMEOUT_S = 10.0
 
-CATCH_UP_DEADLINE_S = 10.0
-"""A member that is not busy applies within milliseconds of the leader."""
+S_co = TypeVar("S_co", bound=Server, covariant=True)
 
 
-class Ensemble(Lifetime):
-    """Three members of one kind, with the same life as a single `Peer`."""
+class Ensemble(Lifetime, Generic[S_co]):
+    """Servers that bootstrap one ensemble from a static member list."""
 
     def __init__(
         self,
-        kind: type[Peer],
-        settings: PeerSettings | None = None,
-        *,
         directory: Path | None = None,
-        size: int = SIZE,
+        *,
+        server: Callable[..., S_co] = Node,  # type: ignore[assignment]
+        size: int = 3,
+        **options: Any,
     ) -> None:
-        self.kind = kind.kind
+        """Configure the members without starting them.
+
+        Args:
+            directory: The parent of the members' directories. Default: a temporary directory.
+            server: The class of the members.
+            size: The number of members.
+            **options: Arguments for each member. With `tls=True`, all members share `authority`.
+        """
         self._owns_directory = directory is None
-        self.directory = directory or Path(tempfile.mkdtemp(prefix=f"{self.kind}-ensemble-"))
-        ports = free_ports(PORTS_EACH * size)
-        everyone = tuple(
-            MemberPorts(*ports[at : at + PORTS_EACH]) for at in range(0, len(ports), PORTS_EACH)
-        )
-        self.members = tuple(
-            kind(
-                settings,
+        self.directory = directory or Path(tempfile.mkdtemp(prefix="ensemble-"))
+        if options.get("tls") is True:
+            self.authority = options["tls"] = CertificateAuthority(self.directory / "ca")
+        self.options = options
+        ports = tuple(MemberPorts(*free_ports(3)) for _ in range(size))
+        self.peer_ports = {number: own.quorum for number, own in enumerate(ports, 1)}
+        self.nodes = {
+            number: server(
                 directory=self.directory / str(number),
-                membership=Membership(number, everyone),
+                membership=Membership(number, ports),
+                **options,
             )
-            for number in range(1, size + 1)
-        )
-        self._turns = cycle(self.members)
-        self._reached: dict[tuple[str, int], int] = {}
+            for number in self.peer_ports
+        }
+        """The members by ID."""
+        self.kind = self.nodes[1].kind
+        self._round_robin = cycle(self.members)
+        self._applied: dict[tuple[str, int], int] = {}
+
+    @property
+    def members(self) -> tuple[S_co, ...]:
+        """The members, ordered by ID."""
+        return tuple(self.nodes.values())
 
     @property
     def address(self) -> str:
-        """`host:port,host:port,…`, as clients take it."""
-        return ",".join(member.address for member in self.members)
+        """The connection string of all members."""
+        return self.hosts()
 
     @property
     def pids(self) -> tuple[int, ...]:
+        """The IDs of all server processes."""
         return tuple(member.pid for member in self.members)
 
-    def next_endpoint(self) -> tuple[str, int]:
-        """Where the next connection goes: each member in turn."""
-        return next(self._turns).next_endpoint()
+    def hosts(self, *numbers: int) -> str:
+        """Return the connection string of the given members, or of all members."""
+        return ",".join(self.nodes[number].address for number in numbers or self.nodes)
 
-    def catch_up(self, endpoint: tuple[str, int], zxid: int) -> None:
-        """Returns when that member has applied `zxid`, so that it shows what another has shown."""
-        if self._reached.get(endpoint, 0) >= zxid:
-            return
-        member = self._member_at(endpoint)
-
-        def has_it() -> bool:
-            self._reached[endpoint] = applied_zxid(member)
-            return self._reached[endpoint] >= zxid
-
-        wait_for(has_it, CATCH_UP_DEADLINE_S, f"member {member.port} to reach zxid {zxid:#x}")
-
-    def reached(self, endpoint: tuple[str, int]) -> int:
-        """The zxid that the member at this endpoint has applied."""
-        return applied_zxid(self._member_at(endpoint))
-
-    def _member_at(self, endpoint: tuple[str, int]) -> Peer:
-        return next(one for one in self.members if (HOST, one.port) == endpoint)
-
-    def four_letter(self, word: str) -> str:
-        """What the first member answers."""
-        return self.members[0].four_letter(word)
-
-    def start(self) -> Self:
-        """Starts all and returns when each of them serves."""
+    def launch(self) -> None:
+        """Start all members without waiting for them."""
         for member in self.members:
             member.launch()
+
+    def start(self) -> Self:
+        """Start all members and wait until each is ready."""
+        self.launch()
         for member in self.members:
-            member.wait_until_serving()
+            member.wait_until_ready()
         return self
 
     def stop(self) -> None:
-        """SIGTERM to each, one after the other, as they were started."""
-        _each(member.stop for member in self.members)
+        """Terminate the members one by one."""
+        self._for_each(lambda member: member.stop())
 
     def kill(self) -> None:
-        """SIGKILL to each."""
-        _each(member.kill for member in self.members)
+        """Kill all members."""
+        self._for_each(lambda member: member.kill())
 
     def restart(self) -> Self:
+        """Stop all members, then start them again."""
         self.stop()
         return self.start()
 
     def close(self) -> None:
-        """Stops all; removes their data if this object made the directory."""
+        """Stop all members, and remove the directory if it is temporary."""
         try:
-            _each(member.close for member in self.members)
+            self._for_each(lambda member: member.close())
         finally:
             if self._owns_directory:
                 shutil.rmtree(self.directory, ignore_errors=True)
 
+    def mode(self, number: int) -> str:
+        """Return a member's mode, or "" if it is not serving."""
+        return self.nodes[number].mode(timeout_s=2.0)
+
+    def leader(self) -> int:
+        """Wait until exactly one member is the leader, and return its ID."""
+
+        def only_leader() -> int | None:
+            leaders = [number for number in self.nodes if self.mode(number) == "leader"]
+            return leaders[0] if len(leaders) == 1 else None
+
+        return wait_until(only_leader, "there is exactly one leader")
+
+    def four_letter(self, word: str) -> str:
+        """Send a four-letter command to the first member."""
+        return self.nodes[1].four_letter(word)
+
+    def next_endpoint(self) -> tuple[str, int]:
+        """Return the host and port for the next connection, choosing the members round-robin."""
+        return next(self._round_robin).next_endpoint()
+
+    def reached(self, endpoint: tuple[str, int]) -> int:
+        """Return the last zxid that the member at `endpoint` has applied."""
+        (member,) = (one for one in self.members if (one.host, one.port) == endpoint)
+        self._applied[endpoint] = applied_zxid(member)
+        return self._applied[endpoint]
+
+    def catch_up(self, endpoint: tuple[str, int], zxid: int) -> None:
+        """Wait until the member at `endpoint` has applied `zxid`."""
+        if self._applied.get(endpoint, 0) < zxid:
+            wait_until(
+                lambda: self.reached(endpoint) >= zxid,
+                f"the member on port {endpoint[1]} applies zxid {zxid:#x}",
+                timeout_s=CATCH_UP_TIMEOUT_S,
+            )
+
     def log_tail(self) -> str:
+        """Return the last lines of each member's log."""
         return "\n".join(f"{member.port}:\n{member.log_tail()}" for member in self.members)
 
-
-def applied_zxid(member: Peer) -> int:
-    """How far a member has got; 0 while it does not serve."""
-    found = re.search(r"^Zxid: 0x([0-9a-f]+)$", member.four_letter("srvr"), re.MULTILINE)
-    return int(found[1], 16) if found else 0
-
-
-def _each(steps: Iterable[Callable[[], None]]) -> None:
-    """All of them, whatever becomes of one; then the first error."""
-    errors: list[Exception] = []
-    for step in steps:
-        try:
-            step()
-        except Exception as error:
-            errors.append(error)
-    if errors:
-        raise errors[0]
+    def _for_each(self, action: Callable[[Server], None]) -> None:
+        """Apply `action` to all members in order, even if it fails for some."""
+        with ExitStack() as stack:
+            for member in reversed(self.members):
+                stack.callback(action, member)

@@ -1,277 +1,217 @@
-"""What every peer has in common: its settings, its directory, its process, its port.
-
-A peer owns what it starts: it is stopped by its own process id, and the directory it made for itself
-goes with it. Waiting is always for a condition and always has a deadline.
-"""
+"""Subprocesses managed by a test, each with its own directory and log file."""
 
 from __future__ import annotations
 
 import os
+import select
 import shutil
 import signal
-import socket
 import subprocess
 import tempfile
-import time
 from abc import abstractmethod
-from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Self
 
+from harness.polling import WaitTimeoutError, wait_until
+
 from .lifetime import Lifetime
-from .ports import free_port
 
-HOST = "127.0.0.1"
-
-START_DEADLINE_S = 180.0
-"""A JVM on two busy cores needs 2 to 8 s; a restart with a million znodes some more. Where a dozen other processes
-wanted the cores, 60 s were not enough for every start."""
-
-STOP_DEADLINE_S = 30.0
-"""After SIGTERM; then the process is killed and the stop counts as failed."""
-
-POLL_S = 0.02
-"""Pause between two looks at a server that is starting."""
-
-LOG_TAIL_LINES = 30
-"""How much of a server's log goes into the error when it does not start."""
+# A JVM normally starts in 2 to 8 s on two cores, but has taken over 60 s on an overloaded machine.
+START_TIMEOUT_S = 180.0
+STOP_TIMEOUT_S = 60.0
+LOG_TAIL_LINES = 60
 
 
-class PeerError(Exception):
-    """A server could not be fetched, started or stopped. The message ends with what it logged."""
+class ProcessError(Exception):
+    """A program could not be downloaded, started or stopped."""
 
 
-@dataclass(frozen=True, slots=True)
-class PeerSettings:
-    """Settings that both servers understand; each peer translates them to its own names."""
+class Process(Lifetime):
+    """A subprocess that can be stopped and started again with the same directory.
 
-    min_session_timeout_ms: int = 4_000
-    max_session_timeout_ms: int = 40_000
-    tick_ms: int = 2_000
-    digest_algorithm: str = "SHA1"
-    """By Java's name; `none` switches scheme digest off."""
-    super_digest: str = ""
-    required_schemes: str = ""
-    """Whoever has authenticated by none of them is refused; with commas."""
-    ensemble_names: str = ""
-    """A client that names another one by scheme `ensemble` is sent on; with commas."""
-    collect_interval_ms: int = 60_000
-    """How often empty containers and outlived TTL nodes are looked for."""
-    fsync: bool = True
-    read_only_mode: bool = False
-    """Whether a member without a leader serves clients that only read, if they ask for it."""
-    reconfig: bool = False
-    """Whether clients may ask for other members."""
-    enforce_quotas: bool = False
-    """Whether hard limits of quotas are more than words."""
-    metrics: bool = False
-    """Whether Prometheus' page is served at `metrics_port`."""
-    java_heap: str = "1g"
-    """Only for servers that run in a JVM."""
-    environment: Mapping[str, str] = field(default_factory=dict)
-
-
-@dataclass(frozen=True, slots=True)
-class MemberPorts:
-    """Where one member of an ensemble listens, all on loopback."""
-
-    client: int
-    quorum: int
-    election: int
-    """Only ZooKeeper has a port of its own for elections."""
-
-
-@dataclass(frozen=True, slots=True)
-class Membership:
-    """Which member of which ensemble a server is; members count from 1."""
-
-    number: int
-    everyone: tuple[MemberPorts, ...]
-
-    @property
-    def own(self) -> MemberPorts:
-        return self.everyone[self.number - 1]
-
-
-class Peer(Lifetime):
-    """One server process. `with Peer() as peer:` starts it, and stops it at the end.
-
-    `stop` is orderly (SIGTERM), `kill` is not (SIGKILL); after either, `start` runs the server again
-    on the same port and data. `close` stops it and removes the data if the peer made the directory.
+    Subclasses implement `command`, and `is_ready` if startup takes time.
     """
 
     kind: str
+    """The name of the program, used in error messages and file names."""
+    new_session = True
+    """Whether the process gets its own session, so that it does not receive the terminal's signals."""
+    piped = False
+    """Whether stdin and stdout are pipes. If so, only stderr goes to the log."""
 
-    def __init__(
-        self,
-        settings: PeerSettings | None = None,
-        *,
-        directory: Path | None = None,
-        port: int | None = None,
-        membership: Membership | None = None,
-    ) -> None:
-        self.settings = settings or PeerSettings()
-        self.membership = membership
-        """Alone without one; otherwise it gives the port."""
-        self.port = membership.own.client if membership else port or free_port()
-        self.metrics_port = free_port() if self.settings.metrics else 0
+    def __init__(self, directory: Path | None = None) -> None:
+        """Use `directory`, or a temporary directory that `close` removes."""
         self._owns_directory = directory is None
         self.directory = directory or Path(tempfile.mkdtemp(prefix=f"{self.kind}-"))
         self.directory.mkdir(parents=True, exist_ok=True)
-        self._process: subprocess.Popen[bytes] | None = None
-
-    @property
-    def address(self) -> str:
-        """`host:port`, as clients take it."""
-        return f"{HOST}:{self.port}"
-
-    @property
-    def host(self) -> str:
-        return HOST
-
-    @property
-    def pid(self) -> int:
-        """The server's process id; it must be running."""
-        if self._process is None:
-            raise PeerError(f"{self.kind} on port {self.port} is not running")
-        return self._process.pid
-
-    @property
-    def pids(self) -> tuple[int, ...]:
-        """Of all its processes."""
-        return (self.pid,)
-
-    @property
-    def running(self) -> bool:
-        return self._process is not None and self._process.poll() is None
-
-    @property
-    def log_path(self) -> Path:
-        """Everything the process wrote to its standard output and error, over all its starts."""
-        return self.directory / "server.log"
+        self.log_path = self.directory / f"{self.kind}.log"
+        self.environment: dict[str, str] = {}
+        """Additional environment variables."""
+        self.command_prefix: list[str] = []
+        """A wrapper that executes the command, for example in a network namespace or a cgroup."""
+        self.frozen = False
+        self._process: subprocess.Popen[str] | None = None
 
     @abstractmethod
     def command(self) -> Sequence[str]:
-        """Writes what the server needs to its directory and returns its command line."""
+        """Write any configuration files, and return the command line."""
 
-    def next_endpoint(self) -> tuple[str, int]:
-        """Where the next connection goes; an ensemble spreads them."""
-        return HOST, self.port
+    def is_ready(self) -> bool:
+        """Return whether the running process has finished starting."""
+        return True
 
-    def catch_up(self, endpoint: tuple[str, int], zxid: int) -> None:
-        """Returns when the server at this endpoint has got as far as `zxid`: alone it always has."""
-        if endpoint != (HOST, self.port):
-            raise PeerError(f"{endpoint} is none of {self.address}")
+    def inherited_environment(self) -> Mapping[str, str]:
+        """Return the variables that the process inherits from the test."""
+        return os.environ
 
-    def reached(self, endpoint: tuple[str, int]) -> int:
-        """What the server at this endpoint has applied; 0 where nobody could lag behind it."""
-        self.catch_up(endpoint, 0)
-        return 0
+    @property
+    def process(self) -> subprocess.Popen[str]:
+        """The most recently launched process, which may have exited."""
+        if self._process is None:
+            raise ProcessError(f"{self.kind} in {self.directory} has not been started")
+        return self._process
 
-    def start(self) -> Self:
-        """Starts the process and returns when it serves requests."""
-        self.launch()
-        self.wait_until_serving()
-        return self
+    @property
+    def pid(self) -> int:
+        """The ID of the most recently launched process."""
+        return self.process.pid
 
-    def launch(self) -> None:
-        """Starts the process and does not wait: members of an ensemble need each other to serve."""
+    @property
+    def running(self) -> bool:
+        """Whether the process has been launched and has not exited."""
+        return self._process is not None and self._process.poll() is None
+
+    def launch(self) -> Self:
+        """Start the process without waiting for it to be ready."""
         if self.running:
-            raise PeerError(f"{self.kind} on port {self.port} runs already")
-        command = list(self.command())
+            raise ProcessError(f"{self.kind} in {self.directory} is already running")
+        command = [*self.command_prefix, *self.command()]
         with self.log_path.open("ab") as log:
             self._process = subprocess.Popen(
                 command,
                 cwd=self.directory,
-                stdin=subprocess.DEVNULL,
-                stdout=log,
-                stderr=subprocess.STDOUT,
-                env={**os.environ, **self.settings.environment},
-                start_new_session=True,
+                stdin=subprocess.PIPE if self.piped else subprocess.DEVNULL,
+                stdout=subprocess.PIPE if self.piped else log,
+                stderr=log,
+                text=True,
+                env={**self.inherited_environment(), **self.environment},
+                start_new_session=self.new_session,
             )
+        self.frozen = False
+        return self
+
+    def start(self) -> Self:
+        """Start the process and wait until it is ready."""
+        self.launch()
+        self.wait_until_ready()
+        return self
+
+    def check_ready(self) -> bool:
+        """Return `is_ready()`. Raises ProcessError if the process has exited."""
+        if not self.running:
+            raise self.error(f"exited with code {self.process.returncode}")
+        return self.is_ready()
+
+    def wait_until_ready(self) -> None:
+        """Wait for a launched process. Raises ProcessError if it exits or does not become ready in time."""
+        try:
+            wait_until(self.check_ready, timeout_s=START_TIMEOUT_S)
+        except WaitTimeoutError as error:
+            self.kill()
+            raise self.error(f"was not ready after {START_TIMEOUT_S:.0f} s") from error
+
+    def wait(self, timeout_s: float = STOP_TIMEOUT_S) -> int:
+        """Wait for the process to exit and return its exit code. On timeout, kill it and raise ProcessError."""
+        try:
+            return self.process.wait(timeout_s)
+        except subprocess.TimeoutExpired as error:
+            self.kill()
+            raise self.error(f"did not exit within {timeout_s:.0f} s") from error
+
+    def terminate(self, timeout_s: float = STOP_TIMEOUT_S) -> int:
+        """Send SIGTERM and return the exit code, as `wait` does."""
+        self.process.terminate()
+        return self.wait(timeout_s)
 
     def stop(self) -> None:
-        """SIGTERM, then waits for the end. No-op when it does not run."""
-        self._end(signal.SIGTERM, STOP_DEADLINE_S)
+        """Terminate the process if it is running."""
+        if self.running:
+            self.terminate()
 
     def kill(self) -> None:
-        """SIGKILL: nothing is flushed, nobody is told."""
-        self._end(signal.SIGKILL, STOP_DEADLINE_S)
+        """Send SIGKILL if the process is running, and wait for it to exit."""
+        if self.running:
+            self.process.kill()
+            self.process.wait(STOP_TIMEOUT_S)
+        self.frozen = False
 
     def restart(self) -> Self:
+        """Stop the process and start it again."""
         self.stop()
         return self.start()
 
+    def freeze(self) -> None:
+        """Suspend the process with SIGSTOP."""
+        self.process.send_signal(signal.SIGSTOP)
+        self.frozen = True
+
+    def thaw(self) -> None:
+        """Resume the process with SIGCONT."""
+        self.process.send_signal(signal.SIGCONT)
+        self.frozen = False
+
     def close(self) -> None:
-        """Stops the server; removes its data if this object made the directory."""
+        """Stop the process, and remove its directory if that is temporary."""
         try:
             self.stop()
         finally:
             if self._owns_directory:
                 shutil.rmtree(self.directory, ignore_errors=True)
 
-    def four_letter(self, word: str, timeout_s: float = 5.0) -> str:
-        """Sends a four-letter command and returns the whole answer."""
-        with socket.create_connection((HOST, self.port), timeout=timeout_s) as connection:
-            connection.sendall(word.encode("ascii"))
-            answer = bytearray()
-            while piece := connection.recv(65_536):
-                answer += piece
-        return answer.decode("utf-8")
-
     def log_tail(self) -> str:
+        """Return the last lines of the log."""
         if not self.log_path.exists():
-            return "(it wrote nothing)"
-        lines = self.log_path.read_text(errors="replace").splitlines()
-        return "\n".join(lines[-LOG_TAIL_LINES:])
+            return "(no output)"
+        return "\n".join(self.log_path.read_text(errors="replace").splitlines()[-LOG_TAIL_LINES:])
 
-    def wait_until_serving(self) -> None:
-        """Of one that was launched; PeerError with its log when it does not come up."""
+    def error(self, problem: str) -> ProcessError:
+        """Return an exception that describes `problem` and includes the end of the log."""
+        return ProcessError(f"{self.kind} {problem}. End of {self.log_path}:\n{self.log_tail()}")
 
-        def serves() -> bool:
-            if not self.running:
-                raise PeerError(f"{self.kind} ended while it started:\n{self.log_tail()}")
-            try:
-                return "Mode:" in self.four_letter("srvr")
-            except OSError:
-                return False
 
-        try:
-            wait_for(serves, START_DEADLINE_S, f"{self.kind} to serve on port {self.port}")
-        except TimeoutError as late:
+class InteractiveProcess(Process):
+    """A process that writes one line to stdout for each line on stdin, and exits when stdin is closed."""
+
+    piped = True
+    timeout_s = 300.0
+    """The time limit for one command. The first command includes startup."""
+
+    def exchange(self, line: str) -> str:
+        """Send a command and return its result. Raises ProcessError if the process exits or times out."""
+        stdin, stdout = self.process.stdin, self.process.stdout
+        assert stdin is not None
+        assert stdout is not None
+        print(line, file=stdin, flush=True)
+        if not select.select([stdout], [], [], self.timeout_s)[0]:
             self.kill()
-            raise PeerError(f"{late}; its log:\n{self.log_tail()}") from late
+        if result := stdout.readline():
+            return str(result)
+        raise self.error(f"did not complete `{line[:500]}`")
 
-    def _end(self, how: signal.Signals, deadline_s: float) -> None:
+    def stop(self) -> None:
+        """Close stdin and wait for the process to exit. Kill it on timeout."""
         process = self._process
-        if process is None:
+        if process is None or process.stdout is None or process.stdout.closed:
             return
-        if process.poll() is None:
-            process.send_signal(how)
         try:
-            process.wait(deadline_s)
-        except subprocess.TimeoutExpired as late:
+            process.communicate(timeout=5 * STOP_TIMEOUT_S)
+        except subprocess.TimeoutExpired:
             process.kill()
-            process.wait()
-            raise PeerError(
-                f"{self.kind} did not end within {deadline_s:.0f} s of {how.name}:\n"
-                f"{self.log_tail()}"
-            ) from late
-        finally:
-            self._process = None
-
-
-def wait_for(condition: Callable[[], bool], deadline_s: float, what: str) -> None:
-    """Polls until `condition` holds; TimeoutError names what was waited for."""
-    end = time.monotonic() + deadline_s
-    while not condition():
-        if time.monotonic() > end:
-            raise TimeoutError(f"waited {deadline_s:.0f} s for {what}")
-        time.sleep(POLL_S)
+            process.communicate()
 
 
 def cache_directory() -> Path:
-    """Where fetched peers and suites are kept: the user's cache, never the checkout."""
+    """Return the directory for downloaded programs, in the user's cache."""
     root = os.environ.get("XDG_CACHE_HOME") or str(Path.home() / ".cache")
     return Path(root) / "raftkeeper"

@@ -14,7 +14,9 @@ import tempfile
 from collections.abc import Sequence
 from pathlib import Path
 
-from .process import HOST, Peer, PeerError, cache_directory
+from .ports import HOST, free_port
+from .process import ProcessError, cache_directory
+from .server import Membership, Server, ServerProfile
 
 POM = Path(__file__).with_name("pom.xml")
 
@@ -22,17 +24,26 @@ FETCH_DEADLINE_S = 300.0
 """40 small files; ten seconds on a good day."""
 
 
-class ZooKeeper(Peer):
+class ZooKeeper(Server):
     """ZooKeeper 3.9: fsync on, every four-letter word, extended types, no AdminServer."""
 
     kind = "zookeeper"
 
-    @property
-    def data_directory(self) -> Path:
-        return self.directory / "data"
+    def __init__(
+        self,
+        profile: ServerProfile | None = None,
+        *,
+        directory: Path | None = None,
+        port: int | None = None,
+        membership: Membership | None = None,
+    ) -> None:
+        super().__init__(directory, port=port, membership=membership)
+        self.profile = profile or ServerProfile()
+        self.environment |= self.profile.environment
+        self.metrics_port = free_port() if self.profile.metrics else 0
 
     def command(self) -> Sequence[str]:
-        settings = self.settings
+        profile = self.profile
         configuration = self.directory / "zoo.cfg"
         if not configuration.exists():  # ZooKeeper changes the one of a member by itself
             configuration.write_text(self._configuration())
@@ -41,10 +52,10 @@ class ZooKeeper(Peer):
             (self.data_directory / "myid").write_text(f"{self.membership.number}\n")
         return [
             java(),
-            f"-Xmx{settings.java_heap}",
+            f"-Xmx{profile.java_heap}",
             "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn",
-            f"-Dreadonlymode.enabled={str(settings.read_only_mode).lower()}",
-            f"-Dznode.container.checkIntervalMs={settings.collect_interval_ms}",
+            f"-Dreadonlymode.enabled={str(profile.read_only_mode).lower()}",
+            f"-Dznode.container.checkIntervalMs={profile.collect_interval_ms}",
             *self._authentication(),
             "-cp",
             class_path(),
@@ -54,34 +65,34 @@ class ZooKeeper(Peer):
         ]
 
     def _authentication(self) -> Sequence[str]:
-        settings, digest = self.settings, "-Dzookeeper.DigestAuthenticationProvider."
-        properties = [f"{digest}superDigest={settings.super_digest}"]
-        if settings.digest_algorithm == "none":
+        profile, digest = self.profile, "-Dzookeeper.DigestAuthenticationProvider."
+        properties = [f"{digest}superDigest={profile.super_digest}"]
+        if profile.digest_algorithm == "none":
             properties.append(f"{digest}enabled=false")
         else:
-            properties.append(f"{digest}digestAlg={settings.digest_algorithm}")
-        if settings.required_schemes:
+            properties.append(f"{digest}digestAlg={profile.digest_algorithm}")
+        if profile.required_schemes:
             properties.append("-Dzookeeper.enforce.auth.enabled=true")
-            properties.append(f"-Dzookeeper.enforce.auth.schemes={settings.required_schemes}")
-        if settings.ensemble_names:
+            properties.append(f"-Dzookeeper.enforce.auth.schemes={profile.required_schemes}")
+        if profile.ensemble_names:
             provider = "org.apache.zookeeper.server.auth.EnsembleAuthenticationProvider"
             properties.append(f"-Dzookeeper.authProvider.1={provider}")
-            properties.append(f"-Dzookeeper.ensembleAuthName={settings.ensemble_names}")
+            properties.append(f"-Dzookeeper.ensembleAuthName={profile.ensemble_names}")
         return properties
 
     def _configuration(self) -> str:
-        settings = self.settings
+        profile = self.profile
         lines = {
-            "tickTime": settings.tick_ms,
-            "minSessionTimeout": settings.min_session_timeout_ms,
-            "maxSessionTimeout": settings.max_session_timeout_ms,
+            "tickTime": profile.tick_ms,
+            "minSessionTimeout": profile.min_session_timeout_ms,
+            "maxSessionTimeout": profile.max_session_timeout_ms,
             "dataDir": self.data_directory,
             "maxClientCnxns": 0,
             "4lw.commands.whitelist": "*",
             "admin.enableServer": "false",
             "extendedTypesEnabled": "true",
-            "enforceQuota": str(settings.enforce_quotas).lower(),
-            "forceSync": "yes" if settings.fsync else "no",
+            "enforceQuota": str(profile.enforce_quotas).lower(),
+            "forceSync": "yes" if profile.fsync else "no",
         }
         if self.metrics_port:
             provider = "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider"
@@ -92,11 +103,11 @@ class ZooKeeper(Peer):
         else:
             # Ticks; the defaults of the sample configuration that comes with ZooKeeper.
             lines |= {"initLimit": 10, "syncLimit": 5}
-            lines["reconfigEnabled"] = str(settings.reconfig).lower()
+            lines["reconfigEnabled"] = str(profile.reconfig).lower()
             # A member without a quorum can give a session by itself, or none at all.
-            lines["localSessionsEnabled"] = str(settings.read_only_mode).lower()
-            lines["localSessionsUpgradingEnabled"] = str(settings.read_only_mode).lower()
-            for number, ports in enumerate(self.membership.everyone, 1):
+            lines["localSessionsEnabled"] = str(profile.read_only_mode).lower()
+            lines["localSessionsUpgradingEnabled"] = str(profile.read_only_mode).lower()
+            for number, ports in enumerate(self.membership.members, 1):
                 lines[f"server.{number}"] = (
                     f"{HOST}:{ports.quorum}:{ports.election}:participant;{HOST}:{ports.client}"
                 )
@@ -108,7 +119,7 @@ def java() -> str:
     home = os.environ.get("JAVA_HOME")
     found = str(Path(home) / "bin" / "java") if home else shutil.which("java")
     if not found:
-        raise PeerError("java is missing; `apt-get install openjdk-17-jre-headless` brings it")
+        raise ProcessError("java is missing; `apt-get install openjdk-17-jre-headless` brings it")
     return found
 
 
@@ -133,7 +144,7 @@ def _resolve(pom: Path, folder: Path) -> None:
     """The folder appears whole or not at all."""
     maven = shutil.which("mvn")
     if not maven:
-        raise PeerError("mvn is missing; `apt-get install maven` brings it")
+        raise ProcessError("mvn is missing; `apt-get install maven` brings it")
     folder.parent.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(dir=folder.parent) as aside:
         target = Path(aside) / "jars"
@@ -148,7 +159,7 @@ def _resolve(pom: Path, folder: Path) -> None:
             check=False,
         )
         if done.returncode != 0:
-            raise PeerError(f"mvn could not resolve {pom}:\n{done.stdout[-4000:]}")
+            raise ProcessError(f"mvn could not resolve {pom}:\n{done.stdout[-4000:]}")
         try:
             target.rename(folder)
         except OSError:

@@ -10,11 +10,11 @@ from typing import Self
 from tests.compat.convert.load import SUPER, SUPER_DIGEST
 from tests.integration.migration_process import MigrationProcess
 
-from harness.cluster import Ensemble, Peer, PeerSettings, RaftKeeper, ZooKeeper
+from harness.cluster import Ensemble, RaftKeeper, Server, ServerProfile, ZooKeeper
 from harness.cluster.lifetime import Lifetime
 from raftkeeper.cli.main import main
 
-SETTINGS = PeerSettings(
+SETTINGS = ServerProfile(
     super_digest=SUPER_DIGEST,
     java_heap="256m",
     environment={"JAVA_TOOL_OPTIONS": "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC"},
@@ -41,7 +41,7 @@ class Migration(Lifetime):
         """Do the steps during which the application still writes to the source."""
 
     @abstractmethod
-    def cut_over(self) -> Peer | Ensemble:
+    def cut_over(self) -> Server | Ensemble:
         """Finish the migration, stop the source, and return the running target. The application must be stopped."""
 
 
@@ -51,7 +51,7 @@ class OfflineMigration(Migration):
     def begin(self) -> None:
         """Do nothing: `convert` needs a stopped source."""
 
-    def cut_over(self) -> Peer:
+    def cut_over(self) -> Server:
         self.source.stop()
         target = RaftKeeper(SETTINGS, directory=self._target_directory)
         source = str(self.source.data_directory)
@@ -63,7 +63,7 @@ class LiveMigration(Migration):
     """Copies into a running ensemble of three, and follows the application's writes."""
 
     def begin(self) -> None:
-        target = Ensemble(RaftKeeper, SETTINGS, directory=self._target_directory)
+        target = Ensemble(server=RaftKeeper, profile=SETTINGS, directory=self._target_directory)
         self._target = self._running.enter_context(target)
         tool = MigrationProcess(self.source.address, target.address, auth=SUPER)
         self._tool = self._running.enter_context(tool).follow()

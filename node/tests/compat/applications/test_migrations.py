@@ -15,8 +15,8 @@ from tests.compat.applications.java_application import DEADLINE_S, JavaApplicati
 from tests.compat.applications.migrations import LiveMigration, Migration, OfflineMigration
 from tests.compat.clickhouse.engine import Engine
 
-from harness.cluster import Ensemble, Peer
-from harness.cluster.process import wait_for
+from harness.cluster import Ensemble, Server
+from harness.polling import wait_until
 
 # The first run fetches the applications.
 pytestmark = [pytest.mark.compat, pytest.mark.timeout(1200)]
@@ -31,14 +31,18 @@ def migration(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Migrat
 
 
 @contextmanager
-def clickhouse(directory: Path, keeper: Peer | Ensemble) -> Iterator[Engine]:
+def clickhouse(directory: Path, keeper: Server | Ensemble) -> Iterator[Engine]:
     """Start ClickHouse, and wait until its replicas are writable: the previous session must expire first."""
     members = keeper.members if isinstance(keeper, Ensemble) else [keeper]
     with Engine(directory / "clickhouse", [member.port for member in members]) as engine:
         engine.query("CREATE DATABASE IF NOT EXISTS app ENGINE = Atomic")
         engine.query("SHOW TABLES FROM app")
         read_only = "SELECT count() FROM system.replicas WHERE is_readonly"
-        wait_for(lambda: engine.query(read_only) == [["0"]], DEADLINE_S, "writable replicas")
+        wait_until(
+            lambda: engine.query(read_only) == [["0"]],
+            "the replicas are writable",
+            timeout_s=DEADLINE_S,
+        )
         yield engine
 
 
@@ -134,8 +138,8 @@ def test_kafka_continues(migration: Migration, tmp_path: Path) -> None:
 def set_retention(kafka: JavaApplication, retention_ms: int) -> None:
     """Change the topic's configuration, and wait until the broker uses it."""
     kafka.run(f"set-retention events {retention_ms}")
-    wait_for(
+    wait_until(
         lambda: kafka.run("retention events 0") == [str(retention_ms)],
-        DEADLINE_S,
-        "the broker to apply retention.ms",
+        "the broker applies retention.ms",
+        timeout_s=DEADLINE_S,
     )

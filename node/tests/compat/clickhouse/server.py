@@ -6,25 +6,20 @@ which the end-to-end tests fill in for theirs.
 
 from __future__ import annotations
 
-import os
+import contextlib
 import shutil
-import subprocess
-import time
 import urllib.error
 import urllib.parse
 import urllib.request
 from collections.abc import Sequence
 from pathlib import Path
-from typing import Self
 
-from harness.cluster.lifetime import Lifetime
-from harness.cluster.ports import free_port
-from harness.cluster.process import HOST, POLL_S, PeerError, wait_for
+from harness.cluster.ports import HOST, free_port
+from harness.cluster.process import Process, ProcessError
+from harness.polling import wait_until
 
 MISSING = "clickhouse-server is missing; `apt-get install -y clickhouse-server` brings it (root)"
 
-START_DEADLINE_S = 60.0
-STOP_DEADLINE_S = 60.0
 QUERY_DEADLINE_S = 30.0
 RETRY_DEADLINE_S = 90.0
 """After a restart of the keeper: a session may have to expire before the tables can be written again."""
@@ -40,22 +35,23 @@ class QueryError(Exception):
     """ClickHouse refused a query; the message is its own."""
 
 
-class ClickHouse(Lifetime):
+class ClickHouse(Process):
     """`with ClickHouse(...) as server:` starts one; `server.query("SELECT 1")` asks it."""
+
+    kind = "clickhouse"
 
     def __init__(self, name: str, directory: Path, keeper_port: int) -> None:
         self.name = name
-        self.directory = directory
+        super().__init__(directory)
+        self.environment["TZ"] = "UTC"
         self._keeper_port = keeper_port
         self._http_port = free_port()
-        self._process: subprocess.Popen[bytes] | None = None
 
     @staticmethod
     def installed() -> bool:
         return shutil.which("clickhouse-server") is not None
 
-    def start(self) -> Self:
-        """Returns when it answers queries."""
+    def command(self) -> Sequence[str]:
         data = self.directory / "data"
         for folder in (data, data / "tmp", data / "schemas"):
             folder.mkdir(parents=True)
@@ -75,30 +71,12 @@ class ClickHouse(Lifetime):
                 replica=self.name,
             )
         )
-        with (self.directory / "server.log").open("wb") as log:
-            self._process = subprocess.Popen(
-                ["clickhouse-server", f"--config-file={configuration}"],
-                cwd=self.directory,
-                stdin=subprocess.DEVNULL,
-                stdout=log,
-                stderr=subprocess.STDOUT,
-                env={**os.environ, "TZ": "UTC"},
-                start_new_session=True,
-            )
-        wait_for(self._serves, START_DEADLINE_S, f"{self.name} to serve")
-        return self
+        return ["clickhouse-server", f"--config-file={configuration}"]
 
     def close(self) -> None:
-        """SIGTERM, and SIGKILL to one that does not end in time."""
-        process, self._process = self._process, None
-        if process is None:
-            return
-        process.terminate()
-        try:
-            process.wait(STOP_DEADLINE_S)
-        except subprocess.TimeoutExpired:
-            process.kill()
-            process.wait()
+        # A server whose keeper is gone may hang during shutdown. It is killed, which does not fail the test.
+        with contextlib.suppress(ProcessError):
+            super().close()
 
     def query(self, text: str) -> list[list[str]]:
         """One query; its result as rows of columns. QueryError with ClickHouse's own words."""
@@ -116,41 +94,31 @@ class ClickHouse(Lifetime):
 
     def query_until_accepted(self, text: str) -> None:
         """Repeats a query that may be refused while the connection to the keeper is renewed."""
-        end = time.monotonic() + RETRY_DEADLINE_S
-        while True:
-            try:
-                self.query(text)
-            except QueryError:
-                if time.monotonic() > end:
-                    raise
-                time.sleep(POLL_S * 10)
-            else:
-                return
+        wait_until(
+            lambda: self.query(text) is not None,
+            f"{self.name} accepts {text}",
+            timeout_s=RETRY_DEADLINE_S,
+            interval_s=0.2,
+            retry_on=(QueryError,),
+        )
 
     def wait_for_result(self, text: str, expected: Sequence[Sequence[object]]) -> None:
         """Waits until a query answers with these rows."""
         wanted = [[str(value) for value in row] for row in expected]
-        seen: list[list[str]] = []
 
-        def answers() -> bool:
-            nonlocal seen
-            try:
-                seen = self.query(text)
-            except QueryError as refused:
-                seen = [[str(refused)]]
-            return seen == wanted
+        def matches() -> bool:
+            rows = self.query(text)
+            assert rows == wanted, f"got {rows}"
+            return True
 
-        try:
-            wait_for(answers, RETRY_DEADLINE_S, f"{self.name} to answer {text}")
-        except TimeoutError as late:
-            raise TimeoutError(f"{late}: it says {seen} instead of {wanted}") from late
+        wait_until(
+            matches,
+            f"{text} on {self.name} returns {wanted}",
+            timeout_s=RETRY_DEADLINE_S,
+            retry_on=(QueryError, AssertionError),
+        )
 
-    def log_tail(self) -> str:
-        return (self.directory / "server.log").read_text(errors="replace")[-4000:]
-
-    def _serves(self) -> bool:
-        if self._process is None or self._process.poll() is not None:
-            raise PeerError(f"{self.name} ended while it started:\n{self.log_tail()}")
+    def is_ready(self) -> bool:
         try:
             return self.query("SELECT 1") == [["1"]]
         except (urllib.error.URLError, ConnectionError):

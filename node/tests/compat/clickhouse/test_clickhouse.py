@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from tests.compat.clickhouse.server import MISSING, ClickHouse
 
-from harness.cluster import PEERS, Peer
+from harness.cluster import SERVERS, Server
 
 pytestmark = [pytest.mark.compat, pytest.mark.timeout(600)]
 
@@ -26,7 +26,7 @@ def test_two_replicas_agree_over_a_restart_of_the_keeper(kind: str, tmp_path: Pa
     if not ClickHouse.installed():
         pytest.skip(MISSING)
     with (
-        PEERS[kind](directory=tmp_path / "keeper") as keeper,
+        SERVERS[kind](directory=tmp_path / "keeper") as keeper,
         ClickHouse("one", tmp_path / "one", keeper.port) as one,
         ClickHouse("two", tmp_path / "two", keeper.port) as two,
     ):
@@ -87,7 +87,7 @@ def check_merge(one: ClickHouse, two: ClickHouse) -> None:
         )
 
 
-def check_drop(keeper: Peer, one: ClickHouse, two: ClickHouse) -> None:
+def check_drop(keeper: Server, one: ClickHouse, two: ClickHouse) -> None:
     """A dropped replica takes its znodes along; the last one takes the table's."""
     replicas = f"SELECT name FROM system.zookeeper WHERE path = '{TABLE_PATH}/replicas'"
     one.query("DROP TABLE events")

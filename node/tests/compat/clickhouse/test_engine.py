@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from tests.compat.clickhouse.engine import Engine
 
-from harness.cluster import Ensemble, Peer, RaftKeeper, make
+from harness.cluster import Ensemble, RaftKeeper, Server, make
 
 pytestmark = [
     pytest.mark.compat,
@@ -20,18 +20,18 @@ KEYS = 200
 
 
 @pytest.fixture(params=[("zookeeper", 1), ("raftkeeper", 1), ("raftkeeper", 3)], ids=str)
-def keeper(request: pytest.FixtureRequest) -> Iterator[Peer | Ensemble]:
+def keeper(request: pytest.FixtureRequest) -> Iterator[Server | Ensemble]:
     kind, nodes = request.param
     with make(kind, nodes=nodes) as running:
         yield running
 
 
-def ports_of(keeper: Peer | Ensemble) -> list[int]:
+def ports_of(keeper: Server | Ensemble) -> list[int]:
     members = keeper.members if isinstance(keeper, Ensemble) else [keeper]
     return [member.port for member in members]
 
 
-def test_replicated_table_lives_its_life(keeper: Peer | Ensemble, tmp_path: Path) -> None:
+def test_replicated_table_lives_its_life(keeper: Server | Ensemble, tmp_path: Path) -> None:
     """Inserts, one of them twice; a merge, a mutation, another column, the end."""
     with Engine(tmp_path / "engine", ports_of(keeper)) as engine:
         use_table(engine)
@@ -74,7 +74,7 @@ def test_many_keys_are_read_by_one_request(nodes: int, tmp_path: Path) -> None:
         assert received_by(keeper) - received < KEYS // 10
 
 
-def received_by(keeper: Peer | Ensemble) -> int:
+def received_by(keeper: Server | Ensemble) -> int:
     """Requests that the first member has received."""
     counts = dict(line.split("\t") for line in keeper.four_letter("mntr").splitlines())
     return int(counts["zk_packets_received"])

@@ -7,15 +7,15 @@ retry, so every test also fails on a Keeper error in ClickHouse's log.
 from __future__ import annotations
 
 import struct
-import time
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 
 import pytest
 from tests.compat.clickhouse.engine import Engine
-from tests.integration.node_process import NodeProcess
-from tests.integration.wire import Wire
 
+from harness.cluster import Node
+from harness.polling import wait_until
+from harness.raw_client import RawClient
 from raftkeeper.client import wire
 
 pytestmark = [
@@ -52,20 +52,20 @@ alter version: -1"""
 
 
 @pytest.fixture
-def node(tmp_path: Path) -> Iterator[NodeProcess]:
-    with NodeProcess(tmp_path, memory_limit_bytes=POD_MEMORY_BYTES) as running:
+def node(tmp_path: Path) -> Iterator[Node]:
+    with Node(tmp_path, memory_limit_bytes=POD_MEMORY_BYTES) as running:
         yield running
 
 
 @pytest.fixture
-def engine(node: NodeProcess, tmp_path: Path) -> Iterator[Engine]:
+def engine(node: Node, tmp_path: Path) -> Iterator[Engine]:
     with Engine(tmp_path / "engine", [node.port]) as running:
         running.query("CREATE DATABASE d ENGINE = Atomic")
         yield running
         assert running.keeper_errors() == []
 
 
-def test_table_with_many_parts(engine: Engine, node: NodeProcess) -> None:
+def test_table_with_many_parts(engine: Engine, node: Node) -> None:
     """Cleanup removes one partition, and DROP the other. The parts are clones, because inserts take minutes."""
     engine.query(CREATE_TABLE)
     engine.query("INSERT INTO d.t VALUES (0), (1)")
@@ -76,11 +76,11 @@ def test_table_with_many_parts(engine: Engine, node: NodeProcess) -> None:
     attach(engine)
     assert engine.query("SELECT count() FROM d.t") == [[str(COUNT)]]
     engine.query("ALTER TABLE d.t DROP PARTITION 0")
-    wait_for(engine, lambda: count_children(node, PARTS) == COUNT // 2)
+    wait_without_errors(engine, lambda: count_children(node, PARTS) == COUNT // 2)
     drop(engine, node)
 
 
-def test_mutation_locks_many_partitions_with_one_multi(engine: Engine, node: NodeProcess) -> None:
+def test_mutation_locks_many_partitions_with_one_multi(engine: Engine, node: Node) -> None:
     """A partition keeps its block counter after its parts are gone."""
     engine.query(CREATE_TABLE)
     create(node, ((f"{TABLE}/block_numbers/{number}", b"") for number in range(COUNT)))
@@ -88,7 +88,7 @@ def test_mutation_locks_many_partitions_with_one_multi(engine: Engine, node: Nod
     drop(engine, node)
 
 
-def test_replica_with_a_long_queue(engine: Engine, node: NodeProcess) -> None:
+def test_replica_with_a_long_queue(engine: Engine, node: Node) -> None:
     """The replica has fallen behind another one, whose entries the test writes."""
     engine.query(CREATE_TABLE)
     engine.query("SYSTEM STOP REPLICATION QUEUES d.t")
@@ -101,7 +101,7 @@ def test_replica_with_a_long_queue(engine: Engine, node: NodeProcess) -> None:
     drop(engine, node)
 
 
-def test_table_with_many_mutations(engine: Engine, node: NodeProcess) -> None:
+def test_table_with_many_mutations(engine: Engine, node: Node) -> None:
     """The test writes the entries itself, and they affect no parts."""
     engine.query(CREATE_TABLE)
     engine.query("DETACH TABLE d.t SYNC")
@@ -132,7 +132,7 @@ def test_keeper_map_is_written_and_read_in_single_requests(
     engine.query("DROP TABLE d.t SYNC")
 
 
-def clone_part(node: NodeProcess, original: Path, count: int) -> None:
+def clone_part(node: Node, original: Path, count: int) -> None:
     """Add `count` hard-linked copies of the first part of a partition to a detached table."""
     partition = original.name.split("_")[0]
     names = [f"{partition}_{number}_{number}_0" for number in range(1, count + 1)]
@@ -141,7 +141,7 @@ def clone_part(node: NodeProcess, original: Path, count: int) -> None:
         (part := original.with_name(name)).mkdir()
         for file in files:
             (part / file.name).hardlink_to(file)
-    with Wire(node.port, DEADLINE_S) as client:
+    with RawClient(node.port, DEADLINE_S) as client:
         header = client.handshake().get(f"{PARTS}/{original.name}").data()
     create(node, ((f"{PARTS}/{name}", header) for name in names))
     # Advance the block counter past the clones.
@@ -149,16 +149,16 @@ def clone_part(node: NodeProcess, original: Path, count: int) -> None:
     create(node, [lock] * count, wire.EPHEMERAL | wire.SEQUENTIAL)
 
 
-def append(node: NodeProcess, prefix: str, values: Iterable[str]) -> None:
+def append(node: Node, prefix: str, values: Iterable[str]) -> None:
     """Create a sequential znode below the table for each value."""
     create(node, ((f"{TABLE}/{prefix}", value.encode()) for value in values), wire.SEQUENTIAL)
 
 
-def create(node: NodeProcess, znodes: Iterable[tuple[str, bytes]], flags: int = 0) -> None:
+def create(node: Node, znodes: Iterable[tuple[str, bytes]], flags: int = 0) -> None:
     """Create znodes from (path, data) in a session of their own, and close it."""
     header, end = struct.pack(">i?i", wire.CREATE, False, -1), struct.pack(">i?i", -1, True, -1)
     creates = [header + wire.create_body(path, data, flags) for path, data in znodes]
-    with Wire(node.port, DEADLINE_S) as client:
+    with RawClient(node.port, DEADLINE_S) as client:
         client.handshake(40_000)
         for first in range(0, len(creates), 1000):
             reply = client.call(wire.MULTI, b"".join(creates[first : first + 1000]) + end)
@@ -168,27 +168,32 @@ def create(node: NodeProcess, znodes: Iterable[tuple[str, bytes]], flags: int = 
 
 def attach(engine: Engine) -> None:
     engine.query("ATTACH TABLE d.t")
-    wait_for(engine, lambda: engine.query("SELECT is_readonly FROM system.replicas") == [["0"]])
+    wait_without_errors(
+        engine, lambda: engine.query("SELECT is_readonly FROM system.replicas") == [["0"]]
+    )
 
 
-def drop(engine: Engine, node: NodeProcess) -> None:
+def drop(engine: Engine, node: Node) -> None:
     engine.query("DROP TABLE d.t SYNC")
     assert count_children(node, SHARD) == 0
 
 
-def count_children(node: NodeProcess, path: str) -> int:
-    with Wire(node.port, DEADLINE_S) as client:
+def count_children(node: Node, path: str) -> int:
+    with RawClient(node.port, DEADLINE_S) as client:
         return wire.parse_stat(client.handshake().exists(path).body).children
 
 
-def wait_for_cleanup(engine: Engine, node: NodeProcess, directory: str) -> None:
-    wait_for(engine, lambda: count_children(node, f"{TABLE}/{directory}") < 100)
+def wait_for_cleanup(engine: Engine, node: Node, directory: str) -> None:
+    wait_without_errors(engine, lambda: count_children(node, f"{TABLE}/{directory}") < 100)
 
 
-def wait_for(engine: Engine, condition: Callable[[], bool]) -> None:
+def wait_without_errors(engine: Engine, condition: Callable[[], bool]) -> None:
     """Wait until the condition holds. Fail early on a Keeper error."""
-    deadline = time.monotonic() + DEADLINE_S
-    while not condition():
+
+    def check() -> bool:
+        if condition():
+            return True
         assert engine.keeper_errors() == []
-        assert time.monotonic() < deadline, f"the condition does not hold after {DEADLINE_S} s"
-        time.sleep(0.5)
+        return False
+
+    wait_until(check, timeout_s=DEADLINE_S, interval_s=0.5)

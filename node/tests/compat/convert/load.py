@@ -14,8 +14,7 @@ from kazoo.exceptions import KazooException
 from kazoo.retry import KazooRetry
 from kazoo.security import make_acl, make_digest_acl
 
-from harness.cluster import Peer
-from harness.cluster.ensemble import Ensemble
+from harness.cluster import Ensemble, Server
 
 SUPER = ("digest", "super:test")
 SUPER_DIGEST = "super:D/InIHSb7yEEbrWz8b9l71RjZJU="
@@ -64,7 +63,7 @@ def create_special(client: KazooClient, kind: int, path: str) -> None:
     result.get(timeout=10)
 
 
-def connect(peer: Peer | Ensemble) -> KazooClient:
+def connect(peer: Server | Ensemble) -> KazooClient:
     """It may read everything, and does not connect again."""
     retry = KazooRetry(max_tries=0)
     client = KazooClient(
@@ -112,7 +111,7 @@ def _multi(client: KazooClient, parent: str, chance: random.Random) -> None:
 
 
 @contextmanager
-def clients_writing(peer: Peer | Ensemble, seed: int, *, extended: bool) -> Iterator[None]:
+def clients_writing(peer: Server | Ensemble, seed: int, *, extended: bool) -> Iterator[None]:
     """Four clients write until the end of the block. A client that has lost its server connects anew."""
     stop = threading.Event()
     first = connect(peer)

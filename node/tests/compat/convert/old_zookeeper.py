@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from pathlib import Path
 
-from harness.cluster import PeerSettings, ZooKeeper
-from harness.cluster.process import Membership, cache_directory
+from harness.cluster import ServerProfile, ZooKeeper
+from harness.cluster.process import cache_directory
+from harness.cluster.server import Membership
 from harness.cluster.zookeeper import fetch_jars
 
 RELEASES = ("3.4.14", "3.5.10", "3.6.4", "3.7.2", "3.8.4", "3.9.7")
@@ -39,13 +40,13 @@ class OldZooKeeper(ZooKeeper):
     def __init__(
         self,
         version: str,
-        settings: PeerSettings | None = None,
+        profile: ServerProfile | None = None,
         *,
         compression: str = "",
         directory: Path | None = None,
         membership: Membership | None = None,
     ) -> None:
-        super().__init__(settings, directory=directory, membership=membership)
+        super().__init__(profile, directory=directory, membership=membership)
         self.version = version
         self.compression = compression
 

@@ -17,14 +17,13 @@ from kazoo.client import KazooClient, KazooState
 from tests.compat.convert.load import SUPER_DIGEST, Tree, clients_writing, connect, read_tree
 from tests.compat.convert.old_zookeeper import RELEASES, OldZooKeeper
 
-from harness.cluster import Peer, PeerSettings, RaftKeeper, ZooKeeper
-from harness.cluster.ensemble import Ensemble, applied_zxid
-from harness.cluster.process import wait_for
+from harness.cluster import Ensemble, RaftKeeper, Server, ServerProfile, ZooKeeper, applied_zxid
+from harness.polling import wait_until
 
 # The first run fetches six releases.
 pytestmark = [pytest.mark.compat, pytest.mark.timeout(600)]
 
-SETTINGS = PeerSettings(
+SETTINGS = ServerProfile(
     min_session_timeout_ms=40_000,
     super_digest=SUPER_DIGEST,
     java_heap="512m",
@@ -48,7 +47,7 @@ def run(*arguments: object) -> dict[str, object]:
     return answer
 
 
-def served(peer: Peer) -> Tree:
+def served(peer: Server) -> Tree:
     """What a server serves. It names its members itself, and before 3.5 it did not."""
     with closing(connect(peer)) as client:
         tree = read_tree(client)
@@ -110,13 +109,13 @@ def test_clients_go_on_with_their_sessions(tmp_path: Path) -> None:
 class Member(OldZooKeeper):
     """One of an ensemble."""
 
-    def __init__(self, settings: PeerSettings, **more: Any) -> None:
-        super().__init__("3.9.7", settings, **more)
+    def __init__(self, profile: ServerProfile, **more: Any) -> None:
+        super().__init__("3.9.7", profile, **more)
 
 
 def test_all_members_of_an_ensemble_have_the_same(tmp_path: Path) -> None:
     """Their logs differ, and begin anew with each leader."""
-    with Ensemble(Member, SETTINGS) as old:
+    with Ensemble(server=Member, profile=SETTINGS) as old:
         with clients_writing(old, 1, extended=True):
             time.sleep(2)
             leader = next(one for one in old.members if "leader" in one.four_letter("srvr"))
@@ -124,8 +123,10 @@ def test_all_members_of_an_ensemble_have_the_same(tmp_path: Path) -> None:
             time.sleep(2)
             leader.start()
             time.sleep(2)
-        wait_for(
-            lambda: len({applied_zxid(one) for one in old.members}) == 1, 30, "members to agree"
+        wait_until(
+            lambda: len({applied_zxid(one) for one in old.members}) == 1,
+            "all members are at the same zxid",
+            timeout_s=30,
         )
         old.stop()
         reports = [run("convert", one.data_directory, "--dry-run") for one in old.members]

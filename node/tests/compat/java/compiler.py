@@ -6,16 +6,16 @@ import shutil
 import subprocess
 from pathlib import Path
 
-from harness.cluster import PeerError
+from harness.cluster import ProcessError
 
 COMPILE_DEADLINE_S = 120.0
 
 
 def compile_into(directory: Path, sources: Path, jars: Path) -> None:
-    """Compiles all below `sources` into `directory`. PeerError with what the compiler says."""
+    """Compiles all below `sources` into `directory`. ProcessError with what the compiler says."""
     javac = shutil.which("javac")
     if not javac:
-        raise PeerError("javac is missing; `apt-get install openjdk-17-jdk-headless` brings it")
+        raise ProcessError("javac is missing; `apt-get install openjdk-17-jdk-headless` brings it")
     files = sorted(str(path) for path in sources.rglob("*.java"))
     done = subprocess.run(
         # What jars name and do not bring says nothing about our sources.
@@ -35,4 +35,4 @@ def compile_into(directory: Path, sources: Path, jars: Path) -> None:
         check=False,
     )
     if done.returncode != 0:
-        raise PeerError(f"{sources} does not compile:\n{done.stderr}")
+        raise ProcessError(f"{sources} does not compile:\n{done.stderr}")

@@ -11,8 +11,8 @@ from threading import Timer
 
 from tests.compat.java.compiler import compile_into
 
-from harness.cluster import Ensemble, Peer
-from harness.cluster.raftkeeper import SECRET
+from harness.cluster import Ensemble, Server
+from harness.cluster.node import SECRET
 from harness.cluster.zookeeper import fetch_jars, java
 
 HERE = Path(__file__).resolve().parent / "curator"
@@ -39,7 +39,7 @@ def compile_program(directory: Path) -> None:
     compile_into(directory, HERE, jars())
 
 
-def run(peer: Peer | Ensemble, classes: Path) -> Outcome:
+def run(peer: Server | Ensemble, classes: Path) -> Outcome:
     """Runs all checks; restarts the peer when the program asks for it."""
     process = subprocess.Popen(
         [

@@ -18,7 +18,7 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from harness.cluster import PEERS
+from harness.cluster import SERVERS
 from harness.cluster.environments import environment
 
 from .plugin_names import (
@@ -43,7 +43,7 @@ EXIT_TESTS_FAILED = 1
 
 def main(arguments: Sequence[str] | None = None) -> int:
     parser = argparse.ArgumentParser(prog="kazoo_suite", description=__doc__)
-    parser.add_argument("peer", nargs="?", choices=sorted(PEERS))
+    parser.add_argument("peer", nargs="?", choices=sorted(SERVERS))
     parser.add_argument("--nodes", type=int, default=1)
     parser.add_argument("-k", dest="expression", default="")
     parser.add_argument("--out", type=Path, default=Path("build/kazoo"))
@@ -106,7 +106,9 @@ def _run(
 
 
 def _variables(kind: str, outcomes: Path, nodes: int, only: Sequence[str]) -> dict[str, str]:
-    search = filter(None, [str(NODE_FOLDER), os.environ.get("PYTHONPATH")])
+    search = filter(
+        None, [str(NODE_FOLDER), str(NODE_FOLDER.parent / "tests"), os.environ.get("PYTHONPATH")]
+    )
     return {
         **os.environ,
         "PYTHONPATH": os.pathsep.join(search),

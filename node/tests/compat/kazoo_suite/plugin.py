@@ -18,7 +18,7 @@ from typing import Any
 
 import pytest
 
-from harness.cluster import Ensemble, Peer, PeerSettings, make
+from harness.cluster import Ensemble, Server, ServerProfile, make
 
 from .plugin_names import NODES_VARIABLE, ONLY_VARIABLE, OUTCOMES_VARIABLE, PEER_VARIABLE
 from .skips import load_skips, names
@@ -26,15 +26,15 @@ from .skips import load_skips, names
 SUPER_DIGEST = "super:D/InIHSb7yEEbrWz8b9l71RjZJU="
 """What kazoo's own harness gives its servers: the super user's password is `test`."""
 
-SETTINGS = PeerSettings(super_digest=SUPER_DIGEST, java_heap="512m", reconfig=True)
+SETTINGS = ServerProfile(super_digest=SUPER_DIGEST, java_heap="512m", reconfig=True)
 
 _outcomes: dict[str, str] = {}
 
 
-class Server:
+class ManagedServer:
     """One server as kazoo's tests know it."""
 
-    def __init__(self, peer: Peer) -> None:
+    def __init__(self, peer: Server) -> None:
         self._peer = peer
 
     @property
@@ -69,10 +69,10 @@ class Cluster:
         )
         self._peer = self._make()
 
-    def __getitem__(self, number: int) -> Server:
+    def __getitem__(self, number: int) -> ManagedServer:
         return self._servers[number]
 
-    def __iter__(self) -> Iterator[Server]:
+    def __iter__(self) -> Iterator[ManagedServer]:
         return iter(self._servers)
 
     def start(self) -> None:
@@ -81,7 +81,7 @@ class Cluster:
         for peer in silent:
             peer.launch()
         for peer in silent:
-            peer.wait_until_serving()
+            peer.wait_until_ready()
 
     def terminate(self) -> None:
         """Ends it, data and all; what is started next is a new one."""
@@ -91,11 +91,11 @@ class Cluster:
     def get_logs(self) -> list[str]:
         return [log for server in self for log in server.get_logs()]
 
-    def _make(self) -> Peer | Ensemble:
+    def _make(self) -> Server | Ensemble:
         nodes = int(os.environ[NODES_VARIABLE])
         peer = make(os.environ[PEER_VARIABLE], self._settings, nodes)
         self._members = peer.members if isinstance(peer, Ensemble) else (peer,)
-        self._servers = [Server(member) for member in self._members]
+        self._servers = [ManagedServer(member) for member in self._members]
         return peer
 
 

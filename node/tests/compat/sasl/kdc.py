@@ -4,22 +4,19 @@ from __future__ import annotations
 
 import os
 import shutil
-import signal
 import subprocess
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Self
 
-from harness.cluster import PeerError
 from harness.cluster.ports import free_port
+from harness.cluster.process import Process, ProcessError
 
 REALM = "RAFTKEEPER.TEST"
 
 PROGRAMS = ("krb5kdc", "kdb5_util", "kadmin.local", "kinit", "krb5-config")
 
 COMMAND_DEADLINE_S = 60.0
-STOP_DEADLINE_S = 10.0
 
 CONFIGURATION = """[libdefaults]
 default_realm = {realm}
@@ -46,48 +43,36 @@ kdc_tcp_listen = 127.0.0.1:{port}
 """
 
 
-class Kdc:
+class Kdc(Process):
     """`with Kdc(directory) as kdc:` runs it; `environment` makes a program of MIT's libraries use it."""
 
+    kind = "krb5kdc"
+
     def __init__(self, directory: Path) -> None:
-        self.directory = directory
+        super().__init__(directory)
         self.file = directory / "krb5.conf"
         self.environment = {
             "KRB5_CONFIG": str(self.file),
             "KRB5_KDC_PROFILE": str(directory / "kdc.conf"),
             "KRB5RCACHENAME": f"file2:{directory}/replays",
         }
-        self._process: subprocess.Popen[bytes] | None = None
 
-    def __enter__(self) -> Self:
+    def command(self) -> Sequence[str]:
         port = free_port()
         names = {"realm": REALM, "port": port, "directory": self.directory}
         self.file.write_text(CONFIGURATION.format(**names))
         (self.directory / "kdc.conf").write_text(KDC_CONFIGURATION.format(**names))
         self._run("kdb5_util", "create", "-s", "-r", REALM, "-P", "master")
-        with (self.directory / "kdc.log").open("wb") as log:
-            self._process = subprocess.Popen(
-                [_program("krb5kdc"), "-n"],
-                env={**os.environ, **self.environment},
-                stdout=log,
-                stderr=log,
-            )
-        return self
-
-    def __exit__(self, *_error: object) -> None:
-        if self._process is not None:
-            self._process.terminate()
-            self._process.wait(STOP_DEADLINE_S)
+        return [_program("krb5kdc"), "-n"]
 
     @contextmanager
     def paused(self) -> Iterator[None]:
         """Inside, it takes connections and answers none."""
-        assert self._process is not None
-        self._process.send_signal(signal.SIGSTOP)
+        self.freeze()
         try:
             yield
         finally:
-            self._process.send_signal(signal.SIGCONT)
+            self.thaw()
 
     def keytab(self, principal: str) -> Path:
         """A file with the key of a new principal, which has no password."""
@@ -113,7 +98,7 @@ class Kdc:
             check=False,
         )
         if done.returncode != 0:
-            raise PeerError(f"{' '.join(command)}:\n{done.stdout}{done.stderr}")
+            raise ProcessError(f"{' '.join(command)}:\n{done.stdout}{done.stderr}")
 
 
 def why_not() -> str:
@@ -126,7 +111,7 @@ def why_not() -> str:
 def _program(name: str) -> str:
     found = _path(name)
     if not found:
-        raise PeerError(why_not())
+        raise ProcessError(why_not())
     return found
 
 

@@ -9,7 +9,7 @@ from pathlib import Path
 from tests.compat.sasl.kdc import REALM, Kdc
 from tests.compat.sasl.packages import packages
 
-from harness.cluster import PeerSettings
+from harness.cluster import ServerProfile
 
 SERVICE = f"zookeeper/localhost@{REALM}"
 PASSWORDS = {"roger": "muscadet", "root": 'a "top" secret', "zoë": "œuf"}
@@ -41,7 +41,7 @@ class Logins:
             "-Dfile.encoding=UTF-8 -Dzookeeper.fips-mode=false"
         )
 
-    def settings(self, mechanism: str, *, short: bool = False) -> PeerSettings:
+    def settings(self, mechanism: str, *, short: bool = False) -> ServerProfile:
         """Of both kinds of servers. `short`: hosts and realms are left out of names, and a rule changes one."""
         rules = "RULE:[2:$1;$2](.*;worker)s/;.*/x/DEFAULT" if short else "DEFAULT"
         users = self.directory / "users"
@@ -69,7 +69,7 @@ class Logins:
             "KERBEROS_NAME_RULES": rules,
             "SUPER_USER": "root",
         }
-        return PeerSettings(
+        return ServerProfile(
             environment={
                 **self.kdc.environment,
                 **{f"RAFTKEEPER__AUTH__{name}": value for name, value in ours.items()},

@@ -12,7 +12,7 @@ from tests.compat.java.compiler import compile_into
 from tests.compat.sasl.kdc import REALM, Kdc, why_not
 from tests.compat.sasl.logins import Logins
 
-from harness.cluster import Ensemble, Peer, make
+from harness.cluster import Ensemble, Server, make
 from harness.cluster.zookeeper import fetch_jars, java
 
 pytestmark = [
@@ -78,5 +78,5 @@ def run(kind: str, directory: Path, user: str, program: str) -> list[str]:
                     process.kill()
 
 
-def connections(member: Peer) -> int:
+def connections(member: Server) -> int:
     return len(member.four_letter("cons").splitlines())

@@ -10,10 +10,11 @@ from kazoo.client import KazooClient
 from tests.compat.sasl.kdc import REALM, Kdc, why_not
 from tests.compat.sasl.logins import python_path
 from tests.compat.sasl.packages import packages
-from tests.integration.ensemble_process import EnsembleProcess
-from tests.integration.peer_nodes import Node, on_uvloop, stop, until
+from tests.integration.peer_nodes import Node, on_uvloop, stop
 from tests.integration.test_peers_secret import OURS, THEIRS, hello, say, secret
 
+from harness.cluster import Ensemble
+from harness.polling import async_wait_until
 from raftkeeper.server.node_error import NodeError
 from raftkeeper.server.peers.authentication import Tickets
 from raftkeeper.server.peers.codec import pack
@@ -51,7 +52,7 @@ def tickets(kdc: Kdc, name: str) -> Tickets:
 
 def test_ensemble_needs_no_secret_and_outlives_the_kdc(kdc: Kdc, tmp_path: Path) -> None:
     """A killed leader comes back. Links that are up need the KDC no more."""
-    ensemble = EnsembleProcess(tmp_path, peer_kerberos_members=MEMBERS)
+    ensemble = Ensemble(tmp_path, peer_kerberos_members=MEMBERS)
     for number, node in ensemble.nodes.items():
         principal = f"keeper/host-{number}@{REALM}"
         del node.settings["peer_secret_file"]
@@ -107,7 +108,7 @@ async def test_each_proof_is_needed_whoever_dials(
         refusals = dialer.transport.metrics.refusals
         refusals.clear()
         dialer.knows(acceptor)
-        await until(lambda refusals=refusals: refusals[cause] > 0)
+        await async_wait_until(lambda refusals=refusals: refusals[cause] > 0)
         dialer.knows()
     assert one.events == two.events == []
     await stop(one, two)
@@ -153,7 +154,7 @@ async def test_kdc_that_hangs_is_named_and_asked_once(kdc: Kdc) -> None:
             with pytest.raises(LoginRefused, match="KDC does not answer"):
                 await one.show(one.principal)
         (asking,) = set(threading.enumerate()) - before
-    await until(lambda: not asking.is_alive())
+    await async_wait_until(lambda: not asking.is_alive())
     assert await one.show(one.principal)
 
 

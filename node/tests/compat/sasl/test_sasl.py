@@ -12,9 +12,8 @@ import pytest
 from tests.compat.java.compiler import compile_into
 from tests.compat.sasl.kdc import REALM, Kdc, why_not
 from tests.compat.sasl.logins import PASSWORDS, SERVICE, Logins, python_path
-from tests.integration.tls_nodes import TlsNode
 
-from harness.cluster import make
+from harness.cluster import Node, make
 from harness.cluster.zookeeper import jars, java
 
 pytestmark = [pytest.mark.compat, pytest.mark.timeout(900)]
@@ -114,7 +113,7 @@ def test_kazoo_logs_in(logins: Logins, nodes: int) -> None:
 def test_kazoo_logs_in_over_tls(logins: Logins, tmp_path: Path) -> None:
     """With a CA and no certificate of its own."""
     settings = logins.settings("password")
-    with TlsNode(tmp_path, auth_sasl_users_file=logins.directory / "users") as node:
+    with Node(tmp_path, tls=True, auth_sasl_users_file=logins.directory / "users") as node:
         address, ca = f"localhost:{node.tls_port}", str(node.authority.file)
         who = _kazoo(settings.environment, address, "DIGEST-MD5", "roger", "muscadet", ca)
     assert "'roger'" in who

@@ -9,7 +9,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from harness.cluster import PeerError
+from harness.cluster import ProcessError
 from harness.cluster.process import cache_directory
 
 PROGRAM = Path(__file__).with_name("client.c")
@@ -48,7 +48,7 @@ def why_not() -> str:
 
 
 def build(into: Path) -> Path:
-    """The program, for this run. Raises PeerError."""
+    """The program, for this run. Raises ProcessError."""
     source = _source()
     client = next(source.glob("*/zookeeper-client/zookeeper-client-c"))
     library = next(source.rglob("libzookeeper_mt.a"))  # has the records that Java would generate
@@ -112,4 +112,6 @@ def _run(folder: Path, *command: object) -> None:
         check=False,
     )
     if done.returncode != 0:
-        raise PeerError(f"the C client cannot be built: {command[0]}:\n{done.stdout}{done.stderr}")
+        raise ProcessError(
+            f"the C client cannot be built: {command[0]}:\n{done.stdout}{done.stderr}"
+        )

@@ -8,10 +8,9 @@ from pathlib import Path
 import pytest
 from kazoo.client import KazooClient
 from tests.compat.tls import c_client
-from tests.integration.certificates import CertificateAuthority
-from tests.integration.tls_nodes import TlsEnsemble, TlsNode
 
-from harness.cluster import make
+from harness.cluster import Ensemble, Node, make
+from harness.cluster.certificates import CertificateAuthority
 
 pytestmark = [pytest.mark.compat, pytest.mark.timeout(900)]
 
@@ -35,9 +34,17 @@ def _servers(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[Servers]:
     directory = tmp_path_factory.mktemp("tls")
-    with TlsNode(directory) if request.param == "alone" else TlsEnsemble(directory) as started:
-        ports = [started.tls_port] if isinstance(started, TlsNode) else started.tls_ports
-        client = started.authority.sign("/CN=client", directory / "client.pem")
+    with (
+        Node(directory, tls=True)
+        if request.param == "alone"
+        else Ensemble(directory, tls=True) as started
+    ):
+        ports = (
+            [started.tls_port]
+            if isinstance(started, Node)
+            else [node.tls_port for node in started.members]
+        )
+        client = started.authority.issue("client", directory / "client.pem")
         hosts = ",".join(f"127.0.0.1:{port}" for port in ports)
         yield Servers(hosts, started.authority, client)
 

@@ -18,7 +18,7 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
-from harness.cluster import PEERS, make
+from harness.cluster import SERVERS, make
 
 from .comparison import ENSEMBLE_LIST, differences, judge, load_divergences
 from .golden import read_golden, write_golden
@@ -31,7 +31,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     parser = argparse.ArgumentParser(prog="transcript", description=__doc__)
     commands = parser.add_subparsers(dest="command", required=True)
     show = commands.add_parser("show")
-    show.add_argument("peer", choices=sorted(PEERS))
+    show.add_argument("peer", choices=sorted(SERVERS))
     record = commands.add_parser("record")
     compare = commands.add_parser("compare")
     compare.add_argument("--live", action="store_true", help="start a ZooKeeper, ignore golden/")
@@ -112,7 +112,7 @@ def _compare(stories: Sequence[str], out: Path, *, live: bool, nodes: int) -> in
 def _explore(first: int, count: int) -> int:
     """A seed that finds a difference is worth a story; the printed steps say which."""
     differing = 0
-    with PEERS["zookeeper"](SETTINGS) as zookeeper, PEERS["raftkeeper"](SETTINGS) as node:
+    with SERVERS["zookeeper"](SETTINGS) as zookeeper, SERVERS["raftkeeper"](SETTINGS) as node:
         for seed in range(first, first + count):
             theirs, ours = walk_on(zookeeper, seed), walk_on(node, seed)
             found = differences(theirs.story, theirs.steps, ours.steps)

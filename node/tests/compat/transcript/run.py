@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from harness.cluster import Ensemble, Peer, PeerSettings
+from harness.cluster import Ensemble, Server, ServerProfile
 
 from .recording import Recording
 from .verbs import Verbs
@@ -12,7 +12,7 @@ from .verbs import Verbs
 SUPER_PASSWORD = "super:secret"
 SUPER_DIGEST = "super:lK75jTNcA+U9vtVEw5vB51mj/w4="
 
-SETTINGS = PeerSettings(
+SETTINGS = ServerProfile(
     min_session_timeout_ms=1_000,
     max_session_timeout_ms=40_000,
     tick_ms=500,
@@ -27,7 +27,7 @@ SETTINGS = PeerSettings(
 class Run:
     """The clients of one story; `finish` closes those it left open."""
 
-    def __init__(self, peer: Peer | Ensemble, recording: Recording) -> None:
+    def __init__(self, peer: Server | Ensemble, recording: Recording) -> None:
         self.recording = recording
         self.is_ensemble = isinstance(peer, Ensemble)
         self._peer = peer

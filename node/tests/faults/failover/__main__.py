@@ -11,7 +11,7 @@ import asyncio
 import sys
 from pathlib import Path
 
-from harness.cluster import PEERS, Ensemble
+from harness.cluster import SERVERS, Ensemble
 
 from .cut_off import CutOffsFailedError, measure_cut_offs
 from .measure import Gaps, Transfers, measure_freezes, measure_kills, measure_transfers
@@ -34,7 +34,7 @@ async def measure(
         for kind in kinds:
             if not _has_work(arguments, kind):
                 continue
-            with Ensemble(PEERS[kind]) as ensemble:
+            with Ensemble(server=SERVERS[kind]) as ensemble:
                 count = min(BLOCK, arguments.kills - begin)
                 _add(kills[kind], await measure_kills(ensemble, count, _say))
                 if begin == 0:

@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 
 from tests.faults.ensemble.wire_session import now_us
 
-from harness.cluster import Ensemble, Peer, PeerError
+from harness.cluster import Ensemble, ProcessError, Server
 
 from .clients import RawClient, gap_ms, until, writing_at
 
@@ -47,7 +47,7 @@ class Transfers:
 async def measure_kills(ensemble: Ensemble, times: int, say: Callable[[str], None]) -> Gaps:
     """SIGKILL to the leader, which is started again each time."""
 
-    async def bring_back(leader: Peer) -> None:
+    async def bring_back(leader: Server) -> None:
         await asyncio.to_thread(leader.kill)
         await asyncio.to_thread(leader.start)
 
@@ -57,7 +57,7 @@ async def measure_kills(ensemble: Ensemble, times: int, say: Callable[[str], Non
 async def measure_freezes(ensemble: Ensemble, times: int, say: Callable[[str], None]) -> Gaps:
     """SIGSTOP to the leader, which goes on once the others have another one."""
 
-    async def bring_back(leader: Peer) -> None:
+    async def bring_back(leader: Server) -> None:
         os.kill(leader.pid, signal.SIGCONT)
 
     return await _measure(ensemble, times, signal.SIGSTOP, bring_back, say)
@@ -67,7 +67,7 @@ async def _measure(
     ensemble: Ensemble,
     times: int,
     how: signal.Signals,
-    bring_back: Callable[[Peer], Awaitable[None]],
+    bring_back: Callable[[Server], Awaitable[None]],
     say: Callable[[str], None],
 ) -> Gaps:
     gaps = Gaps()
@@ -119,9 +119,9 @@ async def measure_transfers(
     return result
 
 
-async def wait_until_whole(ensemble: Ensemble) -> Peer:
+async def wait_until_whole(ensemble: Ensemble) -> Server:
     """One leads and both others follow and are in sync with it; returns the leader."""
-    found: list[Peer] = []
+    found: list[Server] = []
 
     def whole() -> bool:
         modes = {member: _mode(member) for member in ensemble.members}
@@ -134,19 +134,19 @@ async def wait_until_whole(ensemble: Ensemble) -> Peer:
     return found[0]
 
 
-def _mode(member: Peer) -> str:
+def _mode(member: Server) -> str:
     return _find(member, "srvr", r"^Mode: (\S+)$")
 
 
-def _synced_followers(leader: Peer) -> int:
+def _synced_followers(leader: Server) -> int:
     return int(_find(leader, "mntr", r"^zk_synced_followers\s+(\d+)") or "0")
 
 
-def _find(member: Peer, word: str, pattern: str) -> str:
+def _find(member: Server, word: str, pattern: str) -> str:
     """A figure of a four-letter word; empty when the member does not answer."""
     try:
         answer = member.four_letter(word, timeout_s=1.0)
-    except (OSError, PeerError):
+    except (OSError, ProcessError):
         return ""
     found = re.search(pattern, answer, re.MULTILINE)
     return found[1] if found else ""

@@ -15,7 +15,7 @@ import random
 import time
 from dataclasses import dataclass, field
 
-from harness.cluster import Peer, PeerError, PeerSettings, RaftKeeper
+from harness.cluster import ProcessError, RaftKeeper, Server, ServerProfile
 
 from .departures import Departures
 from .session import ConnectionLostError, Session, WrongReplyError
@@ -23,7 +23,7 @@ from .torn import tear_tail
 from .watcher import Watcher
 from .writer import ROOT, Tally, Writer
 
-SETTINGS = PeerSettings(
+SETTINGS = ServerProfile(
     min_session_timeout_ms=1_000,
     environment={
         "RAFTKEEPER__SNAPSHOT__EVERY_ENTRIES": "200",
@@ -61,7 +61,7 @@ EXPIRY_LOOK_S = 0.2
 class Run:
     """One run: a server, its writers, and all that is remembered of them."""
 
-    peer: Peer
+    peer: Server
     rng: random.Random
     tally: Tally = field(default_factory=Tally)
     writers: list[Writer] = field(default_factory=list)
@@ -133,7 +133,7 @@ class Run:
         self.peer.kill()
         self.kills += 1
         # A server that was quick is up, and killed all the same: its start has then not failed.
-        with contextlib.suppress(PeerError):
+        with contextlib.suppress(ProcessError):
             await starting
 
     async def _start(self) -> None:
@@ -176,7 +176,7 @@ def _now_s() -> float:
     return asyncio.get_running_loop().time()
 
 
-async def check(peer: Peer, rounds: int, seed: int) -> Run:
+async def check(peer: Server, rounds: int, seed: int) -> Run:
     """All rounds; raises what was wrong. The peer is not running before, and is after."""
     run = Run(peer, random.Random(seed))
     try:

@@ -2,20 +2,18 @@
 
 import asyncio
 import re
-import time
-from collections.abc import Sequence
 from contextlib import closing
 from pathlib import Path
 
 import pytest
 from structlog.testing import capture_logs
 
+from harness.polling import wait_until
 from raftkeeper.backup.local_engine import empty_engine
 from raftkeeper.server import limits
 from raftkeeper.server.audit_log import AuditLog, open_audit_log
 from raftkeeper.server.node_error import NodeError
 
-DEADLINE_S = 20.0
 LINE = re.compile(
     r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d,\d{3} "
     r"(\w+) audit\.Slf4jAuditLogger: user=\S+\toperation=(\w+)\tresult=(\w+)\n"
@@ -66,9 +64,9 @@ def test_lines_wait_until_they_can_be_written(
     obstacle.mkdir()
     with capture_logs() as said, closing(AuditLog(str(file))) as audit:
         asyncio.run(_begin(audit))
-        _wait_for(said, 1)
+        wait_until(lambda: len(said) >= 1)
         obstacle.rmdir()
-        _wait_for(said, 2)
+        wait_until(lambda: len(said) >= 2)
         assert LINE.findall(file.read_text()) == [("INFO", "serverStart", "success")]
     assert [line["event"] for line in said] == ["audit.failed", "audit.resumed"]
 
@@ -81,10 +79,3 @@ def test_file_that_cannot_be_opened_is_named(tmp_path: Path) -> None:
 
 async def _begin(audit: AuditLog) -> None:
     audit.begin(empty_engine())
-
-
-def _wait_for(said: Sequence[object], count: int) -> None:
-    deadline = time.monotonic() + DEADLINE_S
-    while len(said) < count:
-        assert time.monotonic() < deadline
-        time.sleep(0.001)

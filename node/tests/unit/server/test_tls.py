@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 from structlog.testing import capture_logs
-from tests.integration.certificates import CertificateAuthority, openssl
 
+from harness.cluster.certificates import CertificateAuthority, openssl
 from raftkeeper.server import limits
 from raftkeeper.server.settings.client_sections import Client
 from raftkeeper.server.tls import (
@@ -96,7 +96,7 @@ def authority(tmp_path_factory: pytest.TempPathFactory) -> CertificateAuthority:
 @pytest.fixture
 def certificate(authority: CertificateAuthority, tmp_path: Path) -> Path:
     """A leaf, and its key."""
-    return authority.sign("/CN=node", tmp_path / "node.pem")
+    return authority.issue("node", tmp_path / "node.pem")
 
 
 def now_ms() -> int:
@@ -177,8 +177,9 @@ def test_chain_behind_the_certificate_is_not_looked_at(
 ) -> None:
     """The node's own stands first; it has to be renewed, whatever a CA sends along."""
     monkeypatch.setattr(limits, "CERTIFICATE_EXPIRY_WARNING_DAYS", 1)
-    stale = said(authority.file, 3)
-    certificate.write_bytes(certificate.read_bytes() + authority.file.read_bytes())
+    chained = authority.issue("intermediate", certificate.with_name("chained.pem"))
+    stale = said(chained, 3)
+    certificate.write_bytes(certificate.read_bytes() + chained.read_bytes())
     assert (len(stale), said(certificate, 0)) == (1, [])
 
 
@@ -199,7 +200,7 @@ def test_dates_are_told_at_start_and_at_each_reload(
         look = port(of, authority, certificate)
         look()
         first = [(line["event"], line["setting"]) for line in lines]
-        authority.sign("/CN=node", certificate)
+        authority.issue("node", certificate)
         look()
         look()
     assert first == [("certificate.expires_soon", of)]

@@ -11,6 +11,7 @@ import pytest
 
 from harness.memory_nodes import FakeClock
 from raftkeeper.raft import InvariantViolation, Membership
+from harness.polling import async_wait_until
 from raftkeeper.server import limits
 from raftkeeper.server.settings.config import Snapshot
 from raftkeeper.server.state.snapshotter import Snapshotter
@@ -120,14 +121,6 @@ class Job:
         self.closed = True
 
 
-async def until(condition: Callable[[], object]) -> None:
-    loop = asyncio.get_running_loop()
-    deadline = loop.time() + DEADLINE_S
-    while not condition():
-        assert loop.time() < deadline, "it did not come true in time"
-        await asyncio.sleep(0.001)
-
-
 async def test_a_snapshot_is_begun_and_written_in_its_thread() -> None:
     """Each of its steps may wait for the disk, and the loop serves meanwhile."""
     bench = Bench()
@@ -173,7 +166,7 @@ async def test_an_interrupted_one_is_not_put_in_place_by_its_thread() -> None:
 
     bench.blocked = block
     bench.snapshotter.start()
-    await until(finishing.is_set)
+    await async_wait_until(finishing.is_set)
     bench.snapshotter.interrupt()
     go_on.set()
     await bench.snapshotter.close()
@@ -190,9 +183,9 @@ async def test_one_that_is_interrupted_while_it_begins_leaves_nothing_open() -> 
 
     bench.blocked = block
     bench.snapshotter.start()
-    await until(beginning.is_set)
+    await async_wait_until(beginning.is_set)
     bench.snapshotter.interrupt()
-    await until(lambda: not bench.snapshotter.running)
+    await async_wait_until(lambda: not bench.snapshotter.running)
     go_on.set()
     await bench.snapshotter.close()
     assert [job.closed for job in bench.jobs] == [True]
