@@ -20,13 +20,13 @@ from raftkeeper.client.wire import (
     GET_DATA,
     PERSISTENT,
     SET_DATA,
+    connect_frame,
     create_body,
     read_request_frame,
     request_frame,
     set_body,
     string,
 )
-from raftkeeper.client.wire import connect_frame
 
 Connect = Callable[..., KazooClient]
 

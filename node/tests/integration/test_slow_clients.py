@@ -10,7 +10,6 @@ import pytest
 from tests.integration.test_hostile_clients import read_monitor
 
 from harness.cluster import Node
-from harness.cluster import Node
 from harness.raw_client import RawClient
 from raftkeeper.client.wire import (
     EPHEMERAL,
