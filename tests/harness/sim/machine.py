@@ -17,9 +17,9 @@ if TYPE_CHECKING:
     from harness.sim.world import World
 
 
-WAY_OUT = "join anew"
+WAY_OUT = "rejoins without data loss"
 """A node that cannot read its disk must say what to do: these words are in it."""
-WAY_BACK = "put them back"
+WAY_BACK = "the original log files"
 """The same of one that is alone and has lost the end of its log."""
 
 

@@ -136,7 +136,7 @@ class FakeEnsemble:
 
     async def transfer(self, to: int, *, timeout_s: float) -> int:
         if len(self.membership.voters) == 1:
-            raise TransferRejected("no other voter is in contact")
+            raise TransferRejected("no other voter is reachable")
         if self.hangs:
             raise TimeoutError
         self.transfers.append(to)

@@ -23,7 +23,7 @@ class Core(SimpleNamespace):
 
     def transfer(self) -> None:
         if self.rejects:
-            raise TransferRejected("no other voter is in contact")
+            raise TransferRejected("no other voter is reachable")
         self.calls.append("transfer")
 
 

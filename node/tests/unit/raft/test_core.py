@@ -122,9 +122,9 @@ def test_only_the_leader_proposes_and_grants_reads() -> None:
 def test_the_driver_may_not_run_ahead() -> None:
     """Numbers and indexes that were never handed over are broken invariants."""
     core = leader()
-    with pytest.raises(InvariantViolation, match="handed over"):
+    with pytest.raises(InvariantViolation, match="was issued|is between"):
         core.persisted(99)
-    with pytest.raises(InvariantViolation, match="handed over"):
+    with pytest.raises(InvariantViolation, match="was issued|is between"):
         core.applied(99)
     with pytest.raises(InvariantViolation, match="is applied"):
         core.compact(99)
@@ -210,7 +210,7 @@ def test_the_checks_see_a_broken_core() -> None:
     """An invariant that cannot fail checks nothing."""
     core = leader()
     core.commit_index = core.last_index + 1
-    with pytest.raises(InvariantViolation, match="2: only entries of the log"):
+    with pytest.raises(InvariantViolation, match="2: commit_index is within the log"):
         check_core(core)
 
 

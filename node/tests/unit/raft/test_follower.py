@@ -46,7 +46,7 @@ def test_a_new_leader_lets_the_timeout_be_drawn_anew() -> None:
 def test_a_committed_entry_is_never_cut_off() -> None:
     """A leader that wants that is none of this ensemble."""
     core = core_of(ensemble(), 2)
-    with pytest.raises(InvariantViolation, match="to be cut off is not committed"):
+    with pytest.raises(InvariantViolation, match="truncation index 2 is not committed"):
         core.truncate_from(2)
 
 
@@ -162,7 +162,7 @@ def test_a_level_that_this_member_does_not_speak_ends_it() -> None:
     raised = Membership.of([1, 2, 3], level=2)
     core = core_of(ensemble(), 3)
     entry = Entry(3, 2, EntryKind.CONFIG, raised.encode())
-    with pytest.raises(MembershipTooNew, match="this member speaks 1 at most"):
+    with pytest.raises(MembershipTooNew, match="this member supports up to 1"):
         core.step(Append(1, 3, 2, 2, 2, (entry,), 2, 1))
     with pytest.raises(MembershipTooNew):
         RaftCore(RaftConfig(4, nonce=0), InitialState()).install_snapshot(

@@ -53,9 +53,9 @@ def test_a_log_that_does_not_fit_the_snapshot_is_refused(
 def test_entries_are_appended_without_gap_and_in_terms_that_never_fall() -> None:
     """Anything else is a broken invariant, not an input."""
     log = log_of((1, 2))
-    with pytest.raises(InvariantViolation, match="entry 3 is the next"):
+    with pytest.raises(InvariantViolation, match="entry 3 directly follows"):
         log.append(Entry(3, 2, 2, b""))
-    with pytest.raises(InvariantViolation, match="has not fallen"):
+    with pytest.raises(InvariantViolation, match="does not decrease"):
         log.append(Entry(2, 1, 2, b""))
 
 
@@ -64,7 +64,7 @@ def test_entries_come_as_far_as_they_fit_and_one_at_least() -> None:
     log = log_of((6, 2), (7, 2), (8, 2), snapshot=(5, 2))
     counts = [len(log.entries(6, 8, bytes_max)) for bytes_max in (1, 199, 200, 300, 0)]
     assert counts == [1, 1, 2, 3, 3]
-    with pytest.raises(InvariantViolation, match="in memory"):
+    with pytest.raises(InvariantViolation, match="is cached"):
         log.entries(5, 8)
 
 

@@ -107,7 +107,7 @@ def test_a_membership_of_a_later_release_is_told_apart_from_garbage() -> None:
 def test_a_level_that_is_not_spoken_has_no_place_in_the_history() -> None:
     """At the start as little as later; what was there before still counts."""
     low, high = Membership.of([1], level=2), Membership.of([1], level=3)
-    with pytest.raises(MembershipTooNew, match="level 3 is in use"):
+    with pytest.raises(MembershipTooNew, match="uses feature level 3"):
         MembershipHistory(5, high, level_max=2)
     history = MembershipHistory(5, low, level_max=2)
     with pytest.raises(MembershipTooNew, match="this member speaks 2 at most"):

@@ -63,7 +63,7 @@ def test_entries_on_disk_are_asked_again_when_they_could_not_be_read() -> None:
     assert node.to_read == []
     scenario.do("tick 1")
     assert node.to_read == [disk_read]
-    with pytest.raises(InvariantViolation, match="were read from disk"):
+    with pytest.raises(InvariantViolation, match="disk read returned a prefix"):
         core.entries_read(disk_read, (Entry(disk_read.first + 1, 2, 2, b"x"),))
     core_of(scenario, 2).entries_read(disk_read, ())
 

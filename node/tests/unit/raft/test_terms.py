@@ -25,7 +25,10 @@ def test_terms_cannot_be_pushed_to_their_end(kind: type) -> None:
     """Behind the last one nobody could be elected any more, for ever. Whatever the message is."""
     core = core_of(ensemble(), 2)
     more = {Heartbeat: (0, 1), VoteRequest: (9, 9, True), PreVoteReply: (False,)}[kind]
-    with pytest.raises(InvalidMessage, match="the term is 9223372036854775807, and it is 2 here"):
+    with pytest.raises(
+        InvalidMessage,
+        match="sent term 9223372036854775807, which is too far ahead of the local term 2",
+    ):
         core.step(kind(1, 2, (1 << 63) - 1, *more))
     assert core.ready().hard_state is None
     core.step(kind(1, 2, 2 + TERMS_AHEAD_MAX, *more))

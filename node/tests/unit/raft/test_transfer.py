@@ -41,7 +41,9 @@ def test_while_leadership_goes_over_nothing_is_proposed() -> None:
     core.transfer(3)
     core.transfer(3)
     assert (core.may_propose, core.transferee) == (False, 3)
-    with pytest.raises(TransferInProgress, match="goes from member 1 to 3; try again"):
+    with pytest.raises(
+        TransferInProgress, match="from member 1 to member 3 is in progress; try again"
+    ):
         core.propose(b"")
 
 

@@ -113,7 +113,7 @@ def test_large_write_is_split_into_blocks() -> None:
 
 def test_record_larger_than_segment_is_rejected() -> None:
     fixture = WriterFixture()
-    with pytest.raises(ValueError, match="entry 1 fits no segment"):
+    with pytest.raises(ValueError, match=r"entry 1 .* does not fit in a log segment"):
         fixture.writer.write(1, None, [(1, 1, 2, bytes(8000))])
 
 

@@ -446,7 +446,7 @@ def test_who_says_what_cannot_be_is_not_heard_any_more(
     """The node goes on; the link is made anew, and what is said there first is a handshake."""
 
     def refuse(_message: object) -> None:
-        raise InvalidMessage("says that the term is 9, and it is 2 here")
+        raise InvalidMessage("sent term 9, which is too far ahead of the local term 2")
 
     monkeypatch.setattr(bench.core, "step", refuse)
     bench.hear(Heartbeat(2, 1, 9, 10, 1))

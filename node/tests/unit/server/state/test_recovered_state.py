@@ -23,7 +23,7 @@ def test_contradiction_that_only_the_core_sees_is_damage() -> None:
     writer.close()
     recovered = lives.open().recover()
     assert build_core(RaftConfig(1, nonce=0), recovered, ROOT).last_index == 2
-    with pytest.raises(StorageError, match="the hard state's term 2 is not behind") as caught:
+    with pytest.raises(StorageError, match="the hard state's term 2 is at least") as caught:
         build_core(RaftConfig(1, nonce=0), replace(recovered, term=2), Path("/data"))
     assert caught.value.is_corruption
     assert "restart the member with an empty one" in str(caught.value)

@@ -204,7 +204,7 @@ async def test_an_error_before_or_behind_the_walk_is_told(where: str) -> None:
 async def test_a_broken_invariant_ends_the_node() -> None:
     """As everywhere else."""
     bench = Bench()
-    bench.purge_error = InvariantViolation("index 2 to compact is applied")
+    bench.purge_error = InvariantViolation("index 2 is already applied")
     assert not await bench.snapshotter.take(DEADLINE_S)
     assert bench.fatal == [bench.purge_error]
     await bench.snapshotter.close()
