@@ -246,7 +246,7 @@ def test_malformed_entries_gaps_and_corrupt_snapshots_raise(node: Node) -> None:
     with pytest.raises(EngineError, match="9"):
         node.engine.apply(9, b"", 1)
     node.engine.restore_begin()
-    with pytest.raises(EngineError, match="damaged"):
+    with pytest.raises(EngineError, match="corrupt"):
         node.engine.restore_chunk(b"\x00" * 64)
     node.engine.restore_begin()
     with pytest.raises(EngineError, match="trailer"):

@@ -1,8 +1,7 @@
-//! The table of access control lists: interned, counted and checked.
+//! The table of interned, reference-counted ACLs.
 //!
-//! A znode holds the id of a list. Lists are kept as the bytes they have on the wire, so reading
-//! one is a copy. A list nobody uses any more is forgotten one request later (`sweep`), so that
-//! the events of a deletion can still be checked against it.
+//! A znode stores only the ID of its ACL. ACLs are kept in wire format, so `getACL` is a plain copy. An unused ACL is
+//! removed one request later, by `sweep`, so that the watch events of a deletion can still be checked against it.
 
 use std::collections::btree_map::{BTreeMap, Entry};
 use std::ops::Range;
@@ -25,19 +24,18 @@ pub const DELETE: i32 = 8;
 pub const ADMIN: i32 = 16;
 const ALL: i32 = -1;
 
-/// The id of `world:anyone` with every permission, which most znodes have.
+/// ID of the ACL that grants all permissions to `world:anyone`. Most znodes have it.
 pub const OPEN: u32 = 0;
-/// `world:anyone` with all permissions, as a vector on the wire.
+/// The open ACL in wire format.
 const OPEN_BYTES: &[u8] = b"\0\0\0\x01\0\0\0\x1f\0\0\0\x05world\0\0\0\x06anyone";
-/// `world:anyone` may read: the list of /zookeeper/config.
+/// The ACL of /zookeeper/config: read-only for `world:anyone`.
 pub const READ_ONLY_BYTES: &[u8] = b"\0\0\0\x01\0\0\0\x01\0\0\0\x05world\0\0\0\x06anyone";
 
-/// The most lists that there may be. Ids are below it too, so a higher id in a snapshot is damage.
+/// Maximum number of distinct ACLs. IDs stay below it, so a higher ID in a snapshot indicates corruption.
 const LISTS_MAX: usize = 1 << 24;
-/// Memory of a list beside its own bytes: the counts of its `Arc`, and its entries in `ids` and `lists`, whose
-/// blocks are partly empty.
+/// Memory overhead per ACL: the `Arc` counters and the entries in `ids` and `lists`, including unused B-tree capacity.
 const LIST_OVERHEAD_BYTES: usize = 16 + 36 + 84;
-/// A list longer than this has an index: reading a few entries takes no longer.
+/// ACLs longer than this get an index. Shorter ones are just as fast to scan.
 const INDEXED_BYTES_MIN: usize = 256;
 /// Steps of work for removing a list from the table.
 const SWEEP_STEPS: usize = 50;
@@ -45,7 +43,7 @@ const SWEEP_STEPS: usize = 50;
 #[derive(Debug)]
 struct List {
     encoded: Arc<[u8]>,
-    /// Exists if the list is too long to be read at each check.
+    /// Present if the ACL is too long to scan on every check.
     index: Option<Box<AclIndex>>,
     digest: u64,
     uses: u64,
@@ -62,7 +60,7 @@ impl List {
     }
 }
 
-/// Every list that some znode has.
+/// All ACLs that are in use, by ID and by content.
 #[derive(Debug)]
 pub struct AclTable {
     /// A map, because the IDs in a snapshot can be arbitrarily sparse and must not decide how much is allocated.
@@ -70,20 +68,20 @@ pub struct AclTable {
     ids: BTreeMap<Arc<[u8]>, u32>,
     /// The gaps in `lists`. No range is empty.
     free: Vec<Range<u32>>,
-    /// Lists that had no use at some moment; looked at again by `sweep`.
+    /// ACLs whose use count reached zero. `sweep` checks them again.
     unused: Vec<u32>,
-    /// Memory of all lists, and of their indexes.
+    /// Memory used by all ACLs and their indexes.
     lists_bytes: usize,
     /// State size of the lists in use.
     pub(super) used_bytes: u64,
     /// State size of the lists that lost their last use during the current request.
     pub(super) released_bytes: u64,
-    /// Forgotten lists that pinned versions of the store may still refer to.
+    /// Removed ACLs that pinned versions of the store may still refer to.
     retired: Versions<u32, List>,
     pub(super) meter: Meter,
     /// `LISTS_MAX`, or less in a test.
     lists_max: usize,
-    /// How often a list was searched for the permissions of a requester.
+    /// Number of permission lookups, for tests.
     #[cfg(test)]
     pub looks: core::cell::Cell<usize>,
 }
@@ -104,26 +102,25 @@ impl AclTable {
             #[cfg(test)]
             looks: core::cell::Cell::default(),
         };
-        table.put_in(OPEN, OPEN_BYTES, 1);
+        table.insert(OPEN, OPEN_BYTES, 1);
         table
     }
 
-    /// How many different lists there are.
+    /// Returns the number of distinct ACLs.
     pub fn count(&self) -> usize {
         self.ids.len()
     }
 
-    /// Bytes of memory held.
     pub fn memory_bytes(&self) -> usize {
         self.ids.len() * LIST_OVERHEAD_BYTES + self.lists_bytes
     }
 
-    /// The list as a vector on the wire.
+    /// Returns the ACL in wire format.
     pub fn encoded(&self, id: u32) -> &[u8] {
         self.lists.get(&id).map_or(OPEN_BYTES, |list| &list.encoded)
     }
 
-    /// The hash of what the list says, for the digest of the tree.
+    /// Returns the ACL's hash, which is part of the tree digest.
     pub fn digest(&self, id: u32) -> u64 {
         self.lists.get(&id).map_or(0, |list| list.digest)
     }
@@ -132,20 +129,22 @@ impl AclTable {
         self.lists.contains_key(&id)
     }
 
-    /// Judges a list that a request brought, expands `auth`, and returns its id.
+    /// Validates the ACL of a request, expands `auth` entries, and returns its ID.
     pub fn fix_up(&mut self, raw: RawAcl<'_>, auth: &[AuthId]) -> Result<u32, ErrorCode> {
         let encoded = raw.encoded.ok_or(ErrorCode::INVALID_ACL)?;
         if encoded == OPEN_BYTES {
             return Ok(OPEN);
         }
         self.meter.charge(encoded.len() / 2);
-        let fixed = fix(encoded, auth)?;
-        self.meter.charge(fixed.len() / 2);
-        self.intern(&fixed)
+        let normalized = fix(encoded, auth)?;
+        self.meter.charge(normalized.len() / 2);
+        self.intern(&normalized)
     }
 
-    /// The id of a list in its wire form. It lives until the next `sweep` unless it is used. That there
-    /// are too many is told from their number, which is the same on all nodes, not from their ids.
+    /// Returns the ID of an encoded ACL, adding it if necessary. An ACL that stays unused is removed by the next
+    /// `sweep`.
+    ///
+    /// The limit applies to the number of ACLs, which is equal on all members, rather than to their IDs.
     pub fn intern(&mut self, encoded: &[u8]) -> Result<u32, ErrorCode> {
         if let Some(&id) = self.ids.get(encoded) {
             return Ok(id);
@@ -155,12 +154,12 @@ impl AclTable {
         }
         let id = self.free.last_mut().and_then(Range::next_back).unwrap_or(self.lists.len() as u32);
         self.free.pop_if(|gap| gap.start == gap.end);
-        self.put_in(id, encoded, 0);
+        self.insert(id, encoded, 0);
         self.unused.push(id);
         Ok(id)
     }
 
-    fn put_in(&mut self, id: u32, encoded: &[u8], uses: u64) {
+    fn insert(&mut self, id: u32, encoded: &[u8], uses: u64) {
         let is_long = encoded.len() > INDEXED_BYTES_MIN;
         let list = List {
             encoded: encoded.into(),
@@ -173,17 +172,17 @@ impl AclTable {
         self.lists.insert(id, list);
     }
 
-    /// Puts a list of a snapshot under the id that its znodes know it by.
+    /// Adds an ACL from a snapshot under its original ID. Returns false if it is a duplicate or the ID is invalid.
     pub fn restore(&mut self, id: u32, encoded: &[u8]) -> bool {
         let is_possible = id != OPEN && (id as usize) < self.lists_max;
         let is_new = is_possible && !self.contains(id) && !self.ids.contains_key(encoded);
         if is_new {
-            self.put_in(id, encoded, 0);
+            self.insert(id, encoded, 0);
         }
         is_new
     }
 
-    /// After a restore: finds the free ids, and forgets what no znode turned out to use.
+    /// Finishes a restore: computes the free IDs and removes unused ACLs.
     pub fn restore_end(&mut self) {
         let mut next = 0;
         for (&id, list) in &self.lists {
@@ -230,12 +229,12 @@ impl AclTable {
         }
     }
 
-    /// Forgets all lists that went out of use. No version of the store may be pinned.
+    /// Removes all unused ACLs. No version of the store may be pinned.
     pub fn sweep(&mut self) {
         while self.sweep_one(None) {}
     }
 
-    /// Forgets one list that went out of use. Returns false if none was left.
+    /// Removes one unused ACL. Returns false if there was none.
     pub fn sweep_one(&mut self, newest_pin: Option<Version>) -> bool {
         let Some(id) = self.unused.pop() else { return false };
         self.meter.charge(SWEEP_STEPS);
@@ -263,25 +262,25 @@ impl AclTable {
         self.retired.prune(oldest_pin)
     }
 
-    /// Every list but the open one that some znode uses, for a snapshot.
+    /// Iterates over the ACLs in use, except the open ACL, for a snapshot.
     pub fn used(&self) -> impl Iterator<Item = (u32, &Arc<[u8]>)> {
         let used = self.lists.iter().skip(1).filter(|(_, list)| list.uses > 0);
         used.map(|(&id, list)| (id, &list.encoded))
     }
 
-    /// Whether any of the ids has one of the permissions in `perms`.
+    /// Returns whether any identity in `auth` has one of the permissions in `perms`.
     pub fn allows(&self, id: u32, perms: i32, auth: &[AuthId]) -> bool {
         id == OPEN || self.granted(id, auth) & perms != 0
     }
 
-    /// The permissions of all these ids together.
+    /// Returns the union of the permissions granted to the identities in `auth`.
     pub fn granted(&self, id: u32, auth: &[AuthId]) -> i32 {
         self.granted_at(None, id, auth)
     }
 
     /// Like `granted`, for the list that had this id at a pinned version.
     pub fn granted_at(&self, version: Option<Version>, id: u32, auth: &[AuthId]) -> i32 {
-        if id == OPEN || auth.iter().any(|who| &*who.scheme == "super") {
+        if id == OPEN || auth.iter().any(|identity| &*identity.scheme == "super") {
             return ALL;
         }
         #[cfg(test)]
@@ -293,8 +292,9 @@ impl AclTable {
         }
         self.meter.charge(list.encoded.len() / 2 + auth.len());
         let entries = Entries::new(&list.encoded);
-        let own =
-            entries.filter(|entry| is_world(entry) || auth.iter().any(|who| matches(who, entry)));
+        let own = entries.filter(|entry| {
+            is_world(entry) || auth.iter().any(|identity| matches(identity, entry))
+        });
         own.fold(0, |all, entry| all | entry.perms)
     }
 
@@ -303,7 +303,7 @@ impl AclTable {
         retired.or_else(|| self.lists.get(&id))
     }
 
-    /// Appends the list for somebody who may see it; without `admin`, digests are blotted out.
+    /// Appends the ACL for a `getACL` response. Password digests are masked unless `admin` is set.
     pub fn put(&self, version: Option<Version>, id: u32, admin: bool, out: &mut Vec<u8>) {
         let encoded = self.list_at(version, id).map_or(OPEN_BYTES, |list| &list.encoded);
         self.meter.charge_processing(encoded.len());
@@ -332,7 +332,7 @@ mod tests {
     use super::*;
     use crate::jute::Reader;
 
-    fn who(scheme: &str, id: &str) -> AuthId {
+    fn identity(scheme: &str, id: &str) -> AuthId {
         AuthId { scheme: scheme.into(), id: id.into() }
     }
 
@@ -347,7 +347,7 @@ mod tests {
         out
     }
 
-    fn fixed(entries: &[(i32, &str, &str)], auth: &[AuthId]) -> Result<Vec<u8>, ErrorCode> {
+    fn normalized(entries: &[(i32, &str, &str)], auth: &[AuthId]) -> Result<Vec<u8>, ErrorCode> {
         let bytes = encode(entries);
         let mut table = AclTable::new();
         let raw = RawAcl::read(&mut Reader::new(&bytes)).map_err(ErrorCode::from)?;
@@ -355,7 +355,7 @@ mod tests {
     }
 
     #[test]
-    fn the_open_list_is_number_zero() {
+    fn open_acl_has_id_zero() {
         let bytes = encode(&[(31, "world", "anyone")]);
         assert_eq!(bytes, OPEN_BYTES);
         let mut table = AclTable::new();
@@ -364,33 +364,37 @@ mod tests {
     }
 
     #[test]
-    fn lists_are_judged_and_expanded() {
-        let auth = [who("ip", "127.0.0.1"), who("digest", "u:h"), who("digest", "v:h")];
+    fn acls_are_validated_and_expanded() {
+        let auth =
+            [identity("ip", "127.0.0.1"), identity("digest", "u:h"), identity("digest", "v:h")];
         let invalid = Err(ErrorCode::INVALID_ACL);
-        assert_eq!(fixed(&[], &auth), invalid);
-        assert_eq!(fixed(&[(31, "world", "everyone")], &auth), invalid);
-        assert_eq!(fixed(&[(31, "nosuch", "x")], &auth), invalid);
-        assert_eq!(fixed(&[(31, "x509", "CN=a")], &auth), invalid);
-        assert_eq!(fixed(&[(31, "super", "")], &auth), invalid);
-        assert_eq!(fixed(&[(31, "", "")], &auth), invalid);
-        assert_eq!(fixed(&[(31, "digest", "user")], &auth), invalid);
-        assert_eq!(fixed(&[(31, "digest", "user:")], &auth), invalid);
-        assert_eq!(fixed(&[(31, "ip", "1.2.3")], &auth), invalid);
-        assert_eq!(fixed(&[(31, "auth", "")], &auth[..1]), invalid);
+        assert_eq!(normalized(&[], &auth), invalid);
+        assert_eq!(normalized(&[(31, "world", "everyone")], &auth), invalid);
+        assert_eq!(normalized(&[(31, "nosuch", "x")], &auth), invalid);
+        assert_eq!(normalized(&[(31, "x509", "CN=a")], &auth), invalid);
+        assert_eq!(normalized(&[(31, "super", "")], &auth), invalid);
+        assert_eq!(normalized(&[(31, "", "")], &auth), invalid);
+        assert_eq!(normalized(&[(31, "digest", "user")], &auth), invalid);
+        assert_eq!(normalized(&[(31, "digest", "user:")], &auth), invalid);
+        assert_eq!(normalized(&[(31, "ip", "1.2.3")], &auth), invalid);
+        assert_eq!(normalized(&[(31, "auth", "")], &auth[..1]), invalid);
         let two = [(3, "digest", "u:h"), (3, "digest", "v:h")];
-        assert_eq!(fixed(&[(3, "auth", "ignored")], &auth), Ok(encode(&two)));
+        assert_eq!(normalized(&[(3, "auth", "ignored")], &auth), Ok(encode(&two)));
         let twice = [(1, "world", "anyone"), (1, "world", "anyone"), (2, "ip", "10.0.0.0/8")];
-        assert_eq!(fixed(&twice, &auth), Ok(encode(&twice[1..])));
-        let certificate = [who("x509", "CN=a")];
-        assert_eq!(fixed(&[(1, "x509", "CN=b")], &certificate), Ok(encode(&[(1, "x509", "CN=b")])));
+        assert_eq!(normalized(&twice, &auth), Ok(encode(&twice[1..])));
+        let certificate = [identity("x509", "CN=a")];
+        assert_eq!(
+            normalized(&[(1, "x509", "CN=b")], &certificate),
+            Ok(encode(&[(1, "x509", "CN=b")]))
+        );
     }
 
     #[test]
-    fn a_list_that_grows_too_long_is_refused() {
+    fn oversized_acl_is_rejected() {
         let names: Vec<String> = (0..4_000).map(|number| format!("user{number}:h")).collect();
         let list: Vec<_> = names.iter().map(|name| (1, "digest", name.as_str())).collect();
-        assert_eq!(fixed(&list[..2_000], &[]), Ok(encode(&list[..2_000])));
-        assert_eq!(fixed(&list, &[]), Err(ErrorCode::INVALID_ACL));
+        assert_eq!(normalized(&list[..2_000], &[]), Ok(encode(&list[..2_000])));
+        assert_eq!(normalized(&list, &[]), Err(ErrorCode::INVALID_ACL));
     }
 
     #[test]
@@ -401,11 +405,11 @@ mod tests {
         let id = table.intern(&encode(&list)).unwrap_or(OPEN);
         assert!(table.allows(id, READ, &[]));
         assert!(!table.allows(id, WRITE, &[]));
-        assert!(table.allows(id, WRITE, &[who("digest", "u:h")]));
-        assert!(!table.allows(id, WRITE, &[who("digest", "u:other")]));
-        assert!(table.allows(id, CREATE, &[who("ip", "10.9.9.9")]));
-        assert!(!table.allows(id, CREATE, &[who("ip", "11.9.9.9")]));
-        assert!(table.allows(id, ADMIN, &[who("super", "")]));
+        assert!(table.allows(id, WRITE, &[identity("digest", "u:h")]));
+        assert!(!table.allows(id, WRITE, &[identity("digest", "u:other")]));
+        assert!(table.allows(id, CREATE, &[identity("ip", "10.9.9.9")]));
+        assert!(!table.allows(id, CREATE, &[identity("ip", "11.9.9.9")]));
+        assert!(table.allows(id, ADMIN, &[identity("super", "")]));
         assert!(table.allows(id, READ | ADMIN, &[]));
     }
 
@@ -423,7 +427,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_without_use_is_forgotten_a_request_later() {
+    fn unused_acl_is_removed_by_next_sweep() {
         let mut table = AclTable::new();
         let bytes = encode(&[(1, "world", "anyone")]);
         let id = table.intern(&bytes).unwrap_or(OPEN);
@@ -431,30 +435,30 @@ mod tests {
         table.sweep();
         assert_eq!((table.count(), table.encoded(id)), (2, &*bytes));
         table.drop_use(id);
-        assert_eq!(table.encoded(id), &*bytes, "events of this request may still ask");
+        assert_eq!(table.encoded(id), &*bytes, "watch events of this request may still need it");
         table.sweep();
         assert_eq!((table.count(), table.contains(id)), (1, false));
-        assert_eq!(table.intern(&encode(&[(2, "world", "anyone")])), Ok(id), "it is used again");
+        assert_eq!(table.intern(&encode(&[(2, "world", "anyone")])), Ok(id), "the ID is reused");
     }
 
-    /// A list may hold the ids of its requester many times, by `auth` with other permissions each.
+    /// Each `auth` entry with different permissions repeats all of the client's identities.
     #[test]
-    fn a_list_is_not_much_longer_than_what_asked_for_it() {
-        let auth = [who("digest", &"u".repeat(4_000))];
+    fn auth_expansion_is_bounded() {
+        let auth = [identity("digest", &"u".repeat(4_000))];
         let list: Vec<_> = (1..=20).map(|perms| (perms, "auth", "")).collect();
-        assert!(fixed(&list[..15], &auth).is_ok_and(|fixed| fixed.len() < 1 << 16));
-        assert_eq!(fixed(&list, &auth), Err(ErrorCode::INVALID_ACL));
+        assert!(normalized(&list[..15], &auth).is_ok_and(|normalized| normalized.len() < 1 << 16));
+        assert_eq!(normalized(&list, &auth), Err(ErrorCode::INVALID_ACL));
     }
 
     #[test]
-    fn the_number_of_lists_is_bounded_as_the_ids_of_a_snapshot_are() {
+    fn acl_count_and_restored_ids_share_one_limit() {
         let list = |perms| encode(&[(perms, "world", "anyone")]);
         let bounded = || AclTable { lists_max: 4, ..AclTable::new() };
         let mut table = bounded();
         let ids = [1, 2, 3].map(|perms| table.intern(&list(perms)));
         assert_eq!(ids, [Ok(1), Ok(2), Ok(3)]);
         assert_eq!(table.intern(&list(4)), Err(ErrorCode::SYSTEM_ERROR));
-        assert_eq!(table.intern(&list(2)), Ok(2), "one that is there costs nothing");
+        assert_eq!(table.intern(&list(2)), Ok(2), "an existing ACL needs no new ID");
         assert_eq!(table.intern(&list(31)), Ok(OPEN));
         ids.into_iter().flatten().for_each(|id| table.add_use(id));
         let mut copy = bounded();
@@ -463,7 +467,7 @@ mod tests {
         copy.restore_end();
         table.drop_use(3);
         table.sweep();
-        assert_eq!(table.intern(&list(4)), Ok(3), "there is room again");
+        assert_eq!(table.intern(&list(4)), Ok(3), "the freed ID is available");
     }
 
     #[test]
@@ -482,7 +486,7 @@ mod tests {
     }
 
     #[test]
-    fn lists_are_counted_in_memory_once() {
+    fn acl_memory_is_counted_once() {
         let mut table = AclTable::new();
         let (before, long) = (table.memory_bytes(), encode(&[(1, "digest", &"x".repeat(50_000))]));
         assert_eq!(table.intern(&long), Ok(1));

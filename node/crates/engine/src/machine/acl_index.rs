@@ -1,8 +1,7 @@
-//! A long access control list made ready for being asked: what it says about somebody is looked up.
+//! An index for permission checks against a long ACL.
 //!
-//! Reading a list of 64 KiB takes a third of a millisecond where its ids are addresses, and a batch of writes may ask
-//! for as many checks as it has requests. The index gives the same answers as reading the list. It is not part of the
-//! state: each member makes it from the list's bytes.
+//! Scanning a 64 KiB ACL of IP addresses takes about 0.3 ms, and a batch can need one check per request. The index
+//! gives the same results as a scan. It is not replicated: each member builds it from the encoded ACL.
 
 use crate::auth::AuthId;
 use crate::jute::{Malformed, Reader};
@@ -14,10 +13,10 @@ use super::ip::{self, Address};
 /// An entry's scheme and id.
 type Key<'a> = (&'a [u8], &'a [u8]);
 
-/// All that a list allows to addresses with a common prefix.
+/// The permissions that an ACL grants to one IP network.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 struct Network {
-    /// Bytes of the address, bits of the prefix.
+    /// (address length in bytes, prefix length in bits)
     size: (u8, u8),
     prefix: Address,
     perms: i32,
@@ -25,19 +24,19 @@ struct Network {
 
 #[derive(Debug)]
 pub struct AclIndex {
-    /// The permissions of everybody.
+    /// Permissions granted to `world:anyone`.
     world: i32,
-    /// Ids of schemes without prefixes: (hash of scheme and id, where it is in the list), sorted by the hash, then
-    /// by scheme and id. Hashes are compared first, because reading ids from the list takes time.
+    /// Entries that match exactly, as (hash of scheme and ID, offset in the ACL). Sorted by hash, then by scheme and
+    /// ID, so that most comparisons do not decode the entry.
     named: Box<[(u32, u32)]>,
-    /// Sorted by size and prefix, each once.
+    /// Sorted by size and prefix, without duplicates.
     networks: Box<[Network]>,
-    /// How many sizes the networks have.
+    /// Number of distinct network sizes.
     sizes: usize,
 }
 
 impl AclIndex {
-    /// Makes the index of a list in its wire form.
+    /// Builds the index of an encoded ACL.
     pub fn new(encoded: &[u8]) -> Self {
         let (mut world, mut named, mut networks) = (0, Vec::new(), Vec::new());
         let mut at = encoded.len() - encoded.get(4..).unwrap_or_default().len();
@@ -66,22 +65,21 @@ impl AclIndex {
         Self { world, named: named.into(), networks: networks.into(), sizes }
     }
 
-    /// The permissions of all these ids together. `encoded` is the list that the index was made of.
+    /// Returns the union of the permissions granted to `auth`. `encoded` must be the ACL that was indexed.
     pub fn granted(&self, encoded: &[u8], auth: &[AuthId]) -> i32 {
-        let of_each = auth.iter().map(|who| match &*who.scheme {
-            "ip" => ip::parse(&who.id).map_or(0, |address| self.granted_to(address)),
+        let per_identity = auth.iter().map(|identity| match &*identity.scheme {
+            "ip" => ip::parse(&identity.id).map_or(0, |address| self.granted_to(address)),
             "world" => 0,
-            scheme => self.granted_by_name(encoded, (scheme.as_bytes(), who.id.as_bytes())),
+            scheme => self.granted_by_name(encoded, (scheme.as_bytes(), identity.id.as_bytes())),
         });
-        of_each.fold(self.world, |all, perms| all | perms)
+        per_identity.fold(self.world, |all, perms| all | perms)
     }
 
-    /// Bytes of memory held.
     pub const fn memory_bytes(&self) -> usize {
         size_of::<Self>() + size_of_val(&*self.named) + size_of_val(&*self.networks)
     }
 
-    /// How many places are looked at for each address.
+    /// Returns the number of lookups needed per IP address.
     pub const fn sizes(&self) -> usize {
         self.sizes
     }
@@ -121,7 +119,7 @@ impl Network {
     }
 }
 
-/// Two ids may have the same hash; they are then compared themselves.
+/// Hashes a key. Collisions are resolved by comparing the keys.
 fn hash_of((scheme, id): Key<'_>) -> u32 {
     digest::of_words(&[digest::of_bytes(scheme), digest::of_bytes(id)]) as u32
 }
@@ -156,10 +154,10 @@ mod tests {
         out
     }
 
-    fn read(encoded: &[u8], perms: i32, auth: &[AuthId]) -> bool {
+    fn scan_allows(encoded: &[u8], perms: i32, auth: &[AuthId]) -> bool {
         Entries::new(encoded).any(|entry| {
             entry.perms & perms != 0
-                && (is_world(&entry) || auth.iter().any(|who| matches(who, &entry)))
+                && (is_world(&entry) || auth.iter().any(|identity| matches(identity, &entry)))
         })
     }
 
@@ -183,35 +181,33 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig { failure_persistence: None, ..Default::default() })]
 
-        /// Whoever is allowed something by reading the list is so by looking it up, and nobody else.
         #[test]
-        fn looking_up_says_what_reading_says(
+        fn index_agrees_with_linear_scan(
             entries in prop::collection::vec((0_i32..32, 0..IDS.len()), 0..12),
-            who in prop::collection::vec(0..IDS.len(), 0..3),
+            identity in prop::collection::vec(0..IDS.len(), 0..3),
         ) {
             let entries: Vec<_> = entries.iter().map(|&(perms, at)| (perms, IDS[at].0, IDS[at].1)).collect();
-            let auth: Vec<AuthId> = who
+            let auth: Vec<AuthId> = identity
                 .iter()
                 .map(|&at| AuthId { scheme: IDS[at].0.into(), id: IDS[at].1.into() })
                 .collect();
             let encoded = encode(&entries);
             let index = AclIndex::new(&encoded);
             for perms in [1, 2, 4, 8, 16, 31] {
-                let (found, expected) = (index.granted(&encoded, &auth) & perms != 0, read(&encoded, perms, &auth));
+                let (found, expected) = (index.granted(&encoded, &auth) & perms != 0, scan_allows(&encoded, perms, &auth));
                 prop_assert_eq!(found, expected, "{} {:?} {:?}", perms, entries, auth);
             }
         }
     }
 
-    /// Ids that are not text a list may have, or bytes that are no list, allow nobody anything.
     #[test]
-    fn damaged_list_allows_nothing() {
-        let whole = encode(&[(31, "digest", "a:b"), (31, "digest", "a:c")]);
-        let who = [AuthId { scheme: "digest".into(), id: "a:c".into() }];
-        for length in 0..whole.len() {
-            let cut = &whole[..length];
-            assert_eq!(AclIndex::new(cut).granted(cut, &who), 0, "{length}");
+    fn truncated_acl_grants_nothing() {
+        let encoded = encode(&[(31, "digest", "a:b"), (31, "digest", "a:c")]);
+        let identity = [AuthId { scheme: "digest".into(), id: "a:c".into() }];
+        for length in 0..encoded.len() {
+            let truncated = &encoded[..length];
+            assert_eq!(AclIndex::new(truncated).granted(truncated, &identity), 0, "{length}");
         }
-        assert_eq!(AclIndex::new(&whole).granted(&whole, &who), 31);
+        assert_eq!(AclIndex::new(&encoded).granted(&encoded, &identity), 31);
     }
 }

@@ -1,4 +1,4 @@
-//! One ACL in its wire form: read from a request, judged, expanded, and matched with identities.
+//! Parsing, validation, expansion and matching of a single encoded ACL.
 
 use std::collections::BTreeSet;
 
@@ -8,10 +8,10 @@ use crate::jute::{Malformed, Reader, Writer, patch_i32};
 
 use super::ip;
 
-/// A list as a request brought it: still encoded, and not judged yet.
+/// An encoded ACL from a request, not yet validated.
 #[derive(Clone, Copy, Debug)]
 pub struct RawAcl<'a> {
-    /// `None` for a null vector, or an empty one.
+    /// `None` if the vector is null or empty.
     pub(super) encoded: Option<&'a [u8]>,
 }
 
@@ -41,7 +41,7 @@ pub struct Entry<'a> {
     pub id: &'a str,
 }
 
-/// The entries of a list in its wire form.
+/// An iterator over the entries of an encoded ACL.
 pub struct Entries<'a>(Reader<'a>);
 
 impl<'a> Entries<'a> {
@@ -62,23 +62,23 @@ pub fn is_world(entry: &Entry<'_>) -> bool {
     entry.scheme == "world" && entry.id == "anyone"
 }
 
-/// Whether this identity is the one that the entry means.
-pub fn matches(who: &AuthId, entry: &Entry<'_>) -> bool {
-    if *who.scheme != *entry.scheme {
+/// Returns whether the entry applies to this identity.
+pub fn matches(identity: &AuthId, entry: &Entry<'_>) -> bool {
+    if *identity.scheme != *entry.scheme {
         return false;
     }
     match entry.scheme {
-        "ip" => ip::matches(&who.id, entry.id),
+        "ip" => ip::matches(&identity.id, entry.id),
         "world" => false,
-        _ => *who.id == *entry.id,
+        _ => *identity.id == *entry.id,
     }
 }
 
-/// An id that a password or a certificate stands behind: what `auth` in a list expands to.
-fn is_authenticated(who: &AuthId) -> bool {
-    match &*who.scheme {
+/// Returns whether an identity is backed by a credential. `auth` entries expand to these identities.
+fn is_authenticated(identity: &AuthId) -> bool {
+    match &*identity.scheme {
         "ip" | "world" | "super" => false,
-        "sasl" => !who.id.is_empty(), // see `AuthId::knows_sasl`
+        "sasl" => !identity.id.is_empty(), // see `AuthId::knows_sasl`
         _ => true,
     }
 }
@@ -88,21 +88,21 @@ fn is_valid(entry: &Entry<'_>, auth: &[AuthId]) -> bool {
         "ip" => ip::is_valid(entry.id),
         "digest" => is_digest(entry.id),
         "world" | "super" => false,
-        // A scheme such as x509 is known here if the requester got an id by it.
-        scheme => auth.iter().any(|who| *who.scheme == *scheme),
+        // Other schemes, such as x509, are valid only if the client has authenticated with them.
+        scheme => auth.iter().any(|identity| *identity.scheme == *scheme),
     }
 }
 
-/// `user:hash`: two parts, where empty ones at the end do not count.
+/// Checks for the form `user:hash`, ignoring trailing colons.
 fn is_digest(id: &str) -> bool {
     id.trim_end_matches(':').split(':').count() == 2
 }
 
-/// A list that is longer than this once `auth` is expanded is refused, because a request of a few bytes could leave a
-/// long list behind. There is room for a thousand ids.
+/// Maximum size of an ACL after expanding `auth`, enough for about 1,000 identities. Without it, a small request could
+/// store a very large ACL.
 pub const LIST_BYTES_MAX: usize = 64 * 1024;
 
-/// Judges a list, drops what it says twice, and expands `auth`; returns its wire form.
+/// Validates an ACL, removes duplicate entries, expands `auth`, and returns the encoded result.
 pub fn fix(encoded: &[u8], auth: &[AuthId]) -> Result<Vec<u8>, ErrorCode> {
     let mut seen = BTreeSet::new();
     let mut out = Vec::with_capacity(encoded.len());
@@ -120,8 +120,11 @@ pub fn fix(encoded: &[u8], auth: &[AuthId]) -> Result<Vec<u8>, ErrorCode> {
         }
         if entry.scheme == "auth" {
             let before = out.len();
-            for who in auth.iter().filter(|who| is_authenticated(who)) {
-                add(Entry { perms: entry.perms, scheme: &who.scheme, id: &who.id }, &mut out);
+            for identity in auth.iter().filter(|identity| is_authenticated(identity)) {
+                add(
+                    Entry { perms: entry.perms, scheme: &identity.scheme, id: &identity.id },
+                    &mut out,
+                );
             }
             if out.len() == before {
                 return Err(ErrorCode::INVALID_ACL);

@@ -1,30 +1,29 @@
-//! Applies each batch once, although members send batches again.
+//! Deduplicates forwarded batches, so that each is applied exactly once.
 //!
-//! **The problem.** A member forwards its clients' writes to the leader, in a batch. Then the leader dies, and the
-//! member does not know whether the batch was committed.
+//! **The problem.** A member forwards a batch of client writes to the leader. If the leader fails, the member does not
+//! know whether the batch was committed.
 //!
-//! - If it sends the batch again to the next leader, each write may be done twice.
-//! - If it does not, the writes may be lost, and their clients wait for ever.
-//! - If it closes the connections of these clients, as ZooKeeper does, each of them must find out what was done.
+//! - If it resends the batch to the next leader, the writes may be applied twice.
+//! - If it does not, the writes may be lost and their clients never get a response.
+//! - If it closes the client connections, as ZooKeeper does, every client has to find out what happened.
 //!
-//! **The solution.** Each member numbers its batches. This table remembers the last number that was applied for each
-//! member. So a member sends all batches again that are not settled, in order, and those that were applied are
-//! skipped.
+//! **The solution.** Each member numbers its batches, and this table records the last number applied for each member. A
+//! member resends all of its pending batches in order, and those already applied are skipped.
 //!
 //! ```text
-//! member 3 sends to the first leader     5 6 7        the leader dies; 5 and 6 are committed
+//! member 3 sends to the first leader     5 6 7        the leader fails; 5 and 6 are committed
 //! member 3 sends to the next leader      5 6 7
 //! the log holds                          5 6 5 6 7
 //! applied                                5 6 - - 7
 //! ```
 //!
-//! One number for each member is enough, because a batch is applied only if the one before it was. The table is part of
-//! the replicated state. So all members decide alike, and a snapshot brings the table along.
+//! One number per member is enough, because a batch is applied only after its predecessor. The table is part of the
+//! replicated state and of snapshots, so all members make the same decision.
 //!
-//! A process that starts again counts from 1 again, under a higher *run*. A later run ends the earlier ones. Two
-//! processes of one member may take the same run; their random `origin` tells them apart.
+//! A restarted process numbers its batches from 1 again, under a higher *run*, which supersedes the earlier runs. If
+//! two processes of one member pick the same run, their random `origin` breaks the tie.
 //!
-//! Source: Raft's thesis, section 6.3, and ADR 7. The batches are numbered in `front/forwarding.rs`.
+//! See section 6.3 of the Raft thesis, and ADR 7. Batches are numbered in the `front` module.
 
 use std::collections::BTreeMap;
 
@@ -32,51 +31,50 @@ use crate::entry::BatchId;
 use crate::folded_multiply::folded_multiply;
 use crate::jute::{Malformed, Reader, Writer};
 
-/// How far the batches of one member have come.
+/// The last batch applied for one member.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LastApplied {
     pub run: u32,
     pub origin: u64,
-    /// The last batch that was applied.
     pub sequence: u64,
 }
 
-/// What becomes of a batch.
+/// Whether to apply a batch, or why to skip it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
     Apply,
-    /// It was applied before.
+    /// The batch was already applied.
     Repeated,
-    /// Its run is over: a later one of the same member has begun.
+    /// A later run of the same member has started.
     Superseded,
-    /// A batch before it is missing: it must not overtake that.
+    /// An earlier batch is missing.
     Gap,
 }
 
-/// Bytes of one member as `put` writes it.
+/// Encoded size of one member's record.
 pub const MEMBER_BYTES: usize = 4 + 4 + 8 + 8;
-/// Digits of the square root of 7.
+/// Fractional part of the square root of 7.
 const MIX: u64 = 0xA54F_F53A_5F1D_36F1;
 
 #[derive(Debug, Default)]
 pub struct AppliedBatches {
-    known: BTreeMap<u32, LastApplied>,
+    last_applied: BTreeMap<u32, LastApplied>,
 }
 
 impl AppliedBatches {
     pub fn get(&self, member: u32) -> LastApplied {
-        self.known.get(&member).copied().unwrap_or_default()
+        self.last_applied.get(&member).copied().unwrap_or_default()
     }
 
-    /// Judges a batch, and counts it if it is to be applied.
+    /// Decides whether to apply a batch, and records it if so.
     pub fn admit(&mut self, id: BatchId) -> Verdict {
         if id.sequence == 0 {
             return Verdict::Apply;
         }
-        let known = self.get(id.member);
-        let before = match (id.run, id.origin).cmp(&(known.run, known.origin)) {
+        let last_applied = self.get(id.member);
+        let before = match (id.run, id.origin).cmp(&(last_applied.run, last_applied.origin)) {
             core::cmp::Ordering::Less => return Verdict::Superseded,
-            core::cmp::Ordering::Equal => known.sequence,
+            core::cmp::Ordering::Equal => last_applied.sequence,
             core::cmp::Ordering::Greater => 0,
         };
         if id.sequence <= before {
@@ -86,13 +84,13 @@ impl AppliedBatches {
             return Verdict::Gap;
         }
         let progress = LastApplied { run: id.run, origin: id.origin, sequence: id.sequence };
-        self.known.insert(id.member, progress);
+        self.last_applied.insert(id.member, progress);
         Verdict::Apply
     }
 
-    /// The digest of the whole table. It is short.
+    /// Computes the digest of the table, which has only one row per member.
     pub fn digest(&self) -> u64 {
-        self.known.iter().fold(MIX, |digest, (member, progress)| {
+        self.last_applied.iter().fold(MIX, |digest, (member, progress)| {
             let words =
                 [u64::from(*member), u64::from(progress.run), progress.origin, progress.sequence];
             words.iter().fold(digest, |digest, word| folded_multiply(digest ^ word, MIX))
@@ -100,7 +98,7 @@ impl AppliedBatches {
     }
 
     pub(super) fn put(&self, out: &mut Vec<u8>) {
-        for (member, progress) in &self.known {
+        for (member, progress) in &self.last_applied {
             out.put_u32(*member);
             out.put_u32(progress.run);
             out.put_u64(progress.origin);
@@ -112,7 +110,7 @@ impl AppliedBatches {
         let member = record.u32()?;
         let progress =
             LastApplied { run: record.u32()?, origin: record.u64()?, sequence: record.u64()? };
-        match self.known.insert(member, progress) {
+        match self.last_applied.insert(member, progress) {
             None => Ok(()),
             Some(_) => Err(Malformed),
         }
@@ -135,27 +133,27 @@ mod tests {
         assert_eq!(members.admit(id(1, 9, 1)), Verdict::Repeated);
         assert_eq!(members.admit(id(1, 9, 3)), Verdict::Gap);
         assert_eq!(members.admit(id(1, 9, 2)), Verdict::Apply);
-        assert_eq!(members.admit(id(1, 9, 3)), Verdict::Apply, "the gap was counted as nothing");
+        assert_eq!(members.admit(id(1, 9, 3)), Verdict::Apply, "a rejected batch leaves no trace");
         assert_eq!(members.admit(id(1, 9, 2)), Verdict::Repeated);
         assert_eq!(members.get(3), LastApplied { run: 1, origin: 9, sequence: 3 });
         assert_eq!(members.get(4), LastApplied::default());
     }
 
     #[test]
-    fn a_later_run_ends_the_earlier_ones() {
+    fn later_run_supersedes_earlier_runs() {
         let mut members = AppliedBatches::default();
         assert_eq!(members.admit(id(1, 9, 1)), Verdict::Apply);
-        assert_eq!(members.admit(id(2, 4, 2)), Verdict::Gap, "a run begins with its first batch");
-        assert_eq!(members.admit(id(1, 9, 2)), Verdict::Apply, "and has not begun before that");
+        assert_eq!(members.admit(id(2, 4, 2)), Verdict::Gap, "a run must start with batch 1");
+        assert_eq!(members.admit(id(1, 9, 2)), Verdict::Apply, "the old run is still current");
         assert_eq!(members.admit(id(2, 4, 1)), Verdict::Apply);
         assert_eq!(members.admit(id(1, 9, 3)), Verdict::Superseded);
-        assert_eq!(members.admit(id(2, 3, 1)), Verdict::Superseded, "the other process came late");
+        assert_eq!(members.admit(id(2, 3, 1)), Verdict::Superseded, "the lower origin loses");
         assert_eq!(members.admit(id(2, 5, 1)), Verdict::Apply);
         assert_eq!(members.admit(id(2, 4, 2)), Verdict::Superseded);
     }
 
     #[test]
-    fn what_a_leader_decides_is_not_counted() {
+    fn leader_batches_are_not_tracked() {
         let mut members = AppliedBatches::default();
         for _ in 0..2 {
             assert_eq!(members.admit(BatchId::of_leader(5)), Verdict::Apply);
@@ -164,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn members_come_back_from_their_bytes() {
+    fn table_round_trips_through_encoding() {
         let mut members = AppliedBatches::default();
         for member in [3, 1, 8] {
             assert_eq!(members.admit(BatchId { member, ..id(1, 9, 1) }), Verdict::Apply);
@@ -172,13 +170,13 @@ mod tests {
         let mut out = Vec::new();
         members.put(&mut out);
         assert_eq!(out.len(), 3 * MEMBER_BYTES);
-        let (mut again, mut reader) = (AppliedBatches::default(), Reader::new(&out));
+        let (mut restored, mut reader) = (AppliedBatches::default(), Reader::new(&out));
         while !reader.is_empty() {
-            assert_eq!(again.restore(&mut reader), Ok(()));
+            assert_eq!(restored.restore(&mut reader), Ok(()));
         }
-        assert_eq!(again.digest(), members.digest());
-        assert_eq!(again.restore(&mut Reader::new(&out)), Err(Malformed), "twice");
-        assert_eq!(again.admit(BatchId { member: 1, ..id(1, 9, 2) }), Verdict::Apply);
-        assert_ne!(again.digest(), members.digest());
+        assert_eq!(restored.digest(), members.digest());
+        assert_eq!(restored.restore(&mut Reader::new(&out)), Err(Malformed), "twice");
+        assert_eq!(restored.admit(BatchId { member: 1, ..id(1, 9, 2) }), Verdict::Apply);
+        assert_ne!(restored.digest(), members.digest());
     }
 }

@@ -1,4 +1,4 @@
-//! The checks of a multi that ClickHouse Keeper has beyond ZooKeeper's. They change nothing.
+//! ClickHouse Keeper's additional check operations for a multi.
 
 use crate::error::ErrorCode;
 use crate::jute::{Malformed, Reader};
@@ -10,7 +10,7 @@ use super::set::Check;
 use super::stat;
 use super::tree::Tree;
 
-/// Is content if there is no znode, or one of another version than the one named.
+/// Succeeds if the znode does not exist, or if its version differs from the given one.
 #[derive(Clone, Copy, Debug)]
 pub struct CheckNotExists<'a> {
     path: &'a str,
@@ -30,8 +30,8 @@ impl<'a> CheckNotExists<'a> {
         if !context.allows(&tree.acls, meta.acl, acl::READ) {
             return Err(ErrorCode::NO_AUTH);
         }
-        let is_another = self.version != -1 && self.version != meta.version;
-        if is_another { Ok(()) } else { Err(ErrorCode::NODE_EXISTS) }
+        let version_differs = self.version != -1 && self.version != meta.version;
+        if version_differs { Ok(()) } else { Err(ErrorCode::NODE_EXISTS) }
     }
 }
 
@@ -53,8 +53,8 @@ impl<'a> CheckStat<'a> {
         stat::put_stat(&tree.store, tree.find(self.check.path)?, &mut found);
         let (mut found, mut expected) = (Reader::new(&found), Reader::new(self.expected));
         for bytes in stat::FIELD_BYTES {
-            let (is, wanted) = (found.take(bytes)?, expected.take(bytes)?);
-            if is != wanted && wanted.iter().any(|&byte| byte != 0xff) {
+            let (actual, wanted) = (found.take(bytes)?, expected.take(bytes)?);
+            if actual != wanted && wanted.iter().any(|&byte| byte != 0xff) {
                 return Err(ErrorCode::BAD_VERSION);
             }
         }

@@ -1,4 +1,4 @@
-//! What an operation knows of the request that it carries out, apart from the request's own fields.
+//! The context in which an operation runs: zxid, time, session and identities.
 
 use core::cell::RefCell;
 use std::collections::BTreeMap;
@@ -11,22 +11,23 @@ use super::acl::{self, AclTable};
 #[derive(Debug)]
 pub struct Context<'a> {
     pub zxid: i64,
-    /// The time of the log entry.
+    /// Timestamp of the log entry.
     pub time_ms: i64,
-    /// The session, or why it may not write. Operations ask at their own point in the order of checks.
+    /// The session ID, or the error if it may not write. Each operation checks this at the same point as ZooKeeper
+    /// does.
     pub session: Result<i64, ErrorCode>,
     pub auth: &'a [AuthId],
-    /// Whether what exceeds the hard limit of a quota is refused.
+    /// Whether writes that exceed a hard quota are rejected.
     pub enforces_quotas: bool,
-    /// Whether TTL znodes are off where the request comes from.
+    /// Whether TTL znodes are disabled on the member that received the request.
     pub refuses_ttl: bool,
-    /// The permissions of `auth` by each ACL that was checked so far, by the ACL's id. A multi may check the same one
-    /// 45,000 times. Ids of ACLs are not reused within a request.
+    /// Cache of the permissions granted to `auth`, by ACL ID. One multi can check the same ACL 45,000 times. ACL IDs
+    /// are not reused within a request.
     pub granted: RefCell<BTreeMap<u32, i32>>,
 }
 
 impl Context<'_> {
-    /// Whether the requester has one of the permissions by this list.
+    /// Returns whether ACL `id` grants the client any of `perms`.
     pub fn allows(&self, acls: &AclTable, id: u32, perms: i32) -> bool {
         if id == acl::OPEN {
             return true;
@@ -36,7 +37,7 @@ impl Context<'_> {
     }
 }
 
-/// `expected` −1 is any version. Returns the next version, which wraps as ZooKeeper's does.
+/// Checks the version and returns the next one, which wraps as in ZooKeeper. An `expected` of −1 matches any version.
 pub fn next_version(current: i32, expected: i32) -> Result<i32, ErrorCode> {
     if expected != -1 && expected != current {
         return Err(ErrorCode::BAD_VERSION);

@@ -1,7 +1,7 @@
-//! create, create2, createContainer and createTTL; and ClickHouse's createIfNotExists.
+//! The create operations: create, create2, createContainer, createTTL and ClickHouse's createIfNotExists.
 //!
-//! The order of the checks is ZooKeeper's, since it decides which error a client sees. Only the slash
-//! and NUL of a path are looked at before the parent; the rest of the path after it.
+//! Checks run in ZooKeeper's order, because the order determines which error a client sees. Before looking up the
+//! parent, only the path's slashes and NUL characters are checked. Full path validation comes afterwards.
 
 use crate::error::ErrorCode;
 use crate::jute::{Malformed, Reader, Writer};
@@ -27,14 +27,14 @@ const TTL_SEQUENTIAL: i32 = 6;
 
 #[derive(Clone, Copy, Debug)]
 pub struct Create<'a> {
-    /// Which of them it is. It decides about container and TTL, whatever the flags say.
+    /// The opcode. It determines whether the znode is a container or has a TTL, regardless of `flags`.
     pub op: i32,
-    /// `None` for null, which fails like an unreadable request, but only after the mode.
+    /// `None` for a null path, which fails with a marshalling error after the mode is checked.
     pub path: Option<&'a str>,
     pub data: Option<&'a [u8]>,
     pub acl: RawAcl<'a>,
     pub flags: i32,
-    /// −1 where the request has no such field.
+    /// −1 if the request has no TTL field.
     pub ttl_ms: i64,
 }
 
@@ -50,7 +50,7 @@ impl<'a> Create<'a> {
         })
     }
 
-    /// The request as a multi understands it: there the flags choose the operation.
+    /// Adjusts the request for use in a multi, where the flags determine the operation.
     pub fn in_multi(mut self) -> Result<Self, Malformed> {
         match (self.op, self.flags) {
             (ops::CREATE_TTL, TTL | TTL_SEQUENTIAL) => {}
@@ -90,12 +90,12 @@ impl<'a> Create<'a> {
         if is_valid { Ok(()) } else { Err(ErrorCode::BAD_ARGUMENTS) }
     }
 
-    /// The mode decides this, and not which of the operations it is, as in ZooKeeper.
+    /// Returns whether the flags request a TTL. As in ZooKeeper, the opcode is ignored here.
     pub const fn asks_for_ttl(&self) -> bool {
         matches!(self.flags, TTL | TTL_SEQUENTIAL)
     }
 
-    /// Whether the answer has a Stat after the path.
+    /// Returns whether the response includes a `Stat`.
     pub const fn answers_stat(&self) -> bool {
         !matches!(self.op, ops::CREATE | ops::CREATE_IF_NOT_EXISTS)
     }
@@ -111,8 +111,8 @@ impl<'a> Create<'a> {
         }
         self.check_mode()?;
         let session = context.session?;
-        let asked = self.path.ok_or(ErrorCode::MARSHALLING_ERROR)?;
-        let (parent_path, _) = path::split(asked)?;
+        let requested = self.path.ok_or(ErrorCode::MARSHALLING_ERROR)?;
+        let (parent_path, _) = path::split(requested)?;
         let acl = tree.intern_acl(self.acl, context.auth)?;
         let parent = tree.find(parent_path)?;
         let parent_meta = tree.store.meta(parent);
@@ -120,14 +120,14 @@ impl<'a> Create<'a> {
             return Err(ErrorCode::NO_AUTH);
         }
         let at = if self.is_sequential() {
-            effects.add_numbered_path(asked, parent_meta.creates)
+            effects.add_numbered_path(requested, parent_meta.creates)
         } else {
-            effects.add_path(asked)
+            effects.add_path(requested)
         };
         let path = effects.paths.get(at.0 as usize..).unwrap_or_default();
         path::validate(path)?;
         let (_, name) = path::split(path)?;
-        // The root has no name, and is there.
+        // An empty name refers to the root, which always exists.
         if name.is_empty() || tree.child(parent, name).is_some() {
             if self.op == ops::CREATE_IF_NOT_EXISTS {
                 effects.body.put_string(path);
@@ -158,7 +158,7 @@ impl<'a> Create<'a> {
         tree.create(parent, path, self.data, &meta)?;
         effects.body.put_string(path);
         if self.answers_stat() {
-            // As it was created, even if it is a znode of quota statistics and has changed already.
+            // Return the initial Stat, even for a quota statistics znode that has already been updated.
             stat::put(&meta, self.data.map_or(0, <[u8]>::len), 0, &mut effects.body);
         }
         effects.add_detailed_event(EventKind::Created, at, acl, self.flags.into());

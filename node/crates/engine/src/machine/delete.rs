@@ -1,4 +1,4 @@
-//! delete; and ClickHouse's tryRemove.
+//! The delete operation and ClickHouse's tryRemove.
 
 use crate::error::ErrorCode;
 use crate::jute::{Malformed, Reader};
@@ -36,7 +36,7 @@ impl<'a> Delete<'a> {
         if !context.allows(&tree.acls, tree.store.meta(parent).acl, acl::DELETE) {
             return Err(ErrorCode::NO_AUTH);
         }
-        // "//a" splits into "/" and "a": the root is its parent, and still it names nothing.
+        // "//a" splits into "/" and "a", but must not match the znode "/a".
         let id = tree.child(parent, name).filter(|_| parent_path != "/");
         let id = id.ok_or(ErrorCode::NO_NODE)?;
         next_version(tree.store.meta(id).version, self.version)?;
@@ -46,7 +46,7 @@ impl<'a> Delete<'a> {
         remove(tree, id, self.path, context.zxid, effects)
     }
 
-    /// tryRemove: if the znode is not as expected, it stays, and that is no error.
+    /// Runs tryRemove, which succeeds without effect if the znode is missing, has another version or has children.
     pub fn run_if_possible(
         &self,
         tree: &mut Tree,
@@ -60,7 +60,7 @@ impl<'a> Delete<'a> {
     }
 }
 
-/// Deletes a leaf for whatever reason, and tells it.
+/// Deletes a leaf znode and records its watch events.
 pub fn remove(
     tree: &mut Tree,
     id: NodeId,
@@ -72,7 +72,7 @@ pub fn remove(
     remove_subtree(tree, id, path, size, zxid, effects)
 }
 
-/// Detaches a subtree and records the events of its top. `publish.rs` frees it and generates the other events.
+/// Detaches a subtree and records the events for its root. `publish.rs` frees it and generates the other events.
 pub fn remove_subtree(
     tree: &mut Tree,
     id: NodeId,

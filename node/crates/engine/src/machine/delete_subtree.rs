@@ -1,4 +1,4 @@
-//! removeRecursive of ClickHouse Keeper: a znode goes with all that is below it, or nothing goes.
+//! ClickHouse Keeper's removeRecursive, which deletes a subtree atomically.
 //!
 //! The subtree is first measured and checked, over several turns if necessary, and then detached in one step. The
 //! result does not depend on the order of the traversal.
@@ -18,11 +18,11 @@ use super::work::Turn;
 #[derive(Clone, Copy, Debug)]
 pub struct DeleteSubtree<'a> {
     path: &'a str,
-    /// With more znodes, the one at the top counted, nothing is deleted.
+    /// Maximum size of the subtree, including its root. A larger subtree is not deleted.
     pub znodes_max: u32,
 }
 
-/// How far one is that takes more than a turn.
+/// Saved state of a deletion that spans several turns.
 #[derive(Clone, Copy, Debug)]
 pub struct Progress {
     scan: Scan,
@@ -35,8 +35,7 @@ impl<'a> DeleteSubtree<'a> {
         Ok(Self { path: body.path()?, znodes_max: body.u32()? })
     }
 
-    /// Works until the turn is over, and for at least one step. Returns whether it is finished. If not,
-    /// `progress` tells where to go on.
+    /// Runs until the turn ends, for at least one step. Returns true if finished, and otherwise saves `progress`.
     pub fn resume(
         &self,
         tree: &mut Tree,
@@ -72,7 +71,7 @@ impl<'a> DeleteSubtree<'a> {
         Ok(true)
     }
 
-    /// `None` if there is nothing to delete, which is no error.
+    /// Starts the scan. Returns `None` if the znode does not exist, which is not an error.
     fn begin(&self, tree: &Tree, context: &Context<'_>) -> Result<Option<Progress>, ErrorCode> {
         context.session?;
         let (parent_path, name) = path::split(self.path)?;
@@ -83,7 +82,7 @@ impl<'a> DeleteSubtree<'a> {
         if !context.allows(&tree.acls, tree.store.meta(parent).acl, acl::DELETE) {
             return Err(ErrorCode::NO_AUTH);
         }
-        // As in `delete`: "//a" names nothing.
+        // As in `delete`, "//a" must not match "/a".
         let top = tree.child(parent, name).filter(|_| parent_path != "/");
         Ok(top.map(|top| Progress { scan: Scan::new(&tree.store, top), is_denied: false }))
     }

@@ -1,6 +1,6 @@
-//! A request of the log in words, for people: read by the same code as when it is applied.
+//! Human-readable summaries of logged requests, using the same parsers as the state machine.
 //!
-//! Paths, versions and lengths are shown; data, ACLs' ids and secrets are not.
+//! Summaries include paths, versions and lengths, but never data, ACL identities or secrets.
 
 use core::fmt::Write;
 
@@ -14,20 +14,21 @@ use super::multi;
 use super::sessions::CLUSTER_ID_BYTES;
 use super::set::{Check, SetAcl, SetData};
 
-/// One line. It also says when a request cannot be read, because that is answered with an error.
+/// Returns a one-line summary of a request, including a malformed one.
 pub fn describe(op: i32, body: &[u8]) -> String {
-    put(op, body)
+    try_describe(op, body)
         .unwrap_or_else(|Malformed| format!("operation {op}, malformed, {} bytes", body.len()))
 }
 
-fn put(op: i32, body: &[u8]) -> Result<String, Malformed> {
+fn try_describe(op: i32, body: &[u8]) -> Result<String, Malformed> {
     let mut reader = Reader::new(body);
     Ok(match op {
         ops::MULTI | ops::MULTI_WITHOUT_TTL => {
             let is_plain = op == ops::MULTI;
             let mut line = String::from(if is_plain { "multi" } else { "multi without TTL" });
             while let Some(inner) = multi::read_header(&mut reader)? {
-                let _ = write!(line, " [{}]", of_znode(inner, &mut reader)?.ok_or(Malformed)?);
+                let _ =
+                    write!(line, " [{}]", describe_znode_op(inner, &mut reader)?.ok_or(Malformed)?);
             }
             line
         }
@@ -64,7 +65,7 @@ fn put(op: i32, body: &[u8]) -> Result<String, Malformed> {
             format!("import in epoch {epoch:#x}, {count} records {first}").trim_end().into()
         }
         ops::COLLECT => format!("collect {}", reader.string()?),
-        ops::ERROR => format!("refused with {}", ErrorCode(reader.i32()?).0),
+        ops::ERROR => format!("rejected with {}", ErrorCode(reader.i32()?).0),
         ops::BOOTSTRAP => {
             let id = reader.buf()?.filter(|id| id.len() == CLUSTER_ID_BYTES).ok_or(Malformed)?;
             let mut line = String::from("bootstrap cluster ");
@@ -73,15 +74,15 @@ fn put(op: i32, body: &[u8]) -> Result<String, Malformed> {
             }
             line
         }
-        _ => match of_znode(op, &mut reader)? {
+        _ => match describe_znode_op(op, &mut reader)? {
             Some(line) => line,
             None => format!("operation {op}, {} bytes", body.len()),
         },
     })
 }
 
-/// Those that name a znode.
-fn of_znode(op: i32, reader: &mut Reader<'_>) -> Result<Option<String>, Malformed> {
+/// Describes an operation on a znode. Returns `None` for other opcodes.
+fn describe_znode_op(op: i32, reader: &mut Reader<'_>) -> Result<Option<String>, Malformed> {
     let bytes = |data: Option<&[u8]>| data.map_or(0, <[u8]>::len);
     Ok(Some(match op {
         ops::CREATE | ops::CREATE2 | ops::CREATE_CONTAINER | ops::CREATE_TTL => {
@@ -147,9 +148,8 @@ mod tests {
         body
     }
 
-    /// Paths, lengths, modes and versions, and never data.
     #[test]
-    fn requests_are_told_without_their_data() {
+    fn summary_omits_data() {
         assert_eq!(describe(ops::CREATE, &create("/a", 0)), "create /a, 3 bytes");
         let lock = describe(ops::CREATE2, &create("/lock-", 3));
         assert_eq!(lock, "create /lock-, 3 bytes, ephemeral sequential");
@@ -161,9 +161,8 @@ mod tests {
         assert_eq!(describe(ops::CREATE_SESSION, &[0, 0, 0, 9]), "create session, timeout 9 ms");
     }
 
-    /// Every operation of a multi, in order.
     #[test]
-    fn multi_is_told_operation_by_operation() {
+    fn multi_summary_lists_each_operation() {
         let mut body = Vec::new();
         multi::put_header(ops::CHECK, false, -1, &mut body);
         body.extend(versioned("/a", 1));
@@ -174,7 +173,6 @@ mod tests {
         assert_eq!(describe(ops::MULTI, &body), expected);
     }
 
-    /// The secret that passwords are made of stays where it is.
     #[test]
     fn bootstrap_shows_no_secret() {
         let mut body = Vec::new();
@@ -185,9 +183,8 @@ mod tests {
         assert_eq!(line, format!("bootstrap cluster {}", "ab".repeat(CLUSTER_ID_BYTES)));
     }
 
-    /// Any bytes at all give a line.
     #[test]
-    fn malformed_request_is_told_as_such() {
+    fn malformed_request_is_described_as_malformed() {
         for op in -1010..110 {
             for length in 0..12 {
                 assert!(!describe(op, &vec![0xFF; length]).is_empty());

@@ -1,30 +1,29 @@
-//! One number for the whole tree, kept up to date with every change: two nodes that applied the same
-//! entries have the same, and one that differs has gone wrong.
+//! An incrementally maintained hash of the whole tree, for detecting members that have diverged.
 //!
-//! It is the wrapping sum of three hashes for each znode, each over its path and a part of it: data;
-//! what a write to the znode changes; what a change of its children changes. So a change costs the
-//! hash of what it touches, in whichever order things came about, and a parent with much data is not
-//! hashed anew for every child. ACLs count by their content: their ids differ from node to node.
-//! It guards against bugs and broken memory, not against somebody who searches for collisions.
+//! The digest is the wrapping sum of three hashes per znode, each combining its path with one part: the data, the
+//! fields that a write changes, and the fields that a change of its children changes. An update therefore rehashes only
+//! what it touches, the result does not depend on order, and a parent's data is not rehashed for every child. ACLs are
+//! hashed by content, because their IDs differ between members.
+//!
+//! The digest detects bugs and memory corruption. It is not collision-resistant against an attacker.
 
 use crate::folded_multiply::folded_multiply;
 use crate::store::Meta;
 
-/// Odd, with no pattern in their bits (digits of the square roots of 2, 3, 5 and 6).
+/// Mixing constants: the fractional parts of the square roots of 2, 3, 5 and 6, made odd.
 const MIX: [u64; 4] =
     [0x6A09_E667_F3BC_C909, 0xBB67_AE85_84CA_A73B, 0x3C6E_F372_FE94_F82B, 0x7311_C281_2425_CFA1];
 
-/// The hash of any bytes.
 pub fn of_bytes(bytes: &[u8]) -> u64 {
     seeded(MIX[0], bytes)
 }
 
-/// The part of a znode's data; null differs from empty.
+/// Hashes a znode's data. Null and empty data hash differently.
 pub fn of_data(path: u64, data: Option<&[u8]>) -> u64 {
     data.map_or_else(|| folded_multiply(path ^ MIX[1], MIX[2]), |data| seeded(path ^ MIX[2], data))
 }
 
-/// The part that a write to the znode changes. `acl` is the hash of its list.
+/// Hashes the fields that a write to the znode changes. `acl` is the hash of its ACL.
 pub fn of_stat(path: u64, meta: &Meta, acl: u64) -> u64 {
     let versions = u64::from(meta.version as u32) << 32 | u64::from(meta.aversion as u32);
     let pairs = [
@@ -37,22 +36,22 @@ pub fn of_stat(path: u64, meta: &Meta, acl: u64) -> u64 {
     for ((lane, (left, right)), mix) in lanes.iter_mut().zip(pairs).zip(MIX) {
         *lane = folded_multiply(left ^ path ^ mix, right ^ mix.rotate_left(32));
     }
-    joined(lanes)
+    combine_lanes(lanes)
 }
 
-/// The part that a change of the znode's children changes.
+/// Hashes the fields that change when a child is created or deleted.
 pub fn of_child_changes(path: u64, meta: &Meta) -> u64 {
     let hash = folded_multiply(path ^ MIX[3] ^ meta.pzxid as u64, MIX[1]);
     folded_multiply(hash ^ u64::from(meta.creates as u32), MIX[2])
 }
 
-/// One record of few numbers.
+/// Hashes a short sequence of integers.
 pub fn of_words(words: &[u64]) -> u64 {
     words.iter().fold(MIX[2], |hash, word| folded_multiply(hash ^ word, MIX[0]))
 }
 
-/// Four lanes, which the processor worked on at once, as one.
-const fn joined(lanes: [u64; 4]) -> u64 {
+/// Combines four lanes into one hash.
+const fn combine_lanes(lanes: [u64; 4]) -> u64 {
     let [first, second, third, fourth] = lanes;
     folded_multiply(
         first ^ second.rotate_left(17) ^ MIX[1],
@@ -60,7 +59,7 @@ const fn joined(lanes: [u64; 4]) -> u64 {
     )
 }
 
-/// Long data goes through four lanes.
+/// Hashes bytes with a seed. Long input uses four independent lanes, which the CPU can run in parallel.
 fn seeded(seed: u64, bytes: &[u8]) -> u64 {
     let mut hash = folded_multiply(seed ^ bytes.len() as u64, MIX[0]);
     let (blocks, rest) = bytes.as_chunks::<32>();
@@ -72,7 +71,7 @@ fn seeded(seed: u64, bytes: &[u8]) -> u64 {
                 *lane = folded_multiply(*lane ^ u64::from_le_bytes(*word), mix);
             }
         }
-        hash ^= joined(lanes);
+        hash ^= combine_lanes(lanes);
     }
     let (words, tail) = rest.as_chunks::<8>();
     for word in words {
@@ -86,9 +85,8 @@ fn seeded(seed: u64, bytes: &[u8]) -> u64 {
 mod tests {
     use super::*;
 
-    /// Every byte and the length count, at every place of every length.
     #[test]
-    fn every_byte_counts() {
+    fn hash_depends_on_every_byte_and_length() {
         let mut seen = std::collections::BTreeSet::new();
         for length in 0..100 {
             let mut bytes = vec![0; length];
@@ -101,9 +99,8 @@ mod tests {
         }
     }
 
-    /// Every field counts, and null data is something of its own.
     #[test]
-    fn every_field_counts() {
+    fn hash_depends_on_every_field() {
         let zero = Meta::default();
         let changed = [
             Meta { czxid: 1, ..zero },

@@ -1,7 +1,7 @@
-//! What applying one request did: the answer, the events for watches, and what became of sessions.
+//! The outcome of applying one request: its response, watch events and session changes.
 //!
-//! One `Effects` is used for request after request, so that its buffers are allocated once. Deliver
-//! what is in it before the next `apply`: the ACLs that its events name may be forgotten then.
+//! One `Effects` value is reused for all requests, to avoid allocations. Consume it before the next `apply`, which may
+//! remove the ACLs that its events refer to.
 
 use core::fmt::Write as _;
 
@@ -17,7 +17,7 @@ pub(super) fn reset<T>(buffer: &mut Vec<T>) {
     buffer.shrink_to(KEPT_BYTES_MAX / size_of::<T>());
 }
 
-/// A change that watches may wait for; the numbers are those of the wire.
+/// The type of a watch event. The values match the wire protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(i32)]
 pub enum EventKind {
@@ -27,16 +27,16 @@ pub enum EventKind {
     ChildrenChanged = 4,
 }
 
-/// One change of one znode, in the order in which watches are to hear of them.
+/// A change to one znode. Events are produced in the order in which watchers must receive them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Event {
     pub kind: EventKind,
-    /// Where the path is in `Effects::paths`; ask `Effects::path`.
+    /// Offset of the path in `Effects::paths`. Use `Effects::path` to read it.
     pub start: u32,
     pub end: u32,
-    /// The znode's ACL, for `Machine::can_read`; that of a deleted znode as it was.
+    /// The znode's ACL, for `Machine::can_read`. For a deleted znode, the ACL that it last had.
     pub acl: u32,
-    /// For the audit log: the mode that a znode was created with, or the owner of one that was deleted; otherwise 0.
+    /// For the audit log: the create mode of a new znode, the owner of a deleted one, and otherwise 0.
     pub detail: i64,
 }
 
@@ -48,13 +48,13 @@ pub struct SessionOpened {
     pub password: [u8; 16],
 }
 
-/// A session that belongs to another connection now.
+/// A session that was attached to a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Attached {
     pub session: i64,
     pub timeout_ms: i32,
     pub password: [u8; 16],
-    /// (origin, connection) that owned it before, if that was another one.
+    /// The (origin, connection) that owned the session before, if different.
     pub previous_owner: Option<(u64, u64)>,
 }
 
@@ -62,12 +62,12 @@ pub struct Attached {
 pub struct Effects {
     pub zxid: i64,
     pub error: ErrorCode,
-    /// The body of the reply; empty if `error` is not OK.
+    /// The response body. Empty if `error` is not OK.
     pub body: Vec<u8>,
     /// Incomplete: `Machine::next_event` returns all events.
     pub(super) events: Vec<Event>,
     pub(super) paths: String,
-    /// The subtrees to free: the index of the top's `Deleted` event, and the top.
+    /// Subtrees to free, as (index of the root's `Deleted` event, root).
     pub(super) detached: Vec<(usize, NodeId)>,
     /// The request exceeded the size limit of an atomic write.
     pub too_large: bool,
@@ -76,7 +76,7 @@ pub struct Effects {
     pub attached: Option<Attached>,
     /// The session belongs to another connection: close this one and send no reply.
     pub moved: bool,
-    /// The hard limit of a quota was in the way, of the request or of a part of it.
+    /// The request, or one of its operations, exceeded a hard quota.
     pub over_quota: bool,
 }
 
@@ -100,12 +100,12 @@ impl Default for Effects {
 }
 
 impl Effects {
-    /// The path of one of `events`.
+    /// Returns the path of an event.
     pub fn path(&self, event: &Event) -> &str {
         self.paths.get(event.start as usize..event.end as usize).unwrap_or_default()
     }
 
-    /// Forgets the last request; keeps the buffers.
+    /// Resets the value for the next request, keeping its buffers.
     pub fn clear(&mut self) {
         self.zxid = 0;
         self.error = ErrorCode::OK;
@@ -133,14 +133,14 @@ impl Effects {
         self.paths.shrink_to(KEPT_BYTES_MAX);
     }
 
-    /// Adds a path to `paths`, for the events that follow, and returns where it is.
+    /// Stores a path for later events and returns its range in `paths`.
     pub(super) fn add_path(&mut self, path: &str) -> (u32, u32) {
         let start = self.paths.len() as u32;
         self.paths.push_str(path);
         (start, self.paths.len() as u32)
     }
 
-    /// Does the same, and adds the number of a sequential znode to the path.
+    /// Like `add_path`, but appends the suffix of a sequential znode.
     pub(super) fn add_numbered_path(&mut self, path: &str, number: i32) -> (u32, u32) {
         let (start, _) = self.add_path(path);
         // Writing to a String cannot fail.
@@ -162,7 +162,7 @@ impl Effects {
         self.events.push(Event { kind, start, end, acl, detail });
     }
 
-    /// `ChildrenChanged` for the parent of a path that is in `paths` already: it is its beginning.
+    /// Adds `ChildrenChanged` for the parent of a stored path, reusing that path's prefix.
     pub(super) fn add_parent_event(&mut self, (start, end): (u32, u32), acl: u32) {
         let path = self.paths.get(start as usize..end as usize).unwrap_or_default();
         let parent_length = path.rfind('/').unwrap_or(0).max(1) as u32;

@@ -15,7 +15,7 @@ const FIXED_BYTES: usize = 100;
 const SAMPLED_ZNODES: usize = 8;
 /// The assumed length of a parent's path. Measuring it takes time proportional to its depth.
 const PARENT_PATH_BYTES: usize = 100;
-/// The longest multiRead that is inspected: some hundred operations.
+/// The largest multiRead that is inspected, enough for a few hundred operations.
 const INSPECTED_BYTES_MAX: usize = 16 * 1024;
 /// Larger than any threshold that an estimate is compared with, and safe to add up.
 const LARGE_BYTES: usize = 16 << 20;

@@ -66,7 +66,7 @@ pub(super) struct Record<'a> {
 
 #[derive(Clone, Copy, Debug)]
 struct Imported<'a> {
-    /// Without the id of the ACL.
+    /// `acl` is not set yet.
     meta: Meta,
     data: Option<&'a [u8]>,
     acl: RawAcl<'a>,
@@ -134,8 +134,8 @@ impl Import {
         })
     }
 
-    /// Decodes records until the turn is over, so that a malformed request changes nothing. Returns whether all are
-    /// decoded.
+    /// Decodes records until the turn ends, and returns true when all are decoded. Decoding before applying ensures
+    /// that a malformed request changes nothing.
     pub fn decode(&mut self, tree: &Tree, body: &[u8], turn: Turn) -> Result<bool, Malformed> {
         let mut reader = Reader::new(body.get(self.decoded_bytes..).unwrap_or_default());
         while !reader.is_empty() && !tree.is_over(turn) {
@@ -218,7 +218,7 @@ impl Import {
         if !is_valid_kind || ![czxid, mzxid, pzxid].iter().all(is_earlier) {
             return Err(ErrorCode::BAD_ARGUMENTS);
         }
-        // The list is stored as it is. An entry of a scheme that this ensemble lacks matches no client.
+        // Store the ACL unvalidated. An entry with a scheme that this ensemble does not support matches no client.
         let encoded = znode.acl.encoded.filter(|list| list.len() <= LIST_BYTES_MAX);
         let encoded = encoded.ok_or(ErrorCode::INVALID_ACL)?;
         tree.acls.meter.charge(encoded.len());

@@ -1,9 +1,8 @@
-//! The `ip` scheme: addresses and prefixes of them.
+//! The `ip` ACL scheme: IP addresses and CIDR prefixes.
 //!
-//! An address is read the way ZooKeeper reads it (no zone, no IPv4 tail within IPv6), so that the
-//! same ACL is valid here and there.
+//! Addresses are parsed as ZooKeeper parses them, without zones or embedded IPv4, so that both accept the same ACLs.
 
-/// An address as its 4 or 16 bytes.
+/// An IPv4 or IPv6 address.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Address {
     bytes: [u8; 16],
@@ -16,12 +15,12 @@ impl Address {
     }
 }
 
-/// An address, or an address and a number of leading bits: `10.0.0.0/8`, `fe80::/10`.
+/// Returns whether `expression` is an address or a prefix such as `10.0.0.0/8` or `fe80::/10`.
 pub fn is_valid(expression: &str) -> bool {
     parse_prefix(expression).is_some()
 }
 
-/// Whether `address`, of a connection, is the one of `expression` or within its prefix.
+/// Returns whether a client's `address` equals `expression` or is within its prefix.
 pub fn matches(address: &str, expression: &str) -> bool {
     let (Some((prefix, bits)), Some(address)) = (parse_prefix(expression), parse(address)) else {
         return false;
@@ -29,7 +28,7 @@ pub fn matches(address: &str, expression: &str) -> bool {
     prefix.length == address.length && mask(prefix, bits) == mask(address, bits)
 }
 
-/// An address and how many of its leading bits count.
+/// Parses an expression into an address and a prefix length in bits.
 pub fn parse_prefix(expression: &str) -> Option<(Address, usize)> {
     let (address, bits) = match expression.split_once('/') {
         Some((address, bits)) => (address, Some(bits)),
@@ -44,7 +43,7 @@ pub fn parse_prefix(expression: &str) -> Option<(Address, usize)> {
     (bits <= bits_max).then_some((address, bits))
 }
 
-/// The address with nothing but its leading bits.
+/// Clears all but the leading `bits` bits of an address.
 pub fn mask(mut address: Address, bits: usize) -> Address {
     for (at, byte) in address.bytes.iter_mut().enumerate() {
         let kept = bits.saturating_sub(at * 8).min(8);
@@ -130,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn an_expression_is_checked_before_it_is_stored() {
+    fn invalid_expressions_are_rejected() {
         for good in
             ["1.2.3.4", "1.2.3.4/0", "1.2.3.4/32", "::", "::1/128", "1:2:3:4:5:6:7:8", "a::b"]
         {

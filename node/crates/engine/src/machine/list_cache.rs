@@ -1,23 +1,23 @@
-//! A cache of encoded children lists, so that listing a parent again is one copy.
+//! A cache of encoded child lists, so that repeating a `getChildren` costs one copy.
 //!
-//! An entry is dropped as soon as the parent gains or loses a child. The cache answers exactly what
-//! the store would; it is not state, and a restore starts without it.
+//! An entry is invalidated as soon as the parent gains or loses a child. The cache is not part of the replicated state,
+//! and is empty after a restore.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use crate::store::NodeId;
 
-/// Parents in the cache: the lists that clients ask for again and again are few.
+/// Maximum number of cached lists. Clients typically poll only a few parents.
 const ENTRIES_MAX: usize = 512;
-/// Bytes of all lists in it: small beside the tree, and 2,000 lists of 100 short names.
+/// Maximum total size, enough for 2,000 lists of 100 short names.
 const BYTES_MAX: usize = 4 << 20;
-/// A longer list is encoded each time, rather than pushing out everything else.
+/// Larger lists are not cached, so that one list cannot evict all others.
 const LIST_BYTES_MAX: usize = BYTES_MAX / 4;
 
 #[derive(Debug, Default)]
 pub struct ListCache {
     lists: BTreeMap<NodeId, Box<[u8]>>,
-    /// Oldest first; may name parents whose list is gone again.
+    /// Eviction order, oldest first.
     order: VecDeque<NodeId>,
     bytes: usize,
 }
@@ -31,7 +31,7 @@ impl ListCache {
         if list.len() > LIST_BYTES_MAX {
             return;
         }
-        self.forget(parent);
+        self.invalidate(parent);
         self.bytes += list.len();
         self.lists.insert(parent, list.into());
         self.order.push_back(parent);
@@ -41,8 +41,8 @@ impl ListCache {
         }
     }
 
-    /// The parent's children changed, or it is gone.
-    pub fn forget(&mut self, parent: NodeId) {
+    /// Drops a parent's list because its children changed or it was deleted.
+    pub fn invalidate(&mut self, parent: NodeId) {
         if !self.lists.is_empty() && self.drop_list(parent) {
             self.order.retain(|other| *other != parent);
         }
@@ -60,23 +60,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_forgotten_list_is_gone() {
+    fn invalidated_list_is_removed() {
         let mut cache = ListCache::default();
         cache.insert(NodeId(1), b"one");
         cache.insert(NodeId(2), b"two");
-        cache.forget(NodeId(1));
+        cache.invalidate(NodeId(1));
         assert_eq!((cache.get(NodeId(1)), cache.get(NodeId(2))), (None, Some(&b"two"[..])));
         assert_eq!((cache.bytes, cache.order.len()), (3, 1));
     }
 
     #[test]
-    fn the_cache_stays_within_its_bounds() {
+    fn cache_stays_within_its_limits() {
         let mut cache = ListCache::default();
         for parent in 0..2 * ENTRIES_MAX as u32 {
             cache.insert(NodeId(parent), b"list");
         }
         assert_eq!(cache.lists.len(), ENTRIES_MAX);
-        assert_eq!(cache.get(NodeId(0)), None, "the oldest went first");
+        assert_eq!(cache.get(NodeId(0)), None, "the oldest entry is evicted first");
         let large = vec![0; LIST_BYTES_MAX];
         for parent in 0..8 {
             cache.insert(NodeId(parent), &large);

@@ -12,7 +12,7 @@ use super::reads::{ReadContext, put_stat};
 use super::stat::Kind;
 use super::work;
 
-/// What a list is to show. The request that asks for it names the path and the watch before this.
+/// The options of a list request, which follow its path and watch flag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(clippy::struct_excessive_bools, reason = "each selects a part of the response")]
 pub struct Listing {
@@ -20,7 +20,7 @@ pub struct Listing {
     kinds: Kinds,
     pub stats: bool,
     pub data: bool,
-    /// The answer has a place for both, also if neither is asked for.
+    /// The response has stat and data vectors, even if both are empty.
     pub has_details: bool,
 }
 
@@ -45,12 +45,13 @@ impl Listing {
         Ok(Self { parent_stat: op != ops::GET_CHILDREN, kinds, stats, data, has_details })
     }
 
-    /// Names tell anybody who may read their parent. Whatever else is told, the kind included, takes READ on the child.
+    /// Listing names only needs READ on the parent. Anything more, including filtering by kind, needs READ on each
+    /// child.
     const fn needs_permission(self) -> bool {
         self.stats || self.data || !matches!(self.kinds, Kinds::All)
     }
 
-    fn takes(self, owner: i64) -> bool {
+    fn includes(self, owner: i64) -> bool {
         let is_ephemeral = matches!(Kind::of(owner), Kind::Ephemeral(_));
         match self.kinds {
             Kinds::All => true,
@@ -99,7 +100,7 @@ impl Children {
         self.next = next;
         if self.listing.needs_permission() {
             let child = context.znode(id)?;
-            if !self.listing.takes(child.meta.owner) {
+            if !self.listing.includes(child.meta.owner) {
                 return Ok(false);
             }
             match self.pass {

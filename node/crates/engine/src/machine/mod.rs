@@ -1,27 +1,27 @@
-//! The replicated state machine: the tree, its ACLs, the sessions. Entries in, effects out.
+//! The replicated state machine: the znode tree, ACLs and sessions.
 //!
-//! It is deterministic: the same entries give the same state, zxids and answers on every node. Time
-//! comes with the entry, and nothing here asks a clock, a file or a random number. What differs from
-//! node to node (watches, connections, configuration) is not in here; the one exception is the content
-//! of /zookeeper/config, which is served from what this node was told.
+//! It is deterministic: the same entries produce the same state, zxids and responses on every member. Time comes from
+//! the entry, and this module uses no clock, file or random number. Node-local state such as watches, connections and
+//! configuration lives in `front`. The one exception is the data of /zookeeper/config, which each node sets locally.
 //!
-//! | file | what it is |
+//! | module | purpose |
 //! |---|---|
-//! | `tree` | the store and all that must change with it; undo |
-//! | `create` `delete` `set` `multi` | the writes, each with its order of checks |
-//! | `conditions` `delete_subtree` `lists` | what ClickHouse asks for beyond ZooKeeper's operations |
-//! | `import` | znodes of another ensemble, with their metadata |
-//! | `sessions` `ttl` | what ends by itself |
-//! | `applied_batches` | the last batch of each member that was applied |
-//! | `capacity` | the limit on the size of the state |
-//! | `digest` | one number for all of it |
-//! | `reads` `list_cache` | the reads, and the cache for listings |
-//! | `acl` `acl_list` `acl_index` `ip` `path` `stat` `quota` | the rules for each |
-//! | `snapshot` | all of it as bytes, and back |
-//! | `successor` | all of it as the beginning of another cluster |
-//! | `state_import` | all of it from the files of another server |
-//! | `work` | the bounds on a turn and on an atomic write |
-//! | `publish` | the events of a write, and freeing what it deleted |
+//! | `tree` | the store, the indexes derived from it, and rollback |
+//! | `create` `delete` `set` `multi` | write operations |
+//! | `conditions` `delete_subtree` | ClickHouse Keeper's additional write operations |
+//! | `import` | writing znodes with their metadata from another ensemble |
+//! | `sessions` `ttl` | sessions, and the expiration of containers and TTL znodes |
+//! | `applied_batches` | deduplication of resent batches |
+//! | `capacity` | the limit on the state size |
+//! | `digest` | an incremental hash of the state |
+//! | `reads` `lists` `list_cache` `estimate` | read operations and estimates of their size |
+//! | `acl` `acl_list` `acl_index` `ip` | access control |
+//! | `path` `stat` `quota` | path validation, `Stat` encoding and quotas |
+//! | `snapshot` | serializing and restoring the state |
+//! | `fork` | turning the state into that of a new cluster |
+//! | `state_import` | building the state from another server's files |
+//! | `work` | limits on the work per turn and per atomic write |
+//! | `publish` | generating watch events and freeing deleted znodes |
 
 mod acl;
 mod acl_index;
@@ -97,19 +97,20 @@ pub use work::{
     WRITE_BYTES_MAX, WRITE_ZNODES_MAX,
 };
 
-/// Time does not go back if an entry is behind the one before by up to an hour. Clocks that somebody looks after
-/// differ by less. With more, one of the two clocks is wrong. If that is the one that is ahead, its time must not
-/// stay for days. A leader lets time creep on while its clock is behind (`front/entry_time.rs`).
+/// An entry timestamp up to this far in the past does not move the state's time backwards.
+///
+/// Synchronized clocks differ by much less. A larger step means that one clock is wrong, and if that was the fast one,
+/// its time must not persist for days. A leader whose clock is behind advances entry timestamps slowly.
 pub const BEHIND_MS_MAX: i64 = 60 * 60 * 1000;
 
-/// The machine cannot apply an entry: the node must stop.
+/// A fatal error in applying an entry. The node must stop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CannotApply {
-    /// Entries come one by one, none missing and none twice.
+    /// The entry's index does not follow the applied index.
     NotNext { expected: u64, got: u64 },
-    /// A failed multi could not be taken back for want of room.
+    /// A failed multi could not be rolled back because the store is full.
     Stuck,
-    /// A restore began and did not end well.
+    /// A restore was started but has not completed.
     Restoring,
 }
 
@@ -117,15 +118,19 @@ impl fmt::Display for CannotApply {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::NotNext { expected, got } => {
-                write!(formatter, "entry {got} came where entry {expected} is next")
+                write!(formatter, "cannot apply entry {got}: expected entry {expected}")
             }
-            Self::Stuck => formatter.write_str("a failed multi could not be taken back: no room"),
-            Self::Restoring => formatter.write_str("the state is not restored"),
+            Self::Stuck => {
+                formatter.write_str("cannot roll back a failed multi: the store is full")
+            }
+            Self::Restoring => {
+                formatter.write_str("cannot apply entries: the snapshot restore is incomplete")
+            }
         }
     }
 }
 
-/// How far the current request is.
+/// Progress of the current request.
 #[derive(Clone, Copy, Debug)]
 enum Phase {
     Idle,
@@ -135,7 +140,7 @@ enum Phase {
 }
 
 pub struct Machine {
-    /// Keys the index of the tree, on this node alone.
+    /// Node-local key for the tree's hash index.
     seed: u64,
     tree: Tree,
     sessions: sessions::Sessions,
@@ -144,30 +149,30 @@ pub struct Machine {
     index: u64,
     zxid: i64,
     time_ms: i64,
-    /// The rules of the entry under way.
+    /// The rules of the current entry.
     rules: Rules,
     is_stuck: bool,
     phase: Phase,
     /// The zxid before the current request.
     zxid_before: i64,
-    /// The multi under way, if that takes longer than one turn.
+    /// Progress of a multi that spans several turns.
     multi: multi::Multi,
-    /// The same of a subtree that is being deleted.
+    /// Progress of a recursive delete that spans several turns.
     subtree: Option<delete_subtree::Progress>,
-    /// The same of an import.
+    /// Progress of an import that spans several turns.
     import: Option<import::Import>,
     /// Sessions that have imported. Not replicated: it only decides whether a leader proposes to collect znodes.
     importers: BTreeSet<i64>,
-    /// The data that this node serves for /zookeeper/config. If they are empty, it serves those in the tree.
+    /// The data that this node serves for /zookeeper/config. If empty, the data in the tree is served.
     config: Vec<u8>,
     round: ttl::Round,
     publisher: publish::Publisher,
-    writing: Option<snapshot::Writing>,
-    reading: Option<snapshot::Reading>,
+    writing: Option<snapshot::SnapshotWriter>,
+    reading: Option<snapshot::SnapshotReader>,
 }
 
 impl Machine {
-    /// The state before the first entry. The seed is nothing that a client knows; see `Store::new`.
+    /// Creates the initial state. `seed` must be secret from clients; see `Store::new`.
     pub fn new(seed: u64) -> Self {
         Self {
             seed,
@@ -194,14 +199,16 @@ impl Machine {
         }
     }
 
-    /// The length of the longest chain of the index.
+    /// Returns the length of the longest hash chain in the index.
     #[cfg(test)]
     pub(crate) fn longest_chain(&self) -> usize {
         self.tree.store.longest_chain()
     }
 
-    /// Starts the entry `index`, whose requests follow; one without requests has no time. Time does not
-    /// go back by less than an hour, whatever a leader says.
+    /// Starts applying entry `index`. `time_ms` is `None` for an entry without requests; see also `BEHIND_MS_MAX`.
+    ///
+    /// # Errors
+    /// Fails if `index` is out of order, a restore is in progress, or an earlier rollback failed.
     pub fn begin(&mut self, index: u64, time_ms: Option<i64>) -> Result<(), CannotApply> {
         let expected = self.index.saturating_add(1);
         if self.is_stuck {
@@ -223,22 +230,22 @@ impl Machine {
         Ok(())
     }
 
-    /// Sets the rules for the requests of the entry under way.
+    /// Sets the rules for the requests of the current entry.
     pub const fn follow(&mut self, rules: Rules) {
         self.rules = rules;
     }
 
-    /// Whether a batch of this entry is to be applied: asked once for each, in order.
+    /// Decides whether to apply a batch. Call once per batch, in order.
     pub fn admit(&mut self, id: BatchId) -> Verdict {
         self.members.admit(id)
     }
 
-    /// How far the batches of a member were applied.
+    /// Returns the last batch applied for a member.
     pub fn progress(&self, member: u32) -> LastApplied {
         self.members.get(member)
     }
 
-    /// One number for all of the state: nodes at the same index have the same.
+    /// Returns a hash of the replicated state, which is equal on all members at the same index.
     pub fn digest(&self) -> u64 {
         digest::of_words(&[
             self.tree.digest,
@@ -253,11 +260,10 @@ impl Machine {
         ])
     }
 
-    /// Carries out one request. Every request has an outcome; a client's write takes one zxid, also
-    /// when it fails.
+    /// Applies one request. A client write consumes a zxid even if it fails.
     ///
-    /// Returns whether the result is decided. If not, the turn is over: call this again with the same request. If so,
-    /// call `next_event` until the request is finished.
+    /// Returns false if the turn ended first; call again with the same request. Returns true once the result is
+    /// decided; then call `next_event` until the request is finished.
     pub fn apply(
         &mut self,
         request: &Request<'_>,
@@ -298,7 +304,7 @@ impl Machine {
         if self.is_unfinished() { self.zxid_before } else { self.zxid }
     }
 
-    /// A request is carried out in part: what is in the tree now is nothing that anybody may see.
+    /// Returns whether a request is partially applied. Clients must not see the tree in that state.
     pub const fn is_unfinished(&self) -> bool {
         !matches!(self.phase, Phase::Idle)
     }
@@ -347,7 +353,7 @@ impl Machine {
             ops::IMPORT => {
                 return self.resume_import(request, context, effects, turn);
             }
-            // The front puts this in the place of a request that its configuration refuses.
+            // The front logs this in place of a request that its configuration rejects.
             ops::ERROR => return Err(ErrorCode(body.i32()?)),
             ops::CREATE_SESSION => {
                 self.admit_session()?;
@@ -400,7 +406,7 @@ impl Machine {
         self.zxid
     }
 
-    /// The time of the newest entry, in milliseconds since 1970.
+    /// Returns the time of the latest entry, in Unix milliseconds.
     pub const fn time_ms(&self) -> i64 {
         self.time_ms
     }
@@ -426,12 +432,12 @@ impl Machine {
         self.sessions.next_id
     }
 
-    /// Every session by its id, in order.
+    /// Iterates over all sessions in ID order.
     pub fn sessions(&self) -> impl Iterator<Item = (i64, SessionView)> + '_ {
         self.sessions.live.iter().map(|(session, view)| (*session, *view))
     }
 
-    /// The first session from this id on.
+    /// Returns the first session whose ID is at least `from`.
     pub fn next_session(&self, from: i64) -> Option<(i64, SessionView)> {
         self.sessions.live.range(from..).next().map(|(session, view)| (*session, *view))
     }
@@ -445,32 +451,33 @@ impl Machine {
         self.sessions.zookeeper_password(session, last_zxid_seen)
     }
 
-    /// (path, czxid) of a container or TTL znode that may be deleted at `now_ms`, one after the other, in
-    /// rounds through all of them. A container that never had a child may be after `unused_ms`; 0 is never.
-    /// `looks` bounds how many it looks at; with some left, `None` is the end of the round.
+    /// Returns (path, czxid) of the next container or TTL znode that may be deleted at `now_ms`.
     ///
-    /// Nothing is collected while an importing session lives, because a container arrives before its children.
+    /// Successive calls scan all such znodes in rounds. A container that never had a child qualifies after `unused_ms`,
+    /// unless that is 0. Each znode examined decrements `budget`; `None` with budget left marks the end of a round.
+    ///
+    /// Nothing is collected while an importing session is alive, because a container is imported before its children.
     pub fn next_collectable(
         &mut self,
         now_ms: i64,
         unused_ms: i64,
-        looks: &mut usize,
+        budget: &mut usize,
     ) -> Option<(String, i64)> {
         self.forget_ended_importers();
         if !self.importers.is_empty() {
             return None;
         }
-        ttl::search(&self.tree, &mut self.round, now_ms, unused_ms, looks)
+        ttl::search(&self.tree, &mut self.round, now_ms, unused_ms, budget)
     }
 
-    /// Sets the data that this node serves for /zookeeper/config. Returns whether they have changed.
+    /// Sets the data that this node serves for /zookeeper/config. Returns whether it changed.
     pub fn set_config(&mut self, data: &[u8]) -> bool {
         let differs = self.config != data;
         self.config = data.to_vec();
         differs
     }
 
-    /// Znodes, the root counted.
+    /// Returns the number of znodes, including the root.
     pub fn node_count(&self) -> u64 {
         self.tree.store.node_count()
     }
@@ -483,29 +490,30 @@ impl Machine {
         self.tree.store.memory_bytes() + self.tree.acls.memory_bytes() as u64
     }
 
-    /// Ephemeral znodes of all sessions.
+    /// Returns the total number of ephemeral znodes.
     pub const fn ephemerals_count(&self) -> usize {
         self.tree.ephemerals_count
     }
 
-    /// Ephemeral znodes of one session.
+    /// Returns the number of ephemeral znodes that a session owns.
     pub fn ephemerals_of(&self, session: i64) -> usize {
         self.tree.ephemerals.get(&session).map_or(0, BTreeSet::len)
     }
 
-    /// Finds the first session, from `from` on, that has ephemeral znodes. Returns its id, some of their paths, and
-    /// where the others begin. `from`: a session id, and which of its znodes. `most`: the most paths to return, and the
-    /// bytes of paths at which no further one is added.
+    /// Returns a page of ephemeral paths as (session ID, paths, znode at which to continue).
+    ///
+    /// `from` is the (session ID, znode) at which to start. `limits` is the maximum number of paths and the total size
+    /// after which no more are added.
     pub fn next_ephemerals(
         &self,
         from: (i64, u32),
-        most: (usize, usize),
+        limits: (usize, usize),
     ) -> Option<(i64, Vec<String>, Option<u32>)> {
         let (&session, owned) = self.tree.ephemerals.range(from.0..).next()?;
         let first = NodeId(if session == from.0 { from.1 } else { 0 });
         let (mut paths, mut bytes) = (Vec::new(), 0);
         for &id in owned.range(first..) {
-            if paths.len() == most.0 || bytes > most.1 {
+            if paths.len() == limits.0 || bytes > limits.1 {
                 return Some((session, paths, Some(id.0)));
             }
             let path = self.tree.path_of(id);
@@ -515,30 +523,30 @@ impl Machine {
         Some((session, paths, None))
     }
 
-    /// The znodes, for who writes them in another format.
+    /// Returns the znode store, for exporting to other formats.
     pub const fn store(&self) -> &Store {
         &self.tree.store
     }
 
-    /// Every ACL in use but the open one, by its id, as on the wire.
+    /// Iterates over (ID, encoded ACL) for all ACLs in use, except the open ACL.
     pub fn acls(&self) -> impl Iterator<Item = (u32, &[u8])> {
         self.tree.acls.used().map(|(id, list)| (id, &**list))
     }
 
-    /// The schemes in all ACLs in use.
+    /// Returns the schemes that occur in the ACLs in use.
     pub fn acl_schemes(&self) -> BTreeSet<String> {
         let entries = self.acls().flat_map(|(_, list)| acl_list::Entries::new(list));
         entries.map(|entry| entry.scheme.to_owned()).collect()
     }
 
-    /// Different ACLs in use.
+    /// Returns the number of distinct ACLs.
     pub fn acl_count(&self) -> usize {
         self.tree.acls.count()
     }
 }
 
-/// Whether a request takes a zxid. Those that only move a session, begin the cluster or set capacities take none:
-/// they change no znode.
+/// Returns whether a request consumes a zxid. Attaching a session, bootstrapping and setting capacities change no
+/// znode, so they do not.
 const fn takes_zxid(op: i32) -> bool {
     !matches!(op, ops::ATTACH_SESSION | ops::BOOTSTRAP | ops::SET_CAPACITIES)
 }

@@ -1,4 +1,4 @@
-//! multi: several writes as one, all or none, at one zxid; and the framing that multiRead shares.
+//! The multi operation, which applies several writes atomically under one zxid. Also the framing shared with multiRead.
 
 use crate::error::ErrorCode;
 use crate::jute::{Malformed, Reader, Writer};
@@ -30,7 +30,7 @@ pub enum Operation<'a> {
 
 impl<'a> Operation<'a> {
     pub fn read(op: i32, body: &mut Reader<'a>) -> Result<Self, Malformed> {
-        // They all begin with a path, and ZooKeeper reads no multi that has null for one.
+        // Every operation starts with a path, and ZooKeeper rejects a multi with a null path as malformed.
         let mut ahead = *body;
         ahead.path()?;
         Ok(match op {
@@ -49,7 +49,7 @@ impl<'a> Operation<'a> {
         })
     }
 
-    /// The type in the header of its result.
+    /// Returns the opcode for the header of this operation's result.
     const fn result_op(&self) -> i32 {
         match self {
             Self::Create(create) if create.answers_stat() => ops::CREATE2,
@@ -64,7 +64,8 @@ impl<'a> Operation<'a> {
         }
     }
 
-    /// Returns whether it is finished. Only the deletion of a subtree may not be; `subtree` is its progress.
+    /// Runs the operation and returns whether it finished. Only a recursive delete can be unfinished; its progress is
+    /// saved in `subtree`.
     pub fn run(
         &self,
         tree: &mut Tree,
@@ -89,9 +90,9 @@ impl<'a> Operation<'a> {
     }
 }
 
-/// Why the multi with this answer has failed. Such an answer has an error for each operation, OK before the failed one.
-pub fn failure_in(answer: &[u8]) -> Option<ErrorCode> {
-    let mut reader = Reader::new(answer);
+/// Returns the error of the operation that failed, given a multi response, or `None` if the multi succeeded.
+pub fn failure_in(response: &[u8]) -> Option<ErrorCode> {
+    let mut reader = Reader::new(response);
     while reader.i32().ok()? == ops::ERROR && !reader.bool().ok()? {
         let (error, _again) = (ErrorCode(reader.i32().ok()?), reader.i32().ok()?);
         if error != ErrorCode::OK {
@@ -101,33 +102,33 @@ pub fn failure_in(answer: &[u8]) -> Option<ErrorCode> {
     None
 }
 
-/// How a multi ended when it did not end well.
+/// An error that aborts a multi as a whole.
 pub enum Failure {
-    /// It has this answer instead of results.
+    /// The client gets this error instead of per-operation results.
     Refused(ErrorCode),
-    /// What it had done could not be taken back: the node must not go on.
+    /// The rollback failed. The node must stop.
     Stuck,
 }
 
-/// A multi that is carried out, in one turn or in several.
+/// The state of a multi in progress, which may span several turns.
 #[derive(Debug, Default)]
-pub struct Multi(Option<LastApplied>);
+pub struct Multi(Option<Progress>);
 
 #[derive(Clone, Copy, Debug)]
-struct LastApplied {
-    /// How many operations it has, how many are done, and the bytes of these.
+struct Progress {
+    /// Total number of operations.
     count: usize,
     done: usize,
     done_bytes: usize,
-    /// How far the next one is, if it deletes a subtree and has begun.
+    /// Progress of the next operation, if it is a recursive delete that has started.
     subtree: Option<delete_subtree::Progress>,
-    /// Why the next one failed: the others are being taken back.
+    /// The error of the failed operation. Set while the earlier ones are being rolled back.
     failed: Option<ErrorCode>,
 }
 
 impl Multi {
-    /// Carries out operations until the turn is over. Returns whether the multi is finished. That one of
-    /// its operations failed is a success: the body of the answer tells.
+    /// Runs operations until the turn ends, and returns whether the multi is finished. A failed operation is reported
+    /// in the response body, not as an `Err`.
     pub fn resume(
         &mut self,
         tree: &mut Tree,
@@ -143,7 +144,7 @@ impl Multi {
         if progress.failed.is_none() {
             progress.run(tree, body, context, effects, turn);
         }
-        let LastApplied { count, done, failed, .. } = progress;
+        let Progress { count, done, failed, .. } = progress;
         let is_finished = match failed {
             None => done == count && quota::resume(tree, turn),
             Some(_) => tree.roll_back(turn).map_err(|_| Failure::Stuck)?,
@@ -170,15 +171,15 @@ impl Multi {
     }
 }
 
-fn begin(tree: &mut Tree, body: &[u8]) -> Result<LastApplied, Failure> {
+fn begin(tree: &mut Tree, body: &[u8]) -> Result<Progress, Failure> {
     let count =
         count_operations(body).map_err(|_| Failure::Refused(ErrorCode::MARSHALLING_ERROR))?;
     tree.begin();
     tree.store.meter().charge_processing(body.len());
-    Ok(LastApplied { count, done: 0, done_bytes: 0, subtree: None, failed: None })
+    Ok(Progress { count, done: 0, done_bytes: 0, subtree: None, failed: None })
 }
 
-impl LastApplied {
+impl Progress {
     fn run(
         &mut self,
         tree: &mut Tree,
@@ -201,7 +202,7 @@ impl LastApplied {
                     }
                     operation.run(tree, context, effects, &mut self.subtree, turn)
                 }
-                // All of them were read before the first one was carried out.
+                // Unreachable: `begin` has already decoded every operation.
                 Ok(None) | Err(Malformed) => Err(ErrorCode::MARSHALLING_ERROR),
             };
             tree.store.meter().charge(work::OPERATION);
@@ -219,7 +220,7 @@ impl LastApplied {
     }
 }
 
-/// Whether something in it asks for a TTL znode; one that does not decode is answered when its turn comes.
+/// Returns whether any operation creates a TTL znode. A malformed multi is rejected later, when it is applied.
 pub fn asks_for_ttl(body: &[u8]) -> bool {
     let mut reader = Reader::new(body);
     while let Ok(Some(operation)) = next_operation(&mut reader) {
@@ -230,7 +231,7 @@ pub fn asks_for_ttl(body: &[u8]) -> bool {
     false
 }
 
-/// The whole multi is read before any of it is carried out.
+/// Decodes and counts all operations, so that a malformed multi changes nothing.
 fn count_operations(body: &[u8]) -> Result<usize, Malformed> {
     let mut reader = Reader::new(body);
     let mut count = 0;
@@ -249,7 +250,10 @@ pub(super) fn next_operation<'a>(
     }
 }
 
-/// The type of the next sub-request; `None` at the end.
+/// Reads an operation header and returns its opcode, or `None` at the end of the multi.
+///
+/// # Errors
+/// Returns [`Malformed`] if the header is truncated.
 pub fn read_header(reader: &mut Reader<'_>) -> Result<Option<i32>, Malformed> {
     let (op, done, _) = (reader.i32()?, reader.bool()?, reader.i32()?);
     Ok(if done { None } else { Some(op) })
@@ -265,14 +269,14 @@ pub fn put_end(out: &mut Vec<u8>) {
     put_header(-1, true, -1, out);
 }
 
-/// A result that is an error.
+/// Appends an error result.
 pub fn put_error(error: ErrorCode, out: &mut Vec<u8>) {
     put_header(ops::ERROR, false, error.0, out);
     out.put_i32(error.0);
 }
 
-/// The answer of a multi whose operation `failed` had `error`: OK before it, and after it a code that
-/// says that those were not tried.
+/// Appends the results of a failed multi: OK before operation `failed`, then `error`, then `RUNTIME_INCONSISTENCY` for
+/// the operations that did not run.
 fn put_errors(failed: usize, error: ErrorCode, count: usize, out: &mut Vec<u8>) {
     for index in 0..count {
         put_error(

@@ -1,16 +1,15 @@
-//! Paths: which are valid, and how one is taken apart.
+//! Validation and splitting of znode paths.
 //!
-//! The rules are ZooKeeper's, which judges UTF-16 units: whatever needs a surrogate pair is refused.
-//! Nothing here looks at the tree.
+//! The rules are ZooKeeper's. It validates UTF-16 code units, so characters that need a surrogate pair are rejected.
 
 use crate::error::ErrorCode;
 
-/// The parts of `/zookeeper` that exist from the start and can never be deleted.
+/// System znodes, which always exist and cannot be deleted.
 pub const PROC: &str = "/zookeeper";
 pub const QUOTA: &str = "/zookeeper/quota";
 pub const CONFIG: &str = "/zookeeper/config";
 
-/// Checks a whole path, as it is about to become a znode or to be written to.
+/// Validates the path of a znode that is about to be created or written.
 pub fn validate(path: &str) -> Result<(), ErrorCode> {
     let Some(rest) = path.strip_prefix('/') else {
         return Err(ErrorCode::BAD_ARGUMENTS);
@@ -23,7 +22,7 @@ pub fn validate(path: &str) -> Result<(), ErrorCode> {
             return Err(ErrorCode::BAD_ARGUMENTS);
         }
     }
-    // Nearly every path is printable ASCII, and then a look at its bytes is enough.
+    // Fast path: almost all paths are printable ASCII.
     if rest.bytes().all(|byte| (0x20..0x7f).contains(&byte)) || rest.chars().all(is_allowed) {
         Ok(())
     } else {
@@ -36,8 +35,7 @@ fn is_allowed(character: char) -> bool {
         0..=0x1f | 0x7f..=0x9f | 0xd800..=0xf8ff | 0xfff0..)
 }
 
-/// Splits at the last slash: (parent, name), where the parent of `/a` is "". Only what a request needs
-/// before the tree is asked: a slash somewhere, and no NUL.
+/// Splits a path into (parent, name). The parent of `/a` is "". Only checks that there is a slash and no NUL.
 pub fn split(path: &str) -> Result<(&str, &str), ErrorCode> {
     if path.as_bytes().contains(&0) {
         return Err(ErrorCode::BAD_ARGUMENTS);
@@ -45,7 +43,7 @@ pub fn split(path: &str) -> Result<(&str, &str), ErrorCode> {
     path.rsplit_once('/').ok_or(ErrorCode::BAD_ARGUMENTS)
 }
 
-/// A path that the service itself lives on: it cannot be deleted.
+/// Returns whether the path is the root or a system znode, which cannot be deleted.
 pub fn is_special(path: &str) -> bool {
     matches!(path, "/" | PROC | QUOTA | CONFIG)
 }
@@ -58,7 +56,7 @@ pub fn is_managed(path: &str) -> bool {
     is_within(QUOTA) || is_within(CONFIG)
 }
 
-/// Whether the tree may be asked for this path at all; any other path names no znode.
+/// Returns false for a path that cannot name any znode and needs no lookup.
 pub fn can_exist(path: &str) -> bool {
     path.starts_with('/') && !path.ends_with('/') && !path.contains("//")
 }
@@ -68,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_rules_of_zookeeper_hold() {
+    fn validation_matches_zookeeper() {
         for good in
             ["/", "/a", "/a/b", "/a b", "/...", "/a/.b", "/a../b", "/é", "/\u{a0}", "/\u{ffef}"]
         {

@@ -22,13 +22,13 @@ pub enum Published {
 
 #[derive(Debug, Default)]
 pub(super) struct Publisher {
-    /// How many of `Effects::events` and of `Effects::detached` are done.
+    /// Number of `Effects::events` and `Effects::detached` items already processed.
     events: usize,
     detached: usize,
     subtree: Option<Position>,
     /// The event for the parent of the znode that was freed last.
     parent_event: Option<Event>,
-    /// How many of `Effects::sessions_closed` are done, counting both passes, and the next znode of the next one.
+    /// Number of `Effects::sessions_closed` items processed, over both passes, and the position within the next one.
     sessions: usize,
     next_ephemeral: u32,
 }
@@ -103,7 +103,7 @@ impl Machine {
         let (parent, parent_end) = (store.parent(id), end - 1 - store.name_bytes(id).len());
         let meta = self.tree.free_detached(id, paths.get(start..).unwrap_or_default());
         let Some(parent) = parent else {
-            // The events of the top are next in `Effects::events`.
+            // The events for the subtree's root are next in `Effects::events`.
             paths.truncate(start);
             return None;
         };

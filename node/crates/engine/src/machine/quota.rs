@@ -1,9 +1,9 @@
-//! Quotas: the count and bytes of a subtree, kept in `/zookeeper/quota/<path>/zookeeper_stats`.
+//! Quotas on the number of znodes and bytes in a subtree.
 //!
-//! A subtree has a quota while `/zookeeper/quota/<path>/zookeeper_limits` exists. Soft limits refuse
-//! nothing; hard ones do in an entry whose leader enforces them. The statistics are data of a znode
-//! whose version and times stay, as in ZooKeeper. A quota counts its whole subtree, including nested quotas, which
-//! ZooKeeper excludes.
+//! A subtree has a quota while `/zookeeper/quota/<path>/zookeeper_limits` exists. Soft limits reject nothing. Hard
+//! limits reject writes if the log entry enforces quotas. Usage is stored in the sibling `zookeeper_stats`, without
+//! changing its version or timestamps, as in ZooKeeper. Unlike ZooKeeper, a quota also counts znodes that are below a
+//! nested quota.
 
 use core::ops::Bound;
 use std::collections::BTreeMap;
@@ -18,12 +18,12 @@ use super::work::{self, Turn};
 pub const LIMITS: &str = "zookeeper_limits";
 pub const STATS: &str = "zookeeper_stats";
 const UNLIMITED: i64 = -1;
-/// Longer limits or statistics are as good as unreadable: they are read with every write below them, and
-/// those that can be read have less than a hundred bytes.
+/// Larger limits or statistics are treated as unparsable, because they are parsed on every write in the subtree. Valid
+/// ones are under 100 bytes.
 const DATA_BYTES_MAX: usize = 1024;
-/// Quotas that count one znode; of more the nearest ones do. Each costs every write below it some microseconds, and
-/// one client can make any number of them.
-const AROUND_MAX: usize = 16;
+/// Maximum number of nested quotas that count one znode; the nearest ones win. Each adds a few microseconds to every
+/// write, and a client can create any number of them.
+const NESTING_MAX: usize = 16;
 
 /// Returns what the entry for a path with a quota adds to the state size.
 pub(super) const fn state_bytes(path: &str) -> u64 {
@@ -79,28 +79,28 @@ impl Quotas {
         }
     }
 
-    /// The paths whose quotas count what happens at `path`, the nearest first.
-    fn around<'a>(&self, path: &'a str) -> Vec<&'a str> {
-        let (mut around, mut at) = (Vec::new(), path);
-        while !at.is_empty() && around.len() < AROUND_MAX {
+    /// Returns the paths whose quotas cover `path`, nearest first.
+    fn enclosing<'a>(&self, path: &'a str) -> Vec<&'a str> {
+        let (mut enclosing, mut at) = (Vec::new(), path);
+        while !at.is_empty() && enclosing.len() < NESTING_MAX {
             // Any quota above `at` is also a prefix of the closest preceding key. Skipping to their common prefix
             // avoids a search for every level of a deep path.
             let mut before = self.paths.range::<str, _>((Bound::Unbounded, Bound::Included(at)));
             let Some((closest, _)) = before.next_back() else { break };
             if **closest == *at {
-                around.push(at);
+                enclosing.push(at);
             }
             let common = closest.bytes().zip(at.bytes()).take_while(|(a, b)| a == b).count();
             let slash = at.bytes().take(common + 1).rposition(|byte| byte == b'/');
             at = at.get(..slash.unwrap_or(0)).unwrap_or_default();
         }
-        around
+        enclosing
     }
 }
 
 /// Returns `/a/b` for the path `/zookeeper/quota/a/b/<name>`.
 fn subject_of<'a>(path: &'a str, name: &str) -> Option<&'a str> {
-    quoted_path(path.strip_suffix(name)?.strip_suffix('/')?)
+    subject_path(path.strip_suffix(name)?.strip_suffix('/')?)
 }
 
 /// Returns whether the znode at `path` holds the limits or the statistics of a quota.
@@ -108,18 +108,18 @@ pub(super) fn is_definition(path: &str) -> bool {
     subject_of(path, LIMITS).or_else(|| subject_of(path, STATS)).is_some()
 }
 
-/// The path that a znode under `/zookeeper/quota` stands for.
-fn quoted_path(quota_path: &str) -> Option<&str> {
+/// Returns the path that a znode under `/zookeeper/quota` refers to.
+fn subject_path(quota_path: &str) -> Option<&str> {
     quota_path.strip_prefix(path::QUOTA).filter(|rest| rest.starts_with('/'))
 }
 
-/// Whether creating a znode of this name counts the subtree. New limits do so too: without limits the statistics were
-/// not kept up to date.
+/// Returns whether creating a znode of this name triggers a recount. New limits do too, because statistics are not
+/// maintained without limits.
 fn begins_count(name: &str) -> bool {
     name == STATS || name == LIMITS
 }
 
-/// A znode was created.
+/// Updates the quotas after a znode was created.
 pub(super) fn on_create(tree: &mut Tree, path: &str, name: &str, bytes: i64) {
     if begins_count(name)
         && let Some(subject) = subject_of(path, name)
@@ -177,7 +177,7 @@ fn step(tree: &mut Tree, mut pending: Pending) -> Option<Pending> {
     Some(pending)
 }
 
-/// Counts for all quotas anew, in a tree whose statistics are those of another server.
+/// Recomputes the statistics of all quotas, after importing another server's tree.
 pub(super) fn count_all(tree: &mut Tree) {
     for subject in tree.quotas.paths.clone().into_keys() {
         set_stats(tree, &subject, measure(&tree.store, &subject));
@@ -197,7 +197,7 @@ fn set_stats(tree: &mut Tree, subject: &str, (count, bytes): (i64, i64)) {
 
 /// Adds to the statistics of the quotas that `path` falls under.
 pub(super) fn add(tree: &mut Tree, path: &str, count: i64, bytes: i64) {
-    for subject in tree.quotas.around(path) {
+    for subject in tree.quotas.enclosing(path) {
         let stats_path = stats_path(subject);
         let Ok(stats) = tree.find(&stats_path) else { continue };
         let (old_count, old_bytes) = parse(tree.store.data(stats).unwrap_or_default());
@@ -206,13 +206,13 @@ pub(super) fn add(tree: &mut Tree, path: &str, count: i64, bytes: i64) {
     }
 }
 
-/// Refuses what would take a quota that `path` falls under beyond a hard limit. What does not change
-/// a number is not measured against its limit, however far beyond that it is.
+/// Fails if the change would exceed a hard limit of an enclosing quota. A count that does not change is not checked,
+/// even if it is already over its limit.
 pub(super) fn check(tree: &Tree, path: &str, count: i64, bytes: i64) -> Result<(), ErrorCode> {
     let exceeds = |more: i64, now: i64, max: i64| {
         more != 0 && max > UNLIMITED && now.saturating_add(more) > max
     };
-    for subject in tree.quotas.around(path) {
+    for subject in tree.quotas.enclosing(path) {
         let read = |name: &str| {
             let id = tree.find(&[path::QUOTA, subject, "/", name].concat()).ok()?;
             Some(tree.store.data(id).unwrap_or_default())
@@ -227,8 +227,7 @@ pub(super) fn check(tree: &Tree, path: &str, count: i64, bytes: i64) -> Result<(
     Ok(())
 }
 
-/// A store without room for a few digits keeps the old statistics: a quota that is off by one is
-/// better than a write that is refused for it.
+/// Writes new statistics. If the store is full they stay stale, which is better than failing the client's write.
 fn rewrite(tree: &mut Tree, stats: NodeId, path: &str, count: i64, bytes: i64) {
     let meta = tree.store.meta(stats);
     tree.store.meter().charge(work::OPERATION);
@@ -246,7 +245,7 @@ fn parse_hard(data: &[u8]) -> (i64, i64) {
     (parse_number(data, "countHardLimit"), parse_number(data, "byteHardLimit"))
 }
 
-/// A number that is missing, unreadable or too long is −1, which stands for unknown, or for no limit.
+/// Returns the value of a field, or −1 (unknown or unlimited) if it is missing or unparsable.
 fn parse_number(data: &[u8], wanted: &str) -> i64 {
     if data.len() > DATA_BYTES_MAX {
         return UNLIMITED;
@@ -262,7 +261,7 @@ fn parse_number(data: &[u8], wanted: &str) -> i64 {
     number
 }
 
-/// Znodes and bytes of a subtree, itself included.
+/// Returns the number of znodes and data bytes in a subtree, including its root.
 pub(super) fn measure(store: &Store, path: &str) -> (i64, i64) {
     let Some(top) = store.lookup(path) else { return (0, 0) };
     let mut scan = Scan::new(store, top);
@@ -292,14 +291,14 @@ mod tests {
     }
 
     #[test]
-    fn quotas_around_a_path_are_found() {
+    fn enclosing_quotas_are_found_nearest_first() {
         let mut quotas =
             Quotas { paths: [("/a".into(), 1), ("/a/b".into(), 1)].into(), ..Quotas::default() };
-        assert_eq!(quotas.around("/a/b/c"), ["/a/b", "/a"]);
-        assert_eq!(quotas.around("/a/bc"), ["/a"]);
-        assert!(quotas.around("/b").is_empty() && quotas.around("/").is_empty());
-        let deep = "/x".repeat(AROUND_MAX + 5);
-        quotas.paths = (1..=AROUND_MAX + 5).map(|depth| (deep[..2 * depth].into(), 1)).collect();
-        assert_eq!(quotas.around(&deep).len(), AROUND_MAX);
+        assert_eq!(quotas.enclosing("/a/b/c"), ["/a/b", "/a"]);
+        assert_eq!(quotas.enclosing("/a/bc"), ["/a"]);
+        assert!(quotas.enclosing("/b").is_empty() && quotas.enclosing("/").is_empty());
+        let deep = "/x".repeat(NESTING_MAX + 5);
+        quotas.paths = (1..=NESTING_MAX + 5).map(|depth| (deep[..2 * depth].into(), 1)).collect();
+        assert_eq!(quotas.enclosing(&deep).len(), NESTING_MAX);
     }
 }

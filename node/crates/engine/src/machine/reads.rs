@@ -37,7 +37,10 @@ pub struct ReadRequest<'a> {
 }
 
 impl<'a> ReadRequest<'a> {
-    /// Decodes the body of a read. Fails if the body is malformed or `op` does not read the tree.
+    /// Decodes the body of a read.
+    ///
+    /// # Errors
+    /// Returns [`Malformed`] if the body is invalid or `op` does not read the tree.
     #[inline]
     pub fn decode(op: i32, body: &mut Reader<'a>) -> Result<Self, Malformed> {
         let path = if op == ops::GET_EPHEMERALS { body.string()? } else { body.path()? };
@@ -112,7 +115,7 @@ impl Read {
     }
 }
 
-/// What a step of a read works with.
+/// The inputs of one step of a read.
 pub(super) struct ReadContext<'a> {
     pub machine: &'a Machine,
     pub store: StoreView<'a>,
@@ -193,7 +196,7 @@ impl Cursor {
     }
 }
 
-/// What setWatches compares with the zxid that a client saw last.
+/// The fields that setWatches compares with the client's last seen zxid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Zxids {
     pub czxid: i64,
@@ -203,7 +206,10 @@ pub struct Zxids {
 }
 
 impl Machine {
-    /// Starts a read. Fails if the znode does not exist or the viewer may not read it.
+    /// Starts a read.
+    ///
+    /// # Errors
+    /// Fails if the path is invalid, the znode does not exist, or the viewer may not read it.
     #[inline]
     pub fn begin_read(
         &self,
@@ -243,7 +249,10 @@ impl Machine {
     /// Appends to the result of a read until the turn is over. Returns whether the read is finished.
     ///
     /// `out` must end with the revisable bytes. To continue after the state has changed, the viewer needs a version
-    /// that was pinned before the change. After an error, the caller must discard the partial result.
+    /// that was pinned before the change.
+    ///
+    /// # Errors
+    /// Fails if the viewer may not read a listed child. The caller must discard the partial result.
     #[inline]
     pub fn resume_read(
         &self,
@@ -293,28 +302,31 @@ impl Machine {
             && (self.tree.store.prune_history() | self.tree.acls.prune_history(oldest))
     }
 
-    /// Whether somebody with these ids may read a znode with this ACL.
+    /// Returns whether the ACL grants READ to these identities.
     pub fn can_read(&self, acl: u32, auth: &[AuthId]) -> bool {
         self.tree.acls.allows(acl, acl::READ, auth)
     }
 
-    /// The zxids of a znode, or why somebody with these ids may not read it.
+    /// Returns the zxids of a znode after checking the READ permission.
+    ///
+    /// # Errors
+    /// Returns `NO_NODE` or `NO_AUTH`.
     pub fn readable_zxids(&self, path: &str, auth: &[AuthId]) -> Result<Zxids, ErrorCode> {
         self.readable(path, acl::READ, Viewer { auth, session: 0, version: None })?;
         self.zxids(path).ok_or(ErrorCode::NO_NODE)
     }
 
-    /// The zxids of a znode; `None` if there is no such znode.
+    /// Returns the zxids of a znode, or `None` if it does not exist.
     pub fn zxids(&self, path: &str) -> Option<Zxids> {
         let meta = self.tree.store.meta(self.tree.find(path).ok()?);
-        // A change of the membership has no zxid, and other members may know of it sooner or later: it may
-        // have been since any zxid.
+        // Membership changes have no zxid, and members learn of them at different times, so always report the
+        // configuration as modified.
         let mzxid = if self.own_config(path).is_some() { i64::MAX } else { meta.mzxid };
         Some(Zxids { czxid: meta.czxid, mzxid, pzxid: meta.pzxid, acl: meta.acl })
     }
 
-    /// Whether the membership may be changed by the request of these ids: as in ZooKeeper, who may
-    /// write /zookeeper/config.
+    /// Returns whether these identities may change the membership. As in ZooKeeper, that needs WRITE on
+    /// /zookeeper/config.
     pub fn may_reconfigure(&self, auth: &[AuthId]) -> bool {
         self.readable(path::CONFIG, acl::WRITE, Viewer { auth, session: 0, version: None }).is_ok()
     }
@@ -330,7 +342,7 @@ impl Machine {
             || self.tree.acls.granted_at(viewer.version, list, viewer.auth) & perms != 0
     }
 
-    /// The configuration this node serves as the data of /zookeeper/config, if it was told one.
+    /// Returns this node's data for /zookeeper/config, if `path` is that znode and the data was set.
     pub(super) fn own_config(&self, path: &str) -> Option<&[u8]> {
         (path == path::CONFIG && !self.config.is_empty()).then_some(&*self.config)
     }

@@ -1,6 +1,6 @@
-//! Sessions: which there are, what connection owns each, and their end.
+//! The replicated session table, including the connection that owns each session.
 //!
-//! Everything comes by the log. When a session has to end is decided outside, where a clock is.
+//! All changes come through the log. The leader's front decides when a session expires, because that needs a clock.
 
 use std::collections::BTreeMap;
 
@@ -13,11 +13,11 @@ use crate::jute::{Malformed, Reader, Writer};
 use super::digest;
 use super::effects::{Attached, Effects, SessionOpened};
 
-/// Bytes of the id of a cluster, and of the secret behind session passwords.
+/// Sizes of the cluster ID and of the secret from which session passwords are derived.
 pub const CLUSTER_ID_BYTES: usize = 16;
 pub const SECRET_BYTES: usize = 32;
 
-/// What others may know of a session.
+/// The replicated attributes of a session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SessionView {
     pub timeout_ms: i32,
@@ -27,7 +27,7 @@ pub struct SessionView {
     pub owner: (u64, u64),
 }
 
-/// What the first entry of a cluster said.
+/// The cluster ID and secret, set by the first log entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterIdentity {
     pub cluster_id: [u8; CLUSTER_ID_BYTES],
@@ -39,12 +39,12 @@ pub struct Sessions {
     pub(super) identity: Option<ClusterIdentity>,
     pub(super) next_id: i64,
     pub(super) live: BTreeMap<i64, SessionView>,
-    /// The sum over all of them.
+    /// Sum of the digests of all sessions.
     pub(super) digest: u64,
 }
 
 impl Sessions {
-    /// Carries out BOOTSTRAP. A cluster has one beginning: a second one is refused.
+    /// Applies BOOTSTRAP. Fails if the cluster is already bootstrapped.
     pub fn bootstrap(&mut self, body: &[u8]) -> Result<(), ErrorCode> {
         let mut reader = Reader::new(body);
         let identity =
@@ -62,11 +62,11 @@ impl Sessions {
         self.live.get(&session).copied()
     }
 
-    /// The password of a session id: no other server hands it out, nobody can guess it.
+    /// Derives a session's password from the cluster secret, so that it is unguessable and valid only in this cluster.
     pub fn password(&self, session: i64) -> [u8; 16] {
         let mut password = [0; 16];
         let secret: &[u8] = self.identity.as_ref().map_or(&[], |identity| &identity.secret);
-        // A key of any length will do for an HMAC, so there is always one.
+        // HMAC accepts keys of any length, so this cannot fail.
         if let Ok(mut hmac) = Hmac::<Sha256>::new_from_slice(secret) {
             hmac.update(&session.to_be_bytes());
             password.copy_from_slice(&hmac.finalize().into_bytes()[..16]);
@@ -74,16 +74,16 @@ impl Sessions {
         password
     }
 
-    /// The password that ZooKeeper gave a session which came from there, until its client takes it up and gets ours.
-    /// `None` for a client that has seen later transactions than came along.
+    /// Returns the password that ZooKeeper issued for an imported session, valid until its client first reconnects.
+    ///
+    /// Returns `None` if the client has seen a later zxid than the import includes.
     pub fn zookeeper_password(&self, session: i64, last_zxid_seen: i64) -> Option<[u8; 16]> {
         let (origin, zxid) = self.get(session)?.owner;
         let is_kept = origin == FOREIGN && session > 0 && zxid != 0;
         (is_kept && last_zxid_seen <= zxid as i64).then(|| java_random(session ^ PASSWORD_SEED))
     }
 
-    /// Clients may take up the sessions that came from a ZooKeeper, if they have seen no later zxid than this; with 0
-    /// none may.
+    /// Lets clients resume imported sessions if their last seen zxid is at most `zxid`. With 0, none can be resumed.
     pub(super) fn keep_foreign(&mut self, zxid: i64) {
         let mut digest = self.digest;
         for (session, view) in self.live.iter_mut().filter(|(_, view)| view.owner.0 == FOREIGN) {
@@ -94,7 +94,7 @@ impl Sessions {
         self.digest = digest;
     }
 
-    /// Whether this connection may write for the session.
+    /// Checks that the session exists and that this connection owns it.
     pub fn check(&self, session: i64, owner: (u64, u64)) -> Result<i64, ErrorCode> {
         match self.live.get(&session) {
             None => Err(ErrorCode::SESSION_EXPIRED),
@@ -123,7 +123,7 @@ impl Sessions {
         Ok(())
     }
 
-    /// Makes a connection the owner. A timeout in the body, negotiated anew, replaces the former.
+    /// Makes a connection the session's owner, and applies the renegotiated timeout if the body has one.
     pub fn attach(
         &mut self,
         session: i64,
@@ -142,15 +142,14 @@ impl Sessions {
         }
         view.owner = owner;
         let timeout_ms = view.timeout_ms;
-        let (was, is) = (digest_of(session, before), digest_of(session, *view));
-        self.digest = self.digest.wrapping_sub(was).wrapping_add(is);
+        let (old, new) = (digest_of(session, before), digest_of(session, *view));
+        self.digest = self.digest.wrapping_sub(old).wrapping_add(new);
         let previous_owner = (before.owner != owner).then_some(before.owner);
         effects.attached = Some(Attached { session, timeout_ms, password, previous_owner });
         Ok(())
     }
 
-    /// Ends a session and leaves its ephemeral znodes to `Machine::next_event`. One that is gone
-    /// already has ended as wished.
+    /// Closes a session, if it exists. `Machine::next_event` deletes its ephemeral znodes.
     pub fn close(&mut self, session: i64, effects: &mut Effects) {
         if let Some(view) = self.live.remove(&session) {
             self.digest = self.digest.wrapping_sub(digest_of(session, view));
@@ -158,12 +157,11 @@ impl Sessions {
         }
     }
 
-    /// Ends every session that the body lists and that its connection still owns: one that was taken
-    /// up elsewhere after its end was decided lives on.
+    /// Closes each listed session, unless it moved to another connection after the leader decided to expire it.
     pub fn expire(&mut self, body: &[u8], effects: &mut Effects) -> Result<(), ErrorCode> {
         let mut reader = Reader::new(body);
         let count = reader.vec_len()?.unwrap_or(0);
-        // All or nothing: half a list ends nobody.
+        // Validate the length first, so that a truncated list expires no session.
         if reader.rest().len() != count * EXPIRY_BYTES {
             return Err(ErrorCode::MARSHALLING_ERROR);
         }
@@ -176,21 +174,21 @@ impl Sessions {
         Ok(())
     }
 
-    /// A session of another server comes in.
+    /// Inserts or replaces an imported session.
     pub(super) fn put_in(&mut self, session: i64, view: SessionView) {
         self.take_out(session);
         self.digest = self.digest.wrapping_add(digest_of(session, view));
         self.live.insert(session, view);
     }
 
-    /// Forgets a session of another server.
+    /// Removes an imported session.
     pub(super) fn take_out(&mut self, session: i64) {
         if let Some(view) = self.live.remove(&session) {
             self.digest = self.digest.wrapping_sub(digest_of(session, view));
         }
     }
 
-    /// The sessions of another server are all in: ours get higher ids.
+    /// Finishes an import: sets the identity, and starts new session IDs above the imported ones.
     pub(super) fn begin_after(&mut self, identity: ClusterIdentity) {
         let highest = self.live.last_key_value().map_or(0, |(session, _)| *session);
         self.next_id = highest.max(FIRST_ID).saturating_add(1);
@@ -220,12 +218,12 @@ impl Sessions {
     }
 }
 
-/// The origin of sessions that came from another server and have no connection here yet. No process has it.
+/// The origin of imported sessions that have not reconnected yet. No process has this origin.
 pub(super) const FOREIGN: u64 = 0;
-/// What ZooKeeper calls its super secret.
+/// The `superSecret` constant from which ZooKeeper derives session passwords.
 const PASSWORD_SEED: i64 = 0xB341_5C00;
 
-/// The first 16 bytes of Java's `Random`.
+/// Returns the first 16 bytes that Java's `Random` generates from `seed`.
 fn java_random(seed: i64) -> [u8; 16] {
     const MULTIPLIER: u64 = 0x5_DEEC_E66D;
     const MASK: u64 = (1 << 48) - 1;
@@ -237,18 +235,19 @@ fn java_random(seed: i64) -> [u8; 16] {
     out
 }
 
-/// The first id of member 1, as in `ZooKeeper`.
+/// The first session ID of server 1, as in ZooKeeper.
 const FIRST_ID: i64 = 1 << 56;
 
-/// Where session ids begin at this time: the top byte of `like`, and below it milliseconds and room for
-/// 65,536 sessions in each, as in `ZooKeeper`. So nobody hands out an id that was handed out earlier.
+/// Returns a first session ID that is derived from the time, so that earlier IDs are not reused.
+///
+/// As in ZooKeeper, it has the top byte of `like`, then the milliseconds, then 16 bits for a counter.
 pub const fn id_at(like: i64, now_ms: i64) -> i64 {
     like & !TIME_BITS | (now_ms << 16) & TIME_BITS
 }
 
 const TIME_BITS: i64 = 0x00FF_FFFF_FFFF_FFFF;
 
-/// Bytes of one session in EXPIRE: session i64, origin u64, connection u64.
+/// Encoded size of one session in `EXPIRE_SESSIONS`: session i64, origin u64, connection u64.
 const EXPIRY_BYTES: usize = 8 + 8 + 8;
 
 fn digest_of(session: i64, view: SessionView) -> u64 {
@@ -266,9 +265,9 @@ fn array<const N: usize>(bytes: Option<&[u8]>) -> Result<[u8; N], Malformed> {
 mod tests {
     use super::*;
 
-    /// The numbers are those of `new Random(…).nextBytes` in Java 17.
+    /// The expected bytes come from `new Random(…).nextBytes` in Java 17.
     #[test]
-    fn random_numbers_are_those_of_java() {
+    fn random_bytes_match_java() {
         let java = [81, 208, 175, 74, 183, 96, 250, 197, 234, 242, 159, 143, 90, 150, 66, 58];
         assert_eq!(java_random(5 ^ PASSWORD_SEED), java);
     }

@@ -1,4 +1,4 @@
-//! setData, setACL, and the check of a multi.
+//! The setData, setACL and check operations.
 
 use crate::error::ErrorCode;
 use crate::jute::{Malformed, Reader};
@@ -22,7 +22,7 @@ pub struct SetData<'a> {
 
 impl<'a> SetData<'a> {
     pub fn read(body: &mut Reader<'a>) -> Result<Self, Malformed> {
-        // Null is a bad path here, as in ZooKeeper; elsewhere it makes the request malformed.
+        // As in ZooKeeper, a null path is an invalid argument here rather than a malformed request.
         Ok(Self { path: body.string()?, data: body.buf()?, version: body.i32()? })
     }
 

@@ -1,20 +1,21 @@
-//! The state of a machine as bytes, and back.
+//! Serialization of the state machine.
 //!
 //! ```text
 //! snapshot = frame*          frame = tag u8, length u32, payload
 //! 1 header   version u16 (3), index u64, zxid i64, time i64, next session i64,
 //!            bootstrapped bool, [cluster id 16 bytes, secret 32 bytes]
-//! 2 ACL      id u32, list as on the wire        (all but the open one; before any znode)
+//! 2 ACL      id u32, ACL in wire format        (all except the open ACL; before any znode)
 //! 3 session  id i64, timeout i32, former timeout i32, origin u64, connection u64
-//! 4 znodes   records of the store, whole ones
+//! 4 znodes   complete records of the store
 //! 5 trailer  counts: ACLs u32, sessions u32, znodes u64, members u32; digest u64
 //! 6 member   id u32, run u32, origin u64, last batch u64
 //! 7 capacities  as in `capacity.rs`; omitted if there are none
 //! ```
 //!
-//! Sessions and members are small, and are encoded when the snapshot begins. ACLs are immutable, so it keeps references
-//! to them. The znodes follow as they were at that moment (`store/walk.rs`). The file has checksums
-//! (`storage/snapshot_file.py`). Here it is checked that everything has arrived, and fits together.
+//! Sessions and members are small, and are encoded when the snapshot begins. ACLs are immutable, so the snapshot keeps
+//! references to them. Znodes are written as they were at that moment, using copy-on-write (`store/walk.rs`).
+//!
+//! Checksums are added by `storage/snapshot_file.py`. A restore verifies that the content is complete and consistent.
 
 use core::fmt;
 use std::sync::Arc;
@@ -36,10 +37,10 @@ const MEMBER: u8 = 6;
 const CAPACITIES: u8 = 7;
 /// Bytes of a frame before its payload.
 const FRAME_HEADER_BYTES: usize = 5;
-/// A frame is about as long as the pieces that were asked for, or one znode. A longer one is damage.
+/// A frame holds about one requested chunk, or one znode. A larger length indicates corruption.
 const FRAME_BYTES_MAX: usize = 1 << 30;
 
-/// A snapshot that cannot be restored: where, in bytes from its start, and why.
+/// The byte offset and the reason at which restoring a snapshot failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Damaged {
     pub offset: u64,
@@ -48,7 +49,7 @@ pub struct Damaged {
 
 impl fmt::Display for Damaged {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "snapshot damaged at byte {} of its content: {}", self.offset, self.what)
+        write!(formatter, "corrupt snapshot at content offset {}: {}", self.offset, self.what)
     }
 }
 
@@ -60,9 +61,9 @@ struct Counts {
     members: u32,
 }
 
-/// A snapshot under way.
+/// The state of a snapshot that is being written.
 #[derive(Debug)]
-pub(super) struct Writing {
+pub(super) struct SnapshotWriter {
     head: Vec<u8>,
     head_at: usize,
     /// The ACLs that are not in `head` yet, and the frames that follow them.
@@ -74,8 +75,8 @@ pub(super) struct Writing {
     trailer_left: bool,
 }
 
-impl Writing {
-    /// Encodes further frames until `head` has a piece of `bytes`, or only znodes are left.
+impl SnapshotWriter {
+    /// Encodes more frames until `head` holds `bytes` bytes or only znodes remain.
     fn fill_head(&mut self, bytes: usize) {
         if self.acls.len() > 0 {
             self.head.drain(..core::mem::take(&mut self.head_at));
@@ -94,34 +95,33 @@ impl Writing {
     }
 }
 
-/// A restore under way.
+/// The state of a restore in progress.
 #[derive(Debug, Default)]
-pub(super) struct Reading {
-    /// The beginning of a frame whose end has not come yet.
+pub(super) struct SnapshotReader {
+    /// An incomplete frame.
     pending: Vec<u8>,
     /// Where `pending` starts in the snapshot.
     offset: u64,
     has_header: bool,
     seen: Counts,
-    /// What the trailer said: how many of each there are, and the digest of all.
-    told: Option<(Counts, u64)>,
-    checked: Checked,
+    /// The counts and the digest from the trailer.
+    trailer: Option<(Counts, u64)>,
+    verified: Verified,
     failed: Option<Damaged>,
 }
 
-/// How far the checks behind the last piece are.
+/// Progress of the verification after the last chunk.
 #[derive(Clone, Copy, Debug, Default)]
-enum Checked {
+enum Verified {
     #[default]
     Nothing,
-    /// The store is one whole tree. The tables beside it know its znodes below this id.
+    /// The store is a complete tree, and znodes below this ID are registered in the derived indexes.
     Store(u32),
     All,
 }
 
 impl Machine {
-    /// Freezes the state as it is; returns the applied index and the zxid. A snapshot under way is
-    /// given up for it.
+    /// Starts a snapshot of the current state, aborting any in progress. Returns (applied index, zxid).
     pub fn snapshot_begin(&mut self) -> (u64, i64) {
         self.snapshot_abort();
         let mut head = Vec::new();
@@ -148,7 +148,7 @@ impl Machine {
         }
         self.tree.store.walk_begin();
         let digest = self.digest();
-        self.writing = Some(Writing {
+        self.writing = Some(SnapshotWriter {
             head,
             head_at: 0,
             acls: acls.into_iter(),
@@ -161,15 +161,15 @@ impl Machine {
         (self.index, self.zxid)
     }
 
-    /// Appends the next piece, about `bytes_max` long; nothing at the end.
+    /// Appends the next chunk of about `bytes_max` bytes. Appends nothing once the snapshot is complete.
     pub fn snapshot_next(&mut self, bytes_max: usize, out: &mut Vec<u8>) {
         let Some(writing) = &mut self.writing else { return };
         writing.fill_head(bytes_max.max(1));
         let head_left = writing.head.get(writing.head_at..).unwrap_or_default();
         if !head_left.is_empty() {
-            let piece = head_left.get(..bytes_max.max(1)).unwrap_or(head_left);
-            out.extend_from_slice(piece);
-            writing.head_at += piece.len();
+            let chunk = head_left.get(..bytes_max.max(1)).unwrap_or(head_left);
+            out.extend_from_slice(chunk);
+            writing.head_at += chunk.len();
         } else if writing.znodes_left {
             let store = &mut self.tree.store;
             put_frame(ZNODES, out, |out| writing.znodes_left = store.walk_next(out, bytes_max));
@@ -194,20 +194,23 @@ impl Machine {
         }
     }
 
-    /// Forgets all state, for the pieces of a snapshot to come.
+    /// Discards all state and prepares to restore a snapshot.
     pub fn restore_begin(&mut self) {
         let (seed, config) = (self.seed, core::mem::take(&mut self.config));
-        let reading = Some(Reading::default());
+        let reading = Some(SnapshotReader::default());
         *self = Self { tree: Tree::bare(seed), config, reading, ..Self::new(seed) };
     }
 
-    /// Takes a stretch of a snapshot, cut anywhere. After an error only `restore_begin` helps.
+    /// Restores the next chunk of a snapshot. Chunks may be split at any byte.
+    ///
+    /// # Errors
+    /// Fails if the snapshot is corrupt. The error persists until the next `restore_begin`.
     pub fn restore_chunk(&mut self, data: &[u8]) -> Result<(), Damaged> {
         let Some(mut reading) = self.reading.take() else {
-            return Err(Damaged { offset: 0, what: "no restore has begun" });
+            return Err(Damaged { offset: 0, what: "no restore is in progress" });
         };
         let result = match reading.failed {
-            Some(damaged) => Err(damaged),
+            Some(error) => Err(error),
             None => self.restore_frames(&mut reading, data),
         };
         reading.failed = result.err();
@@ -215,7 +218,7 @@ impl Machine {
         result
     }
 
-    fn restore_frames(&mut self, reading: &mut Reading, data: &[u8]) -> Result<(), Damaged> {
+    fn restore_frames(&mut self, reading: &mut SnapshotReader, data: &[u8]) -> Result<(), Damaged> {
         let mut pending = core::mem::take(&mut reading.pending);
         pending.extend_from_slice(data);
         let mut used = 0;
@@ -232,15 +235,18 @@ impl Machine {
         Ok(())
     }
 
-    /// After the last piece: goes on with the checks, for about so many znodes. Returns whether some checks are left.
+    /// Verifies about `znodes` znodes after the last chunk. Returns whether more remain.
+    ///
+    /// # Errors
+    /// Fails if the snapshot is incomplete or inconsistent.
     pub fn restore_step(&mut self, znodes: u32) -> Result<bool, Damaged> {
         let Some(mut reading) = self.reading.take() else {
-            return Err(Damaged { offset: 0, what: "no restore has begun" });
+            return Err(Damaged { offset: 0, what: "no restore is in progress" });
         };
         let result = match reading.failed {
-            Some(damaged) => Err(damaged),
+            Some(error) => Err(error),
             None => self
-                .check_some(&mut reading, znodes)
+                .verify_step(&mut reading, znodes)
                 .map_err(|what| Damaged { offset: reading.offset, what }),
         };
         reading.failed = result.err();
@@ -248,49 +254,55 @@ impl Machine {
         result
     }
 
-    /// Checks that everything came and fits together, as far as `restore_step` has not. The machine is
-    /// usable after `Ok` only; otherwise nothing can be applied to half a state.
+    /// Finishes the verification and makes the machine usable.
+    ///
+    /// # Errors
+    /// Fails if the snapshot is incomplete or inconsistent. The machine then rejects all entries.
     pub fn restore_end(&mut self) -> Result<(), Damaged> {
         while self.restore_step(u32::MAX)? {}
         self.reading = None;
         Ok(())
     }
 
-    fn check_some(&mut self, reading: &mut Reading, znodes: u32) -> Result<bool, &'static str> {
-        let (told, digest) = reading.told.ok_or("it is cut off: the trailer is missing")?;
+    fn verify_step(
+        &mut self,
+        reading: &mut SnapshotReader,
+        znodes: u32,
+    ) -> Result<bool, &'static str> {
+        let (trailer, digest) = reading.trailer.ok_or("truncated: the trailer is missing")?;
         if !reading.pending.is_empty() {
-            return Err("bytes after the trailer");
+            return Err("unexpected data after the trailer");
         }
-        if told != (Counts { znodes: told.znodes, ..reading.seen }) {
-            return Err("ACLs, sessions or members are missing");
+        if trailer != (Counts { znodes: trailer.znodes, ..reading.seen }) {
+            return Err("the number of ACLs, sessions or members does not match the trailer");
         }
-        reading.checked = match reading.checked {
-            Checked::Nothing => match self.tree.store.restore_step(told.znodes, znodes) {
-                Err(_) => return Err("the znodes do not make the whole tree"),
-                Ok(true) => Checked::Nothing,
-                Ok(false) => Checked::Store(0),
+        reading.verified = match reading.verified {
+            Verified::Nothing => match self.tree.store.restore_step(trailer.znodes, znodes) {
+                Err(_) => return Err("the znodes do not form a complete tree"),
+                Ok(true) => Verified::Nothing,
+                Ok(false) => Verified::Store(0),
             },
-            Checked::Store(from) => match self.tree.know_some(from, znodes) {
+            Verified::Store(from) => match self.tree.know_some(from, znodes) {
                 Err(_) => return Err("a znode has an ACL that is not in the snapshot"),
-                Ok(Some(next)) => Checked::Store(next),
+                Ok(Some(next)) => Verified::Store(next),
                 Ok(None) => {
-                    self.check_rest(digest)?;
-                    Checked::All
+                    self.verify_totals(digest)?;
+                    Verified::All
                 }
             },
-            Checked::All => Checked::All,
+            Verified::All => Verified::All,
         };
-        Ok(!matches!(reading.checked, Checked::All))
+        Ok(!matches!(reading.verified, Verified::All))
     }
 
-    /// The checks that do not look at each znode.
-    fn check_rest(&self, digest: u64) -> Result<(), &'static str> {
+    /// Verifies the ephemeral owners and the digest.
+    fn verify_totals(&self, digest: u64) -> Result<(), &'static str> {
         let mut owners = self.tree.ephemerals.keys();
         if owners.any(|session| self.sessions.get(*session).is_none()) {
-            return Err("an ephemeral znode belongs to no session");
+            return Err("an ephemeral znode is owned by an unknown session");
         }
         if self.digest() != digest {
-            return Err("its content is not what was written: the digest differs");
+            return Err("state digest mismatch");
         }
         Ok(())
     }
@@ -310,15 +322,15 @@ impl Machine {
 
     fn restore_frame(
         &mut self,
-        reading: &mut Reading,
+        reading: &mut SnapshotReader,
         tag: u8,
         payload: &[u8],
     ) -> Result<(), &'static str> {
-        if reading.told.is_some() {
-            return Err("a frame after the trailer");
+        if reading.trailer.is_some() {
+            return Err("unexpected frame after the trailer");
         }
         if reading.has_header == (tag == HEADER) {
-            return Err("the header is missing or comes twice");
+            return Err("missing or duplicate header");
         }
         let mut record = Reader::new(payload);
         match tag {
@@ -328,43 +340,42 @@ impl Machine {
             }
             ACL => {
                 reading.seen.acls += 1;
-                let id = record.u32().map_err(|_| "an ACL does not decode")?;
+                let id = record.u32().map_err(|_| "malformed ACL")?;
                 if !self.tree.acls.restore(id, record.rest()) {
-                    return Err("an ACL comes twice or has an impossible id");
+                    return Err("duplicate ACL or invalid ACL ID");
                 }
                 return Ok(());
             }
             SESSION => {
                 reading.seen.sessions += 1;
-                self.sessions.restore(&mut record).map_err(|_| "a session does not decode")?;
+                self.sessions.restore(&mut record).map_err(|_| "malformed or duplicate session")?;
             }
             ZNODES => {
                 while !record.is_empty() {
-                    self.tree.store.restore(&mut record).map_err(|_| "a znode does not decode")?;
+                    self.tree.store.restore(&mut record).map_err(|_| "malformed znode")?;
                 }
             }
             MEMBER => {
                 reading.seen.members += 1;
-                self.members.restore(&mut record).map_err(|_| "a member does not decode")?;
+                self.members.restore(&mut record).map_err(|_| "malformed or duplicate member")?;
             }
             CAPACITIES => {
                 self.capacities =
                     Capacity::decode(&mut record).map_err(|_| "malformed member capacities")?;
             }
             TRAILER => {
-                reading.told =
-                    Some(read_trailer(&mut record).map_err(|_| "the trailer does not decode")?);
+                reading.trailer = Some(read_trailer(&mut record).map_err(|_| "malformed trailer")?);
             }
-            _ => return Err("a frame of unknown kind"),
+            _ => return Err("unknown frame type"),
         }
-        if record.is_empty() { Ok(()) } else { Err("a frame is longer than what is in it") }
+        if record.is_empty() { Ok(()) } else { Err("trailing bytes in frame") }
     }
 
     fn restore_header(&mut self, record: &mut Reader<'_>) -> Result<(), &'static str> {
         if record.u16() != Ok(VERSION) {
-            return Err("its version is not known to this program");
+            return Err("unsupported snapshot version");
         }
-        self.read_header(record).map_err(|_| "the header does not decode")
+        self.read_header(record).map_err(|_| "malformed header")
     }
 
     fn read_header(&mut self, record: &mut Reader<'_>) -> Result<(), Malformed> {
@@ -381,7 +392,7 @@ impl Machine {
     }
 }
 
-/// Bytes of one session as `Sessions::put` writes it.
+/// Encoded size of one session.
 const SESSION_BYTES: usize = 8 + 4 + 4 + 8 + 8;
 
 fn read_trailer(record: &mut Reader<'_>) -> Result<(Counts, u64), Malformed> {
@@ -399,13 +410,13 @@ fn put_frame(tag: u8, out: &mut Vec<u8>, put_payload: impl FnOnce(&mut Vec<u8>))
     patch_i32(out, length_at, length);
 }
 
-/// The first frame of `pending`, once all of it is there.
+/// Returns the first frame in `pending`, or `None` if it is incomplete.
 fn next_frame(pending: &[u8]) -> Result<Option<(u8, &[u8])>, &'static str> {
     let mut reader = Reader::new(pending);
     let (Ok(tag), Ok(length)) = (reader.u8(), reader.u32()) else { return Ok(None) };
     let length = length as usize;
     if length > FRAME_BYTES_MAX || !(HEADER..=CAPACITIES).contains(&tag) {
-        return Err("this is no frame");
+        return Err("invalid frame header");
     }
     Ok(reader.take(length).ok().map(|payload| (tag, payload)))
 }

@@ -1,22 +1,22 @@
-//! The `Stat` that clients see, made from what is stored; and what an ephemeral owner means.
+//! Encoding of the client-visible `Stat`, and of a znode's type in its ephemeral owner field.
 
 use crate::jute::Writer;
 use crate::store::{Meta, NodeId, Store};
 
-/// Bytes of each field of a `Stat`, and of all.
+/// Size of each `Stat` field, and the total.
 pub const FIELD_BYTES: [usize; 11] = [8, 8, 8, 8, 4, 4, 4, 8, 4, 4, 8];
 pub const BYTES: usize = 68;
 
-/// The owner of a container.
+/// The owner value that marks a container.
 pub const CONTAINER_OWNER: i64 = i64::MIN;
-/// The longest time to live, a little over 34 years: the 40 bits that an owner has room for.
+/// The maximum TTL, about 34 years. The owner field has 40 bits for it.
 pub const TTL_MS_MAX: i64 = 0xff_ffff_ffff;
-/// The bits of an owner that say that it is a time to live.
+/// The owner bits that mark a TTL znode.
 const TTL_MARK: i64 = 0xff_u64.cast_signed() << 56;
-/// All bits that are not the time to live itself.
+/// All owner bits except the TTL value.
 const TTL_MARK_MASK: i64 = !TTL_MS_MAX;
 
-/// What an ephemeral owner says about a znode.
+/// The type of a znode, as encoded in its owner field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     Persistent,
@@ -48,7 +48,7 @@ impl Kind {
         }
     }
 
-    /// The owner as it is stored.
+    /// Returns the encoded owner field.
     pub const fn owner(self) -> i64 {
         match self {
             Self::Persistent => 0,
@@ -66,8 +66,8 @@ pub fn put_stat(store: &Store, id: NodeId, out: &mut Vec<u8>) {
     }
 }
 
-/// Appends the `Stat` of a znode with this meta, data length and number of children. The cversion
-/// shown counts creates and deletes: every child created and gone again was one of each.
+/// Appends a `Stat`. Its cversion counts child creations plus deletions, which is twice the creations minus the
+/// remaining children.
 pub fn put(meta: &Meta, data_bytes: usize, num_children: u32, out: &mut Vec<u8>) {
     let owner = match Kind::of(meta.owner) {
         Kind::Ephemeral(session) => session,
@@ -105,7 +105,7 @@ mod tests {
     use crate::jute::Reader;
 
     #[test]
-    fn owners_keep_their_meaning() {
+    fn kind_round_trips_through_owner_field() {
         for kind in [
             Kind::Persistent,
             Kind::Container,
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn the_stat_has_its_68_bytes_in_order() {
+    fn stat_fields_are_encoded_in_wire_order() {
         let meta = Meta {
             czxid: 1,
             mzxid: 2,

@@ -1,7 +1,8 @@
-//! A state that is made of the files of another server: first the znodes of its snapshot, then what its log says.
+//! Builds a state from another server's files: first its snapshot, then its transaction log.
 //!
-//! The readers of `crate::zookeeper_format` know the formats, and the rules of the server that wrote them. Here a znode is
-//! put, changed or removed, and everything beside the tree follows. Our own digest is computed once at the end.
+//! The format readers (`crate::zookeeper_format` and `raftkeeper.migration.offline`) know the source's formats and
+//! rules. This module creates, updates and deletes znodes for them, and maintains the derived indexes. RaftKeeper's own
+//! digest is computed once, at the end.
 
 use std::collections::BTreeSet;
 
@@ -19,27 +20,27 @@ use super::sessions::{ClusterIdentity, FOREIGN, SessionView};
 use super::tree::Tree;
 use super::{CLUSTER_ID_BYTES, Machine, Published, SECRET_BYTES, Turn, acl, multi, quota};
 
-/// What a znode adds to the digest of the server that it comes from. Such a digest is the sum over all znodes.
+/// Computes one znode's contribution to the source server's digest, which is a sum over all znodes.
 pub type ZnodeHash = fn(path: &[u8], data: Option<&[u8]>, meta: &Meta) -> u64;
 
-/// Why something cannot be taken in.
-pub type Refused = &'static str;
+/// The reason why imported data is invalid.
+pub type ImportError = &'static str;
 
-/// For sources that have no digest that could be computed here.
+/// The hash for sources whose digest cannot be recomputed.
 pub const fn no_hash(_: &[u8], _: Option<&[u8]>, _: &Meta) -> u64 {
     0
 }
 
-/// How our tree compares with the digests that the source wrote down. While a fuzzy snapshot is being put right they
-/// differ; once they have been equal, they must stay so.
+/// Compares the imported tree with the digests that the source recorded. They may differ while the log is replayed over
+/// a fuzzy snapshot, but after the first match they must always match.
 #[derive(Clone, Copy, Debug, Default)]
 struct DigestCheck {
     is_off: bool,
-    /// The snapshot says which digest there is behind this transaction.
+    /// The (zxid, digest) recorded in the snapshot.
     expected: Option<(i64, u64)>,
-    were_equal: bool,
-    differ: bool,
-    /// How many were equal.
+    has_matched: bool,
+    mismatch: bool,
+    /// Number of digests that matched.
     compared: u64,
 }
 
@@ -48,15 +49,15 @@ pub struct StateImport {
     hash: ZnodeHash,
     digest: u64,
     check: DigestCheck,
-    /// Znodes that have children here, and whose own record has yet to come.
-    awaited: BTreeSet<NodeId>,
-    /// Znodes whose ACL the snapshot does not know: the log must name it.
+    /// Znodes that were created as parents before their own record was read.
+    placeholders: BTreeSet<NodeId>,
+    /// Znodes whose ACL is missing from the snapshot and must be set by the log.
     without_acl: BTreeSet<NodeId>,
-    /// The snapshot was finished after this transaction, so the log must reach it.
-    needed: i64,
-    /// The last transaction that is in the state.
+    /// The zxid at which the snapshot was completed. The log must reach it.
+    required_zxid: i64,
+    /// Zxid of the last imported transaction.
     pub zxid: i64,
-    /// Transactions of the log that were carried out.
+    /// Number of log transactions replayed.
     pub transactions: u64,
     /// Znodes in the tree before `finish` removed or added any.
     znodes_read: u64,
@@ -65,15 +66,15 @@ pub struct StateImport {
 }
 
 impl StateImport {
-    /// For the seed see `Machine::new`.
+    /// Creates an empty import. See `Machine::new` for `seed`.
     pub fn new(seed: u64, hash: ZnodeHash, verify_digest: bool) -> Self {
         Self {
             machine: Machine { tree: Tree::bare(seed), ..Machine::new(seed) },
             hash,
             digest: 0,
             check: DigestCheck { is_off: !verify_digest, ..DigestCheck::default() },
-            needed: 0,
-            awaited: BTreeSet::from([ROOT]),
+            required_zxid: 0,
+            placeholders: BTreeSet::from([ROOT]),
             without_acl: BTreeSet::new(),
             zxid: 0,
             transactions: 0,
@@ -82,38 +83,49 @@ impl StateImport {
         }
     }
 
-    /// The state of a server that has just begun, for a log without a snapshot.
+    /// Starts from ZooKeeper's initial tree, for a log that has no snapshot.
     pub fn begin_empty(&mut self) {
         self.machine.tree = Tree::fresh(self.machine.seed);
-        self.awaited.clear();
+        self.placeholders.clear();
         let ids: Vec<NodeId> = self.machine.tree.store.ids().collect();
         self.digest = ids.into_iter().fold(0, |sum, id| sum.wrapping_add(self.hash_of(id)));
     }
 
-    // ---- a snapshot
+    // ---- loading a snapshot
 
-    /// The id of an access control list, which is encoded as on the wire. An empty one, or none, is open to all.
-    pub fn acl(&mut self, list: &[u8]) -> Result<u32, Refused> {
+    /// Interns an ACL in wire format and returns its ID. An empty or null ACL is treated as open.
+    ///
+    /// # Errors
+    /// Fails if the ACL is malformed or the ACL table is full.
+    pub fn acl(&mut self, list: &[u8]) -> Result<u32, ImportError> {
         let mut reader = Reader::new(list);
-        let raw = RawAcl::read(&mut reader).map_err(|_| "an ACL does not decode")?;
+        let raw = RawAcl::read(&mut reader).map_err(|_| "malformed ACL")?;
         let Some(encoded) = raw.encoded else { return Ok(acl::OPEN) };
-        self.machine.tree.acls.intern(encoded).map_err(|_| "there are too many ACLs")
+        self.machine.tree.acls.intern(encoded).map_err(|_| "too many distinct ACLs")
     }
 
-    /// A znode of a snapshot. Its parent may come after it.
-    pub fn put(&mut self, path: &str, data: Option<&[u8]>, meta: &Meta) -> Result<NodeId, Refused> {
+    /// Adds a znode from a snapshot. Its parent may be added later.
+    ///
+    /// # Errors
+    /// Fails if the path is invalid or a duplicate, or the store is full.
+    pub fn put(
+        &mut self,
+        path: &str,
+        data: Option<&[u8]>,
+        meta: &Meta,
+    ) -> Result<NodeId, ImportError> {
         let path = if path == "/" { "" } else { path };
         let id = match self.find(path) {
-            Some(id) if self.awaited.remove(&id) => {
+            Some(id) if self.placeholders.remove(&id) => {
                 let tree = &mut self.machine.tree;
-                tree.store.set_data(id, data, meta).map_err(|_| NO_ROOM)?;
+                tree.store.set_data(id, data, meta).map_err(|_| STORE_FULL)?;
                 tree.know(id, meta, "");
                 id
             }
-            Some(_) => return Err("a znode comes twice"),
+            Some(_) => return Err("duplicate znode"),
             None => {
                 let (parent, name) = path.rsplit_once('/').ok_or(BAD_PATH)?;
-                let parent = self.find_or_await(parent)?;
+                let parent = self.find_or_add_placeholder(parent)?;
                 self.link(parent, name, data, meta)?
             }
         };
@@ -122,7 +134,7 @@ impl StateImport {
         Ok(id)
     }
 
-    /// The snapshot does not know the ACL of this znode. The state is refused if the log does not, either.
+    /// Marks a znode whose ACL is missing from the snapshot. `finish` fails unless the log sets it.
     pub fn await_acl(&mut self, id: NodeId) {
         self.without_acl.insert(id);
     }
@@ -132,9 +144,9 @@ impl StateImport {
         self.machine.sessions.put_in(session, view);
     }
 
-    // ---- a log that holds results
+    // ---- replaying a log of results
 
-    /// The znode of a path; "" is the root, and so is "/".
+    /// Looks up a znode. Both "" and "/" are the root.
     pub fn find(&self, path: &str) -> Option<NodeId> {
         if path.is_empty() { Some(ROOT) } else { self.machine.tree.store.lookup(path) }
     }
@@ -144,50 +156,56 @@ impl StateImport {
         self.machine.tree.store.read(id).unwrap_or(empty)
     }
 
-    /// Creates a znode, and leaves its parent as it was.
+    /// Creates a znode without updating its parent.
+    ///
+    /// # Errors
+    /// Fails if the name is empty or the store is full.
     pub fn create(
         &mut self,
         parent: NodeId,
         name: &str,
         data: Option<&[u8]>,
         meta: &Meta,
-    ) -> Result<(), Refused> {
+    ) -> Result<(), ImportError> {
         let id = self.link(parent, name, data, meta)?;
         self.digest = self.digest.wrapping_add(self.hash_of(id));
         Ok(())
     }
 
+    /// Replaces a znode's data and metadata.
+    ///
+    /// # Errors
+    /// Fails if the store is full.
     pub fn set_data(
         &mut self,
         id: NodeId,
         data: Option<&[u8]>,
         meta: &Meta,
-    ) -> Result<(), Refused> {
-        let was = self.hash_of(id);
-        self.machine.tree.store.set_data(id, data, meta).map_err(|_| NO_ROOM)?;
-        self.digest = self.digest.wrapping_sub(was).wrapping_add(self.hash_of(id));
+    ) -> Result<(), ImportError> {
+        let old = self.hash_of(id);
+        self.machine.tree.store.set_data(id, data, meta).map_err(|_| STORE_FULL)?;
+        self.digest = self.digest.wrapping_sub(old).wrapping_add(self.hash_of(id));
         Ok(())
     }
 
-    /// Changes everything but data and owner.
+    /// Replaces a znode's metadata. The owner must not change.
     pub fn set_meta(&mut self, id: NodeId, meta: &Meta) {
-        let (was, before) = (self.hash_of(id), self.read(id).meta);
+        let (old, before) = (self.hash_of(id), self.read(id).meta);
         let tree = &mut self.machine.tree;
         tree.acls.add_use(meta.acl);
         tree.store.set_meta(id, meta);
         tree.acls.drop_use(before.acl);
-        self.digest = self.digest.wrapping_sub(was).wrapping_add(self.hash_of(id));
+        self.digest = self.digest.wrapping_sub(old).wrapping_add(self.hash_of(id));
     }
 
-    /// Changes the ACL, which is known from now on.
+    /// Sets a znode's ACL, resolving an earlier `await_acl`.
     pub fn set_acl(&mut self, id: NodeId, acl: u32, aversion: i32) {
         self.without_acl.remove(&id);
         let meta = self.read(id).meta;
         self.set_meta(id, &Meta { aversion, acl, ..meta });
     }
 
-    /// Deletes a znode with everything below it, and stamps its parent. The parent is also stamped if the znode is gone
-    /// already, but never with an older transaction than it has seen.
+    /// Deletes a subtree and advances its parent's pzxid to `zxid`, even if the znode does not exist.
     pub fn delete(&mut self, path: &str, zxid: i64) {
         let parent = path.rsplit_once('/').and_then(|(parent, _)| self.find(parent));
         let Some(parent) = parent else { return };
@@ -211,14 +229,14 @@ impl StateImport {
         }
     }
 
-    /// The time of the source goes on; ours will not be before it.
+    /// Advances the state's time to at least `time_ms`.
     pub fn follow_time(&mut self, time_ms: i64) {
         self.machine.time_ms = self.machine.time_ms.max(time_ms);
     }
 
-    // ---- a log that holds requests
+    // ---- replaying a log of requests
 
-    /// Carries out a request as our own machine does, as the transaction `zxid` of that time. Returns how it ended.
+    /// Applies a client request as transaction `zxid` and returns its error code.
     pub fn request(
         &mut self,
         request: &Request<'_>,
@@ -238,49 +256,60 @@ impl StateImport {
         }
     }
 
-    // ---- the end
+    // ---- verification
 
-    /// The digest of the source, as the znodes are now.
+    /// Returns the digest of the current tree, computed as the source server does.
     pub const fn digest(&self) -> u64 {
         self.digest
     }
 
-    /// The log must reach this transaction.
+    /// Makes `finish` fail unless the log reaches this zxid.
     pub fn need(&mut self, zxid: i64) {
-        self.needed = self.needed.max(zxid);
+        self.required_zxid = self.required_zxid.max(zxid);
     }
 
-    /// The snapshot tells the digest behind the transaction `zxid`.
-    pub fn expect_digest(&mut self, zxid: i64, digest: u64) -> Result<(), Refused> {
+    /// Records the digest that the snapshot states for transaction `zxid`.
+    ///
+    /// # Errors
+    /// Same as [`Self::check_digest`].
+    pub fn expect_digest(&mut self, zxid: i64, digest: u64) -> Result<(), ImportError> {
         self.need(zxid);
         self.check.expected = Some((zxid, digest));
         self.check_digest(None)
     }
 
-    /// Compares our tree with what the source said after this transaction, if it did.
-    pub fn check_digest(&mut self, told: Option<u64>) -> Result<(), Refused> {
+    /// Compares the tree with the digest that the source recorded for the current transaction, if any.
+    ///
+    /// # Errors
+    /// Fails on a mismatch, once an earlier digest has matched.
+    pub fn check_digest(&mut self, recorded: Option<u64>) -> Result<(), ImportError> {
         let check = &mut self.check;
-        let of_snapshot = check.expected.filter(|(zxid, _)| *zxid == self.zxid);
-        let Some(told) = of_snapshot.map(|(_, digest)| digest).or(told) else { return Ok(()) };
+        let from_snapshot = check.expected.filter(|(zxid, _)| *zxid == self.zxid);
+        let Some(recorded) = from_snapshot.map(|(_, digest)| digest).or(recorded) else {
+            return Ok(());
+        };
         if check.is_off {
             return Ok(());
         }
-        check.differ = told != self.digest;
-        if check.differ {
-            return if check.were_equal { Err(DIFFERENT) } else { Ok(()) };
+        check.mismatch = recorded != self.digest;
+        if check.mismatch {
+            return if check.has_matched { Err(DIGEST_MISMATCH) } else { Ok(()) };
         }
-        check.were_equal = true;
+        check.has_matched = true;
         check.compared += 1;
         Ok(())
     }
 
-    /// Everything is in. Checks that it is a whole state, and makes it one of ours.
+    /// Verifies the imported state and converts it to RaftKeeper's representation.
+    ///
+    /// # Errors
+    /// Fails if parents, ACLs or transactions are missing, or the digest does not match.
     pub fn finish(&mut self) -> Result<(), String> {
-        if !self.awaited.is_empty() {
+        if !self.placeholders.is_empty() {
             return Err(format!(
                 "missing znodes that have children: {}. Convert another member, or remove the \
                  orphans on the old server",
-                self.list_paths(&self.awaited)
+                self.list_paths(&self.placeholders)
             ));
         }
         if !self.without_acl.is_empty() {
@@ -290,25 +319,25 @@ impl StateImport {
                 self.list_paths(&self.without_acl)
             ));
         }
-        if self.zxid < self.needed {
+        if self.zxid < self.required_zxid {
             return Err(
-                "the log ends before the snapshot was finished, so a part of the state is missing"
+                "the log ends before the snapshot's last transaction, so the state is incomplete"
                     .into(),
             );
         }
-        if self.check.differ {
-            return Err(DIFFERENT.into());
+        if self.check.mismatch {
+            return Err(DIGEST_MISMATCH.into());
         }
         self.znodes_read = self.machine.tree.store.node_count();
         self.end_dead_sessions();
         self.ephemerals_expired = self.znodes_read - self.machine.tree.store.node_count();
         let machine = &mut self.machine;
         let tree = &mut machine.tree;
-        tree.add_special().map_err(|_| NO_ROOM)?;
-        // It names the members of the source.
+        tree.add_special().map_err(|_| STORE_FULL)?;
+        // Clear the configuration, which lists the source's members.
         if let Some(config) = tree.store.lookup(CONFIG) {
             let meta = tree.store.meta(config);
-            tree.store.set_data(config, Some(&[]), &meta).map_err(|_| NO_ROOM)?;
+            tree.store.set_data(config, Some(&[]), &meta).map_err(|_| STORE_FULL)?;
         }
         quota::count_all(tree);
         machine.tree.acls.sweep();
@@ -321,8 +350,8 @@ impl StateImport {
         Ok(())
     }
 
-    /// Clients go on with the sessions that they had, unless they know more than what came along. After
-    /// `Machine::fork_cluster`, which ends all sessions.
+    /// Lets clients resume their sessions, unless they have seen a later zxid. Call after `Machine::fork_cluster`,
+    /// which makes all sessions unresumable.
     pub fn keep_sessions(&mut self) {
         self.machine.sessions.keep_foreign(self.zxid);
     }
@@ -331,7 +360,7 @@ impl StateImport {
         &mut self.machine
     }
 
-    /// What is in the state, by name, for the report.
+    /// Returns named counts for the conversion report.
     pub fn counts(&self) -> [(&'static str, u64); 12] {
         let (tree, count) = (&self.machine.tree, |number: usize| number as u64);
         let with_acl = tree.store.ids().filter(|id| tree.store.meta(*id).acl != acl::OPEN);
@@ -377,7 +406,7 @@ impl StateImport {
         }
     }
 
-    /// Ephemeral znodes of sessions that are not there any more are deleted, as by a server that starts.
+    /// Deletes ephemeral znodes whose session no longer exists, as ZooKeeper does at startup.
     fn end_dead_sessions(&mut self) {
         let owners = self.machine.tree.ephemerals.keys().copied();
         let dead: Vec<i64> = owners.filter(|id| self.machine.session(*id).is_none()).collect();
@@ -400,15 +429,15 @@ impl StateImport {
         name: &str,
         data: Option<&[u8]>,
         meta: &Meta,
-    ) -> Result<NodeId, Refused> {
+    ) -> Result<NodeId, ImportError> {
         if name.is_empty() {
             return Err(BAD_PATH);
         }
-        self.machine.tree.link(parent, name, data, meta).map_err(|_| NO_ROOM)
+        self.machine.tree.link(parent, name, data, meta).map_err(|_| STORE_FULL)
     }
 
-    /// The znode of a path. If it is not there it is made, and must still come.
-    fn find_or_await(&mut self, path: &str) -> Result<NodeId, Refused> {
+    /// Looks up a znode, creating placeholders for it and any missing ancestors.
+    fn find_or_add_placeholder(&mut self, path: &str) -> Result<NodeId, ImportError> {
         let mut at = ROOT;
         if let Some(id) = self.find(path) {
             return Ok(id);
@@ -418,7 +447,7 @@ impl StateImport {
                 id
             } else {
                 let id = self.link(at, name, None, &Meta::default())?;
-                self.awaited.insert(id);
+                self.placeholders.insert(id);
                 id
             };
         }
@@ -428,6 +457,7 @@ impl StateImport {
 
 /// Keeps an error message readable when a large part of the tree is affected.
 const LISTED_PATHS_MAX: usize = 100;
-const NO_ROOM: Refused = "there are more znodes than an ensemble may hold";
-const DIFFERENT: Refused = "the tree is not what the server had: the digests differ";
-const BAD_PATH: Refused = "a path is none";
+const STORE_FULL: ImportError = "the number of znodes exceeds the store's capacity";
+const DIGEST_MISMATCH: ImportError =
+    "digest mismatch: the imported tree differs from the source server's";
+const BAD_PATH: ImportError = "invalid znode path";

@@ -1,50 +1,53 @@
-//! Makes the state the beginning of another cluster, for a forced recovery or a restored backup.
+//! Turns the state into the initial state of a new cluster, after a forced recovery or a backup restore.
 //!
-//! **The problem.** A majority of the disks is lost for good, so no leader can be elected. A person decides to go on
-//! with the data of one survivor. They may lack writes that clients have seen:
+//! **The problem.** A majority of the disks is permanently lost, so no leader can be elected. An operator decides to
+//! continue with one survivor's data, which may lack writes that clients have seen:
 //!
 //! ```text
 //! lost members    zxid 1 ... 700 ... 900
 //! survivor        zxid 1 ... 700
 //! ```
 //!
-//! - The survivor could write into its log that it is the only member now. But then the cluster is still the same one.
-//!   A lost disk that comes back is believed, and there are two histories with the same indexes and terms.
-//! - It could be another cluster that counts on from 700. But then 701 to 900 are given to other writes, and a client
-//!   that has seen the first ones takes these for them.
+//! - The survivor could log that it is now the only member. But the cluster identity would be unchanged, so a lost disk
+//!   that reappears would be trusted, and two histories would share the same indexes and terms.
+//! - It could start a new cluster that continues from zxid 700. But 701 to 900 would then be reused for different
+//!   writes, and a client that saw the originals could not tell them apart.
 //!
-//! **The solution** is another cluster that counts from far above. The epoch of its zxids, and its session ids, are
-//! taken from the clock. So they are new even if the same data are restored twice. The passwords of sessions are
-//! computed from a new secret, so every old client is told that its session has expired: what it has seen, or a lock
-//! that it holds, may be lost.
+//! **The solution** is a new cluster whose zxids start far higher. The zxid epoch and the session IDs are derived from
+//! the clock, so they are unique even if the same data is restored twice. Session passwords are derived from a new
+//! secret, so every old client finds its session expired and knows that its view and its locks may be lost.
 //!
-//! Source: ADR 9. `server/state/forced_recovery.py` has the other steps, and `storage/directory_swap.py` puts the new
-//! data in the place of the old ones.
+//! See ADR 9. The other steps are in `server/state/forced_recovery.py`, and `storage/directory_swap.py` replaces the
+//! data directory.
 
 use super::Machine;
 use super::applied_batches::AppliedBatches;
 use super::sessions::{ClusterIdentity, id_at};
 
-/// Why there is no successor.
+/// Why a state cannot be forked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NoSuccessor {
-    /// The state is that before the first entry.
+    /// The cluster has not been bootstrapped.
     NotBegun,
-    /// The highest epoch of zxids is in use.
+    /// The highest zxid epoch is already in use.
     LastEpoch,
 }
 
-/// A zxid is an epoch and, in so many bits, a count, as in `ZooKeeper`.
+/// As in ZooKeeper, a zxid is an epoch followed by a counter of this many bits.
 const COUNT_BITS: u32 = 32;
-/// The beginning of 2026. Epochs are 31 bits, so they count seconds from here until 2094.
+/// 2026-01-01. Epochs are seconds since then, and their 31 bits last until 2094.
 const FIRST_EPOCH_MS: i64 = 1_767_225_600_000;
-/// Session ids skipped when the clock is behind: more than can have been given out since this state was saved.
+/// Session IDs to skip if the clock is behind. More than could have been assigned since the state was saved.
 const SESSIONS_SKIPPED: i64 = 1 << 32;
 
 impl Machine {
-    /// Begins another epoch of zxids, in the name of another cluster. The tree stays. Sessions stay until
-    /// they time out, with their ephemeral znodes, so that who held a lock has time to notice; their
-    /// clients cannot take them up. Of the batches of the old members none will come again.
+    /// Starts a new zxid epoch under a new cluster identity, keeping the tree.
+    ///
+    /// Sessions cannot be resumed, but they and their ephemeral znodes remain until they time out, so that lock holders
+    /// have time to notice. The old members' batch numbers and capacities are cleared.
+    ///
+    /// # Errors
+    /// Fails if the cluster is not bootstrapped or the epochs are exhausted.
     pub fn fork_cluster(
         &mut self,
         identity: ClusterIdentity,

@@ -1,7 +1,7 @@
-//! The tree with everything that must change together with it: ACL uses, the znodes of each session,
-//! containers, TTL znodes, quotas, cached lists; and the way back when a multi fails.
+//! The znode store together with everything derived from it: ACL use counts, ephemerals by session, containers, TTL
+//! znodes, quotas and cached child lists. Also the undo log that rolls back a failed multi.
 //!
-//! The operations decide what is allowed. Here a change is refused only if there is no room for it.
+//! Permissions and versions are checked by the operations. A change fails here only for lack of capacity.
 
 use core::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,7 +25,7 @@ use super::work::{Turn, WriteSize};
 const UNDO_RECORD_BYTES: usize = 128;
 const UNDO_DATA_BYTES_MAX: usize = 4096;
 
-/// How to take back one change. Ids are stable, because a multi frees no znode before it commits.
+/// The inverse of one change. Node IDs are stable, because a multi frees no znode before it commits.
 #[derive(Debug)]
 enum Undo {
     Create { id: NodeId, parent: NodeId, parent_meta: Meta },
@@ -33,7 +33,7 @@ enum Undo {
     Data { id: NodeId, data: Option<Box<[u8]>>, meta: Meta },
 }
 
-/// A znode of a snapshot has an ACL that did not come with it.
+/// A restored znode refers to an ACL that is not in the snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct UnknownAcl;
 
@@ -43,7 +43,7 @@ pub struct Tree {
     pub lists: RefCell<ListCache>,
     /// The ephemeral znodes of each session that has any.
     pub ephemerals: BTreeMap<i64, BTreeSet<NodeId>>,
-    /// Ephemeral znodes of all sessions.
+    /// Total number of ephemeral znodes.
     pub ephemerals_count: usize,
     pub containers: BTreeSet<NodeId>,
     pub ttls: BTreeSet<NodeId>,
@@ -54,16 +54,16 @@ pub struct Tree {
     pub(super) ceiling_bytes: u64,
     pub(super) memory_rejections: u64,
     undo: Vec<Undo>,
-    /// The znodes whose old data are in `undo`.
+    /// Znodes whose old data is already in `undo`.
     overwritten: BTreeSet<NodeId>,
     pub(super) write_size: WriteSize,
-    /// The digest when recording began.
+    /// The digest at the start of the transaction.
     digest_before: u64,
     recording: bool,
 }
 
 impl Tree {
-    /// No znode but the root, for a restore.
+    /// Creates a tree with only the root, for a restore.
     pub fn bare(seed: u64) -> Self {
         Self {
             store: Store::new(seed),
@@ -85,7 +85,7 @@ impl Tree {
         }
     }
 
-    /// The tree a ZooKeeper starts with. Its znodes were created by no request: all stamps are zero.
+    /// Creates ZooKeeper's initial tree. The system znodes have zero zxids and timestamps.
     pub fn fresh(seed: u64) -> Self {
         let mut tree = Self::bare(seed);
         let _ = tree.add_special();
@@ -93,10 +93,10 @@ impl Tree {
         tree
     }
 
-    /// Creates those znodes of `/zookeeper` that are missing. The digest does not follow.
+    /// Creates any missing system znodes under `/zookeeper`, without updating the digest.
     pub(super) fn add_special(&mut self) -> Result<(), ErrorCode> {
         let readable = self.acls.intern(acl::READ_ONLY_BYTES)?;
-        // ZooKeeper sets this list with "version −1", which is what its clients then see.
+        // ZooKeeper sets this ACL with version −1, and clients see that as the aversion.
         let config = Meta { aversion: -1, acl: readable, ..Meta::default() };
         for (path, meta) in
             [(path::PROC, Meta::default()), (path::QUOTA, Meta::default()), (path::CONFIG, config)]
@@ -110,7 +110,7 @@ impl Tree {
         Ok(())
     }
 
-    /// The znode of a path as a client sent it: "" is the root too, as in ZooKeeper.
+    /// Looks up an unvalidated path. As in ZooKeeper, "" also means the root.
     pub fn find(&self, path: &str) -> Result<NodeId, ErrorCode> {
         self.find_at(None, path)
     }
@@ -126,7 +126,7 @@ impl Tree {
         self.store.at(version).lookup(path).ok_or(ErrorCode::NO_NODE)
     }
 
-    /// A child by the last part of a path, which may be empty: no znode but the root has such a name.
+    /// Looks up a child by name. An empty name matches nothing.
     pub fn child(&self, parent: NodeId, name: &str) -> Option<NodeId> {
         if name.is_empty() { None } else { self.store.child(parent, name) }
     }
@@ -147,7 +147,7 @@ impl Tree {
         Ok(id)
     }
 
-    /// Creates a znode. `meta.czxid` stamps the parent.
+    /// Creates a znode, and sets its parent's pzxid to `meta.czxid`.
     pub fn create(
         &mut self,
         parent: NodeId,
@@ -165,7 +165,7 @@ impl Tree {
         let creates = parent_meta.creates.wrapping_add(1);
         let after = Meta { creates, pzxid: meta.czxid, ..parent_meta };
         self.store.set_meta(parent, &after);
-        self.digest_gains(self.digest_of(digest::of_bytes(path.as_bytes()), data, meta));
+        self.add_to_digest(self.digest_of(digest::of_bytes(path.as_bytes()), data, meta));
         self.digest_child_changes(path, &parent_meta, &after);
         if name == quota::STATS || !self.quotas.is_empty() {
             quota::on_create(self, path, name, data_length(data));
@@ -187,9 +187,9 @@ impl Tree {
         if self.recording {
             self.undo.push(Undo::Detach { detached, parent_meta });
         }
-        self.lists.get_mut().forget(parent);
-        self.forget(top, &self.store.meta(top));
-        // One request may delete many of its children: the parent is stamped once.
+        self.lists.get_mut().invalidate(parent);
+        self.unregister(top, &self.store.meta(top));
+        // Update the parent only once, even if the request deletes many of its children.
         if parent_meta.pzxid != zxid {
             let after = Meta { pzxid: zxid, ..parent_meta };
             self.store.set_meta(parent, &after);
@@ -205,17 +205,21 @@ impl Tree {
     pub fn free_detached(&mut self, id: NodeId, path: &str) -> Meta {
         let Some(znode) = self.store.read(id) else { return Meta::default() };
         let meta = znode.meta;
-        self.digest_loses(self.digest_of(digest::of_bytes(path.as_bytes()), znode.data, &meta));
-        // `detach` has done this for the top.
+        self.subtract_from_digest(self.digest_of(
+            digest::of_bytes(path.as_bytes()),
+            znode.data,
+            &meta,
+        ));
+        // `detach` has already done this for the subtree's root.
         if self.store.parent(id).is_some() {
             self.quotas.remove(path);
-            self.forget(id, &meta);
+            self.unregister(id, &meta);
         }
         self.store.free_detached(id);
         meta
     }
 
-    /// Replaces data and meta (the ACL in it stays).
+    /// Replaces a znode's data and metadata. The ACL must not change.
     pub fn set_data(
         &mut self,
         id: NodeId,
@@ -243,7 +247,7 @@ impl Tree {
         self.write(id, path, data, meta)?;
         // The extra use keeps an unchanged ACL from counting as released.
         self.acls.add_use(meta.acl);
-        self.forget(id, &before);
+        self.unregister(id, &before);
         self.know(id, meta, "");
         self.acls.drop_use(meta.acl);
         self.charge_quota(path, growth);
@@ -269,7 +273,7 @@ impl Tree {
         self.digest_child_changes(child_path, &before, &after);
     }
 
-    /// Like `set_data`, but no quota counts it. For the statistics of quotas themselves.
+    /// Like `set_data`, but without quota accounting. Used for the quota statistics themselves.
     pub(super) fn write(
         &mut self,
         id: NodeId,
@@ -279,7 +283,7 @@ impl Tree {
     ) -> Result<(), ErrorCode> {
         let Some(before) = self.store.read(id) else { return Err(ErrorCode::SYSTEM_ERROR) };
         let hash = digest::of_bytes(path.as_bytes());
-        let was = self.digest_of(hash, before.data, &before.meta);
+        let old = self.digest_of(hash, before.data, &before.meta);
         if self.recording && self.overwritten.insert(id) {
             let bytes = before.data.map_or(0, <[u8]>::len);
             self.store.meter().charge_processing(bytes);
@@ -288,58 +292,58 @@ impl Tree {
             self.undo.push(Undo::Data { id, data, meta });
         }
         self.store.set_data(id, data, meta).map_err(|_| ErrorCode::SYSTEM_ERROR)?;
-        self.digest_loses(was);
-        self.digest_gains(self.digest_of(hash, data, meta));
+        self.subtract_from_digest(old);
+        self.add_to_digest(self.digest_of(hash, data, meta));
         Ok(())
     }
 
-    /// Replaces the meta, of which the ACL changed. No multi does this, so there is no way back.
+    /// Replaces a znode's metadata after an ACL change. Records no undo, because a multi cannot contain setACL.
     pub fn set_acl(&mut self, id: NodeId, path: &str, meta: &Meta) -> Result<(), ErrorCode> {
         let before = self.store.meta(id);
         let added = self.acls.bytes_if_uses(meta.acl, 0);
         self.admit(added.saturating_sub(self.acls.bytes_if_uses(before.acl, 1)))?;
         let hash = digest::of_bytes(path.as_bytes());
         let of_stat = |meta: &Meta| digest::of_stat(hash, meta, self.acls.digest(meta.acl));
-        let (was, is) = (of_stat(&before), of_stat(meta));
-        self.digest_loses(was);
-        self.digest_gains(is);
+        let (old, new) = (of_stat(&before), of_stat(meta));
+        self.subtract_from_digest(old);
+        self.add_to_digest(new);
         self.acls.add_use(meta.acl);
         self.store.set_meta(id, meta);
         self.acls.drop_use(before.acl);
         Ok(())
     }
 
-    /// All that one znode adds to the digest. `path` is the hash of its path.
+    /// Returns one znode's contribution to the digest. `path` is the hash of its path.
     fn digest_of(&self, path: u64, data: Option<&[u8]>, meta: &Meta) -> u64 {
         digest::of_data(path, data)
             .wrapping_add(digest::of_stat(path, meta, self.acls.digest(meta.acl)))
             .wrapping_add(digest::of_child_changes(path, meta))
     }
 
-    const fn digest_gains(&mut self, part: u64) {
+    const fn add_to_digest(&mut self, part: u64) {
         self.digest = self.digest.wrapping_add(part);
     }
 
-    const fn digest_loses(&mut self, part: u64) {
+    const fn subtract_from_digest(&mut self, part: u64) {
         self.digest = self.digest.wrapping_sub(part);
     }
 
-    /// The parent of `path` got new stamps.
+    /// Updates the digest after the child counters of `path`'s parent changed.
     fn digest_child_changes(&mut self, path: &str, before: &Meta, after: &Meta) {
         let parent = path.rfind('/').and_then(|slash| path.get(..slash.max(1))).unwrap_or_default();
         let hash = digest::of_bytes(parent.as_bytes());
-        self.digest_loses(digest::of_child_changes(hash, before));
-        self.digest_gains(digest::of_child_changes(hash, after));
+        self.subtract_from_digest(digest::of_child_changes(hash, before));
+        self.add_to_digest(digest::of_child_changes(hash, after));
     }
 
-    /// The digest, from every znode anew.
+    /// Recomputes the digest from all znodes.
     pub fn count_digest(&self) -> u64 {
         let mut path = Vec::new();
         let parts = self.store.ids().map(|id| self.digest_at(id, &mut path));
         parts.fold(0, u64::wrapping_add)
     }
 
-    /// What the znode of this id adds; `path` is room to work in.
+    /// Returns one znode's contribution to the digest, using `path` as a scratch buffer.
     fn digest_at(&self, id: NodeId, path: &mut Vec<u8>) -> u64 {
         path.clear();
         self.store.push_path(id, path);
@@ -356,12 +360,12 @@ impl Tree {
     ) -> Result<NodeId, ErrorCode> {
         let id =
             self.store.insert(parent, name, data, meta).map_err(|_| ErrorCode::SYSTEM_ERROR)?;
-        self.lists.get_mut().forget(parent);
+        self.lists.get_mut().invalidate(parent);
         self.know(id, meta, name);
         Ok(id)
     }
 
-    /// Enters a znode that is in the store into everything beside the store.
+    /// Adds a stored znode to the derived indexes.
     pub(super) fn know(&mut self, id: NodeId, meta: &Meta, name: &str) {
         self.acls.add_use(meta.acl);
         match Kind::of(meta.owner) {
@@ -386,13 +390,13 @@ impl Tree {
         if !self.quotas.is_empty() && self.store.name(id) == quota::LIMITS {
             self.quotas.remove(&self.path_of(id));
         }
-        self.lists.get_mut().forget(parent);
-        self.forget(id, meta);
+        self.lists.get_mut().invalidate(parent);
+        self.unregister(id, meta);
         self.store.remove(id);
     }
 
-    /// Removes a znode from the tables that refer to it by id.
-    fn forget(&mut self, id: NodeId, meta: &Meta) {
+    /// Removes a znode from the derived indexes.
+    fn unregister(&mut self, id: NodeId, meta: &Meta) {
         match Kind::of(meta.owner) {
             Kind::Persistent => {}
             Kind::Ephemeral(session) => {
@@ -411,12 +415,12 @@ impl Tree {
                 self.ttls.remove(&id);
             }
         }
-        self.lists.get_mut().forget(id);
+        self.lists.get_mut().invalidate(id);
         self.acls.drop_use(meta.acl);
     }
 
-    /// After a restore of the store: enters so many of its znodes, from this id on, into the tables beside it.
-    /// Returns where to go on, or `None` when all are entered.
+    /// Registers up to `znodes` restored znodes, starting at ID `from`. Returns the next ID, or `None` when all are
+    /// registered.
     pub fn know_some(&mut self, from: u32, znodes: u32) -> Result<Option<u32>, UnknownAcl> {
         let (mut next, mut path) = (from, Vec::new());
         for _ in 0..znodes {
@@ -431,12 +435,12 @@ impl Tree {
             }
             let is_limits = self.store.name_bytes(id) == quota::LIMITS.as_bytes();
             self.know(id, &meta, if is_limits { quota::LIMITS } else { "" });
-            self.digest_gains(self.digest_at(id, &mut path));
+            self.add_to_digest(self.digest_at(id, &mut path));
         }
         Ok(Some(next))
     }
 
-    /// From here on changes can be taken back, until `commit` or `roll_back`.
+    /// Starts a transaction, which lasts until `commit` or `roll_back`.
     pub fn begin(&mut self) {
         self.digest_before = self.digest;
         self.recording = true;
@@ -461,7 +465,7 @@ impl Tree {
                 Undo::Detach { detached, parent_meta } => {
                     self.store.reattach(detached);
                     self.store.set_meta(detached.parent, &parent_meta);
-                    self.lists.get_mut().forget(detached.parent);
+                    self.lists.get_mut().invalidate(detached.parent);
                     let top = detached.top;
                     let name =
                         if self.store.name(top) == quota::LIMITS { quota::LIMITS } else { "" };

@@ -1,4 +1,4 @@
-//! Containers and TTL znodes: finding those that may go, and deleting one that still may.
+//! Finding and deleting empty containers and expired TTL znodes.
 
 use core::ops::Bound;
 
@@ -14,16 +14,16 @@ use super::multi;
 use super::stat::Kind;
 use super::tree::Tree;
 
-/// How far a search through all containers, and then all TTL znodes, has got. Local to this node.
+/// Position of the scan over all containers and then all TTL znodes. Not replicated.
 #[derive(Clone, Copy, Debug, Default)]
 pub enum Round {
     #[default]
-    Begins,
+    Start,
     Containers(NodeId),
     Ttls(Option<NodeId>),
 }
 
-/// Whether a client's request is for a TTL znode, or a multi that would make one.
+/// Returns whether a request, or an operation in a multi, creates a TTL znode.
 pub fn asks_for_ttl(op: i32, body: &[u8]) -> bool {
     match op {
         ops::CREATE | ops::CREATE2 | ops::CREATE_CONTAINER | ops::CREATE_TTL => {
@@ -34,18 +34,19 @@ pub fn asks_for_ttl(op: i32, body: &[u8]) -> bool {
     }
 }
 
-/// (path, czxid) of the next znode of the round that may be deleted at `now_ms`. `looks` is how many it may
-/// look at: when none are left the round goes on with the next call. Otherwise `None` is its end.
+/// Returns (path, czxid) of the next znode that may be deleted at `now_ms`.
+///
+/// Each znode examined decrements `budget`. `None` means that the round has ended, unless the budget ran out.
 pub fn search(
     tree: &Tree,
     round: &mut Round,
     now_ms: i64,
     unused_ms: i64,
-    looks: &mut usize,
+    budget: &mut usize,
 ) -> Option<(String, i64)> {
-    while *looks > 0 {
+    while *budget > 0 {
         let (ids, after) = match *round {
-            Round::Begins => (&tree.containers, None),
+            Round::Start => (&tree.containers, None),
             Round::Containers(id) => (&tree.containers, Some(id)),
             Round::Ttls(after) => (&tree.ttls, after),
         };
@@ -54,29 +55,31 @@ pub fn search(
         *round = match (*round, next) {
             (Round::Ttls(_), Some(_)) => Round::Ttls(next),
             (Round::Ttls(_), None) => {
-                *round = Round::Begins;
+                *round = Round::Start;
                 return None;
             }
             (_, Some(id)) => Round::Containers(id),
             (_, None) => Round::Ttls(None),
         };
         let Some(id) = next else { continue };
-        *looks -= 1;
+        *budget -= 1;
         let meta = tree.store.meta(id);
-        if may_go(tree, id, &meta, now_ms, unused_ms) {
+        if is_collectable(tree, id, &meta, now_ms, unused_ms) {
             return Some((tree.path_of(id), meta.czxid));
         }
     }
     None
 }
 
-/// Whether a znode without children may be deleted: a container that once had a child, or that has had none for longer
-/// than `unused_ms` (0: never); a TTL znode that was not written to for longer than its TTL.
-fn may_go(tree: &Tree, id: NodeId, meta: &Meta, now_ms: i64, unused_ms: i64) -> bool {
+/// Returns whether a childless znode may be deleted.
+///
+/// A container qualifies if it once had a child, or was unused for more than `unused_ms` (0 disables this). A TTL znode
+/// qualifies if it was last modified more than its TTL ago.
+fn is_collectable(tree: &Tree, id: NodeId, meta: &Meta, now_ms: i64, unused_ms: i64) -> bool {
     if tree.store.num_children(id) > 0 {
         return false;
     }
-    let is_older = |most_ms: i64| most_ms != 0 && now_ms.saturating_sub(meta.mtime) > most_ms;
+    let is_older = |age_ms: i64| age_ms != 0 && now_ms.saturating_sub(meta.mtime) > age_ms;
     match Kind::of(meta.owner) {
         Kind::Container => meta.creates != 0 || is_older(unused_ms),
         Kind::Ttl(ttl_ms) => is_older(ttl_ms),
@@ -84,7 +87,7 @@ fn may_go(tree: &Tree, id: NodeId, meta: &Meta, now_ms: i64, unused_ms: i64) -> 
     }
 }
 
-/// Carries out COLLECT: a znode found earlier is deleted if it is the same one and may still go.
+/// Applies COLLECT: deletes the znode unless it was recreated or no longer qualifies.
 pub fn collect(
     tree: &mut Tree,
     body: &[u8],
@@ -97,7 +100,7 @@ pub fn collect(
     let unused_ms = if reader.is_empty() { 0 } else { reader.i64()? };
     let id = tree.find(path)?;
     let meta = tree.store.meta(id);
-    if meta.czxid != czxid || !may_go(tree, id, &meta, time_ms, unused_ms) {
+    if meta.czxid != czxid || !is_collectable(tree, id, &meta, time_ms, unused_ms) {
         return Err(ErrorCode::BAD_VERSION);
     }
     delete::remove(tree, id, path, zxid, effects)

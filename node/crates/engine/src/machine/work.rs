@@ -9,11 +9,11 @@ use crate::error::ErrorCode;
 use crate::meter::Meter;
 use crate::store::SubtreeSize;
 
-/// Decoding one read or one path, and setting a watch.
+/// Steps for decoding one read or path and setting a watch.
 pub const PATH: usize = 20;
-/// Decoding and answering one operation of a write, apart from its accesses to the store.
+/// Steps for decoding one write operation and encoding its result, excluding store accesses.
 pub(super) const OPERATION: usize = 40;
-/// Finding the watches for one event, and sending it to one of them.
+/// Steps for finding the watches of one event, and for sending it to one watcher.
 pub const EVENT: usize = 10;
 pub const EVENT_SENT: usize = 20;
 
@@ -48,7 +48,7 @@ impl WriteSize {
     }
 }
 
-/// The reading of the meter at which a turn ends.
+/// A bounded slice of work, represented by the meter reading at which it ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Turn(u64);
 

@@ -236,7 +236,7 @@ def test_snapshot_before_an_unfinished_one_counts(tmp_path: Path) -> None:
     assert content(loaded)[0] == server.tree
     assert "cut off" in loaded.remarks[0]
     (tmp_path / f"snapshot.{server.zxid + 1:x}").write_bytes(b"ZKSN")
-    with pytest.raises(ConversionError, match="a part of the state is missing"):
+    with pytest.raises(ConversionError, match="the state is incomplete"):
         load_snapshot(tmp_path)
 
 
@@ -281,7 +281,7 @@ def test_digest_that_differs_is_refused_unless_ignored(tmp_path: Path) -> None:
     server.begin()
     server.note(*server.create("/b", None))
     (tmp_path / "log.1").write_bytes(log(server.transactions))
-    with pytest.raises(ConversionError, match="digests differ"):
+    with pytest.raises(ConversionError, match="digest mismatch"):
         load(tmp_path)
     assert set(content(load(tmp_path, verify_digest=False))[0]) == set(server.tree)
 

@@ -1,4 +1,4 @@
-//! The state limit rejects every kind of growth, and nothing else.
+//! Tests of the state size limit and the memory alarm.
 
 use super::*;
 use crate::machine::capacity::SESSIONS_MIN;

@@ -1,4 +1,4 @@
-//! What ClickHouse Keeper has beyond ZooKeeper.
+//! Tests of ClickHouse Keeper's additional operations.
 
 use super::*;
 use EventKind::{ChildrenChanged, Deleted};
@@ -12,7 +12,7 @@ fn limited(path: &str, limit: u32) -> Vec<u8> {
     out
 }
 
-/// The body of checkStat.
+/// Encodes the body of a checkStat request.
 fn expecting(path: &str, fields: [i64; 11]) -> Vec<u8> {
     let mut out = versioned(path, -1);
     for (field, bytes) in fields.iter().zip(crate::machine::stat::FIELD_BYTES) {
@@ -28,7 +28,7 @@ fn tree(world: &mut World) {
 }
 
 #[test]
-fn create_if_not_exists_is_content_with_what_is_there() {
+fn create_if_not_exists_keeps_existing_znode() {
     let mut world = World::new();
     for data in [b"first", b"later"] {
         let body = create("/a", data, ANYONE, 0);
@@ -44,7 +44,7 @@ fn create_if_not_exists_is_content_with_what_is_there() {
 }
 
 #[test]
-fn try_remove_deletes_only_what_is_as_expected() {
+fn try_remove_skips_nonempty_missing_or_mismatched_znode() {
     let mut world = World::new();
     tree(&mut world);
     for (path, version, stays) in
@@ -56,7 +56,7 @@ fn try_remove_deletes_only_what_is_as_expected() {
 }
 
 #[test]
-fn checks_compare_absence_and_every_field() {
+fn check_not_exists_and_check_stat_detect_mismatches() {
     let mut world = World::new();
     assert_eq!(world.create("/a"), ErrorCode::OK);
     let mut absent = |path, version| world.send(ops::CHECK_NOT_EXISTS, &versioned(path, version));
@@ -95,7 +95,7 @@ fn checks_compare_absence_and_every_field() {
 }
 
 #[test]
-fn a_subtree_goes_whole_or_not_at_all() {
+fn remove_recursive_is_atomic() {
     let mut world = World::new();
     tree(&mut world);
     let digest = |world: &World| world.machine.tree.digest;
@@ -117,9 +117,8 @@ fn a_subtree_goes_whole_or_not_at_all() {
     assert_eq!(digest(&world), world.machine.tree.count_digest());
 }
 
-/// As if they were deleted one by one: who may not delete a grandchild may not delete the whole.
 #[test]
-fn a_subtree_needs_permission_for_each_parent_in_it() {
+fn remove_recursive_needs_delete_permission_on_every_parent() {
     let mut world = World::new();
     assert_eq!(world.create("/t"), ErrorCode::OK);
     let closed = create("/t/closed", b"", &[(31 - 8, "world", "anyone")], 0);
@@ -129,9 +128,8 @@ fn a_subtree_needs_permission_for_each_parent_in_it() {
     assert!(world.stat("/t/closed/x").is_some());
 }
 
-/// In a turn of one step too, and a later failure brings all of it back.
 #[test]
-fn a_multi_deletes_a_subtree_in_many_turns_and_takes_it_back() {
+fn failed_multi_rolls_back_recursive_delete_across_turns() {
     for steps in [1, 150, usize::MAX] {
         let mut world = World::new();
         tree(&mut world);
@@ -167,7 +165,7 @@ fn a_multi_deletes_a_subtree_in_many_turns_and_takes_it_back() {
     }
 }
 
-/// What a list answers: names, then what is left behind the Stat.
+/// Runs a list request. Returns the names, and the bytes that follow the parent's Stat.
 fn list(
     world: &mut World,
     op: i32,
@@ -183,7 +181,7 @@ fn list(
 }
 
 #[test]
-fn lists_show_one_kind_and_what_children_hold() {
+fn list_filters_by_kind_and_returns_stats_and_data() {
     let mut world = World::new();
     assert_eq!(world.create("/p"), ErrorCode::OK);
     assert_eq!(world.send(ops::CREATE, &create("/p/e", b"E", ANYONE, 1)), ErrorCode::OK);
@@ -206,7 +204,7 @@ fn lists_show_one_kind_and_what_children_hold() {
 }
 
 #[test]
-fn details_of_a_child_need_permission_and_names_do_not() {
+fn listing_child_details_needs_read_permission() {
     let mut world = World::new();
     assert_eq!(world.create("/p"), ErrorCode::OK);
     let closed = create("/p/closed", b"", &[(31 - 1, "world", "anyone")], 0);
@@ -219,7 +217,7 @@ fn details_of_a_child_need_permission_and_names_do_not() {
 }
 
 #[test]
-fn a_recursive_list_is_cut_at_its_limit() {
+fn recursive_list_stops_at_its_limit() {
     let mut world = World::new();
     tree(&mut world);
     let list = |path: &str, limit| {

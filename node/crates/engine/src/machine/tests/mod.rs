@@ -1,4 +1,4 @@
-//! Tests of the machine as a whole: requests in, replies and events out.
+//! Tests of the state machine through its request interface, and their shared fixture.
 
 mod capacity;
 mod clickhouse;
@@ -48,7 +48,7 @@ impl Machine {
         self.query(op, path, &[0], Viewer { auth, session: 0, version: None }, out)
     }
 
-    /// Of a session, sorted.
+    /// Returns the sorted paths of a session's ephemeral znodes.
     pub fn ephemeral_paths(&self, session: i64) -> Vec<String> {
         let owned = self.tree.ephemerals.get(&session).into_iter().flatten();
         let mut paths: Vec<String> = owned.map(|id| self.tree.path_of(*id)).collect();
@@ -57,7 +57,7 @@ impl Machine {
     }
 }
 
-/// A machine with one session (1, of connection 1), and what its last request did.
+/// A bootstrapped machine with one session on connection 1, and the effects of its last request.
 pub struct World {
     pub machine: Machine,
     pub effects: Effects,
@@ -66,10 +66,11 @@ pub struct World {
     pub conn: u64,
     pub session: i64,
     pub time_ms: i64,
-    /// As every entry says.
+    /// The rules applied to every entry.
     pub rules: Rules,
     pub apply_steps_max: usize,
-    /// Turns that ended in the middle of a request, and what was written then of a snapshot that had begun.
+    /// Number of turns that ended in the middle of a request. Each one appends a chunk to `snapshot`, if one is in
+    /// progress.
     pub turns: usize,
     pub snapshot: Vec<u8>,
 }
@@ -156,7 +157,7 @@ impl World {
         self.send(ops::CREATE, &create(path, b"", ANYONE, 0))
     }
 
-    /// Creates, and returns the path that came of it.
+    /// Creates a znode with the given flags and returns its actual path.
     pub fn create_as(&mut self, path: &str, flags: i32) -> String {
         assert_eq!(self.send(ops::CREATE, &create(path, b"", ANYONE, flags)), ErrorCode::OK);
         Reader::new(&self.effects.body).string().unwrap_or_default().into()
@@ -189,7 +190,7 @@ impl World {
         Ok(strings(&mut Reader::new(&out)))
     }
 
-    /// The events of the last request.
+    /// Returns the watch events of the last request.
     pub fn events(&self) -> Vec<(EventKind, &str)> {
         self.published.iter().map(|(kind, path)| (*kind, path.as_str())).collect()
     }
@@ -232,7 +233,7 @@ pub fn id(scheme: &str, id: &str) -> AuthId {
     AuthId { scheme: scheme.into(), id: id.into() }
 }
 
-/// A vector of strings, sorted: the order of children is not promised.
+/// Reads a vector of strings and sorts it, because the order of children is unspecified.
 pub fn strings(reader: &mut Reader<'_>) -> Vec<String> {
     let count = reader.vec_len().ok().flatten().unwrap_or(0);
     let mut out: Vec<String> =
@@ -265,7 +266,7 @@ pub fn create_ttl(path: &str, flags: i32, ttl_ms: i64) -> Vec<u8> {
     out
 }
 
-/// The body of delete and of check.
+/// Encodes the body of a delete or check request.
 pub fn versioned(path: &str, version: i32) -> Vec<u8> {
     let mut out = Vec::new();
     out.put_string(path);
@@ -289,7 +290,7 @@ pub fn set_acl(path: &str, acl: &[(i32, &str, &str)], version: i32) -> Vec<u8> {
     out
 }
 
-/// The body of multi and multiRead.
+/// Encodes the body of a multi or multiRead request.
 pub fn framed(operations: &[(i32, Vec<u8>)]) -> Vec<u8> {
     let mut out = Vec::new();
     for (op, body) in operations {

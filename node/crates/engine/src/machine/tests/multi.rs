@@ -1,9 +1,9 @@
-//! multi: all or none, at one zxid, and what the answer says.
+//! Tests of multi: atomicity and the format of its response.
 
 use super::*;
 use EventKind::{ChildrenChanged, Created, DataChanged, Deleted};
 
-/// The answer as (type, error in the header, error in the body or 0 for a result).
+/// Decodes the response as (opcode, error in the header, error in the body or 0).
 fn results(world: &World) -> Vec<(i32, i32, i32)> {
     let mut body = Reader::new(&world.effects.body);
     let mut out = Vec::new();
@@ -70,7 +70,7 @@ fn sub_operations_see_each_other_and_share_a_zxid() {
 }
 
 #[test]
-fn a_failed_multi_leaves_no_trace_but_its_zxid() {
+fn failed_multi_is_rolled_back_completely() {
     let mut world = World::new();
     for path in ["/a", "/a/b"] {
         assert_eq!(world.create(path), ErrorCode::OK);
@@ -96,19 +96,19 @@ fn a_failed_multi_leaves_no_trace_but_its_zxid() {
     assert_eq!(world.events(), []);
     assert_eq!(paths.map(|path| (world.stat(path), world.data(path))), before);
     assert_eq!(world.machine.ephemeral_paths(world.session), ["/e"]);
-    assert_eq!(world.create("/a/b/c"), ErrorCode::OK, "the tree is whole");
-    assert_eq!(world.machine.acl_count(), 2, "the list of the attempt is forgotten");
+    assert_eq!(world.create("/a/b/c"), ErrorCode::OK, "the tree is intact");
+    assert_eq!(world.machine.acl_count(), 2, "the ACL of the failed create was removed");
 }
 
 #[test]
-fn an_empty_multi_answers_with_its_end_only() {
+fn empty_multi_returns_only_the_end_marker() {
     let mut world = World::new();
     assert_eq!(world.send(ops::MULTI, &end()), ErrorCode::OK);
     assert_eq!(world.effects.body, end());
 }
 
 #[test]
-fn what_is_no_multi_is_refused_before_anything_is_done() {
+fn malformed_multi_is_rejected_before_any_operation_runs() {
     let mut world = World::new();
     let first = (ops::CREATE, create("/a", b"", ANYONE, 0));
     let mut read = Vec::new();
@@ -133,7 +133,7 @@ fn what_is_no_multi_is_refused_before_anything_is_done() {
 }
 
 #[test]
-fn the_flags_choose_the_operation_within_a_multi() {
+fn create_flags_determine_the_operation_in_a_multi() {
     let mut world = World::new();
     let body = framed(&[
         (ops::CREATE, create("/c", b"", ANYONE, 4)),
@@ -150,7 +150,7 @@ fn the_flags_choose_the_operation_within_a_multi() {
 }
 
 #[test]
-fn a_multi_of_another_connection_is_moved_as_a_whole() {
+fn multi_from_stale_connection_fails_with_session_moved() {
     let mut world = World::new();
     world.conn = 2;
     assert_eq!(
@@ -163,9 +163,8 @@ fn a_multi_of_another_connection_is_moved_as_a_whole() {
     assert_eq!(results(&world), [(ops::ERROR, -112, -112)]);
 }
 
-/// However often a multi meets a list, what its requester may by it is found out once.
 #[test]
-fn list_is_judged_once_for_a_multi() {
+fn acl_is_evaluated_once_per_multi() {
     let mut world = World::new();
     let only = [(31, "ip", "127.0.0.1")];
     assert_eq!(world.send(ops::CREATE, &create("/a", b"", &only, 0)), ErrorCode::OK);
@@ -178,5 +177,9 @@ fn list_is_judged_once_for_a_multi() {
     assert_eq!(world.machine.tree.acls.looks.get() - before, 1);
     world.auth = vec![id("ip", "127.0.0.2")];
     assert_eq!(world.send(ops::MULTI, &framed(&steps[..1])), ErrorCode::OK);
-    assert_eq!(results(&world), [(ops::ERROR, -102, -102)], "nobody else may by it");
+    assert_eq!(
+        results(&world),
+        [(ops::ERROR, -102, -102)],
+        "the cached result does not apply to other clients"
+    );
 }

@@ -1,4 +1,4 @@
-//! Hard limits of quotas: what is refused, and when nothing is.
+//! Tests of quota statistics and hard limits.
 
 use super::*;
 use crate::machine::quota::{self as rules, measure};
@@ -6,7 +6,7 @@ use crate::machine::quota::{self as rules, measure};
 const STATS: &str = "/zookeeper/quota/a/zookeeper_stats";
 const LIMITS: &str = "/zookeeper/quota/a/zookeeper_limits";
 
-/// `/a` has a quota with these limits, and nothing below it.
+/// Returns a world in which the empty znode `/a` has a quota with these limits.
 fn limited(limits: &[u8]) -> World {
     let mut world = World::new();
     for path in ["/a", "/zookeeper/quota/a"] {
@@ -23,7 +23,7 @@ fn create_with(world: &mut World, path: &str, data: &[u8]) -> ErrorCode {
 }
 
 #[test]
-fn count_beyond_the_hard_limit_is_refused() {
+fn create_beyond_hard_count_limit_is_rejected() {
     let mut world = limited(b"count=-1,bytes=-1=;byteHardLimit=-1;countHardLimit=3");
     for (path, expected) in [
         ("/a/b", ErrorCode::OK),
@@ -38,37 +38,41 @@ fn count_beyond_the_hard_limit_is_refused() {
     assert_eq!(world.stat("/a/d"), None);
     assert_eq!(world.set("/a/b", b"as long as it likes"), ErrorCode::OK);
     assert_eq!(world.delete("/a/b/c"), ErrorCode::OK);
-    assert_eq!(create_with(&mut world, "/a/d", b""), ErrorCode::OK, "there is room again");
+    assert_eq!(create_with(&mut world, "/a/d", b""), ErrorCode::OK, "the delete freed quota");
 }
 
 #[test]
-fn bytes_beyond_the_hard_limit_are_refused() {
+fn write_beyond_hard_byte_limit_is_rejected() {
     let mut world = limited(b"count=-1,bytes=-1=;byteHardLimit=10;countHardLimit=-1");
     assert_eq!(create_with(&mut world, "/a/b", b"1234567890"), ErrorCode::OK);
     assert_eq!(create_with(&mut world, "/a/c", b"1"), ErrorCode::QUOTA_EXCEEDED);
-    assert_eq!(create_with(&mut world, "/a/c", b""), ErrorCode::OK, "no bytes, nothing to refuse");
+    assert_eq!(
+        create_with(&mut world, "/a/c", b""),
+        ErrorCode::OK,
+        "empty data uses no byte quota"
+    );
     assert_eq!(world.set("/a/b", b"12345678901"), ErrorCode::QUOTA_EXCEEDED);
-    assert_eq!(world.set("/a/b", b"0987654321"), ErrorCode::OK, "as long as before");
+    assert_eq!(world.set("/a/b", b"0987654321"), ErrorCode::OK, "the size is unchanged");
     assert_eq!(world.set("/a/b", b"123"), ErrorCode::OK);
     assert_eq!(world.set("/a/c", b"1234567"), ErrorCode::OK);
     assert_eq!(world.data(STATS).as_deref(), Some(&b"count=3,bytes=10"[..]));
 }
 
 #[test]
-fn multi_is_refused_as_a_whole() {
+fn multi_exceeding_quota_is_rolled_back() {
     let mut world = limited(b"count=-1,bytes=-1=;byteHardLimit=-1;countHardLimit=2");
     let multi =
         |paths: [&str; 2]| framed(&paths.map(|path| (ops::CREATE, create(path, b"", ANYONE, 0))));
     assert_eq!(world.send(ops::MULTI, &multi(["/a/b", "/a/c"])), ErrorCode::OK);
     assert_eq!((world.stat("/a/b"), world.stat("/a/c")), (None, None));
-    assert!(world.effects.over_quota, "and it is counted");
+    assert!(world.effects.over_quota, "the violation is reported");
     assert_eq!(world.data(STATS).as_deref(), Some(&b"count=1,bytes=0"[..]));
     assert_eq!(world.send(ops::MULTI, &multi(["/a/b", "/b"])), ErrorCode::OK);
     assert!(world.stat("/a/b").is_some() && world.stat("/b").is_some());
 }
 
 #[test]
-fn nothing_is_refused_without_a_hard_limit() {
+fn soft_or_invalid_limits_reject_nothing() {
     for limits in ["count=1,bytes=1", "", "countHardLimit=", "countHardLimit=x", "nonsense"] {
         let mut world = limited(limits.as_bytes());
         assert_eq!(create_with(&mut world, "/a/b", b"12"), ErrorCode::OK, "{limits}");
@@ -76,11 +80,15 @@ fn nothing_is_refused_without_a_hard_limit() {
     }
     let mut world = limited(b"countHardLimit=0;byteHardLimit=0");
     assert_eq!(world.delete(STATS), ErrorCode::OK);
-    assert_eq!(create_with(&mut world, "/a/b", b"1"), ErrorCode::OK, "nothing is measured");
+    assert_eq!(
+        create_with(&mut world, "/a/b", b"1"),
+        ErrorCode::OK,
+        "limits need a statistics znode"
+    );
 }
 
 #[test]
-fn entry_that_does_not_enforce_refuses_nothing() {
+fn hard_limits_apply_only_if_the_entry_enforces_quotas() {
     let mut world = limited(b"countHardLimit=0;byteHardLimit=0");
     assert_eq!(create_with(&mut world, "/a/b", b"1"), ErrorCode::QUOTA_EXCEEDED);
     world.rules.enforces_quotas = false;
@@ -89,9 +97,9 @@ fn entry_that_does_not_enforce_refuses_nothing() {
     assert_eq!(world.set("/a/b", b"12"), ErrorCode::QUOTA_EXCEEDED);
 }
 
-/// Repeated counts add up to the size limit of a write. The next write starts from zero.
+/// Every recount of a quota adds to the size of the write. The next write starts from zero.
 #[test]
-fn counts_of_one_write_are_bounded() {
+fn quota_recounts_in_one_multi_are_bounded() {
     let mut world = limited(b"count=1,bytes=1");
     world.rules.enforces_quotas = false;
     for number in 0..1_999 {
@@ -105,24 +113,28 @@ fn counts_of_one_write_are_bounded() {
     assert_eq!(world.send(ops::MULTI, &counts(50)), ErrorCode::OK);
     assert_eq!(world.data(STATS).as_deref(), Some(&b"count=2000,bytes=0"[..]));
     assert_eq!(world.send(ops::MULTI, &counts(1_100)), ErrorCode::OK);
-    let mut answer = Reader::new(&world.effects.body);
+    let mut response = Reader::new(&world.effects.body);
     let mut errors = Vec::new();
     while let (Ok(_), Ok(false), Ok(error), Ok(_)) =
-        (answer.i32(), answer.bool(), answer.i32(), answer.i32())
+        (response.i32(), response.bool(), response.i32(), response.i32())
     {
         errors.push(error);
     }
     let failed = errors.iter().position(|&error| error != ErrorCode::OK.0);
     assert_eq!(failed, Some(2 * 1_001), "the operation after the count that passed the limit");
     assert_eq!(errors.get(2 * 1_001), Some(&ErrorCode::BAD_ARGUMENTS.0));
-    assert_eq!(world.data(STATS).as_deref(), Some(&b"count=2000,bytes=0"[..]), "it was taken back");
+    assert_eq!(
+        world.data(STATS).as_deref(),
+        Some(&b"count=2000,bytes=0"[..]),
+        "the multi was rolled back"
+    );
     assert_eq!(world.send(ops::MULTI, &counts(1)), ErrorCode::OK);
     assert_eq!(world.create("/a/more"), ErrorCode::OK);
     assert_eq!(world.data(STATS).as_deref(), Some(&b"count=2001,bytes=0"[..]));
 }
 
-/// Makes a quota without limits of this path.
-fn quota_of(world: &mut World, path: &str) -> String {
+/// Creates a quota without limits for `path`, and returns the path of its statistics znode.
+fn create_quota(world: &mut World, path: &str) -> String {
     let quota = format!("/zookeeper/quota{path}");
     world.create(&quota);
     assert_eq!(world.create(&format!("{quota}/{}", rules::LIMITS)), ErrorCode::OK);
@@ -131,14 +143,13 @@ fn quota_of(world: &mut World, path: &str) -> String {
     stats
 }
 
-/// A quota counts its whole subtree, also while other quotas in it are made and deleted.
 #[test]
-fn quotas_in_a_quota_count_for_both() {
+fn nested_quotas_both_count_the_inner_subtree() {
     let mut world = World::new();
     for path in ["/a", "/a/b", "/a/b/c", "/a/d"] {
         assert_eq!(world.create(path), ErrorCode::OK);
     }
-    let (outer, inner) = (quota_of(&mut world, "/a"), quota_of(&mut world, "/a/b"));
+    let (outer, inner) = (create_quota(&mut world, "/a"), create_quota(&mut world, "/a/b"));
     let check = |world: &World, kept: &[(&str, &str)]| {
         for (path, stats) in kept {
             let (count, bytes) = measure(&world.machine.tree.store, path);
@@ -163,18 +174,16 @@ fn quotas_in_a_quota_count_for_both() {
     check(&world, &both);
 }
 
-/// The room that an outer quota leaves is all there is, also below an inner one.
 #[test]
-fn hard_limit_holds_below_another_quota() {
+fn outer_hard_limit_applies_below_inner_quota() {
     let mut world = limited(b"countHardLimit=2");
     assert_eq!(world.create("/a/b"), ErrorCode::OK);
-    quota_of(&mut world, "/a/b");
+    create_quota(&mut world, "/a/b");
     assert_eq!(world.create("/a/b/c"), ErrorCode::QUOTA_EXCEEDED);
 }
 
-/// They would be read with every write below them.
 #[test]
-fn limits_of_a_megabyte_are_none() {
+fn oversized_limits_znode_is_ignored() {
     let mut limits = b"countHardLimit=0;byteHardLimit=0;".to_vec();
     limits.resize(1 << 20, b';');
     let mut world = limited(&limits);

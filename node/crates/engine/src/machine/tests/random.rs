@@ -1,15 +1,14 @@
-//! Random histories: a machine that was restored from a snapshot answers, byte for byte, what the one
-//! that went on answers; and random bytes harm nothing.
+//! Randomized tests of determinism, rollback and malformed requests.
 
 use core::fmt::Write as _;
 
 use super::snapshots::{restore, snapshot};
 use super::*;
 
-/// A small generator of numbers, the same in every run.
-struct Numbers(u64);
+/// A deterministic xorshift generator.
+struct Rng(u64);
 
-impl Numbers {
+impl Rng {
     fn seeded(seed: u64) -> Self {
         Self(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15))
     }
@@ -31,47 +30,44 @@ const PATHS: &[&str] =
 const LISTS: &[&[(i32, &str, &str)]] =
     &[ANYONE, ANYONE, ANYONE, &[(31, "auth", "")], &[(15, "ip", "10.0.0.0/8")], &[]];
 
-fn write(numbers: &mut Numbers) -> (i32, Vec<u8>) {
-    let path = numbers.pick(PATHS);
-    let data = vec![b'x'; numbers.below(40) as usize];
-    let version = numbers.below(4) as i32 - 1;
-    match numbers.below(12) {
+fn write(rng: &mut Rng) -> (i32, Vec<u8>) {
+    let path = rng.pick(PATHS);
+    let data = vec![b'x'; rng.below(40) as usize];
+    let version = rng.below(4) as i32 - 1;
+    match rng.below(12) {
         0..=4 => {
-            let flags = numbers.below(5) as i32;
-            (
-                numbers.pick(&[ops::CREATE, ops::CREATE2]),
-                create(path, &data, numbers.pick(LISTS), flags),
-            )
+            let flags = rng.below(5) as i32;
+            (rng.pick(&[ops::CREATE, ops::CREATE2]), create(path, &data, rng.pick(LISTS), flags))
         }
         5 => (ops::CREATE_CONTAINER, create(path, &data, ANYONE, 4)),
-        6 => (ops::CREATE_TTL, create_ttl(path, 5, 1 + numbers.below(9) as i64)),
+        6 => (ops::CREATE_TTL, create_ttl(path, 5, 1 + rng.below(9) as i64)),
         7 | 8 => (ops::DELETE, versioned(path, version)),
         9 => (ops::CHECK, versioned(path, version)),
         _ => (ops::SET_DATA, set_data(path, (version > 0).then_some(&data[..]), version)),
     }
 }
 
-fn request(numbers: &mut Numbers, session: i64) -> (i32, Vec<u8>) {
-    match numbers.below(20) {
+fn request(rng: &mut Rng, session: i64) -> (i32, Vec<u8>) {
+    match rng.below(20) {
         0..=3 => {
-            let count = numbers.below(5);
-            (ops::MULTI, framed(&(0..count).map(|_| write(numbers)).collect::<Vec<_>>()))
+            let count = rng.below(5);
+            (ops::MULTI, framed(&(0..count).map(|_| write(rng)).collect::<Vec<_>>()))
         }
-        4 => (ops::SET_ACL, set_acl(numbers.pick(PATHS), numbers.pick(LISTS), -1)),
+        4 => (ops::SET_ACL, set_acl(rng.pick(PATHS), rng.pick(LISTS), -1)),
         5 => (ops::CREATE_SESSION, 4_000_i32.to_be_bytes().to_vec()),
         6 if session % 2 == 0 => (ops::CLOSE_SESSION, Vec::new()),
         6 | 7 => (ops::ATTACH_SESSION, Vec::new()),
-        8 => (ops::COLLECT, [versioned(numbers.pick(PATHS), 0), vec![0; 4]].concat()),
-        _ => write(numbers),
+        8 => (ops::COLLECT, [versioned(rng.pick(PATHS), 0), vec![0; 4]].concat()),
+        _ => write(rng),
     }
 }
 
-/// Everything that a request showed to anybody, and the state around a few paths.
-fn shown(world: &mut World) -> String {
+/// Renders the effects of the last request and the state of the test paths, for comparison.
+fn observe(world: &mut World) -> String {
     let effects = &world.effects;
     let mut text = format!("{effects:?}");
     assert_eq!(world.machine.tree.digest, world.machine.tree.count_digest());
-    // The ids of ACLs are the machine's own affair.
+    // ACL IDs are local to each machine, so mask them.
     for event in &effects.events {
         text = text.replace(&format!("acl: {}", event.acl), "acl");
     }
@@ -87,45 +83,45 @@ fn shown(world: &mut World) -> String {
 }
 
 #[test]
-fn a_restored_machine_goes_on_as_the_other_does() {
+fn restored_machine_behaves_like_the_original() {
     for seed in 1..=12_u64 {
-        let mut numbers = Numbers::seeded(seed);
+        let mut rng = Rng::seeded(seed);
         let mut worlds = [1, 2].map(World::seeded);
         for step in 0..400 {
-            if numbers.below(25) == 0 {
-                let pieces = snapshot(&mut worlds[0].machine, 200).concat();
-                match restore(&pieces, 333) {
+            if rng.below(25) == 0 {
+                let chunks = snapshot(&mut worlds[0].machine, 200).concat();
+                match restore(&chunks, 333) {
                     Ok(machine) => worlds[1].machine = machine,
-                    Err(damaged) => unreachable!("seed {seed} step {step}: {damaged}"),
+                    Err(error) => unreachable!("seed {seed} step {step}: {error}"),
                 }
             }
-            let (conn, nth) = (1 + numbers.below(2), numbers.below(3) as i64);
-            let (op, body) = request(&mut numbers, FIRST_SESSION + nth);
-            let answers = worlds.each_mut().map(|world| {
+            let (conn, nth) = (1 + rng.below(2), rng.below(3) as i64);
+            let (op, body) = request(&mut rng, FIRST_SESSION + nth);
+            let outputs = worlds.each_mut().map(|world| {
                 (world.conn, world.session) = (conn, FIRST_SESSION + nth);
                 world.time_ms = 1_000 + step;
                 world.send(op, &body);
-                shown(world)
+                observe(world)
             });
-            assert_eq!(answers[0], answers[1], "seed {seed} step {step}");
+            assert_eq!(outputs[0], outputs[1], "seed {seed} step {step}");
             assert_eq!(worlds[0].machine.digest(), worlds[1].machine.digest());
         }
     }
 }
 
 #[test]
-fn the_seed_of_the_index_shows_nowhere() {
+fn index_seed_does_not_affect_results() {
     for seed in 1..=6_u64 {
-        let mut numbers = Numbers::seeded(seed);
+        let mut rng = Rng::seeded(seed);
         let mut worlds = [World::seeded(seed), World::seeded(seed << 32)];
         for step in 0..400 {
-            let (op, body) = request(&mut numbers, FIRST_SESSION);
-            let answers = worlds.each_mut().map(|world| {
+            let (op, body) = request(&mut rng, FIRST_SESSION);
+            let outputs = worlds.each_mut().map(|world| {
                 world.time_ms = 1_000 + step;
                 world.send(op, &body);
-                shown(world)
+                observe(world)
             });
-            assert_eq!(answers[0], answers[1], "seed {seed} step {step}");
+            assert_eq!(outputs[0], outputs[1], "seed {seed} step {step}");
         }
         let snapshots = worlds.each_mut().map(|world| snapshot(&mut world.machine, 200));
         assert_eq!(snapshots[0], snapshots[1]);
@@ -134,27 +130,26 @@ fn the_seed_of_the_index_shows_nowhere() {
     }
 }
 
-/// A request that takes a turn for each operation shows what one shows that takes a single turn, and a snapshot that is
-/// written meanwhile holds nothing of it.
+/// Also checks that a snapshot in progress includes none of the request's changes.
 #[test]
-fn a_request_in_many_turns_has_the_same_outcome() {
+fn request_split_across_turns_has_the_same_outcome() {
     let mut turns = 0;
     for seed in 1..=12_u64 {
-        let mut numbers = Numbers::seeded(seed);
+        let mut rng = Rng::seeded(seed);
         let mut worlds = [1, 2].map(World::seeded);
         worlds[1].apply_steps_max = 1;
         for step in 0..300 {
-            let (conn, nth) = (1 + numbers.below(2), numbers.below(3) as i64);
-            let (op, body) = request(&mut numbers, FIRST_SESSION + nth);
+            let (conn, nth) = (1 + rng.below(2), rng.below(3) as i64);
+            let (op, body) = request(&mut rng, FIRST_SESSION + nth);
             let before = snapshot(&mut worlds[0].machine, 1 << 16);
             worlds[1].machine.snapshot_begin();
-            let answers = worlds.each_mut().map(|world| {
+            let outputs = worlds.each_mut().map(|world| {
                 (world.conn, world.session) = (conn, FIRST_SESSION + nth);
                 world.time_ms = 1_000 + step;
                 world.send(op, &body);
-                shown(world)
+                observe(world)
             });
-            assert_eq!(answers[0], answers[1], "seed {seed} step {step}");
+            assert_eq!(outputs[0], outputs[1], "seed {seed} step {step}");
             assert_eq!(worlds[0].machine.digest(), worlds[1].machine.digest());
             let mut written = core::mem::take(&mut worlds[1].snapshot);
             loop {
@@ -165,7 +160,7 @@ fn a_request_in_many_turns_has_the_same_outcome() {
                 }
             }
             let digests = [before.concat(), written]
-                .map(|pieces| restore(&pieces, 1 << 16).map(|machine| machine.digest()));
+                .map(|chunks| restore(&chunks, 1 << 16).map(|machine| machine.digest()));
             assert!(digests[0].is_ok() && digests[0] == digests[1], "seed {seed} step {step}");
         }
         turns += worlds[1].turns;
@@ -174,54 +169,53 @@ fn a_request_in_many_turns_has_the_same_outcome() {
 }
 
 #[test]
-fn a_failed_multi_restores_everything_whatever_it_did() {
+fn failed_random_multi_leaves_state_unchanged() {
     for seed in 1..=12_u64 {
-        let mut numbers = Numbers::seeded(seed);
+        let mut rng = Rng::seeded(seed);
         let mut world = World::new();
         world.auth.push(id("digest", "u:h"));
         for step in 0..300 {
-            // A walk under way changes which slots the store hands out.
-            if numbers.below(3) == 0 {
+            // A snapshot in progress changes which slots the store allocates.
+            if rng.below(3) == 0 {
                 world.machine.snapshot_begin();
                 world.machine.snapshot_next(100, &mut Vec::new());
             }
-            world.apply_steps_max = numbers.pick(&[1, 300, usize::MAX]);
+            world.apply_steps_max = rng.pick(&[1, 300, usize::MAX]);
             let before = state(&mut world);
             let digest = world.machine.tree.digest;
-            let mut operations: Vec<_> =
-                (0..=numbers.below(7)).map(|_| write(&mut numbers)).collect();
+            let mut operations: Vec<_> = (0..=rng.below(7)).map(|_| write(&mut rng)).collect();
             operations.push((ops::CHECK, versioned("/none", -1)));
             world.send(ops::MULTI, &framed(&operations));
             assert_eq!(state(&mut world), before, "seed {seed} step {step}");
             assert_eq!(world.machine.tree.digest, digest);
-            let (op, body) = write(&mut numbers);
+            let (op, body) = write(&mut rng);
             world.send(op, &body);
         }
         assert!(world.turns > 20, "{}", world.turns);
     }
 }
 
-/// The tree as it can be seen.
+/// Renders the observable state, without the effects of the last request.
 fn state(world: &mut World) -> String {
     let zxid = world.effects.zxid;
     world.effects.clear();
-    let text = shown(world) + &format!("{:?}", world.machine.ephemeral_paths(FIRST_SESSION));
+    let text = observe(world) + &format!("{:?}", world.machine.ephemeral_paths(FIRST_SESSION));
     world.effects.zxid = zxid;
     text
 }
 
 #[test]
-fn random_bytes_are_answered_and_harm_nothing() {
-    let mut numbers = Numbers(77);
+fn corrupted_requests_leave_a_restorable_state() {
+    let mut rng = Rng(77);
     let mut world = World::new();
     for _ in 0..20_000 {
-        let (op, mut body) = request(&mut numbers, 0);
-        for _ in 0..=numbers.below(2) {
-            let at = numbers.below(body.len() as u64 + 1) as usize;
-            match numbers.below(3) {
+        let (op, mut body) = request(&mut rng, 0);
+        for _ in 0..=rng.below(2) {
+            let at = rng.below(body.len() as u64 + 1) as usize;
+            match rng.below(3) {
                 0 => body.truncate(at),
-                1 if at < body.len() => body[at] = numbers.below(256) as u8,
-                _ => body.insert(at, numbers.below(256) as u8),
+                1 if at < body.len() => body[at] = rng.below(256) as u8,
+                _ => body.insert(at, rng.below(256) as u8),
             }
         }
         world.send(op, &body);
@@ -234,6 +228,6 @@ fn random_bytes_are_answered_and_harm_nothing() {
             &mut out,
         );
     }
-    let pieces = snapshot(&mut world.machine, 1 << 16).concat();
-    assert!(restore(&pieces, 1 << 16).is_ok());
+    let chunks = snapshot(&mut world.machine, 1 << 16).concat();
+    assert!(restore(&chunks, 1 << 16).is_ok());
 }

@@ -1,4 +1,4 @@
-//! The reads: what they answer, and to whom.
+//! Tests of read results and their permission checks.
 
 use super::*;
 
@@ -11,39 +11,45 @@ fn outcome(
 }
 
 #[test]
-fn reads_need_the_znode_and_then_permission() {
+fn reads_check_existence_before_permission() {
     let mut world = World::new();
     let acl = [(2, "world", "anyone"), (16, "ip", "127.0.0.1"), (1, "digest", "u:secret")];
     world.auth.push(id("digest", "u:secret"));
     assert_eq!(world.send(ops::CREATE, &create("/a", b"", &acl, 0)), ErrorCode::OK);
     let machine = &mut world.machine;
-    let nobody = [id("ip", "1.1.1.1")];
+    let unauthorized = [id("ip", "1.1.1.1")];
     for (path, error) in [("/none", ErrorCode::NO_NODE), ("/a", ErrorCode::NO_AUTH)] {
-        let refused = (Err(error), 0);
-        assert_eq!(outcome(|out| machine.read(ops::EXISTS, path, &nobody, out)), refused);
-        assert_eq!(outcome(|out| machine.read(ops::GET_DATA, path, &nobody, out)), refused);
-        assert_eq!(outcome(|out| machine.read(ops::GET_ACL, path, &nobody, out)), refused);
-        assert_eq!(outcome(|out| machine.read(ops::GET_CHILDREN, path, &nobody, out)), refused);
-        assert_eq!(outcome(|out| machine.read(ops::GET_CHILDREN2, path, &nobody, out)), refused);
+        let rejected = (Err(error), 0);
+        assert_eq!(outcome(|out| machine.read(ops::EXISTS, path, &unauthorized, out)), rejected);
+        assert_eq!(outcome(|out| machine.read(ops::GET_DATA, path, &unauthorized, out)), rejected);
+        assert_eq!(outcome(|out| machine.read(ops::GET_ACL, path, &unauthorized, out)), rejected);
         assert_eq!(
-            outcome(|out| machine.read(ops::GET_ALL_CHILDREN_NUMBER, path, &nobody, out)),
-            refused
+            outcome(|out| machine.read(ops::GET_CHILDREN, path, &unauthorized, out)),
+            rejected
+        );
+        assert_eq!(
+            outcome(|out| machine.read(ops::GET_CHILDREN2, path, &unauthorized, out)),
+            rejected
+        );
+        assert_eq!(
+            outcome(|out| machine.read(ops::GET_ALL_CHILDREN_NUMBER, path, &unauthorized, out)),
+            rejected
         );
     }
     for path in ["a", "/a/", "//a", "/a\u{1}"] {
         assert_eq!(
-            outcome(|out| machine.read(ops::GET_DATA, path, &nobody, out)).0,
+            outcome(|out| machine.read(ops::GET_DATA, path, &unauthorized, out)).0,
             Err(ErrorCode::NO_NODE)
         );
     }
     assert_eq!(
-        outcome(|out| machine.read(ops::EXISTS, "/a\0", &nobody, out)).0,
+        outcome(|out| machine.read(ops::EXISTS, "/a\0", &unauthorized, out)).0,
         Err(ErrorCode::BAD_ARGUMENTS)
     );
 }
 
 #[test]
-fn an_acl_is_shown_whole_to_its_admins_only() {
+fn get_acl_masks_digests_for_non_admins() {
     let mut world = World::new();
     let acl = [(16, "ip", "127.0.0.1"), (1, "digest", "u:secret")];
     world.auth.push(id("digest", "u:secret"));
@@ -57,9 +63,8 @@ fn an_acl_is_shown_whole_to_its_admins_only() {
     }
 }
 
-/// A list of a thousand ids allows what it says to each of them, and to nobody else.
 #[test]
-fn a_long_acl_holds_for_each_of_its_ids() {
+fn long_acl_grants_exactly_its_listed_identities() {
     let mut world = World::new();
     let names: Vec<String> = (0..1000).map(|number| format!("u{number}:p")).collect();
     let mut list: Vec<_> = names.iter().map(|name| (1, "digest", name.as_str())).collect();
@@ -77,7 +82,7 @@ fn a_long_acl_holds_for_each_of_its_ids() {
 }
 
 #[test]
-fn a_cached_list_follows_the_children() {
+fn cached_child_list_is_invalidated_by_changes() {
     let mut world = World::new();
     assert_eq!(world.create("/d"), ErrorCode::OK);
     for name in ["/d/a", "/d/b"] {
@@ -110,7 +115,7 @@ fn a_cached_list_follows_the_children() {
 }
 
 #[test]
-fn all_descendants_are_counted() {
+fn get_all_children_number_counts_descendants() {
     let mut world = World::new();
     for path in ["/a", "/a/b", "/a/b/c", "/ab"] {
         assert_eq!(world.create(path), ErrorCode::OK);
@@ -123,7 +128,7 @@ fn all_descendants_are_counted() {
 }
 
 #[test]
-fn ephemerals_are_those_of_the_session_under_the_prefix() {
+fn get_ephemerals_filters_by_session_and_prefix() {
     let mut world = World::new();
     let other = world.open(2);
     for path in ["/d", "/de"] {
@@ -157,7 +162,7 @@ fn ephemerals_are_those_of_the_session_under_the_prefix() {
 }
 
 #[test]
-fn the_configuration_is_served_from_what_this_node_was_told() {
+fn config_znode_serves_node_local_data() {
     let mut world = World::new();
     world.machine.set_config(b"server.1=h");
     assert_eq!(world.data("/zookeeper/config").as_deref(), Some(&b"server.1=h"[..]));
@@ -165,7 +170,7 @@ fn the_configuration_is_served_from_what_this_node_was_told() {
 }
 
 #[test]
-fn stamps_are_those_of_the_znode() {
+fn zxids_reflect_create_set_and_child_changes() {
     let mut world = World::new();
     assert_eq!(world.create("/a"), ErrorCode::OK);
     let zxid = world.effects.zxid;
@@ -175,9 +180,8 @@ fn stamps_are_those_of_the_znode() {
     assert_eq!((world.machine.zxids("/a"), world.machine.zxids("/x")), (Some(expected), None));
 }
 
-/// Accesses to znodes and ACLs are metered, even if the response is small.
 #[test]
-fn work_is_counted_where_it_does_not_show() {
+fn znode_and_acl_accesses_are_metered_for_small_responses() {
     let mut world = World::new();
     let long: Vec<String> = (0..1000).map(|number| format!("u{number}:p")).collect();
     let list: Vec<_> = long.iter().map(|id| (31, "digest", id.as_str())).collect();
@@ -215,7 +219,7 @@ fn work_is_counted_where_it_does_not_show() {
 }
 
 #[test]
-fn estimates_follow_the_response_and_not_the_tree() {
+fn response_estimate_is_independent_of_tree_size() {
     let mut world = World::new();
     let user = format!("{}:hash", "u".repeat(5_000));
     let request = create("/large", &vec![0; 500_000], &[(31, "digest", &user)], 0);

@@ -1,4 +1,4 @@
-//! Sessions: created, moved, closed and expired by entries of the log.
+//! Tests of creating, moving, closing and expiring sessions.
 
 use super::*;
 use EventKind::{ChildrenChanged, Deleted};
@@ -15,7 +15,7 @@ fn expire(sessions: &[(i64, u64)]) -> Vec<u8> {
 }
 
 #[test]
-fn ids_count_up_from_the_first_and_passwords_are_of_the_secret() {
+fn sessions_get_sequential_ids_and_distinct_passwords() {
     let mut world = World::new();
     assert_eq!(world.session, FIRST_SESSION);
     let second = world.open(2);
@@ -34,12 +34,12 @@ fn ids_count_up_from_the_first_and_passwords_are_of_the_secret() {
     assert_eq!(
         world.send(ops::BOOTSTRAP, &body),
         ErrorCode::BAD_ARGUMENTS,
-        "a cluster begins once"
+        "a second bootstrap is rejected"
     );
 }
 
 #[test]
-fn a_session_belongs_to_the_connection_that_attached_last() {
+fn attach_moves_session_to_the_new_connection() {
     let mut world = World::new();
     world.conn = 2;
     assert_eq!(world.create("/a"), ErrorCode::SESSION_MOVED);
@@ -61,7 +61,7 @@ fn a_session_belongs_to_the_connection_that_attached_last() {
 }
 
 #[test]
-fn closing_deletes_the_ephemerals_at_one_zxid() {
+fn closing_session_deletes_its_ephemerals_under_one_zxid() {
     let mut world = World::new();
     assert_eq!(world.create("/dir"), ErrorCode::OK);
     for path in ["/dir/b", "/a"] {
@@ -111,7 +111,7 @@ fn many_sessions_expire_in_one_request() {
 }
 
 #[test]
-fn without_a_beginning_there_is_no_session() {
+fn session_creation_fails_before_bootstrap() {
     let mut machine = Machine::new(1);
     let mut effects = Effects::default();
     assert_eq!(machine.begin(1, None), Ok(()));
@@ -130,7 +130,7 @@ fn without_a_beginning_there_is_no_session() {
 }
 
 #[test]
-fn a_session_that_was_taken_up_meanwhile_does_not_expire() {
+fn session_that_reconnected_after_the_decision_does_not_expire() {
     let mut world = World::new();
     let noticed = expire(&[(FIRST_SESSION, 1)]);
     world.conn = 2;

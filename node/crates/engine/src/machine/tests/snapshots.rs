@@ -1,32 +1,32 @@
-//! Snapshots: what goes in comes out, cut anywhere; what is damaged is refused.
+//! Tests of writing and restoring snapshots, including corrupt ones.
 
 use super::*;
 
 pub fn snapshot(machine: &mut Machine, bytes_max: usize) -> Vec<Vec<u8>> {
-    let mut pieces = Vec::new();
+    let mut chunks = Vec::new();
     machine.snapshot_begin();
     loop {
-        let mut piece = Vec::new();
-        machine.snapshot_next(bytes_max, &mut piece);
-        if piece.is_empty() {
-            return pieces;
+        let mut chunk = Vec::new();
+        machine.snapshot_next(bytes_max, &mut chunk);
+        if chunk.is_empty() {
+            return chunks;
         }
-        pieces.push(piece);
+        chunks.push(chunk);
     }
 }
 
-pub fn restore(bytes: &[u8], cut: usize) -> Result<Machine, Damaged> {
+pub fn restore(bytes: &[u8], chunk_bytes: usize) -> Result<Machine, Damaged> {
     let mut machine = Machine::new(1);
     machine.restore_begin();
-    for piece in bytes.chunks(cut) {
-        machine.restore_chunk(piece)?;
+    for chunk in bytes.chunks(chunk_bytes) {
+        machine.restore_chunk(chunk)?;
     }
     machine.restore_end()?;
     Ok(machine)
 }
 
-/// A world with something of everything.
-fn furnished() -> World {
+/// Returns a world with every kind of znode, an ACL, a quota and an applied batch.
+fn populated() -> World {
     let mut world = World::new();
     assert_eq!(world.machine.admit(BatchId { member: 1, ..batch(1) }), Verdict::Apply);
     world.auth.push(id("digest", "u:h"));
@@ -47,11 +47,13 @@ fn furnished() -> World {
 }
 
 #[test]
-fn a_restored_machine_is_the_same_machine() {
-    let mut world = furnished();
+fn restore_reproduces_the_state_for_any_chunk_size() {
+    let mut world = populated();
     let bytes = snapshot(&mut world.machine, 100).concat();
-    for cut in [1, 7, 1 << 20] {
-        let Ok(mut machine) = restore(&bytes, cut) else { unreachable!("cut {cut}") };
+    for chunk_bytes in [1, 7, 1 << 20] {
+        let Ok(mut machine) = restore(&bytes, chunk_bytes) else {
+            unreachable!("cut {chunk_bytes}")
+        };
         assert_eq!(machine.last_zxid(), world.machine.last_zxid());
         assert_eq!(machine.applied_index(), world.machine.applied_index());
         assert_eq!(machine.password(world.session), world.machine.password(world.session));
@@ -69,7 +71,7 @@ fn a_restored_machine_is_the_same_machine() {
     }
 }
 
-/// The content of a snapshot however its znodes were cut into frames.
+/// Returns a snapshot's content without framing, as (other records, znode records).
 fn unframed(bytes: &[u8]) -> (Vec<u8>, Vec<u8>) {
     let (mut reader, mut rest, mut znodes) = (Reader::new(bytes), Vec::new(), Vec::new());
     while let (Ok(tag), Ok(length)) = (reader.u8(), reader.u32()) {
@@ -80,8 +82,8 @@ fn unframed(bytes: &[u8]) -> (Vec<u8>, Vec<u8>) {
 }
 
 #[test]
-fn changes_after_the_beginning_do_not_show() {
-    let mut world = furnished();
+fn snapshot_excludes_changes_made_after_it_began() {
+    let mut world = populated();
     let before = snapshot(&mut world.machine, 1 << 20).concat();
     let (index, zxid) = world.machine.snapshot_begin();
     assert_eq!((index, zxid), (world.machine.applied_index(), world.machine.last_zxid()));
@@ -118,23 +120,22 @@ fn records(znodes: &[u8]) -> Vec<Vec<u8>> {
 }
 
 #[test]
-fn what_is_damaged_is_refused_and_says_what() {
-    let mut world = furnished();
+fn corrupt_snapshot_is_rejected_with_a_specific_reason() {
+    let mut world = populated();
     let bytes = snapshot(&mut world.machine, 256).concat();
-    let what = |bytes: &[u8]| restore(bytes, 512).err().map(|damaged| damaged.what);
+    let what = |bytes: &[u8]| restore(bytes, 512).err().map(|error| error.what);
     assert_eq!(what(&bytes), None);
-    assert_eq!(what(b""), Some("it is cut off: the trailer is missing"));
+    assert_eq!(what(b""), Some("truncated: the trailer is missing"));
     for length in [1, bytes.len() / 3, bytes.len() / 2, bytes.len() - 1] {
-        assert_eq!(
-            what(&bytes[..length]),
-            Some("it is cut off: the trailer is missing"),
-            "{length}"
-        );
+        assert_eq!(what(&bytes[..length]), Some("truncated: the trailer is missing"), "{length}");
     }
-    assert_eq!(what(&[&bytes[..], &b"x"[..]].concat()), Some("bytes after the trailer"));
-    assert_eq!(what(&[&bytes[..], &bytes[..]].concat()), Some("a frame after the trailer"));
-    assert_eq!(what(b"\x09\0\0\0\0"), Some("this is no frame"));
-    assert_eq!(what(b"\x01\0\0\0\x02\0\x63"), Some("its version is not known to this program"));
+    assert_eq!(what(&[&bytes[..], &b"x"[..]].concat()), Some("unexpected data after the trailer"));
+    assert_eq!(
+        what(&[&bytes[..], &bytes[..]].concat()),
+        Some("unexpected frame after the trailer")
+    );
+    assert_eq!(what(b"\x09\0\0\0\0"), Some("invalid frame header"));
+    assert_eq!(what(b"\x01\0\0\0\x02\0\x63"), Some("unsupported snapshot version"));
     let mut without_session = Vec::new();
     let mut reader = Reader::new(&bytes);
     while let (Ok(tag), Ok(length)) = (reader.u8(), reader.u32()) {
@@ -145,18 +146,20 @@ fn what_is_damaged_is_refused_and_says_what() {
             without_session.extend_from_slice(payload);
         }
     }
-    assert_eq!(what(&without_session), Some("ACLs, sessions or members are missing"));
-    // A byte of data that nothing else would notice.
+    assert_eq!(
+        what(&without_session),
+        Some("the number of ACLs, sessions or members does not match the trailer")
+    );
+    // Flip a bit in znode data, which only the digest can detect.
     let mut changed = bytes.clone();
     let data_at = changed.windows(5).position(|window| window == b"/c=52" || window == b"bytes");
     changed[data_at.unwrap_or_default()] ^= 1;
-    assert_eq!(what(&changed), Some("its content is not what was written: the digest differs"));
+    assert_eq!(what(&changed), Some("state digest mismatch"));
 }
 
-/// Whatever was changed shows in the digest, and what was changed back does not.
 #[test]
-fn the_digest_tells_states_apart() {
-    let mut world = furnished();
+fn digest_covers_batches_sessions_and_acls() {
+    let mut world = populated();
     let mut seen = std::collections::BTreeSet::from([world.machine.digest()]);
     assert_eq!(world.machine.admit(batch(1)), Verdict::Apply);
     assert!(seen.insert(world.machine.digest()));
@@ -180,19 +183,19 @@ fn batch(sequence: u64) -> BatchId {
 }
 
 #[test]
-fn nothing_applies_to_half_a_state() {
+fn entries_are_rejected_after_a_failed_restore() {
     let mut machine = Machine::new(1);
     machine.restore_begin();
     assert_eq!(machine.begin(1, None), Err(CannotApply::Restoring));
     assert!(machine.restore_chunk(b"\x09\0\0\0\0").is_err());
-    assert!(machine.restore_chunk(b"").is_err(), "the damage is remembered");
+    assert!(machine.restore_chunk(b"").is_err(), "the error persists");
     assert!(machine.restore_end().is_err());
     assert_eq!(machine.begin(1, None), Err(CannotApply::Restoring));
 }
 
 #[test]
-fn checks_in_slices_come_to_the_same_as_all_at_once() {
-    let mut world = furnished();
+fn incremental_verification_matches_a_single_pass() {
+    let mut world = populated();
     let bytes = snapshot(&mut world.machine, 1 << 20).concat();
     let Ok(whole) = restore(&bytes, 999) else { unreachable!() };
     for znodes in [1, 2, 7] {
@@ -205,7 +208,11 @@ fn checks_in_slices_come_to_the_same_as_all_at_once() {
             assert_eq!(machine.begin(1, None), Err(CannotApply::Restoring));
         }
         assert!(slices as u64 >= 3 * whole.tree.store.node_count() / u64::from(znodes));
-        assert_eq!(machine.begin(1, None), Err(CannotApply::Restoring), "it is not ended yet");
+        assert_eq!(
+            machine.begin(1, None),
+            Err(CannotApply::Restoring),
+            "restore_end is still required"
+        );
         assert_eq!(machine.restore_end(), Ok(()));
         assert_eq!(machine.digest(), whole.digest());
         assert_eq!(machine.tree.store.data_bytes(), whole.tree.store.data_bytes());
@@ -214,12 +221,12 @@ fn checks_in_slices_come_to_the_same_as_all_at_once() {
 }
 
 #[test]
-fn damage_that_a_slice_finds_is_remembered() {
-    let mut world = furnished();
+fn incremental_verification_error_persists() {
+    let mut world = populated();
     let bytes = snapshot(&mut world.machine, 1 << 20).concat();
     let mut machine = Machine::new(1);
     machine.restore_begin();
-    // The last byte of all belongs to the digest.
+    // The last byte is part of the digest.
     let (last, before) = bytes.split_last().unwrap_or((&0, &[]));
     assert_eq!(machine.restore_chunk(before), Ok(()));
     assert_eq!(machine.restore_chunk(&[last ^ 1]), Ok(()));
@@ -230,8 +237,8 @@ fn damage_that_a_slice_finds_is_remembered() {
 }
 
 #[test]
-fn an_abandoned_snapshot_leaves_room_for_the_next() {
-    let mut world = furnished();
+fn new_snapshot_can_start_after_an_abort() {
+    let mut world = populated();
     world.machine.snapshot_begin();
     world.machine.snapshot_next(64, &mut Vec::new());
     world.machine.snapshot_abort();

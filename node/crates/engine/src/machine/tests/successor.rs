@@ -1,4 +1,4 @@
-//! The successor of a cluster: the same tree, and nothing handed out or believed a second time.
+//! Tests of forking a state into a new cluster.
 
 use super::snapshots::{restore, snapshot};
 use super::*;
@@ -6,10 +6,10 @@ use crate::machine::sessions::id_at;
 
 const OTHER: ClusterIdentity =
     ClusterIdentity { cluster_id: [8; CLUSTER_ID_BYTES], secret: [6; SECRET_BYTES] };
-/// In the first second of 2026.
+/// 2026-01-01T00:00:00Z.
 const NOW_MS: i64 = 1_767_225_600_000;
 
-fn furnished() -> World {
+fn populated() -> World {
     let mut world = World::new();
     assert_eq!(
         world.machine.admit(BatchId { member: 1, run: 1, origin: 9, sequence: 1 }),
@@ -21,56 +21,53 @@ fn furnished() -> World {
 }
 
 #[test]
-fn the_tree_stays_and_sessions_time_out() {
-    let mut world = furnished();
+fn fork_keeps_tree_and_sessions_but_changes_passwords() {
+    let mut world = populated();
     let password = world.machine.password(world.session);
     assert_eq!(world.machine.fork_cluster(OTHER, NOW_MS), Ok(()));
     assert_eq!(world.machine.cluster_id(), Some(OTHER.cluster_id));
-    assert_ne!(world.machine.password(world.session), password, "its client is told that it ended");
-    assert!(
-        world.machine.session(world.session).is_some(),
-        "and until then its locks are not free"
-    );
+    assert_ne!(world.machine.password(world.session), password, "the old client cannot resume");
+    assert!(world.machine.session(world.session).is_some(), "its locks are held until it expires");
     assert_eq!(world.machine.ephemeral_paths(world.session), ["/a/e-0000000000"]);
     assert_eq!(world.set("/a", b"later"), ErrorCode::OK);
 }
 
 #[test]
-fn zxids_and_session_ids_go_on_above_all_that_may_be_lost() {
-    let mut world = furnished();
+fn fork_skips_zxids_and_session_ids_that_may_have_been_used() {
+    let mut world = populated();
     let (before, session) = (world.machine.last_zxid(), world.session);
     assert_eq!(world.machine.fork_cluster(OTHER, 0), Ok(()), "without a clock");
     assert_eq!(world.machine.last_zxid(), 1 << 32);
     assert!(world.machine.last_zxid() > before);
     assert!(world.open(2) > session + (1 << 32));
     assert_eq!(world.machine.fork_cluster(OTHER, 0), Ok(()));
-    assert_eq!(world.machine.last_zxid(), 2 << 32, "each has an epoch of its own");
+    assert_eq!(world.machine.last_zxid(), 2 << 32, "each fork starts a new epoch");
 }
 
-/// A backup knows nothing of the ensembles that were made of it before.
+/// A backup has no record of the clusters that were restored from it earlier.
 #[test]
-fn the_same_state_has_another_successor_each_time() {
+fn forks_of_the_same_state_get_distinct_epochs() {
     let [(first_zxid, first_session), (zxid, session)] =
         [NOW_MS + 5_000, NOW_MS + 6_000].map(|at| {
-            let mut world = furnished();
+            let mut world = populated();
             world.machine.sessions.next_id = id_at(7 << 56, NOW_MS);
             assert_eq!(world.machine.fork_cluster(OTHER, at), Ok(()));
             (world.machine.last_zxid(), world.open(2))
         });
     assert_eq!((first_zxid, zxid), (5 << 32, 6 << 32));
-    assert!(session > first_session + 1_000_000, "after as many sessions as a second can have");
+    assert!(session > first_session + 1_000_000, "one second reserves over a million IDs");
 }
 
 #[test]
-fn batches_of_the_old_members_are_forgotten() {
-    let mut world = furnished();
+fn fork_clears_applied_batches() {
+    let mut world = populated();
     assert_eq!(world.machine.fork_cluster(OTHER, NOW_MS), Ok(()));
     assert_eq!(world.machine.progress(1), LastApplied::default());
 }
 
 #[test]
-fn its_snapshot_restores() {
-    let mut world = furnished();
+fn forked_state_survives_a_snapshot() {
+    let mut world = populated();
     let old = world.machine.digest();
     assert_eq!(world.machine.fork_cluster(OTHER, NOW_MS), Ok(()));
     assert_ne!(world.machine.digest(), old);
@@ -82,12 +79,12 @@ fn its_snapshot_restores() {
 }
 
 #[test]
-fn what_has_not_begun_or_cannot_go_on_has_no_successor() {
+fn fork_fails_before_bootstrap_and_in_the_last_epoch() {
     let mut machine = Machine::new(1);
     assert_eq!(machine.fork_cluster(OTHER, NOW_MS), Err(NoSuccessor::NotBegun));
-    let mut world = furnished();
+    let mut world = populated();
     world.machine.zxid = i64::MAX;
     let digest = world.machine.digest();
     assert_eq!(world.machine.fork_cluster(OTHER, NOW_MS), Err(NoSuccessor::LastEpoch));
-    assert_eq!(world.machine.digest(), digest, "and nothing is changed");
+    assert_eq!(world.machine.digest(), digest, "a failed fork changes nothing");
 }

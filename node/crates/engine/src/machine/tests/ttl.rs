@@ -1,11 +1,11 @@
-//! Containers and TTL znodes: found when they may go, and deleted only if they still may.
+//! Tests of collecting containers and TTL znodes.
 
 use super::*;
 use EventKind::{ChildrenChanged, Deleted};
 
 fn collectable(world: &mut World, now_ms: i64) -> Vec<(String, i64)> {
-    let mut looks = 100;
-    core::iter::from_fn(|| world.machine.next_collectable(now_ms, 0, &mut looks)).collect()
+    let mut budget = 100;
+    core::iter::from_fn(|| world.machine.next_collectable(now_ms, 0, &mut budget)).collect()
 }
 
 fn collect(world: &mut World, path: &str, czxid: i64) -> ErrorCode {
@@ -16,7 +16,7 @@ fn collect(world: &mut World, path: &str, czxid: i64) -> ErrorCode {
 }
 
 #[test]
-fn a_container_goes_once_it_had_a_child_and_has_none() {
+fn container_is_collected_after_its_last_child_is_deleted() {
     let mut world = World::new();
     assert_eq!(world.send(ops::CREATE_CONTAINER, &create("/c", b"", ANYONE, 4)), ErrorCode::OK);
     let czxid = world.effects.zxid;
@@ -29,7 +29,7 @@ fn a_container_goes_once_it_had_a_child_and_has_none() {
     assert_eq!(
         collect(&mut world, "/c", czxid + 1),
         ErrorCode::BAD_VERSION,
-        "another one of this name"
+        "a different czxid means that it was recreated"
     );
     assert_eq!(collect(&mut world, "/c", czxid), ErrorCode::OK);
     assert_eq!(world.events(), [(Deleted, "/c"), (ChildrenChanged, "/")]);
@@ -37,9 +37,8 @@ fn a_container_goes_once_it_had_a_child_and_has_none() {
     assert_eq!(collectable(&mut world, 0), []);
 }
 
-/// Only where a time is configured: a client may be about to use the container.
 #[test]
-fn a_container_that_was_never_used_goes_after_a_time() {
+fn unused_container_is_collected_only_after_the_configured_time() {
     let mut world = World::new();
     assert_eq!(world.send(ops::CREATE_CONTAINER, &create("/c", b"", ANYONE, 4)), ErrorCode::OK);
     let czxid = world.effects.zxid;
@@ -61,7 +60,7 @@ fn a_container_that_was_never_used_goes_after_a_time() {
 }
 
 #[test]
-fn a_ttl_znode_goes_when_nobody_wrote_to_it_for_long_enough() {
+fn ttl_znode_is_collected_when_childless_and_unmodified_for_its_ttl() {
     let mut world = World::new();
     assert_eq!(world.send(ops::CREATE_TTL, &create_ttl("/t", 5, 100)), ErrorCode::OK);
     let czxid = world.effects.zxid;
@@ -78,9 +77,9 @@ fn a_ttl_znode_goes_when_nobody_wrote_to_it_for_long_enough() {
     assert_eq!(collect(&mut world, "/t", czxid), ErrorCode::OK);
 }
 
-/// A leader's clock that was years ahead, once, is forgotten with its term; what it wrote keeps its time.
+/// Znodes written while the clock was wrong keep their timestamps.
 #[test]
-fn a_clock_far_ahead_stops_nobodys_time() {
+fn time_recovers_after_a_clock_far_in_the_future() {
     let mut world = World::new();
     let (hour, year) = (3_600_000, 365 * 86_400_000);
     let now = 50 * year;
@@ -94,7 +93,7 @@ fn a_clock_far_ahead_stops_nobodys_time() {
     assert_eq!(ctime(&world, "/ttl"), Some(now));
     world.time_ms = now + 1_001;
     assert_eq!(collect(&mut world, "/ttl", czxid), ErrorCode::OK);
-    // A little behind is as usual, and an entry without requests says nothing of time.
+    // A small step back is ignored, and an entry without requests leaves the time unchanged.
     world.time_ms -= hour;
     assert_eq!(world.create("/behind"), ErrorCode::OK);
     assert_eq!(ctime(&world, "/behind"), Some(now + 1_001));
@@ -115,9 +114,8 @@ fn only_containers_and_ttl_znodes_are_collected() {
     assert_eq!(collect(&mut world, "/e", czxid), ErrorCode::BAD_VERSION);
 }
 
-/// However many there are, each is found once in a round.
 #[test]
-fn a_search_goes_on_where_the_last_one_stopped() {
+fn collection_scan_resumes_and_finds_each_znode_once() {
     let mut world = World::new();
     for number in 0..5 {
         let path = format!("/c{number}");
@@ -131,19 +129,19 @@ fn a_search_goes_on_where_the_last_one_stopped() {
         assert_eq!(world.send(ops::CREATE_TTL, &body), ErrorCode::OK);
     }
     for _ in 0..2 {
-        let (mut found, mut portions) = (Vec::new(), 0);
+        let (mut found, mut passes) = (Vec::new(), 0);
         loop {
-            let mut looks = 3;
-            while let Some((path, _)) = world.machine.next_collectable(9_999, 0, &mut looks) {
+            let mut budget = 3;
+            while let Some((path, _)) = world.machine.next_collectable(9_999, 0, &mut budget) {
                 found.push(path);
             }
-            portions += 1;
-            if looks > 0 {
+            passes += 1;
+            if budget > 0 {
                 break;
             }
         }
         found.sort();
         let all = ["/c0", "/c1", "/c2", "/c3", "/c4", "/t0", "/t1", "/t2", "/t3", "/t4"];
-        assert_eq!((found, portions), (all.map(String::from).to_vec(), 4));
+        assert_eq!((found, passes), (all.map(String::from).to_vec(), 4));
     }
 }

@@ -14,7 +14,7 @@ fn failure(world: &mut World, operations: &[(i32, Vec<u8>)]) -> Option<ErrorCode
 }
 
 #[test]
-fn removals_are_summed_over_a_multi() {
+fn removal_limit_applies_to_the_whole_multi() {
     let mut world = World::new();
     for top in ["a", "b"] {
         // Each path of 1 MiB counts as 256 znodes. Requests would take too long to create them.
@@ -66,7 +66,7 @@ fn multi_does_not_duplicate_the_large_values_that_it_replaces() {
 }
 
 #[test]
-fn quotas_follow_a_removal_and_its_undo() {
+fn quota_statistics_track_recursive_delete_and_rollback() {
     let mut world = World::new();
     for path in ["/a", "/a/b", "/a/b/c", "/a/b/c/d"] {
         world.create(path);

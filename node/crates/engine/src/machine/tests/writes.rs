@@ -1,10 +1,10 @@
-//! create, delete, setData, setACL: what they change, what they tell, which error comes first.
+//! Tests of create, delete, setData and setACL: their effects, events and order of checks.
 
 use super::*;
 use EventKind::{ChildrenChanged, Created, DataChanged, Deleted};
 
 #[test]
-fn the_tree_starts_as_a_zookeeper_does() {
+fn initial_tree_matches_zookeeper() {
     let mut world = World::new();
     assert_eq!(world.children("/"), Ok(vec!["zookeeper".into()]));
     assert_eq!(world.children("/zookeeper"), Ok(vec!["config".into(), "quota".into()]));
@@ -22,7 +22,7 @@ fn the_tree_starts_as_a_zookeeper_does() {
 }
 
 #[test]
-fn a_create_stamps_the_znode_and_its_parent() {
+fn create_and_delete_update_stat_of_znode_and_parent() {
     let mut world = World::new();
     assert_eq!(world.create("/a"), ErrorCode::OK);
     let zxid = world.effects.zxid;
@@ -32,7 +32,7 @@ fn a_create_stamps_the_znode_and_its_parent() {
     assert_eq!(world.events(), [(Created, "/a/b"), (ChildrenChanged, "/a")]);
     let mut body = Reader::new(&world.effects.body);
     assert_eq!(body.string(), Ok("/a/b"));
-    let answered = Stat::read(&mut body);
+    let returned = Stat::read(&mut body);
     assert!(body.is_empty());
     let expected = Stat {
         czxid: zxid + 1,
@@ -47,7 +47,7 @@ fn a_create_stamps_the_znode_and_its_parent() {
         num_children: 0,
         pzxid: zxid + 1,
     };
-    assert_eq!((answered, world.stat("/a/b")), (Some(expected), Some(expected)));
+    assert_eq!((returned, world.stat("/a/b")), (Some(expected), Some(expected)));
     let parent = world.stat("/a");
     assert_eq!(
         parent.map(|stat| (stat.cversion, stat.pzxid, stat.mzxid)),
@@ -86,7 +86,7 @@ fn sequence_numbers_count_all_creates_and_wrap() {
 }
 
 #[test]
-fn create_checks_in_the_order_of_zookeeper() {
+fn create_checks_errors_in_zookeeper_order() {
     let mut world = World::new();
     let invalid: &[(i32, &str, &str)] = &[];
     assert_eq!(
@@ -121,7 +121,7 @@ fn create_checks_in_the_order_of_zookeeper() {
 }
 
 #[test]
-fn the_operation_decides_about_container_and_ttl() {
+fn opcode_determines_container_and_ttl_type() {
     let mut world = World::new();
     let owner = |world: &World, path: &str| {
         world.machine.tree.find(path).map(|id| world.machine.tree.store.meta(id).owner)
@@ -147,7 +147,7 @@ fn the_operation_decides_about_container_and_ttl() {
 }
 
 #[test]
-fn delete_checks_in_the_order_of_zookeeper() {
+fn delete_checks_errors_in_zookeeper_order() {
     let mut world = World::new();
     for path in ["/a", "/a/b", "/a/b/c"] {
         assert_eq!(world.create(path), ErrorCode::OK);
@@ -170,7 +170,7 @@ fn delete_checks_in_the_order_of_zookeeper() {
 }
 
 #[test]
-fn set_data_changes_version_and_stamps_only_the_znode() {
+fn set_data_updates_znode_stat_but_not_parent() {
     let mut world = World::new();
     assert_eq!(world.create("/a"), ErrorCode::OK);
     let root = world.stat("/");
@@ -194,7 +194,7 @@ fn set_data_changes_version_and_stamps_only_the_znode() {
 }
 
 #[test]
-fn set_acl_counts_its_own_version_and_tells_nobody() {
+fn set_acl_increments_aversion_and_fires_no_watch() {
     let mut world = World::new();
     assert_eq!(world.create("/a"), ErrorCode::OK);
     let before = world.stat("/a");
@@ -214,7 +214,7 @@ fn set_acl_counts_its_own_version_and_tells_nobody() {
 }
 
 #[test]
-fn every_write_takes_a_zxid_also_when_it_fails() {
+fn failed_write_consumes_a_zxid() {
     let mut world = World::new();
     let before = world.machine.last_zxid();
     assert_eq!(world.delete("/none"), ErrorCode::NO_NODE);
@@ -222,11 +222,11 @@ fn every_write_takes_a_zxid_also_when_it_fails() {
     assert_eq!(world.send(999, b""), ErrorCode::UNIMPLEMENTED);
     assert_eq!(world.machine.last_zxid(), before + 3);
     assert_eq!(world.send(ops::ATTACH_SESSION, b""), ErrorCode::OK);
-    assert_eq!(world.effects.zxid, before + 3, "no znode is touched by that");
+    assert_eq!(world.effects.zxid, before + 3, "attaching a session consumes no zxid");
 }
 
 #[test]
-fn entries_come_in_order() {
+fn out_of_order_entry_is_rejected() {
     let mut world = World::new();
     let next = world.machine.applied_index() + 1;
     let gap = Err(CannotApply::NotNext { expected: next, got: next + 1 });
@@ -264,5 +264,9 @@ fn quota_statistics_follow_the_subtree() {
     assert_eq!(world.stat(stats).map(|stat| stat.version), Some(0));
     assert_eq!(world.delete("/zookeeper/quota/a/zookeeper_limits"), ErrorCode::OK);
     assert_eq!(world.create("/a/d"), ErrorCode::OK);
-    assert_eq!(read(&world).as_deref(), Some("count=2,bytes=1"), "no limits, no upkeep");
+    assert_eq!(
+        read(&world).as_deref(),
+        Some("count=2,bytes=1"),
+        "statistics are not updated without limits"
+    );
 }
