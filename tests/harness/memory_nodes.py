@@ -24,7 +24,7 @@ from raftkeeper.server.peers.link import Link, LinkContext
 from raftkeeper.server.peers.peer_metrics import PeerMetrics
 from raftkeeper.server.peers.transport import PeerTransport
 from raftkeeper.server.state.recovered_state import initial_state_from
-from raftkeeper.server.write_path.driver import Driver
+from raftkeeper.server.wiring import build_driver
 from raftkeeper.server.write_path.ticker import Ticker
 from raftkeeper.storage import DataDirectory, Identity, StorageOptions
 
@@ -187,7 +187,7 @@ class Node:
             RaftConfig(member_id=member, nonce=member), initial_state_from(recovered)
         )
         self.core.bootstrap(Membership.of(list(range(1, members + 1))))
-        self.driver = Driver(
+        self.driver = build_driver(
             engine=self.engine,
             core=self.core,
             writer=self.writer,
@@ -241,12 +241,12 @@ class Node:
             self.links.links[sender].data_received(data)
         if self.disk.is_due:
             self.disk.is_due = False
-            self.driver.guarded(self.driver.on_wake)
+            self.driver.runner.guarded(self.driver.on_wake)
         self.loop.turn()
         return had_work
 
     def close(self) -> None:
-        self.driver.stop()
+        self.driver.runner.stop()
         self.writer.close()
         self._data.close()
 
@@ -274,7 +274,7 @@ class Nodes:
             Ticker(node.driver, node.loop, node.clock).start()
         if members > 1:
             self.leader.core.campaign()
-            self.leader.driver.schedule()
+            self.leader.driver.runner.schedule()
         for _ in range(TICKS_MAX):
             self.settle()
             if all(node.driver.serving.is_set() for node in self.all):

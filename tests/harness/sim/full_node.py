@@ -23,6 +23,7 @@ from raftkeeper.server.state.recovered_state import (
     initial_state_from,
     load_state,
 )
+from raftkeeper.server.wiring import build_driver
 from raftkeeper.server.write_path.driver import Driver
 from raftkeeper.server.write_path.ticker import Ticker
 from raftkeeper.storage import (
@@ -240,7 +241,7 @@ class FullNode:
         first = writer.purge(min(self.data.snapshots.purge_index(writer.before_tail), keep))
         if first:
             self.core.compact(first - 1)
-        self.driver.schedule()
+        self.driver.runner.schedule()
 
     def _follow_install(self, meta: SnapshotMeta) -> None:
         """The state is being replaced: a snapshot of the old one is of no use."""
@@ -283,7 +284,7 @@ class FullNode:
     def _make_driver(self, engine: Engine, writer: Any) -> None:
         self.sockets = SimSockets(self)
         loop = LoopTwin(self.loop)
-        driver = Driver(
+        driver = build_driver(
             engine=engine,
             core=self.core,
             writer=writer,
@@ -331,7 +332,7 @@ class FullNode:
 
     def _on_wake(self) -> None:
         """The driver is made after the writer that wakes it."""
-        self.driver.guarded(self.driver.on_wake)
+        self.driver.runner.guarded(self.driver.on_wake)
 
     def _maybe_snapshot(self) -> None:
         self.loop.after(4 * TICK_US, self._maybe_snapshot)

@@ -326,7 +326,7 @@ def _request_leadership(parts: NodeParts) -> bool:
         return False
     log.info("leadership.requested", leader=core.leader_id)
     core.step(TimeoutNow(core.leader_id, me, core.term))
-    parts.driver.schedule()
+    parts.driver.runner.schedule()
     return True
 
 
@@ -337,7 +337,7 @@ def _yield_leadership(parts: NodeParts) -> bool:
     except (NotLeader, TransferRejected) as error:
         log.info("leadership.transfer_skipped", reason=str(error))
         return False
-    parts.driver.schedule()
+    parts.driver.runner.schedule()
     return True
 
 

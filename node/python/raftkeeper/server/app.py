@@ -43,6 +43,7 @@ from raftkeeper.server.state.snapshot_installer import SnapshotsInThread
 from raftkeeper.server.state.snapshotter import Snapshotter
 from raftkeeper.server.superuser_token import issue_token, remove_token
 from raftkeeper.server.view import NodeParts, NodeView
+from raftkeeper.server.wiring import build_driver
 from raftkeeper.server.write_path.driver import Driver
 from raftkeeper.server.write_path.ticker import Ticker
 from raftkeeper.storage import DataDirectory, StorageError, Writer
@@ -148,7 +149,7 @@ class Node:
                 return EXIT_OK
             parts = self._build(directory, data, clients, stop, transport)
             monitor = asyncio.create_task(
-                view.memory.run(parts.engine, parts.driver.memory_alarm, parts.driver.fail)
+                view.memory.run(parts.engine, parts.driver.memory_alarm, parts.driver.runner.fail)
             )
             if await self._serve(parts, connections_max, stop):
                 await self._work(parts, stop)
@@ -216,7 +217,7 @@ class Node:
                 self._clock,
                 scheduler=self._view.scheduler,
                 super_user=self._config.auth.super_user,
-                on_work=driver.schedule,
+                on_work=driver.runner.schedule,
             )
             driver.take_sasl_events = self._logins.take_events
         snapshotter = self._make_snapshotter(directory, data, writer, driver)
@@ -258,7 +259,7 @@ class Node:
             metrics=driver.metrics,
             restored=data.snapshot,
             why_held=driver.serving_gate.why_no_snapshot,
-            on_fatal=driver.fail,
+            on_fatal=driver.runner.fail,
         )
         driver.installer.on_replace = snapshotter.follow_install
         return snapshotter
@@ -281,7 +282,7 @@ class Node:
             asyncio.get_running_loop().remove_reader(self._notify_fd)
             stop.request("failure")
 
-        return Driver(
+        return build_driver(
             engine=data.engine,
             core=data.core,
             writer=writer,
@@ -307,7 +308,7 @@ class Node:
     async def _serve(self, parts: NodeParts, connections_max: int, stop: StopRequest) -> bool:
         """Replays the log, then lets clients in; False when it was stopped before."""
         asyncio.get_running_loop().add_reader(
-            self._notify_fd, parts.driver.guarded, parts.driver.on_wake
+            self._notify_fd, parts.driver.runner.guarded, parts.driver.on_wake
         )
         Ticker(parts.driver, asyncio.get_running_loop(), self._clock).start()
         if not await stop.wait_unless(parts.driver.serving):
@@ -395,7 +396,7 @@ class Node:
             if isinstance(failure, AcknowledgedEntryLost):
                 failure = mark_data_damaged(parts.data, failure)
         await parts.snapshotter.close()
-        parts.driver.stop()
+        parts.driver.runner.stop()
         asyncio.get_running_loop().remove_reader(self._notify_fd)
         try:
             parts.writer.close()

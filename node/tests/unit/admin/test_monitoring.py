@@ -44,10 +44,10 @@ def view_of(ensemble: FakeEnsemble, **core: Any) -> NodeView:
         "rejects": False,
     }
     driver = parts.driver
-    driver.status, driver.members, driver.schedule = (
+    driver.status, driver.members, driver.runner = (
         ensemble.status,
         ensemble.members,
-        lambda: None,
+        SimpleNamespace(schedule=lambda: None),
     )
     view.parts = cast("Any", SimpleNamespace(**{**_fields(parts), "core": Core(**facts | core)}))
     return view

@@ -14,7 +14,7 @@ from harness.memory_nodes import FakeClock, running_nodes
 from raftkeeper.client import wire
 from raftkeeper.raft import HardState, InitialState, Membership, RaftConfig, RaftCore
 from raftkeeper.server import limits
-from raftkeeper.server.write_path.driver import Driver
+from raftkeeper.server.wiring import build_driver
 from raftkeeper.server.write_path.ticker import Ticker
 from raftkeeper.storage import StorageFailed
 
@@ -54,7 +54,7 @@ class Bench:
         )
         self.core.bootstrap(Membership.of(voters=[1]))
         self.clients = FakeClients(self.engine)
-        self.driver = Driver(
+        self.driver = build_driver(
             clients=self.clients,
             engine=self.engine,  # type: ignore[arg-type]
             core=self.core,
@@ -83,7 +83,7 @@ class Bench:
     async def serve(self) -> None:
         """From an empty log to serving: hard state and no-op, then the first entry."""
         asyncio.get_running_loop().add_reader(
-            self.notify_fd, self.driver.guarded, self.driver.on_wake
+            self.notify_fd, self.driver.runner.guarded, self.driver.on_wake
         )
         self.ticker.start()
         for _ in range(4):
@@ -95,7 +95,7 @@ class Bench:
     def write(self, name: bytes, conn: int = 1) -> None:
         """A client's write has come, and the threads wake the loop."""
         self.engine.feed(conn, name, self.clock.now_us())
-        self.driver.schedule()
+        self.driver.runner.schedule()
 
 
 @pytest.fixture
@@ -104,14 +104,14 @@ async def bench() -> AsyncIterator[Any]:
     bench = Bench()
     yield bench
     asyncio.get_running_loop().remove_reader(bench.notify_fd)
-    bench.driver.stop()
+    bench.driver.runner.stop()
     os.close(bench.notify_fd)
 
 
 async def test_nothing_serves_before_the_first_entry_is_durable(bench: Bench) -> None:
     """A vote, a no-op and the cluster's secret are on disk before a client is let in."""
     asyncio.get_running_loop().add_reader(
-        bench.notify_fd, bench.driver.guarded, bench.driver.on_wake
+        bench.notify_fd, bench.driver.runner.guarded, bench.driver.on_wake
     )
     bench.ticker.start()
     await bench.turn()
@@ -212,7 +212,7 @@ async def test_full_disk_refuses_writes_until_there_is_room(bench: Bench) -> Non
     assert bench.writer.idle
     bench.writer.full = ""
     bench.writer.available_bytes = 1 << 20
-    bench.driver.schedule()
+    bench.driver.runner.schedule()
     bench.engine.gathered.append((1, b"W2"))
     await bench.turn()
     await bench.fsync()
@@ -224,7 +224,7 @@ async def test_what_the_engine_wants_of_connections_is_delivered(bench: Bench) -
     await bench.serve()
     bench.engine.replies.append((7, b"an event"))
     bench.engine.actions.append((7, 1, ""))
-    bench.driver.schedule()
+    bench.driver.runner.schedule()
     await bench.turn()
     assert bench.clients.sent == {7: b"an event"}
 

@@ -6,48 +6,42 @@ still in memory never comes through here, so a member that is a little behind is
 not decide what is sent.
 """
 
-from collections.abc import Callable, Iterable
-from typing import Protocol
+from collections.abc import Iterable
 
 from raftkeeper.raft import DiskRead, Entry, MemberId, RaftCore, Role
 from raftkeeper.server import limits
 from raftkeeper.server.clock import Clock
-from raftkeeper.server.ensemble.settings import EnsembleSettings
 from raftkeeper.server.write_path.interfaces import Loop
+from raftkeeper.server.write_path.step_runner import StepRunner
 from raftkeeper.storage import StorageFull, Writer
-
-
-class Host(Protocol):
-    """What the driver has, and does for it."""
-
-    core: RaftCore
-    writer: Writer
-    settings: EnsembleSettings
-
-    def guarded(self, step: Callable[..., object], *arguments: object) -> None:
-        """Runs a step; its failure is the end of the node."""
-
-    def schedule(self) -> None:
-        """Does what the core has ready, at the end of the turn."""
 
 
 class CatchUpReads:
     """What the core has asked for and has not got; at most one for each member."""
 
-    def __init__(self, host: Host, loop: Loop, clock: Clock) -> None:
-        self._host = host
-        self._core = host.core
-        self._writer = host.writer
+    def __init__(
+        self,
+        runner: StepRunner,
+        *,
+        core: RaftCore,
+        writer: Writer,
+        loop: Loop,
+        clock: Clock,
+        bytes_per_s: int,
+    ) -> None:
+        self._runner = runner
+        self._core = core
+        self._writer = writer
         self._loop = loop
         self._clock = clock
-        self._bytes_per_s = host.settings.catch_up_bytes_per_s
+        self._bytes_per_s = bytes_per_s
         self._waiting: dict[MemberId, DiskRead] = {}
         """In the order of asking. A newer one of a member takes the place of one that was given up."""
         self._due = False
         self._debt_bytes = 0.0
         """What was read and is not yet paid for by time."""
         self._paid_us = clock.now_us()
-        self._paid_logged = host.writer.bytes_written
+        self._paid_logged = writer.bytes_written
 
     def take(self, asked: Iterable[DiskRead]) -> None:
         """They are answered in later turns."""
@@ -62,9 +56,9 @@ class CatchUpReads:
         self._due = True
         pause_s = self._pause_s()
         if pause_s:
-            self._loop.call_later(pause_s, self._host.guarded, self._work)
+            self._loop.call_later(pause_s, self._runner.guarded, self._work)
         else:
-            self._loop.call_soon(self._host.guarded, self._work)
+            self._loop.call_soon(self._runner.guarded, self._work)
 
     def _work(self) -> None:
         self._due = False
@@ -90,7 +84,7 @@ class CatchUpReads:
             entries.clear()
         self._debt_bytes += cost
         core.entries_read(disk_read, tuple(entries))
-        self._host.schedule()
+        self._runner.schedule()
 
     def _pause_s(self) -> float:
         """How long to wait before the next read. No more than one of them can be saved up."""

@@ -26,7 +26,7 @@ class Operations:
         core = self._driver.core
         index = core.change(change, config_index)
         term = core.term
-        self._driver.schedule()
+        self._driver.runner.schedule()
 
         def is_lost() -> bool:
             return core.commit_index >= index and core.term_at(index) not in {term, None}
@@ -44,7 +44,7 @@ class Operations:
         """Who leads now; 0 asks for the best one. Raises NotLeader, TransferRejected."""
         core = self._driver.core
         core.transfer(to)
-        self._driver.schedule()
+        self._driver.runner.schedule()
         me = core.config.member_id
         await self._wait(lambda: core.leader_id not in {me, NO_MEMBER}, timeout_s)
         return core.leader_id
@@ -58,7 +58,7 @@ class Operations:
                 answer.set_result(passed)
 
         self._driver.barriers.ask(on_passed)
-        self._driver.schedule()
+        self._driver.runner.schedule()
         async with asyncio.timeout(timeout_s):
             if not await answer:
                 raise NotLeader(self._driver.core.leader_id)
@@ -71,7 +71,7 @@ class Operations:
         driver.draining = True
         driver.leader_placement.drained = leadership
         driver.clients_left = driver.engine.drain(0)
-        driver.schedule()
+        driver.runner.schedule()
         try:
             await self._wait(lambda: driver.clients_left == 0, timeout_s)
         except TimeoutError:
@@ -96,6 +96,6 @@ async def wait_until(driver: Driver, done: Callable[[], bool], timeout_s: float)
             future.set_result(None)
 
     driver.waiters.add(lambda: future.done() or done(), finish)
-    driver.schedule()
+    driver.runner.schedule()
     async with asyncio.timeout(timeout_s):
         await future

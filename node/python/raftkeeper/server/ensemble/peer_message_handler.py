@@ -22,7 +22,7 @@ class PeerMessageHandler:
     def on_message(self, message: Message) -> None:
         """For the core. A full disk takes no entries: they count as lost on their way."""
         driver = self._driver
-        if driver.stopped or (
+        if driver.runner.stopped or (
             driver.writer.full and isinstance(message, Append) and message.entries
         ):
             return
@@ -33,60 +33,62 @@ class PeerMessageHandler:
         except InvalidMessage as error:
             log.error("peer.invalid_message", member=message.sender, reason=str(error))
             driver.links.drop(message.sender, str(error))
-        except Exception as error:  # noqa: BLE001  as in `Driver.guarded`, and one call less for each message
-            driver.fail(error)
+        except Exception as error:  # noqa: BLE001  as in `StepRunner.guarded`, and one call less for each message
+            driver.runner.fail(error)
 
     def on_batch(self, sender: MemberId, batch: ForwardedBatch) -> None:
-        self._driver.guarded(self._take_batch, sender, batch)
+        self._driver.runner.guarded(self._take_batch, sender, batch)
 
     def on_touches(self, sender: MemberId, term: int, touches: bytes) -> None:
-        self._driver.guarded(self._driver.leases.on_touches, sender, term, touches)
-        self._driver.schedule()
+        self._driver.runner.guarded(self._driver.leases.on_touches, sender, term, touches)
+        self._driver.runner.schedule()
 
     def on_lease_grant(self, sender: MemberId, grant: LeaseGrant) -> None:
-        self._driver.guarded(self._driver.leases.on_grant, sender, grant)
+        self._driver.runner.guarded(self._driver.leases.on_grant, sender, grant)
 
     def on_eligibility(self, sender: MemberId, term: int, ineligible: str) -> None:
-        self._driver.guarded(self._driver.peering.on_eligibility, sender, term, ineligible)
+        self._driver.runner.guarded(self._driver.peering.on_eligibility, sender, term, ineligible)
 
     def on_capacity(self, sender: MemberId, report: Capacity) -> None:
-        self._driver.guarded(self._driver.memory_alarm.on_report, sender, report)
+        self._driver.runner.guarded(self._driver.memory_alarm.on_report, sender, report)
 
     def on_contact(self, member: MemberId) -> None:
-        self._driver.guarded(self._driver.core.note_contact, member)
+        self._driver.runner.guarded(self._driver.core.note_contact, member)
 
     def on_disk_latency(self, sender: MemberId, fsync_us: int) -> None:
-        self._driver.guarded(self._driver.disk_latency.on_report, sender, fsync_us)
+        self._driver.runner.guarded(self._driver.disk_latency.on_report, sender, fsync_us)
 
     def on_digest(self, sender: MemberId, index: int, zxid: int, digest: int) -> None:
-        self._driver.guarded(self._driver.consistency.on_digest, sender, index, zxid, digest)
+        self._driver.runner.guarded(self._driver.consistency.on_digest, sender, index, zxid, digest)
 
     def on_reconfig_request(self, sender: MemberId, number: int, body: bytes) -> None:
         reconfigs = self._driver.reconfigs
-        self._driver.guarded(reconfigs.on_reconfig_request, sender, number, body)
+        self._driver.runner.guarded(reconfigs.on_reconfig_request, sender, number, body)
 
     def on_reconfig_result(
         self, sender: MemberId, number: int, error: int, config_index: int
     ) -> None:
         reconfigs = self._driver.reconfigs
-        self._driver.guarded(reconfigs.on_reconfig_result, sender, number, error, config_index)
-        self._driver.schedule()
+        self._driver.runner.guarded(
+            reconfigs.on_reconfig_result, sender, number, error, config_index
+        )
+        self._driver.runner.schedule()
 
     def on_link_up(self, member: MemberId) -> None:
-        self._driver.guarded(self._driver.peering.link_up, member)
-        self._driver.schedule()
+        self._driver.runner.guarded(self._driver.peering.link_up, member)
+        self._driver.runner.schedule()
 
     def on_link_lost(self, member: MemberId, *, reset: bool) -> None:
         def lost() -> None:
             self._driver.peering.link_lost(member, reset=reset)
             self._driver.reconfigs.link_lost(member)
 
-        self._driver.guarded(lost)
-        self._driver.schedule()
+        self._driver.runner.guarded(lost)
+        self._driver.runner.schedule()
 
     def on_snapshot(self, meta: SnapshotMeta | None) -> None:
-        self._driver.guarded(self._driver.installer.on_snapshot, meta)
-        self._driver.schedule()
+        self._driver.runner.guarded(self._driver.installer.on_snapshot, meta)
+        self._driver.runner.schedule()
 
     def _take_batch(self, sender: MemberId, batch: ForwardedBatch) -> None:
         if self._driver.peering.on_batch(sender, batch):

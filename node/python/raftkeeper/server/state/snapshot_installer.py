@@ -8,7 +8,6 @@ each of them, is in the first file of this package.
 import asyncio
 from collections.abc import Callable, Iterator
 from enum import Enum
-from typing import Protocol
 
 from raftkeeper._engine import Engine
 from raftkeeper.raft import Membership, RaftCore
@@ -19,6 +18,7 @@ from raftkeeper.server.logs import get_logger
 from raftkeeper.server.state.recovered_state import restore_in_steps
 from raftkeeper.server.write_path.applier import Applier
 from raftkeeper.server.write_path.interfaces import Clients, DataFaults, Loop, PeerLinks, Snapshots
+from raftkeeper.server.write_path.step_runner import StepRunner
 from raftkeeper.storage import DataFault, SnapshotMeta, SnapshotStore, StorageFull, Writer
 
 log = get_logger(__name__)
@@ -42,26 +42,15 @@ class Step(Enum):
     RESTORING = "the engine loads it"
 
 
-class Host(Protocol):
-    """What the installer needs of the driver."""
-
-    clients: Clients
-    applier: Applier
-
-    def guarded(self, step: Callable[..., object], *arguments: object) -> None:
-        """Runs a step of a later turn."""
-
-    def schedule(self) -> None:
-        """The core got some input."""
-
-
 class SnapshotInstaller:
     """Part of a driver. One fetch at a time; the core's outranks one that heals, because it heals too."""
 
     def __init__(
         self,
-        host: Host,
+        runner: StepRunner,
         *,
+        clients: Clients,
+        applier: Applier,
         engine: Engine,
         core: RaftCore,
         writer: Writer,
@@ -76,7 +65,9 @@ class SnapshotInstaller:
         """Why this member's state is wrong; '' when it is not known to be."""
         self.on_replace: Callable[[SnapshotMeta], None] = lambda _meta: None
         """Told before the state is replaced."""
-        self._host = host
+        self._runner = runner
+        self._clients = clients
+        self._applier = applier
         self._engine = engine
         self._core = core
         self._writer = writer
@@ -141,7 +132,7 @@ class SnapshotInstaller:
                 # The links have said why, once. The core takes the next offer, which comes with each
                 # heartbeat, only when it is told.
                 self._loop.call_later(
-                    limits.HEAL_RETRY_S, self._host.guarded, self._core.snapshot_failed
+                    limits.HEAL_RETRY_S, self._runner.guarded, self._core.snapshot_failed
                 )
             return
         is_behind_commit = meta.index <= self._core.commit_index
@@ -162,7 +153,7 @@ class SnapshotInstaller:
         if self._step is not Step.INSTALLING or self._snapshot is None:
             raise RuntimeError("the core installs a snapshot that nobody has fetched")
         self._suspend("the log of the others begins behind this member's: it takes a snapshot")
-        self._host.applier.clear()
+        self._applier.clear()
         self._restore(self._snapshot)
         return installed.index, installed.term
 
@@ -259,7 +250,7 @@ class SnapshotInstaller:
         self.on_replace(meta)  # a snapshot of the wrong state that is just being taken goes first
 
         def on_removed(error: BaseException | None) -> None:
-            self._host.guarded(self._on_removed, meta, error)
+            self._runner.guarded(self._on_removed, meta, error)
 
         self._snapshots.keep_only(meta, on_removed)
 
@@ -279,18 +270,18 @@ class SnapshotInstaller:
         """Replaces the engine's whole state. A newer snapshot takes the place of one that is being loaded."""
         assert self._snapshots is not None
         self._step, self._snapshot = Step.RESTORING, None
-        self._host.applier.block(blocked=True)
+        self._applier.block(blocked=True)
         self.on_replace(meta)
         log.info("snapshot.restore", index=meta.index, zxid=f"0x{meta.zxid:x}")
         steps = restore_in_steps(self._engine, self._snapshots.read(meta))
         self._restoring = steps
-        self._loop.call_soon(self._host.guarded, self._restore_slice, steps, meta)
+        self._loop.call_soon(self._runner.guarded, self._restore_slice, steps, meta)
 
     def _restore_slice(self, steps: Iterator[None], meta: SnapshotMeta) -> None:
         """Votes and heartbeats are answered between two slices."""
         if steps is not self._restoring:
             return
-        if self._host.clients.connected:
+        if self._clients.connected:
             # They are cut off, and gone a little later.
             pause_s = limits.CLIENTS_GONE_POLL_S
         elif self._run_for_a_slice(steps):
@@ -298,7 +289,7 @@ class SnapshotInstaller:
             return
         else:
             pause_s = limits.RESTORE_PAUSE_S
-        self._loop.call_later(pause_s, self._host.guarded, self._restore_slice, steps, meta)
+        self._loop.call_later(pause_s, self._runner.guarded, self._restore_slice, steps, meta)
 
     def _run_for_a_slice(self, steps: Iterator[None]) -> bool:
         """Takes steps until the time is over, or none is left; whether none is left."""
@@ -313,11 +304,11 @@ class SnapshotInstaller:
                 self._faults.mark_healed()
             log.warning("digest.repaired", applied_index=self._core.applied_index)
         self.diverged, self._is_noted, self._right = "", False, frozenset()
-        applier, applied_index = self._host.applier, self._core.applied_index
+        applier, applied_index = self._applier, self._core.applied_index
         if meta.index < applied_index:
             applier.put_first(meta.index + 1, applied_index)
         applier.block(blocked=False)
-        self._host.schedule()
+        self._runner.schedule()
 
 
 class SnapshotsInThread:

@@ -9,9 +9,10 @@ what is not durable on a majority, and never go on after a failed fsync. What a 
 there are others is in `ensemble`.
 """
 
-import random
+import asyncio
 from collections import deque
 from collections.abc import Callable
+from dataclasses import dataclass, field
 
 from raftkeeper._engine import Engine
 from raftkeeper.raft import Message, RaftCore, Ready, Role
@@ -45,13 +46,10 @@ from raftkeeper.server.write_path.interfaces import (
     WANTS_LOGINS,
     WANTS_RECONFIGS,
     Clients,
-    Loop,
-    NoLinks,
     PeerLinks,
-    RandInt,
-    Snapshots,
 )
 from raftkeeper.server.write_path.serving_gate import ServingGate
+from raftkeeper.server.write_path.step_runner import StepRunner
 from raftkeeper.server.write_path.storage_health import StorageHealth
 from raftkeeper.storage import Writer
 
@@ -61,207 +59,54 @@ WANTS_SERVICE = WANTS_ACTIONS | WANTS_BARRIER | WANTS_RECONFIGS | WANTS_LOGINS
 """What the engine may want apart from writes."""
 
 
+@dataclass(kw_only=True, eq=False, repr=False)
 class Driver:
-    """Drives one node. It is called by a `Ticker`, by a `PeerMessageHandler`, and when a thread wakes the loop."""
+    """Moves writes through one node. `wiring.build_driver` creates it.
 
-    def __init__(
-        self,
-        *,
-        engine: Engine,
-        core: RaftCore,
-        writer: Writer,
-        clients: Clients,
-        clock: Clock,
-        loop: Loop,
-        record_bytes_max: int,
-        first_entry: Callable[[], bytes],
-        on_fatal: Callable[[BaseException], None],
-        randint: RandInt | None = None,
-        links: PeerLinks | None = None,
-        snapshots: Snapshots | None = None,
-        settings: EnsembleSettings | None = None,
-    ) -> None:
-        self.engine = engine
-        self.core = core
-        self.writer = writer
-        self.metrics = DriverMetrics()
-        self.clients = clients
-        self.take_sasl_events: Callable[[], None] | None = None
-        """Set where clients can log in by SASL."""
-        self.stopped = False
-        self.draining = False
-        """Clients are moved to other members, a few with each slow tick."""
-        self.clients_left = 0
-        self.settings = settings or EnsembleSettings()
-        self.links = links or NoLinks()
-        self.waiters = ConditionWaiters()
-        self._clock = clock
-        self._loop = loop
-        self._on_fatal = on_fatal
-        self._due = False
-        self._refusing = ""
-        self._membership_uncommitted = True
-        """Whether the newest membership may not have been committed when this was looked at last."""
-        self._messages_after_persist: deque[tuple[int, tuple[Message, ...]]] = deque(
-            maxlen=limits.HELD_RESPONSES_MAX
-        )
-        randint = randint or random.SystemRandom().randint
-        self._make_stages(randint, record_bytes_max)
-        self._make_other_parts(first_entry, snapshots)
+    It runs on every tick, on every peer message, and when a client thread or the log writer wakes the loop.
+    """
 
-    def _make_stages(self, randint: RandInt, record_bytes_max: int) -> None:
-        """Makes the stages that every write goes through. `peering` has the batcher of the current role."""
-        engine, core, writer = self.engine, self.core, self.writer
-        loop, clock = self._loop, self._clock
-        self.peering = Peering(
-            engine=engine,
-            core=core,
-            writer=writer,
-            clock=clock,
-            links=self.links,
-            loop=loop,
-            schedule=self.schedule,
-            randint=randint,
-            metrics=self.metrics,
-            settings=self.settings,
-            record_bytes_max=record_bytes_max,
-        )
-        self.consistency = ConsistencyCheck(
-            engine=engine, core=core, clock=clock, links=self.links, settings=self.settings
-        )
-        self.applier = Applier(
-            engine,
-            loop,
-            clock,
-            self.guarded,
-            read=writer.read,
-            consistency=self.consistency,
-            metrics=self.metrics,
-            clients=self.clients,
-            on_applied_later=self.advance,
-        )
+    engine: Engine
+    core: RaftCore
+    writer: Writer
+    links: PeerLinks
+    clients: Clients
+    clock: Clock
+    runner: StepRunner
+    peering: Peering
+    """Holds the batcher for the current role."""
+    applier: Applier
+    metrics: DriverMetrics
 
-    def _make_other_parts(
-        self, first_entry: Callable[[], bytes], snapshots: Snapshots | None
-    ) -> None:
-        """Makes the parts that ordinary writes do not use."""
-        engine, core, loop, clock = self.engine, self.core, self._loop, self._clock
-        self.catch_up_reads = CatchUpReads(self, loop, clock)
-        self.memory_alarm = MemoryAlarm(
-            engine, core, self.links, clock, self.settings.state_bytes_max
-        )
-        self.barriers = Barriers(engine, core)
-        self.storage_health = StorageHealth(self.settings)
-        self.leases = Leases(
-            engine=engine,
-            core=core,
-            clock=clock,
-            peering=self.peering,
-            barriers=self.barriers,
-            health=self.storage_health,
-            settings=self.settings,
-        )
-        self.reconfigs = ReconfigRequests(
-            engine=engine,
-            core=core,
-            clock=clock,
-            links=self.links,
-            waiters=self.waiters,
-            schedule=self.schedule,
-        )
-        self.disk_latency = DiskLatency(core, self.links)
-        self.leader_placement = LeaderPlacement(core, clock)
-        self.installer = SnapshotInstaller(
-            self,
-            engine=engine,
-            core=core,
-            writer=self.writer,
-            clock=clock,
-            loop=loop,
-            links=self.links,
-            snapshots=snapshots,
-            suspend=lambda reason: self.serving_gate.suspend(reason),  # noqa: PLW0108  the gate is made next
-        )
-        self.consistency.on_mismatch = self.installer.on_mismatch
-        self.serving_gate: ServingGate = ServingGate(
-            engine=engine,
-            core=core,
-            clock=clock,
-            clients=self.clients,
-            peering=self.peering,
-            applier=self.applier,
-            barriers=self.barriers,
-            installer=self.installer,
-            consistency=self.consistency,
-            first_entry=first_entry,
-            schedule=self.schedule,
-        )
-        self.serving = self.serving_gate.serving
+    # Components that ordinary writes do not pass through.
+    settings: EnsembleSettings
+    barriers: Barriers
+    waiters: ConditionWaiters
+    serving_gate: ServingGate
+    installer: SnapshotInstaller
+    catch_up_reads: CatchUpReads
+    consistency: ConsistencyCheck
+    reconfigs: ReconfigRequests
+    leases: Leases
+    memory_alarm: MemoryAlarm
+    storage_health: StorageHealth
+    disk_latency: DiskLatency
+    leader_placement: LeaderPlacement
 
-    # ---- life ------------------------------------------------------------------------------------
+    take_sasl_events: Callable[[], None] | None = None
+    """Handler for SASL tokens, set if SASL is enabled."""
+    draining: bool = False
+    """Whether clients are being disconnected, a few per slow tick, so that they move to other members."""
+    clients_left: int = 0
 
-    def stop(self) -> None:
-        """No more ticks; what is in flight is the writer's to finish."""
-        self.stopped = True
+    _rejecting: str = field(default="", init=False)
+    _membership_uncommitted: bool = field(default=True, init=False)
+    """Whether the latest membership was still uncommitted when it was last checked."""
+    _messages_after_persist: deque[tuple[int, tuple[Message, ...]]] = field(
+        default_factory=lambda: deque(maxlen=limits.HELD_RESPONSES_MAX), init=False
+    )
 
-    def schedule(self) -> None:
-        """The core or the engine got some input: what follows from it is done in the next turn of the loop."""
-        if not self._due:
-            self._due = True
-            self._loop.call_soon(self.guarded, self._serve_engine)
-
-    def leave(self) -> None:
-        """The node stops: leadership goes to another member first."""
-        self.leader_placement.leaving = True
-        self.leader_placement.tick(ineligible="")
-        self.schedule()
-
-    def status(self) -> EnsembleStatus:
-        """How this member sees itself."""
-        core = self.core
-        return EnsembleStatus(
-            member_id=core.config.member_id,
-            role=describe_role(core),
-            leader_id=core.leader_id,
-            term=core.term,
-            commit_index=core.commit_index,
-            applied_index=core.applied_index,
-            last_index=core.last_index,
-            config_index=core.config_index,
-            level_in_use=core.membership.level,
-            is_joint=core.membership.is_joint,
-            transferring=core.transferee,
-            read_only=self.engine.read_only,
-            diverged=self.installer.diverged,
-            serving=self.serving.is_set(),
-            waiting=self.serving_gate.waits_for(),
-        )
-
-    def members(self) -> tuple[MemberStatus, ...]:
-        """Everyone, as this member sees them."""
-        ineligible = self.leader_placement.ineligible
-        return list_members(self.core, self.links, self.settings.tick_s, ineligible)
-
-    def propose_collection(self) -> bool:
-        """Puts some removable containers and TTL nodes into the next batch; whether there may be more."""
-        leads = self.serving.is_set() and self.core.role is Role.LEADER
-        goes_on = leads and self.engine.collect(self._clock.wall_ms())
-        if self.engine.pending_work & WANTS_BATCH:
-            self.schedule()
-        return goes_on
-
-    def count_fsyncs(self) -> None:
-        """Brings the histogram of fsyncs up to date. By each tick, and by whoever shows it."""
-        durations_us = self.writer.fsync_us()
-        self.metrics.count_fsyncs(durations_us)
-        self.disk_latency.record(durations_us)
-
-    @property
-    def is_idle(self) -> bool:
-        """Whether no write of this node's clients is gathered or under way. Those of other members may never end."""
-        return not self.engine.has_own_writes and self.applier.is_empty
-
-    # ---- one turn of the loop --------------------------------------------------------------------
+    # ---- write path ----
 
     def on_wake(self) -> None:
         """Another thread has woken the loop: clients have sent writes, or the disk has finished something."""
@@ -271,8 +116,8 @@ class Driver:
             while self._messages_after_persist and self._messages_after_persist[0][0] <= number:
                 for message in self._messages_after_persist.popleft()[1]:
                     self.links.send(message)
-            self.metrics.block.end(number, self._clock.now_us())
-        if self.writer.full != self._refusing:
+            self.metrics.block.end(number, self.clock.now_us())
+        if self.writer.full != self._rejecting:
             self.check_disk_full()
         self.advance()
 
@@ -291,7 +136,7 @@ class Driver:
                 self.links.send(message)
             if ready.entries or ready.hard_state or ready.snapshot:
                 restart = self.installer.install(ready.snapshot) if ready.snapshot else None
-                self.metrics.block.begin(ready.number, self._clock.now_us())
+                self.metrics.block.begin(ready.number, self.clock.now_us())
                 self.writer.write(ready.number, ready.hard_state, ready.entries, restart=restart)
             if ready.messages_after_persist:
                 self._messages_after_persist.append((ready.number, ready.messages_after_persist))
@@ -311,11 +156,10 @@ class Driver:
         ):
             self._tell_who_waits()
         if engine.pending_work & WANTS_SERVICE:
-            self.schedule()
+            self.runner.schedule()
 
-    def _serve_engine(self) -> None:
+    def serve_engine(self) -> None:
         """Does what the engine wants apart from writes."""
-        self._due = False  # first: what is done below may schedule this again
         self.check_disk_full()
         if self.engine.pending_work & WANTS_BARRIER:
             self.barriers.gather()
@@ -358,38 +202,76 @@ class Driver:
             if self.peering.may_serve:
                 # Set a limit before the first client writes.
                 self.memory_alarm.tick(is_current=True)
-                self.schedule()
+                self.runner.schedule()
         if self.waiters.waiting:
             self.waiters.check()
-
-    # ---- trouble ---------------------------------------------------------------------------------
 
     def check_disk_full(self) -> None:
         """A full disk refuses writes with an error; room again allows them."""
         full = self.writer.full
-        if full != self._refusing:
-            self._refusing = full
+        if full != self._rejecting:
+            self._rejecting = full
             self.engine.reject_writes(full)
             if full:
                 log.error("storage.full", reason=full, effect="writes are refused, reads go on")
             else:
                 log.warning("storage.space_available", effect="writes are taken again")
-            self.schedule()
+            self.runner.schedule()
 
-    def guarded(self, step: Callable[..., object], *arguments: object) -> None:
-        """Runs one step; whatever fails in it is the end of this node, said once.
+    # ---- status and administration ----
 
-        The batcher looks at `may_propose` first. So NotLeader is a bug here, and stops the node too.
-        """
-        if self.stopped:
-            return
-        try:
-            step(*arguments)
-        except Exception as error:  # noqa: BLE001  the top frame: a failed fsync as any other
-            self.fail(error)
+    @property
+    def serving(self) -> asyncio.Event:
+        """The event that is set while the node accepts clients."""
+        return self.serving_gate.serving
 
-    def fail(self, error: BaseException) -> None:
-        """The end of this node, said once."""
-        if not self.stopped:
-            self.stopped = True
-            self._on_fatal(error)
+    def leave(self) -> None:
+        """The node stops: leadership goes to another member first."""
+        self.leader_placement.leaving = True
+        self.leader_placement.tick(ineligible="")
+        self.runner.schedule()
+
+    def status(self) -> EnsembleStatus:
+        """How this member sees itself."""
+        core = self.core
+        return EnsembleStatus(
+            member_id=core.config.member_id,
+            role=describe_role(core),
+            leader_id=core.leader_id,
+            term=core.term,
+            commit_index=core.commit_index,
+            applied_index=core.applied_index,
+            last_index=core.last_index,
+            config_index=core.config_index,
+            level_in_use=core.membership.level,
+            is_joint=core.membership.is_joint,
+            transferring=core.transferee,
+            read_only=self.engine.read_only,
+            diverged=self.installer.diverged,
+            serving=self.serving.is_set(),
+            waiting=self.serving_gate.waits_for(),
+        )
+
+    def members(self) -> tuple[MemberStatus, ...]:
+        """Everyone, as this member sees them."""
+        ineligible = self.leader_placement.ineligible
+        return list_members(self.core, self.links, self.settings.tick_s, ineligible)
+
+    def propose_collection(self) -> bool:
+        """Puts some removable containers and TTL nodes into the next batch; whether there may be more."""
+        leads = self.serving.is_set() and self.core.role is Role.LEADER
+        goes_on = leads and self.engine.collect(self.clock.wall_ms())
+        if self.engine.pending_work & WANTS_BATCH:
+            self.runner.schedule()
+        return goes_on
+
+    def count_fsyncs(self) -> None:
+        """Brings the histogram of fsyncs up to date. By each tick, and by whoever shows it."""
+        durations_us = self.writer.fsync_us()
+        self.metrics.count_fsyncs(durations_us)
+        self.disk_latency.record(durations_us)
+
+    @property
+    def is_idle(self) -> bool:
+        """Whether no write of this node's clients is gathered or under way. Those of other members may never end."""
+        return not self.engine.has_own_writes and self.applier.is_empty

@@ -31,7 +31,7 @@ class Ticker:
 
     def _tick(self) -> None:
         driver, now_us = self._driver, self._clock.now_us()
-        if driver.stopped:
+        if driver.runner.stopped:
             return
         late_us = now_us - self._due_us
         if late_us > limits.LATE_TICK_S * 1_000_000:
@@ -42,7 +42,7 @@ class Ticker:
         delay_s = limits.SLOW_TICK_S if driver.peering.is_alone else driver.settings.tick_s
         self._due_us = now_us + int(delay_s * 1_000_000)
         self._loop.call_later(delay_s, self._tick)
-        driver.guarded(self._on_tick, now_us)
+        driver.runner.guarded(self._on_tick, now_us)
 
     def _on_tick(self, now_us: int) -> None:
         driver = self._driver

@@ -10,7 +10,6 @@ from harness.memory_nodes import FakeClock
 from raftkeeper.raft import DiskRead
 from raftkeeper.server import limits
 from raftkeeper.server.ensemble.catch_up_reads import CatchUpReads
-from raftkeeper.server.ensemble.settings import EnsembleSettings
 
 RATE = 1_000_000
 ENTRY_BYTES = 200_000
@@ -46,7 +45,6 @@ class Bench:
     """Leader 1, whose log holds entries of the same length; members 2 and 3 are far behind."""
 
     def __init__(self, bytes_per_s: int = RATE) -> None:
-        self.settings = EnsembleSettings(catch_up_bytes_per_s=bytes_per_s)
         self.clock = FakeClock()
         self.loop = TimedLoop(self.clock)
         self.core: Any = StandInCore()
@@ -55,7 +53,18 @@ class Bench:
         self.writer: Any = StandInWriter()
         self.writer.records = [(index, 1, 2, b"x" * ENTRY_BYTES) for index in range(1, 21)]
         self.looks = 0
-        self.reads = CatchUpReads(self, self.loop, self.clock)
+        self.set_rate(bytes_per_s)
+
+    def set_rate(self, bytes_per_s: int) -> None:
+        runner: Any = self
+        self.reads = CatchUpReads(
+            runner,
+            core=self.core,
+            writer=self.writer,
+            loop=self.loop,
+            clock=self.clock,
+            bytes_per_s=bytes_per_s,
+        )
 
     def guarded(self, step: Callable[..., object], *arguments: object) -> None:
         step(*arguments)
@@ -103,9 +112,8 @@ def test_reads_keep_to_the_rate(bench: Bench) -> None:
 
 def test_a_remainder_of_a_byte_waits_for_the_clock(bench: Bench) -> None:
     """A pause shorter than a tick of the clock would spin for ever where time stands still."""
-    bench.settings = EnsembleSettings(catch_up_bytes_per_s=1_004_000_000)
     bench.core.config.append_bytes_max = 0  # nothing saved up
-    bench.reads = CatchUpReads(bench, bench.loop, bench.clock)
+    bench.set_rate(1_004_000_000)
     bench.ask(2, 3)
     bench.loop.turn()
     bench.clock.us += ENTRY_BYTES // 1_000 - 1
@@ -143,8 +151,7 @@ def test_catching_up_outruns_clients_that_write_more_than_the_rate(bench: Bench)
 def test_short_entries_count_a_sector_each(bench: Bench) -> None:
     """Reading them costs as much, and what is logged is counted in the same way."""
     bench.core.config.append_bytes_max = 0  # nothing saved up, one entry a read
-    bench.settings = EnsembleSettings(catch_up_bytes_per_s=limits.CATCH_UP_ENTRY_COST_BYTES * 100)
-    bench.reads = CatchUpReads(bench, bench.loop, bench.clock)
+    bench.set_rate(limits.CATCH_UP_ENTRY_COST_BYTES * 100)
     bench.writer.records = [(1, 1, 2, b"x")]
     bench.ask(2)
     assert bench.run(1_000_000, again=True) in (100, 101)

@@ -25,6 +25,7 @@ class Host:
         self.draining = False
         self.clients_left = 0
         self.looks = 0
+        self.runner = self
         self.asked: list[Callable[[bool], None]] = []
         self.undrained = False
         self.core.change = self.change

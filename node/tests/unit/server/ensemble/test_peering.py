@@ -77,7 +77,7 @@ class Bench:
     def hear(self, message: Message) -> None:
         """A link has brought it."""
         driver: Any = SimpleNamespace(
-            stopped=False,
+            runner=SimpleNamespace(stopped=False),
             core=self.core,
             writer=self.writer,
             links=self.links,

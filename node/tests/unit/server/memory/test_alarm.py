@@ -48,7 +48,7 @@ def create(nodes: Nodes, numbers: range) -> list[int]:
 
 
 def levels(nodes: Nodes) -> set[str]:
-    return {read_alarm(node.engine).level for node in nodes.all if not node.driver.stopped}
+    return {read_alarm(node.engine).level for node in nodes.all if not node.driver.runner.stopped}
 
 
 def test_all_members_stop_a_pipeline_at_the_smallest_capacity(nodes: Nodes) -> None:
@@ -65,7 +65,7 @@ def test_all_members_stop_a_pipeline_at_the_smallest_capacity(nodes: Nodes) -> N
 def test_capacity_of_a_stopped_member_holds_until_it_is_removed(nodes: Nodes) -> None:
     """Even a new leader that never received its report respects it."""
     create(nodes, range(11))
-    nodes.all[2].driver.stop()
+    nodes.all[2].driver.runner.stop()
     nodes.leader.core.transfer(2)
     run(nodes, 60)
     core = nodes.all[1].core
@@ -83,7 +83,7 @@ def test_pressure_raises_the_alarm_until_its_member_stops(nodes: Nodes) -> None:
     index = nodes.leader.core.last_index
     run(nodes, 60)
     assert nodes.leader.core.last_index == index
-    nodes.all[1].driver.stop()
+    nodes.all[1].driver.runner.stop()
     run(nodes, 60)
     assert create(nodes, range(1)) == [0]
 

@@ -37,7 +37,6 @@ class Bench:
         self.clock = FakeClock()
         self.links = RecordingLinks()
         self.loop = HandLoop()
-        self.clients = self.applier = self
         self.on_kept: Callable[[BaseException | None], None]
         self.suspended: list[str] = []
         self.loaded: list[SnapshotMeta] = []
@@ -49,6 +48,8 @@ class Bench:
         self.checks = 1
         self.installer = SnapshotInstaller(
             self,  # type: ignore[arg-type]
+            clients=self,  # type: ignore[arg-type]
+            applier=self,  # type: ignore[arg-type]
             engine=self,  # type: ignore[arg-type]
             core=self.core,  # type: ignore[arg-type]
             writer=self.writer,  # type: ignore[arg-type]

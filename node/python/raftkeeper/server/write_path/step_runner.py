@@ -1,0 +1,54 @@
+"""Runs the driver's work on the event loop, and stops the node at the first unexpected error."""
+
+from collections.abc import Callable
+
+from raftkeeper.server.write_path.interfaces import Loop
+
+
+class StepRunner:
+    """The entry point for all work that touches the Raft core or the engine.
+
+    Components use it to request another pass of the driver, so they need no reference to the driver itself.
+    """
+
+    def __init__(self, loop: Loop, on_fatal: Callable[[BaseException], None]) -> None:
+        self.stopped = False
+        self.on_scheduled: Callable[[], None] = lambda: None
+        """The step that `schedule` runs."""
+        self._loop = loop
+        self._on_fatal = on_fatal
+        self._is_scheduled = False
+
+    def schedule(self) -> None:
+        """Run the driver in the next loop iteration. Call it after giving the core or the engine any input."""
+        if not self._is_scheduled:
+            self._is_scheduled = True
+            self._loop.call_soon(self._run_scheduled)
+
+    def guarded(self, step: Callable[..., object], *arguments: object) -> None:
+        """Run a step unless the node has stopped. Any exception, including a failed fsync, is fatal."""
+        if self.stopped:
+            return
+        try:
+            step(*arguments)
+        except Exception as error:  # noqa: BLE001  top-level handler
+            self.fail(error)
+
+    def stop(self) -> None:
+        """Run no further steps. The log writer still completes writes in flight."""
+        self.stopped = True
+
+    def fail(self, error: BaseException) -> None:
+        """Stop and report a fatal error. Only the first error is reported."""
+        if not self.stopped:
+            self.stopped = True
+            self._on_fatal(error)
+
+    def _run_scheduled(self) -> None:
+        self._is_scheduled = False  # first, because the step may schedule itself again
+        if self.stopped:
+            return
+        try:
+            self.on_scheduled()
+        except Exception as error:  # noqa: BLE001  `guarded`, inlined to save a call on the write path
+            self.fail(error)
