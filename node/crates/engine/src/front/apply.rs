@@ -8,24 +8,70 @@
 //!   or to be answered are postponed, and barriers wait. Pings are answered. A turn ends with such a request, so
 //!   that no client waits for two of them.
 
-use super::audit::STEPS_PER_LINE;
-use super::limits::APPLY_STEPS_MAX;
-use super::{Front, Refusal};
+use std::collections::BTreeSet;
+
+use super::auth::audit::STEPS_PER_LINE;
+use super::connection::State;
+use super::connection::handshake::ConnectResponse;
+use super::connection::output::{EVENT_HEADER_BYTES, begin_reply, end_reply};
+use super::error::Refusal;
+use super::limits::{
+    APPLY_STEPS_MAX, EVENTS_PER_WATCHER_MIN, HISTORY_SHARE, OVERDUE_STEPS_MAX, STEPS_MAX,
+};
+use super::{Action, Front};
 use crate::auth::AuthId;
-use crate::entry::{Batch, Entry, Request};
+use crate::entry::{Batch, BatchId, Entry, Request};
 use crate::jute::Malformed;
-use crate::machine::{CannotApply, Effects, Published, STEPS_PER_EVENT_SENT, Turn, Verdict};
+use crate::machine::{
+    CannotApply, ClusterIdentity, Effects, EventKind, Published, STEPS_PER_EVENT,
+    STEPS_PER_EVENT_SENT, Turn, Verdict,
+};
 use crate::ops;
 
 /// How far the entry under way is applied. The entry itself comes again with the next call.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Progress {
+struct Progress {
     /// Batches that are finished.
     batches: usize,
     /// Requests that are finished of the next batch; `None` until that batch is admitted.
     requests: Option<usize>,
     /// The result of the next request is decided, and its events are being published.
     is_publishing: bool,
+}
+
+/// Each applied entry pays for compaction in proportion to its size, so that neither a fast writer nor log replay
+/// can fragment memory faster than it is compacted.
+const ENTRY_BYTES_PER_STEP: usize = 4;
+
+/// One slice of compaction: about a millisecond.
+const COMPACTION_STEPS_MAX: usize = 100_000;
+
+/// The state that `Front::apply` carries from one turn to the next.
+pub struct ApplyState {
+    /// The position in a partially applied entry.
+    progress: Option<Progress>,
+    /// The result of `Front::digest` before the partially applied entry.
+    digest_before: Option<(u64, i64, u64)>,
+    /// The effects of the current request. Its buffers are reused.
+    effects: Effects,
+    /// Connections to resume when the partially applied request is finished.
+    postponed: BTreeSet<u64>,
+    /// Steps for which writes have waited for suspended reads since they last proceeded.
+    overdue_steps: u64,
+    snapshot_backlog_bytes_max: usize,
+}
+
+impl Default for ApplyState {
+    fn default() -> Self {
+        Self {
+            progress: None,
+            digest_before: None,
+            effects: Effects::default(),
+            postponed: BTreeSet::new(),
+            overdue_steps: 0,
+            snapshot_backlog_bytes_max: usize::MAX,
+        }
+    }
 }
 
 impl Front {
@@ -36,14 +82,15 @@ impl Front {
     pub fn apply(&mut self, index: u64, payload: &[u8], now_us: i64) -> Result<bool, Refusal> {
         self.observe(now_us);
         self.begin_turn();
-        let before = if self.is_amid_entry() { self.digest_before } else { Some(self.digest()) };
+        let before =
+            if self.is_amid_entry() { self.applying.digest_before } else { Some(self.digest()) };
         let is_finished = if payload.is_empty() {
             self.begin(index, None)?;
             true
         } else {
             self.apply_payload(index, payload, now_us)?
         };
-        self.digest_before = before.filter(|_| !is_finished);
+        self.applying.digest_before = before.filter(|_| !is_finished);
         self.go_on_with_postponed(now_us);
         self.run_passed(now_us);
         self.read_stopped_again();
@@ -52,45 +99,41 @@ impl Front {
 
     /// Notes a connection that has something to do once the request under way is finished.
     pub(super) fn postpone(&mut self, id: u64) {
-        self.postponed.insert(id);
+        self.applying.postponed.insert(id);
     }
 
     /// Does what was postponed, unless a request is still under way.
     pub(super) fn go_on_with_postponed(&mut self, now_us: i64) {
-        if self.postponed.is_empty() || self.is_amid_request() {
+        if self.applying.postponed.is_empty() || self.machine.is_unfinished() {
             return;
         }
-        let (count, turn) = (self.postponed.len(), self.machine.turn(APPLY_STEPS_MAX as u64));
-        for id in core::mem::take(&mut self.postponed) {
+        let (count, turn) =
+            (self.applying.postponed.len(), self.machine.turn(APPLY_STEPS_MAX as u64));
+        for id in core::mem::take(&mut self.applying.postponed) {
             // One step can copy a megabyte, so small shares alone do not bound the sum.
-            self.admission.defers_large = self.machine.is_over(turn);
-            self.begin_shared_turn(count);
+            self.budget.defer_large(self.machine.is_over(turn));
+            self.turn.begin_shared(&self.machine, count);
             self.resume(id, now_us);
             self.answer_waiting(id, now_us);
             self.consume_held(id, now_us);
         }
-        self.admission.defers_large = false;
+        self.budget.defer_large(false);
         self.read_stopped_again();
     }
 
     /// The last entry that is applied whole.
     pub const fn applied_index(&self) -> u64 {
-        self.machine.applied_index() - self.progress.is_some() as u64
+        self.machine.applied_index() - self.applying.progress.is_some() as u64
     }
 
     /// An entry is applied in part. Its state belongs to no index.
     pub const fn is_amid_entry(&self) -> bool {
-        self.progress.is_some()
-    }
-
-    /// A request is carried out in part. No client may see the state.
-    pub(super) const fn is_amid_request(&self) -> bool {
-        self.machine.is_unfinished()
+        self.applying.progress.is_some()
     }
 
     fn apply_payload(&mut self, index: u64, payload: &[u8], now_us: i64) -> Result<bool, Refusal> {
         let entry = Entry::decode(payload)?;
-        let mut progress = match self.progress.take() {
+        let mut progress = match self.applying.progress.take() {
             Some(progress) if index == self.machine.applied_index() => progress,
             Some(_) => {
                 let expected = self.machine.applied_index();
@@ -105,7 +148,7 @@ impl Front {
         let mut left = if self.limit_history() { self.config.apply_steps_max } else { 0 };
         for batch in entry.batches.into_iter().skip(progress.batches) {
             if !self.apply_batch(batch, &mut progress, &mut left, now_us)? {
-                self.progress = Some(progress);
+                self.applying.progress = Some(progress);
                 return Ok(false);
             }
             progress = Progress { batches: progress.batches + 1, ..Progress::default() };
@@ -163,7 +206,7 @@ impl Front {
         now_us: i64,
     ) -> Result<bool, Refusal> {
         let ours = request.origin == self.config.origin;
-        let mut effects = core::mem::take(&mut self.effects);
+        let mut effects = core::mem::take(&mut self.applying.effects);
         let has_begun = self.machine.is_unfinished();
         if !has_begun && ours && request.conn != 0 && self.barriers.has_waiting() {
             self.answer_ahead(request.conn, now_us);
@@ -174,29 +217,30 @@ impl Front {
         let is_finished = progress.is_publishing && self.publish(request, auth, &mut effects, turn);
         // Reads have their own allowance in this turn.
         let used = self.machine.steps() - before;
-        self.steps_before = self.steps_before.wrapping_add(used);
+        self.turn.exclude(used);
         if !is_finished {
-            self.effects = effects;
+            self.applying.effects = effects;
             return Ok(false);
         }
         progress.is_publishing = false;
         self.metrics.writes_too_large += u64::from(effects.too_large);
-        if let Some(audit) = self.audit.as_mut().filter(|_| ours) {
+        if let Some(audit) = self.auth.audit().filter(|_| ours) {
             audit.add_outcome(request, auth, &effects);
         }
-        self.admission.note_writer(request.session, now_us);
-        self.follow_sessions(&effects);
-        self.count_sessions(auth, &effects);
+        self.budget.note_writer(request.session, now_us);
+        if let Some(previous) = self.sessions.follow(auth, &effects, &self.config) {
+            self.end(previous, Action::Abort, "its session moved to another connection");
+        }
         let mut outcome = Ok(());
         if ours && request.conn != 0 {
             outcome = self.answer_write(request, &effects, now_us);
         } else if ours && request.op == ops::COLLECT {
-            self.collecting = self.collecting.saturating_sub(1);
+            self.proposals.note_collected();
         }
         self.end_sessions(request, &effects);
         effects.clear();
-        self.effects = effects;
-        let must_yield = has_begun || self.has_worked_enough();
+        self.applying.effects = effects;
+        let must_yield = has_begun || self.turn.is_exhausted(&self.machine);
         *left = if must_yield { 0 } else { left.saturating_sub(used as usize) };
         outcome.map(|()| true)
     }
@@ -218,18 +262,293 @@ impl Front {
             let reached = self.tell_watchers(event.kind, path, event.acl, effects.zxid);
             self.machine.meter().charge(STEPS_PER_EVENT_SENT * reached);
             self.machine.meter().charge_copy(path.len() * reached);
-            if let Some(audit) =
-                self.audit.as_mut().filter(|_| request.origin == self.config.origin)
+            if let Some(audit) = self.auth.audit().filter(|_| request.origin == self.config.origin)
             {
                 audit.add_change(request, auth, &event, path);
                 self.machine.meter().charge(STEPS_PER_LINE);
             }
         }
     }
-}
 
-impl From<CannotApply> for Refusal {
-    fn from(why: CannotApply) -> Self {
-        Self(why.to_string().into())
+    /// Sends an event to every connection that watches this path and may read it. Returns to how many. `acl`: that of
+    /// the znode.
+    pub(super) fn tell_watchers(
+        &mut self,
+        kind: EventKind,
+        path: &str,
+        acl: u32,
+        zxid: i64,
+    ) -> usize {
+        let Self { machine, connections, watches, auth, .. } = self;
+        let may_hear = |id| {
+            let connection = connections.get(id).filter(|c| c.state != State::Closed);
+            connection.is_some_and(|c| machine.can_read(acl, auth.ids(c.auth)))
+        };
+        let work = watches.select_recipients(kind, path, may_hear);
+        // The fixed charge for an event covers an ordinary search.
+        machine.meter().charge((work.steps() as usize).saturating_sub(STEPS_PER_EVENT));
+        if self.watches.recipients().is_empty() {
+            return 0;
+        }
+        self.limit_fan_out(zxid);
+        self.make_space_for_event(EVENT_HEADER_BYTES + path.len());
+        let sent = self.watches.send(kind, path, zxid, &mut self.connections);
+        if sent > 0 {
+            self.metrics.sent += sent as u64;
+            self.metrics.events[kind as usize - 1].add(sent as i64);
+        }
+        self.settle();
+        sent
+    }
+
+    /// Counts an event for the connections in `reached`. Beyond the limit, closes those that got many of this write.
+    pub(super) fn limit_fan_out(&mut self, zxid: i64) {
+        if !self.watches.count_events(zxid, self.watches.recipients().len()) {
+            return;
+        }
+        for at in 0..self.watches.recipients().len() {
+            let id = self.watches.recipients()[at];
+            let Some(connection) = self.connections.get_mut(id) else { continue };
+            if connection.write_events.add(zxid, 0) >= EVENTS_PER_WATCHER_MIN {
+                self.metrics.connections_shed += 1;
+                self.end(id, Action::Abort, "one write caused too many watch events");
+                self.watches.disconnect(id);
+            }
+        }
+    }
+
+    /// Frees memory for an event of `bytes` to each connection in `reached`, before any copy is made.
+    pub(super) fn make_space_for_event(&mut self, bytes: usize) {
+        if self.watches.recipients().len().saturating_mul(bytes) <= self.admission().free_bytes() {
+            return;
+        }
+        self.reserve_for_reached(bytes);
+        self.settle();
+        self.reserve_for_reached(0);
+    }
+
+    fn reserve_for_reached(&mut self, bytes: usize) {
+        for &id in self.watches.recipients() {
+            if let Some(connection) = self.connections.get_mut(id) {
+                connection.charge.reserve(bytes);
+            }
+        }
+    }
+
+    pub(super) fn answer_write(
+        &mut self,
+        request: &Request<'_>,
+        effects: &Effects,
+        now_us: i64,
+    ) -> Result<(), Refusal> {
+        let id = request.conn;
+        if self.connections.get(id).is_none_or(|c| c.state == State::Closed) {
+            return Ok(());
+        }
+        let Some(pending) = self.connections.dequeue_write(request) else {
+            return Err(Refusal("a write came back that its connection does not wait for".into()));
+        };
+
+        self.metrics.quota_exceeded += u64::from(effects.over_quota);
+        match request.op {
+            // A rejected handshake would mean "session expired". A closed connection makes the client retry.
+            ops::CREATE_SESSION if effects.session_opened.is_none() => {
+                self.end(id, Action::Close, "too many sessions for the ensemble's memory limit");
+            }
+            ops::CREATE_SESSION | ops::ATTACH_SESSION => {
+                self.open_session(id, effects, now_us);
+                self.begin_lease(id, pending.start_us);
+            }
+            _ if effects.moved => {
+                self.end(id, Action::Abort, "its session moved to another connection");
+            }
+            _ => {
+                let Some(connection) = self.connections.output(id) else { return Ok(()) };
+                let at = begin_reply(&mut connection.out, request.xid, effects.zxid);
+                connection.out.extend_from_slice(&effects.body);
+                end_reply(&mut connection.out, at, effects.error);
+            }
+        }
+        self.account(id, pending.xid, pending.op, now_us - pending.start_us, now_us);
+        if pending.op == ops::CLOSE_SESSION {
+            match self.connections.get_mut(id).filter(|c| !c.suspended.is_empty()) {
+                Some(connection) => {
+                    // It still gets the responses to its earlier reads.
+                    connection.state = State::Leaving;
+                    self.sessions.detach(connection);
+                }
+                None => self.end(id, Action::Close, ""),
+            }
+        }
+        self.answer_waiting(id, now_us);
+        Ok(())
+    }
+
+    /// The log granted a session, or not: the handshake ends.
+    fn open_session(&mut self, id: u64, effects: &Effects, now_us: i64) {
+        let opened = effects.session_opened.as_ref();
+        let granted = opened
+            .map(|o| (o.session, o.timeout_ms, o.password))
+            .or_else(|| effects.attached.as_ref().map(|a| (a.session, a.timeout_ms, a.password)));
+        let Some((session, timeout_ms, password)) = granted else {
+            return self.refuse_session(id, "the session ended while it was being attached");
+        };
+
+        let response = ConnectResponse { timeout_ms, session, password, read_only: false };
+        self.connections.accept(id, &response);
+        self.sessions.attach(session, id);
+        self.consume_held(id, now_us);
+        self.stop_when_full(id);
+    }
+
+    /// Closes the connections of sessions that have ended.
+    pub(super) fn end_sessions(&mut self, request: &Request<'_>, effects: &Effects) {
+        for &session in &effects.sessions_closed {
+            if let Some(conn) = self.sessions.close(session) {
+                self.end(conn, Action::Close, "its session expired");
+            }
+        }
+        if request.op == ops::EXPIRE_SESSIONS {
+            self.metrics.sessions_expired += effects.sessions_closed.len() as u64;
+        }
+    }
+
+    /// Keeps the saved old values within their share of memory. Returns whether writes may proceed in this turn.
+    ///
+    /// When the share is used up, the turn goes to the oldest read instead, so that writes do not starve it. A
+    /// connection that delays writes for too long is closed, so that it does not starve them.
+    pub(super) fn limit_history(&mut self) -> bool {
+        let has_pruned = self.machine.prune_history();
+        if self.machine.history_bytes() <= self.config.held_bytes_max / HISTORY_SHARE {
+            self.applying.overdue_steps = 0;
+            return true;
+        }
+        let oldest = self.machine.store().oldest_pin().filter(|_| !has_pruned);
+        let Some((version, id)) = oldest else { return false };
+        let Some(connection) = self.connections.get(id) else { return false };
+
+        // The allowance is shared, or the wait would grow with the number of connections. Once it is used up, each
+        // connection still gets one turn, so that short reads survive.
+        let steps_max = if self.applying.overdue_steps < OVERDUE_STEPS_MAX {
+            OVERDUE_STEPS_MAX
+        } else {
+            STEPS_MAX
+        };
+        if let Some(index) = connection.suspended.find_pinning(version, steps_max) {
+            let before = self.machine.steps();
+            self.advance(id, index, self.turn.remaining(&self.machine));
+            self.applying.overdue_steps += self.machine.steps() - before;
+            if let Some(connection) = self.connections.get_mut(id) {
+                connection.suspended.add_overdue_steps(self.machine.steps() - before);
+            }
+        } else {
+            self.metrics.reads_aborted += 1;
+            self.end(
+                id,
+                Action::Abort,
+                "its read delays writes: send smaller reads or raise client.held_bytes_max",
+            );
+        }
+        false
+    }
+
+    /// This batch is not applied. If it was applied before, its clients were answered then.
+    pub(super) fn skip(&mut self, id: BatchId, verdict: Verdict) {
+        self.metrics.batches_skipped += 1;
+        if !self.proposals.is_current(id, &self.config) {
+            return;
+        }
+        match verdict {
+            Verdict::Apply | Verdict::Repeated => {}
+            Verdict::Gap => self.give_up_batches("a batch of writes before its own was lost"),
+            Verdict::Superseded => {
+                self.give_up_batches("another process writes as the same member of the ensemble");
+            }
+        }
+    }
+
+    /// Runs one slice of compaction. Returns whether to call it again soon.
+    pub fn compact(&mut self) -> bool {
+        !self.machine.is_unfinished() && self.machine.compact(COMPACTION_STEPS_MAX)
+    }
+
+    pub(super) fn compact_after_entry(&mut self, entry_bytes: usize) {
+        self.machine.compact((entry_bytes / ENTRY_BYTES_PER_STEP).min(COMPACTION_STEPS_MAX));
+    }
+
+    /// Bounds the copy-on-write records of a snapshot in progress. Unbounded by default.
+    pub const fn limit_snapshot_backlog(&mut self, bytes_max: usize) {
+        self.applying.snapshot_backlog_bytes_max = bytes_max;
+    }
+
+    /// Returns whether `apply` is paused until `snapshot_next` has drained some copy-on-write records.
+    pub fn is_blocked_by_snapshot(&self) -> bool {
+        self.machine.store().walk_backlog_bytes() > self.applying.snapshot_backlog_bytes_max
+    }
+
+    /// Index, zxid and digest of the state, as they were after the last entry that is applied whole.
+    pub fn digest(&self) -> (u64, i64, u64) {
+        let machine = &self.machine;
+        let now = || (machine.applied_index(), machine.last_zxid(), machine.digest());
+        self.applying.digest_before.unwrap_or_else(now)
+    }
+
+    /// Freezes the state; returns its index and zxid.
+    pub fn snapshot_begin(&mut self) -> Result<(u64, i64), Refusal> {
+        if self.is_amid_entry() {
+            let why = "an entry is applied in part: the state belongs to no index";
+            return Err(Refusal(why.into()));
+        }
+        Ok(self.machine.snapshot_begin())
+    }
+
+    /// Appends the next piece; nothing at the end.
+    pub fn snapshot_next(&mut self, bytes_max: usize, out: &mut Vec<u8>) {
+        self.machine.snapshot_next(bytes_max, out);
+    }
+
+    pub fn snapshot_abort(&mut self) {
+        self.machine.snapshot_abort();
+    }
+
+    /// Forgets all state. Connections cannot survive that: their watches would miss what changed.
+    pub fn restore_begin(&mut self) {
+        let ids: Vec<u64> = self.connections.iter().map(|connection| connection.id).collect();
+        for id in ids {
+            self.end(id, Action::Abort, "the node's state is being replaced");
+        }
+        self.sessions.clear();
+        (self.applying.progress, self.applying.digest_before) = (None, None);
+        self.machine.restore_begin();
+    }
+
+    pub fn restore_chunk(&mut self, data: &[u8]) -> Result<(), Refusal> {
+        self.machine.restore_chunk(data).map_err(Refusal::from)
+    }
+
+    /// After the last piece: does a part of what `restore_end` would do at once, for about so many znodes. Returns
+    /// whether something is left.
+    pub fn restore_step(&mut self, znodes: u32) -> Result<bool, Refusal> {
+        self.machine.restore_step(znodes).map_err(Refusal::from)
+    }
+
+    /// Checks that all is there, and gives every session its full time.
+    pub fn restore_end(&mut self) -> Result<(), Refusal> {
+        self.machine.restore_end()?;
+        self.sessions.restore(&self.machine);
+        Ok(())
+    }
+
+    /// Makes the state the beginning of another cluster. Before any client.
+    pub fn fork_cluster(
+        &mut self,
+        cluster_id: &[u8],
+        secret: &[u8],
+        now_ms: i64,
+    ) -> Result<(), Refusal> {
+        let (Ok(cluster_id), Ok(secret)) = (cluster_id.try_into(), secret.try_into()) else {
+            return Err(Refusal("a cluster has an id of 16 bytes and a secret of 32".into()));
+        };
+        Ok(self.machine.fork_cluster(ClusterIdentity { cluster_id, secret }, now_ms)?)
     }
 }

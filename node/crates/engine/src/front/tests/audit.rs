@@ -139,7 +139,7 @@ fn lines_that_nobody_takes_are_bounded() {
     for xid in 0..count {
         node.ask(client, &delete(xid as i32, &long));
     }
-    let dropped = node.front.audit.as_ref().map_or(0, |audit| audit.dropped);
+    let dropped = node.front.auth.audit_lines_dropped();
     let kept = lines(&mut node, client).len();
     assert_eq!((kept + dropped as usize, dropped > 0), (count, true));
     let mut silent = Node::new();

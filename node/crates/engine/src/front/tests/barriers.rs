@@ -27,7 +27,7 @@ fn sync_waits_until_the_granted_index_is_applied() {
     assert_eq!(outline(&answers), [(1, OK), (2, OK)]);
     assert_eq!(answers[0].body, text("/some"));
     assert_eq!(answers[0].zxid, node.front.machine().last_zxid());
-    assert_eq!(node.front.outstanding, 0);
+    assert_eq!(node.front.connections.outstanding(), 0);
 }
 
 /// An entry of the core, which is empty, may be the one that was waited for.
@@ -83,7 +83,7 @@ fn own_later_write_does_not_overtake_a_waiting_read() {
     node.front.complete_barrier(token, node.index);
     let answers = replies(&node.written()[&client.conn]);
     assert_eq!((outline(&answers), data_of(&answers[0])), (vec![(4, OK)], b"own".to_vec()));
-    assert_eq!(node.front.outstanding, 0);
+    assert_eq!(node.front.connections.outstanding(), 0);
 }
 
 /// With the switch every answer that shows the tree waits; what does not show it is answered at once,
@@ -108,7 +108,7 @@ fn switch_makes_reads_wait() {
         let answers = node.commit().remove(&client.conn).unwrap_or_default();
         assert_eq!((answers.len(), answers[0].xid, answers[1].xid), (2, op, PING_XID));
     }
-    assert_eq!(node.front.outstanding, 0);
+    assert_eq!(node.front.connections.outstanding(), 0);
 }
 
 /// Requests that wait count against the bounds, and a barrier that passes makes room.
@@ -120,7 +120,7 @@ fn waiting_reads_are_bounded() {
     let reads: Vec<u8> = (1..=9).flat_map(|xid| get(xid, "/a")).collect();
     assert_eq!(node.feed(client.conn, &reads), []);
     assert_eq!(node.actions(), [(client.conn, Action::StopReading)]);
-    assert_eq!(node.front.outstanding, 4);
+    assert_eq!(node.front.connections.outstanding(), 4);
     let answers = node.commit().remove(&client.conn).unwrap_or_default();
     assert_eq!(
         answers.iter().map(|answer| answer.xid).collect::<Vec<_>>(),
@@ -139,5 +139,5 @@ fn barrier_of_a_gone_connection_harms_nobody() {
     node.front.disconnect(gone.conn);
     let answers = node.commit();
     assert_eq!(answers.keys().copied().collect::<Vec<_>>(), [client.conn]);
-    assert_eq!(node.front.outstanding, 0);
+    assert_eq!(node.front.connections.outstanding(), 0);
 }

@@ -205,7 +205,7 @@ fn a_write_with_too_many_events_closes_only_the_connections_that_get_many() {
         bench.node.feed(single.conn, &request(1, ops::EXISTS, &bench.part(ops::EXISTS, "/t").1));
         let (op, body) = bench.part(ops::REMOVE_RECURSIVE, "/t");
         let Bench { mut node, client, .. } = bench;
-        node.front.write_events.add(node.front.machine.last_zxid() + 1, sent_before);
+        node.front.watches.count_events(node.front.machine.last_zxid() + 1, sent_before);
         node.feed(client.conn, &request(1, op, &body));
 
         let written = node.commit_raw();
@@ -301,7 +301,7 @@ fn other_clients_are_served_during_an_entry_of_failing_multis() {
             seen.push((reply.zxid - first, reply.error));
             is_waiting = false;
         }
-        if node.front.is_amid_request() && !core::mem::replace(&mut is_waiting, true) {
+        if node.front.machine.is_unfinished() && !core::mem::replace(&mut is_waiting, true) {
             assert_eq!(node.feed(reader.conn, &get(1, "/t/7")), []);
         }
     }

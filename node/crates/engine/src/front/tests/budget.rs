@@ -15,12 +15,12 @@ impl Node {
     /// Watches, responses, input, requests.
     pub(super) fn held(&mut self) -> [usize; 4] {
         self.front.settle();
-        let (front, usage) = (&self.front, self.front.budget.usage);
+        let (front, usage) = (&self.front, self.front.budget.usage());
         [
             front.watches.bytes(),
             usage.responses,
             usage.partial + usage.blocked,
-            front.requests_bytes(),
+            front.admission().requests_bytes(),
         ]
     }
 
@@ -132,7 +132,7 @@ fn closing_connection_is_evicted_for_its_socket_buffers() {
     let report = SocketReport { unsent_bytes, tls_bytes, ..SocketReport::default() };
     node.front.report_socket(client.conn, report, node.now_us);
     assert_eq!(node.obey(), [(client.conn, Action::Abort)]);
-    assert_eq!(node.front.held_bytes(), 0);
+    assert_eq!(node.front.admission().held_bytes(), 0);
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! A request for every opcode, and a driver that records the work of each turn. Shared by the generative tests.
 
-use super::super::connections::State;
+use super::super::connection::State;
 use super::*;
 use crate::front::SuperuserToken;
 use crate::machine::{Kind, import_record, put_end, put_header};
@@ -204,7 +204,7 @@ impl Bench {
     ) -> Vec<u8> {
         let (conn, mut output) = (self.client.conn, Vec::new());
         if op < 0 && op != ops::CLOSE_SESSION {
-            self.node.front.decide(op, body);
+            self.node.front.proposals.decide(op, body);
         } else {
             output = self.turn(|node| node.feed_raw(conn, &request(1, op, body)));
         }

@@ -170,7 +170,7 @@ fn wait_for_memory_ends_before_the_client_times_out() {
     world.add(12, 1, &get(1, "/big"));
     let late = world.add(1, 2 * BIG, &get(1, "/big"));
     for _ in 0..24 {
-        world.node.front.admission.progress_us = world.node.now_us;
+        world.node.front.budget.note_progress(world.node.now_us);
         world.run(1);
     }
     world.assert_served(&late, 0);
@@ -240,7 +240,7 @@ fn writes_in_flight_are_limited_only_under_contention() {
         node.ask(hog, &set(1, "/", b""));
         node.ask(if is_contended { other } else { hog }, &set(1, "/", b""));
         node.feed(hog.conn, &set(2, "/", &[0; 1000]).repeat(30));
-        assert_eq!(node.front.outstanding, expected);
+        assert_eq!(node.front.connections.outstanding(), expected);
         assert_eq!(node.commit()[&hog.conn].len(), 30);
     }
 }

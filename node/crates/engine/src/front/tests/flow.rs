@@ -1,6 +1,6 @@
 //! Who is read and who goes on when: bounds on answers and work, and the clients who must not pay for them.
 
-use super::super::connections::State;
+use super::super::connection::State;
 use super::super::limits::{OUTPUT_BYTES_MAX, QUEUED_BYTES_MAX};
 use super::*;
 
@@ -59,7 +59,11 @@ fn reads_behind_a_write_come_in_portions() {
     assert_eq!(node.feed(client.conn, &frames), []);
     let mut answers = node.commit().remove(&client.conn).unwrap_or_default();
     assert_eq!(xids(&answers), [1, 2, 3, 4, 5]);
-    assert_eq!(node.front.outstanding, 0, "what waits for its client does not wait for the log");
+    assert_eq!(
+        node.front.connections.outstanding(),
+        0,
+        "what waits for its client does not wait for the log"
+    );
     let (more, feeds) = resume(&mut node, client.conn);
     answers.extend(more);
     assert_eq!(feeds, 4);
@@ -81,7 +85,7 @@ fn reads_behind_a_barrier_come_in_portions() {
     assert_eq!(node.commit(), BTreeMap::new());
     answers.extend(resume(&mut node, client.conn).0);
     assert_eq!(xids(&answers), (1..=10).collect::<Vec<_>>());
-    assert_eq!(node.front.outstanding, 0);
+    assert_eq!(node.front.connections.outstanding(), 0);
 }
 
 /// Only its own feed goes on: whatever else happens says nothing of room for its answers.
@@ -131,7 +135,7 @@ fn large_reads_hold_back_a_later_write() {
     assert_eq!(node.commit()[&client.conn].len(), 5);
     assert!(data_of(&node.ask(witness, &get(1, "/big"))) == big(8));
     assert_eq!(xids(&drain(&mut node, client.conn)), (6..=201).collect::<Vec<_>>());
-    assert_eq!(node.front.outstanding, 0);
+    assert_eq!(node.front.connections.outstanding(), 0);
     assert_eq!(data_of(&node.ask(witness, &get(1, "/big"))), b"last");
 }
 
@@ -176,7 +180,7 @@ fn paused_connection_may_end() {
                 assert_eq!(node.actions().last(), Some(&(client.conn, Action::Close)));
             }
         }
-        assert_eq!(node.front.outstanding, 0, "{way}");
+        assert_eq!(node.front.connections.outstanding(), 0, "{way}");
     }
 }
 
@@ -198,7 +202,7 @@ fn connection_without_a_part_in_it_is_read_while_the_log_is_slow() {
     assert_eq!(node.actions(), [(early.conn, Action::StopReading)]);
     let first = node.front.take_entry(1).unwrap_or_default();
     assert_eq!(node.apply(&first).keys().copied().collect::<Vec<_>>(), [early.conn]);
-    assert!(node.front.outstanding >= 3);
+    assert!(node.front.connections.outstanding() >= 3);
     assert_eq!(node.actions(), [(early.conn, Action::ReadAgain)], "its own is answered");
 }
 
@@ -262,7 +266,7 @@ fn much_work_is_done_in_turns() {
     // A write behind them waits, so they still come in turns.
     let frames = [set(1, "/a", b""), counts.repeat(10), set(2, "/a", b"")].concat();
     assert_eq!(node.feed(client.conn, &frames), []);
-    assert_eq!(node.front.outstanding, 1 + 100);
+    assert_eq!(node.front.connections.outstanding(), 1 + 100);
     assert_eq!(node.actions(), [(client.conn, Action::StopReading)]);
     let mut answers = node.commit().remove(&client.conn).unwrap_or_default();
     answers.extend(resume(&mut node, client.conn).0);
@@ -320,7 +324,7 @@ fn only_large_multi_reads_hold_back_a_later_write() {
         node.ask(client, &set(0, "/a", &vec![7; bytes]));
         let frames = [create(1, "/a", b""), multi_read.repeat(10), set(3, "/", b"")].concat();
         assert_eq!(node.feed(client.conn, &frames), []);
-        assert_eq!(node.front.outstanding, expected);
+        assert_eq!(node.front.connections.outstanding(), expected);
         assert_eq!(drain(&mut node, client.conn).len(), 12);
     }
 }

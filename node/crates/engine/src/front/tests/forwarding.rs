@@ -132,7 +132,7 @@ fn lost_batch_cuts_off_who_waits() {
     assert_eq!(follower.apply(&entry), BTreeMap::new());
     let cut = [0, 1, 2].map(|at| (clients[at].conn, Action::Abort));
     assert_eq!(follower.actions(), cut);
-    assert!(!follower.front.wants_batch() && follower.front.outstanding == 0);
+    assert!(!follower.front.wants_batch() && follower.front.connections.outstanding() == 0);
     assert_eq!(follower.front.batches_settled(), settled + 2, "there is no use in sending them");
     follower.feed(clients[3].conn, &create(1, "/later", b""));
     let later = batch_of(&mut follower);

@@ -34,14 +34,14 @@ fn input_over_the_bound_is_kept_back() {
     assert_eq!(node.actions(), [(client.conn, Action::StopReading)]);
     let mut answers = Vec::new();
     while let Some(payload) = node.front.take_entry(1) {
-        assert!(node.front.outstanding <= 4);
+        assert!(node.front.connections.outstanding() <= 4);
         answers.extend(replies(&node.apply(&payload)[&client.conn]));
     }
     assert_eq!(node.actions(), [(client.conn, Action::ReadAgain)]);
     let xids: Vec<i32> = answers.iter().map(|answer| answer.xid).collect();
     assert_eq!(xids, (1..=100).chain([PING_XID]).collect::<Vec<_>>());
     assert!(answers[..100].chunks(2).all(|pair| pair[0].zxid == pair[1].zxid));
-    assert_eq!(node.front.outstanding, 0);
+    assert_eq!(node.front.connections.outstanding(), 0);
 }
 
 /// With too much outstanding in all, whoever adds to it is stopped, and released together.
@@ -58,7 +58,7 @@ fn common_outstanding_bound_stops_whoever_adds() {
     node.commit();
     let released = clients.map(|client| (client.conn, Action::ReadAgain));
     assert_eq!(node.actions(), [released[1], released[0]]);
-    assert_eq!(node.front.outstanding, 0);
+    assert_eq!(node.front.connections.outstanding(), 0);
 }
 
 /// Batches wait in bounded number; taking one makes room.
@@ -79,7 +79,7 @@ fn gathered_bytes_are_bounded() {
     node.apply(&payload);
     let answers = node.commit().remove(&client.conn).unwrap_or_default();
     assert!(answers.len() as i32 <= sent);
-    assert_eq!(node.front.outstanding, 0);
+    assert_eq!(node.front.connections.outstanding(), 0);
 }
 
 /// A frame over the limit closes its connection with a reason; one at the limit passes.
@@ -129,7 +129,7 @@ fn many_answers_come_in_portions() {
         rounds += 1;
     }
     assert_eq!(rounds, 6);
-    assert_eq!(node.front.stopped.len(), 0);
+    assert_eq!(node.front.connections.stopped().len(), 0);
     let xids: Vec<i32> = answers.iter().map(|answer| answer.xid).collect();
     assert_eq!(xids, (1..=20).chain([PING_XID]).collect::<Vec<_>>());
     assert_eq!(node.feed(client.conn, &ping()).len(), 1);

@@ -79,7 +79,7 @@ fn failed_login_ends_the_connection() {
         let body = (-1_i32).to_be_bytes().to_vec();
         assert_eq!(answers, [Reply { xid: 1, zxid: 0, error: error.0, body }]);
         assert_eq!(node.actions(), [(client.conn, Action::Close)]);
-        assert_eq!(node.front.outstanding, 0);
+        assert_eq!(node.front.connections.outstanding(), 0);
     }
 }
 
@@ -156,12 +156,12 @@ fn closing_a_connection_frees_its_token() {
     for conn in [left, evicted] {
         node.feed(conn, &sasl(1, &vec![1; 50_000]));
     }
-    assert!(node.front.held_bytes() >= 2 * 50_000, "waiting tokens are charged");
+    assert!(node.front.admission().held_bytes() >= 2 * 50_000, "waiting tokens are charged");
     node.front.take_sasl_events();
     node.front.disconnect(left);
     node.front.end(evicted, Action::Abort, "evicted");
     assert_eq!(node.front.take_sasl_events(), [(left, None), (evicted, None)]);
     assert_eq!([left, evicted].map(|conn| node.front.take_sasl_token(conn)), [None, None]);
     node.front.disconnect(evicted);
-    assert!(node.front.held_bytes() < 50_000);
+    assert!(node.front.admission().held_bytes() < 50_000);
 }

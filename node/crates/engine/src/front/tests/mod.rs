@@ -31,7 +31,7 @@ mod watching;
 
 use std::collections::BTreeMap;
 
-use super::handshake::PASSWORD_BYTES;
+use super::connection::handshake::PASSWORD_BYTES;
 use super::limits::APPLY_STEPS_MAX;
 use super::{Action, Config, Cursor, DigestAlgorithm, Front};
 use crate::error::ErrorCode;
@@ -71,6 +71,21 @@ fn config() -> Config {
 }
 
 impl Front {
+    /// Builds an entry from the given batches, bypassing the leader's queue.
+    fn build_entry(&mut self, wall_ms: i64, batches: &[&[u8]]) -> Option<Vec<u8>> {
+        self.proposals.build_entry(
+            batches,
+            &self.config,
+            &self.machine,
+            wall_ms,
+            self.turn.now_us(),
+        )
+    }
+
+    fn batches_settled(&self) -> u64 {
+        self.proposals.batches_settled(&self.config, &self.machine)
+    }
+
     /// (session, timeout in ms, ms until it expires), of all.
     fn sessions(&self) -> Vec<(i64, i32, i64)> {
         let mut place = Cursor::START;

@@ -18,7 +18,7 @@ fn read_sees_own_write_and_not_the_next() {
     let data: Vec<_> = [1, 3, 4].map(|at| data_of(&answers[at])).into();
     assert_eq!(data, [b"w1", b"w2", b"w2"]);
     assert!(answers.windows(2).all(|pair| pair[0].zxid <= pair[1].zxid));
-    assert_eq!(node.front.outstanding, 0);
+    assert_eq!(node.front.connections.outstanding(), 0);
 }
 
 /// The reads of one connection do not wait for the writes of another.

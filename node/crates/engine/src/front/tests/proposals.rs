@@ -142,15 +142,15 @@ fn entry_misses_members_whose_clients_ask_again_at_once() {
 fn leader_misses_its_own_clients_once_they_are_answered() {
     let mut three = Three::new(10_000);
     for _ in 0..200 {
-        three.leader().batches.clients.ask(&mut 0, 0, 0);
+        three.leader().proposals.prompt_clients_mut().ask(&mut 0, 0, 0);
     }
     three.write(1, 0);
     three.entry();
     three.write(1, 0);
     let mut answered_in = 0;
-    three.leader().batches.clients.answer(&mut answered_in);
+    three.leader().proposals.prompt_clients_mut().answer(&mut answered_in);
     assert!(three.leader().wants_prompt_batch() && !three.leader().wants_whole_batch());
-    three.leader().batches.clients.ask(&mut answered_in, 0, 0);
+    three.leader().proposals.prompt_clients_mut().ask(&mut answered_in, 0, 0);
     assert!(three.leader().wants_whole_batch());
 }
 

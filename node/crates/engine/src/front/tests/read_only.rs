@@ -38,7 +38,7 @@ fn connection_ends_after_a_third_of_its_time() {
     assert_eq!(outline(&node.feed(patient, &get(1, "/a"))), [(1, ErrorCode::NO_NODE.0)]);
     node.tick(100);
     assert_eq!(node.actions(), [(patient, Action::Abort)]);
-    assert_eq!(node.front.outstanding, 0);
+    assert_eq!(node.front.connections.outstanding(), 0);
 }
 
 /// A leader that comes back in time costs nobody anything.

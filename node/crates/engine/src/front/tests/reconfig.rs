@@ -30,7 +30,7 @@ fn reconfig_holds_its_connection_until_it_is_answered() {
     assert_eq!(outline(&answers), [(2, OK), (3, OK)].as_slice());
     assert_eq!((data_of(&answers[0]), data_of(&answers[1])), (b"server.1=a".into(), b"x".into()));
     assert_eq!(outline(&node.commit()[&client.conn]), [(4, OK), (PING_XID, OK)]);
-    assert_eq!(node.front.outstanding, 0);
+    assert_eq!(node.front.connections.outstanding(), 0);
 }
 
 /// Its end may come before that of a write that was asked for earlier: the order of answers stays.
@@ -67,7 +67,7 @@ fn answer_to_a_lost_client_reaches_nobody() {
     node.front.complete_reconfig(client.conn, OK, node.now_us);
     node.front.complete_reconfig(other.conn, OK, node.now_us);
     assert_eq!(node.written(), BTreeMap::new());
-    assert_eq!(node.front.outstanding, 0);
+    assert_eq!(node.front.connections.outstanding(), 0);
 }
 
 /// A barrier, or a write that is applied, does not let it go ahead of its end.
@@ -80,7 +80,7 @@ fn nothing_else_answers_a_reconfig() {
     assert_eq!(node.commit()[&client.conn].len(), 2);
     node.tick(5);
     assert_eq!(node.written(), BTreeMap::new());
-    assert_eq!(node.front.outstanding, 1);
+    assert_eq!(node.front.connections.outstanding(), 1);
 }
 
 /// As when a znode changes; a config that is told again is no change.

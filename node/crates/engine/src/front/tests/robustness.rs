@@ -76,7 +76,7 @@ fn survive(stream: &[u8], piece: usize) {
     node.front.take_actions();
     assert_eq!(outline(&node.feed(witness.conn, &ping())), [(PING_XID, OK)]);
     node.front.disconnect(client.conn);
-    assert_eq!(node.front.outstanding, 0);
+    assert_eq!(node.front.connections.outstanding(), 0);
     assert_eq!(node.ask(witness, &create(9, "/witness", b"")).error, OK);
 }
 

@@ -85,7 +85,7 @@ fn client_that_stops_reading_a_stream_holds_little_memory() {
         let unsent = bench.node.feed_raw(conn, &[]).len();
         bench.node.front.charge_in_transit(conn, unsent);
     }
-    assert!((1 << 20..2 << 20).contains(&bench.node.front.held_bytes()));
+    assert!((1 << 20..2 << 20).contains(&bench.node.front.admission().held_bytes()));
     bench.node.front.disconnect(conn);
     assert!(!bench.node.front.machine.store().is_pinned());
 }
@@ -148,7 +148,10 @@ fn concurrent_oversized_reads_take_turns_without_an_eviction() {
                 output.extend(node.feed_raw(*conn, chunk.unwrap_or_default()));
             }
         }
-        assert_eq!((node.front.metrics.connections_shed, node.front.outstanding), (0, 0));
+        assert_eq!(
+            (node.front.metrics.connections_shed, node.front.connections.outstanding()),
+            (0, 0)
+        );
         assert!(!node.front.machine.store().is_pinned());
         assert!(clients.iter().all(|client| outline(&replies(&client.2)).last() == Some(&(2, OK))));
     }

@@ -18,7 +18,7 @@ impl Pair {
     pub fn tick(&mut self, count: usize, connected: bool) {
         for _ in 0..count {
             self.0.iter_mut().for_each(|node| node.tick(1));
-            let leader = usize::from(!self.0[0].front.leading);
+            let leader = usize::from(!self.0[0].front.proposals.is_leading());
             self.0[leader].renew();
             let (now_us, follower_us) = (self.0[leader].now_us, self.0[1 - leader].now_us);
             let touches = self.0[1 - leader].front.take_touches(follower_us);
@@ -35,7 +35,7 @@ impl Pair {
         let nodes = self.0.iter_mut();
         let batches: Vec<_> = nodes.filter_map(|n| n.front.next_batch(usize::MAX)).collect();
         let batches: Vec<&[u8]> = batches.iter().map(|(_, batch)| &**batch).collect();
-        let leader = usize::from(!self.0[0].front.leading);
+        let leader = usize::from(!self.0[0].front.proposals.is_leading());
         match self.0[leader].front.build_entry(1, &batches) {
             Some(entry) => self.0.each_mut().map(|node| node.apply(&entry)),
             None => Default::default(),

@@ -1,0 +1,208 @@
+//! The audit log: a line for each write of this node's clients, in ZooKeeper's format.
+//!
+//! A line is made when the write is applied, and of the entry alone: its list of ids has the client's address. So it is
+//! written even if the client has left meanwhile. An entry that is replayed after a start is nobody's own any more, and
+//! gets no second line. What the end of a session deletes is told by the node that ordered the end.
+
+use super::Authenticator;
+use crate::auth::AuthId;
+use crate::entry::Request;
+use crate::error::ErrorCode;
+use crate::front::connection::Connection;
+use crate::front::limits::AUDIT_BYTES_MAX;
+use crate::jute::Reader;
+use crate::machine::{CONFIG_PATH, Create, Effects, Event, EventKind, SetAcl, read_header};
+use crate::ops;
+use core::fmt::Write as _;
+
+/// Steps of work that one line takes (`machine::work`).
+pub const STEPS_PER_LINE: usize = 30;
+
+/// The names of the create modes, by their numbers.
+const MODES: [&str; 7] = [
+    "persistent",
+    "ephemeral",
+    "persistent_sequential",
+    "ephemeral_sequential",
+    "container",
+    "persistent_with_ttl",
+    "persistent_sequential_with_ttl",
+];
+
+/// Permissions in the order in which ZooKeeper writes them.
+const PERMISSIONS: [(i32, char); 5] = [(4, 'c'), (8, 'd'), (1, 'r'), (2, 'w'), (16, 'a')];
+
+/// Lines that wait to be taken.
+#[derive(Default)]
+pub struct Audit {
+    /// What the next lines begin with.
+    time: Box<str>,
+    /// Whom the deletions are told of that no client asked for.
+    user: Box<str>,
+    lines: String,
+    /// Lines for which there was no room.
+    dropped: u64,
+}
+
+impl Audit {
+    /// One change that a request has made.
+    pub fn add_change(
+        &mut self,
+        request: &Request<'_>,
+        auth: &[AuthId],
+        event: &Event,
+        path: &str,
+    ) {
+        let (operation, mode) = match (event.kind, request.op) {
+            // Outlived znodes are deleted without a line, as in ZooKeeper.
+            (EventKind::ChildrenChanged, _) | (_, ops::COLLECT) => return,
+            (_, ops::CLOSE_SESSION | ops::EXPIRE_SESSIONS) => {
+                let operation = "ephemeralZNodeDeletionOnSessionCloseOrExpire";
+                let fields = [("operation", operation), ("znode", path)];
+                return self.put(event.detail, &[], &fields, true);
+            }
+            (EventKind::Created, _) => ("create", mode_name(event.detail)),
+            (EventKind::Deleted, _) => ("delete", ""),
+            (EventKind::DataChanged, _) => ("setData", ""),
+        };
+        let fields = [("operation", operation), ("znode", path), ("znode_type", mode)];
+        self.put(request.session, auth, &fields, true);
+    }
+
+    /// What is no change of a znode that watches hear of: a request that failed, an ACL that was set, or an import.
+    pub fn add_outcome(&mut self, request: &Request<'_>, auth: &[AuthId], effects: &Effects) {
+        let is_done = effects.error == ErrorCode::OK && !is_failed_multi(request.op, effects);
+        if is_done && !matches!(request.op, ops::SET_ACL | ops::IMPORT) {
+            return;
+        }
+        let body = &mut Reader::new(request.body);
+        let (mut mode, mut acl) = ("", String::new());
+        let (operation, znode) = match request.op {
+            ops::CREATE
+            | ops::CREATE2
+            | ops::CREATE_CONTAINER
+            | ops::CREATE_TTL
+            | ops::CREATE_IF_NOT_EXISTS => {
+                let create = Create::read(request.op, body).ok();
+                mode = create.map_or("", |create| mode_name(create.flags.into()));
+                ("create", create.and_then(|create| create.path))
+            }
+            ops::DELETE | ops::TRY_REMOVE | ops::REMOVE_RECURSIVE => ("delete", body.string().ok()),
+            ops::SET_DATA => ("setData", body.string().ok()),
+            ops::SET_ACL => {
+                let set = SetAcl::read(body).ok();
+                acl = set.map(|set| acl_text(&set)).unwrap_or_default();
+                ("setAcl", set.map(|set| set.path))
+            }
+            ops::MULTI | ops::MULTI_WITHOUT_TTL => ("multiOperation", None),
+            ops::IMPORT => ("import", None),
+            _ => return,
+        };
+        let znode = znode.unwrap_or_default();
+        let fields =
+            [("operation", operation), ("znode", znode), ("znode_type", mode), ("acl", &acl)];
+        self.put(request.session, auth, &fields, is_done);
+    }
+
+    /// One line. Without ids it is this node itself that did it. Fields without a value are left out.
+    fn put(&mut self, session: i64, auth: &[AuthId], fields: &[(&str, &str)], is_done: bool) {
+        let Self { time, user, lines, dropped } = self;
+        if lines.len() >= AUDIT_BYTES_MAX {
+            *dropped += 1;
+            return;
+        }
+        let (level, result) = if is_done { ("INFO", "success") } else { ("ERROR", "failure") };
+        // Writing to a String cannot fail.
+        let _ = write!(lines, "{time} {level} audit.Slf4jAuditLogger: session={session:#x}");
+        if auth.is_empty() {
+            put_field(lines, "user", user);
+        } else {
+            let users: Vec<&str> =
+                auth.iter().map(user_of).filter(|user| !user.is_empty()).collect();
+            put_field(lines, "user", &users.join(","));
+            let address = auth.iter().find(|who| &*who.scheme == "ip");
+            put_field(lines, "ip", address.map_or("", |who| &who.id));
+        }
+        for (name, value) in fields {
+            put_field(lines, name, value);
+        }
+        put_field(lines, "result", result);
+        lines.push('\n');
+    }
+}
+
+/// What separates fields and lines is left out of values: a client may name a path that it must not.
+fn put_field(line: &mut String, name: &str, value: &str) {
+    if !value.is_empty() {
+        line.push('\t');
+        line.push_str(name);
+        line.push('=');
+        line.extend(value.split(['\t', '\n', '\r']));
+    }
+}
+
+/// A multi that failed is a success whose results are errors.
+fn is_failed_multi(op: i32, effects: &Effects) -> bool {
+    matches!(op, ops::MULTI | ops::MULTI_WITHOUT_TTL)
+        && read_header(&mut Reader::new(&effects.body)) == Ok(Some(ops::ERROR))
+}
+
+fn mode_name(mode: i64) -> &'static str {
+    usize::try_from(mode).ok().and_then(|mode| MODES.get(mode)).copied().unwrap_or_default()
+}
+
+/// Who it is, without the hash of a password. The id that passes every ACL is nobody's name.
+fn user_of(who: &AuthId) -> &str {
+    match &*who.scheme {
+        "super" => "",
+        "digest" => who.id.split(':').next().unwrap_or_default(),
+        _ => &who.id,
+    }
+}
+
+/// As in ZooKeeper, with nothing between two entries; but `x` stands for the hash of a password, as for a client that
+/// may not see it.
+fn acl_text(set: &SetAcl<'_>) -> String {
+    let mut out = String::new();
+    for entry in set.acl.entries() {
+        let (id, hidden) = match entry.id.split_once(':') {
+            Some((user, _)) if entry.scheme == "digest" => (user, ":x"),
+            _ => (entry.id, ""),
+        };
+        let _ = write!(out, "{}:{id}{hidden}:", entry.scheme);
+        out.extend(PERMISSIONS.iter().filter(|(bit, _)| entry.perms & bit != 0).map(|(_, c)| c));
+    }
+    out
+}
+impl Authenticator {
+    /// Makes lines from now on, with this time. `user`: the one that this process runs as.
+    pub fn set_audit_time(&mut self, time: &str, user: &str) {
+        let audit = self.audit.get_or_insert_default();
+        audit.time = time.into();
+        audit.user = user.into();
+    }
+
+    /// The lines since the last call, each with its line feed.
+    pub fn take_audit_lines(&mut self) -> String {
+        self.audit.as_mut().map(|audit| core::mem::take(&mut audit.lines)).unwrap_or_default()
+    }
+
+    /// The membership has entries of its own in the log, so its changes are told when they are answered.
+    pub fn audit_reconfig(&mut self, connection: &Connection, is_done: bool) {
+        let Some(audit) = &mut self.audit else {
+            return;
+        };
+        let znode = if is_done { CONFIG_PATH } else { "" };
+        let fields = [("operation", "reconfig"), ("znode", znode)];
+        audit.put(connection.session, self.sets.ids(connection.auth), &fields, is_done);
+    }
+
+    /// Returns the audit log, if it is enabled.
+    pub const fn audit(&mut self) -> Option<&mut Audit> {
+        self.audit.as_mut()
+    }
+
+    pub fn audit_lines_dropped(&self) -> u64 {
+        self.audit.as_ref().map_or(0, |audit| audit.dropped)
+    }
+}

@@ -1,0 +1,121 @@
+//! The identities of connections: from their address, TLS certificate, auth packets and SASL.
+
+pub mod audit;
+pub mod digest;
+pub mod sasl;
+pub mod sets;
+pub mod superuser;
+
+use super::config::Config;
+use super::connection::Connection;
+use super::keyed_hash::KeyedState;
+use crate::auth::AuthId;
+use crate::machine::STEPS_PER_PATH;
+use crate::meter::Meter;
+use audit::Audit;
+use sasl::Logins;
+use sets::{AuthSetId, AuthSets, authenticate, decode_auth, fits, super_id};
+use superuser::{TOKEN_SCHEME, with_token};
+
+/// The identities of all connections, their SASL exchanges, and the audit log of their writes.
+pub struct Authenticator {
+    sets: AuthSets,
+    logins: Logins,
+    /// `None` unless audit logging is enabled.
+    audit: Option<Audit>,
+}
+
+impl Authenticator {
+    pub fn new(hash: KeyedState) -> Self {
+        Self { sets: AuthSets::new(hash), logins: Logins::default(), audit: None }
+    }
+
+    pub fn ids(&self, set: AuthSetId) -> &[AuthId] {
+        self.sets.ids(set)
+    }
+
+    pub const fn sets(&self) -> &AuthSets {
+        &self.sets
+    }
+
+    /// Returns the interned lists, for batches to hold references to.
+    pub const fn sets_mut(&mut self) -> &mut AuthSets {
+        &mut self.sets
+    }
+
+    /// Returns the identities of a new connection from `address`.
+    pub fn connect(&mut self, address: &str, config: &Config) -> AuthSetId {
+        self.intern(vec![AuthId { scheme: "ip".into(), id: address.into() }], config)
+    }
+
+    pub fn disconnect(&mut self, connection: &Connection) {
+        self.abandon_login(connection.id);
+        self.sets.release(connection.auth);
+    }
+
+    /// Returns whether a connection has authenticated with one of `Config::required_schemes`.
+    pub fn has_required_scheme(&self, connection: &Connection, config: &Config) -> bool {
+        let required = &config.required_schemes;
+        self.ids(connection.auth)
+            .iter()
+            .any(|id| required.iter().any(|scheme| **scheme == *id.scheme))
+    }
+
+    /// Adds the subject of a verified client certificate as an `x509` identity. Returns false if it is too long.
+    pub fn add_certificate(
+        &mut self,
+        connection: &mut Connection,
+        subject: &str,
+        is_super: bool,
+        config: &Config,
+    ) -> bool {
+        let mut ids = own_ids(self.ids(connection.auth), config.skip_acl).to_vec();
+        if is_super {
+            ids.push(super_id());
+        }
+        ids.push(AuthId { scheme: "x509".into(), id: subject.into() });
+        if !fits(&ids) {
+            return false;
+        }
+        self.replace(connection, ids, config);
+        true
+    }
+
+    /// Adds the identities that an auth packet proves. Returns false if authentication fails.
+    pub fn add_credentials(
+        &mut self,
+        connection: &mut Connection,
+        packet: &[u8],
+        config: &Config,
+        meter: &Meter,
+    ) -> bool {
+        let own = own_ids(self.ids(connection.auth), config.skip_acl);
+        let bytes: usize = own.iter().map(|who| who.id.len()).sum();
+        meter.charge(own.len() * STEPS_PER_PATH);
+        meter.charge_processing(bytes + packet.len());
+        let ids = match decode_auth(packet) {
+            Ok((TOKEN_SCHEME, token)) => with_token(config, own, token.unwrap_or_default()),
+            _ => authenticate(own, packet, config.digest_algorithm, &config.super_digest),
+        };
+        let Some(ids) = ids else { return false };
+        self.replace(connection, ids, config);
+        true
+    }
+
+    fn replace(&mut self, connection: &mut Connection, ids: Vec<AuthId>, config: &Config) {
+        let before = core::mem::replace(&mut connection.auth, self.intern(ids, config));
+        self.sets.release(before);
+    }
+
+    fn intern(&mut self, mut ids: Vec<AuthId>, config: &Config) -> AuthSetId {
+        if config.skip_acl {
+            ids.push(super_id());
+        }
+        self.sets.acquire(ids)
+    }
+}
+
+/// The ids a connection has for itself: without the one that `skip_acl` puts at the end.
+pub fn own_ids(ids: &[AuthId], skip_acl: bool) -> &[AuthId] {
+    if skip_acl { &ids[..ids.len().saturating_sub(1)] } else { ids }
+}

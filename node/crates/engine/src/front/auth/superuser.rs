@@ -1,0 +1,47 @@
+//! Who may import znodes, and what a tool needs to know before it does (ADR 19).
+
+use super::own_ids;
+use super::sets::super_id;
+use crate::auth::AuthId;
+use crate::front::config::Config;
+use crate::front::connection::handshake::passwords_agree;
+use crate::front::read::Scene;
+use crate::jute::Writer;
+
+impl Scene<'_> {
+    /// Writes the response to `IMPORT_STATUS`.
+    pub fn put_import_status(&mut self) {
+        self.out.put_bool(is_superuser(self.config, self.viewer.auth));
+        self.out.put_i32(i32::try_from(self.config.frame_bytes_max).unwrap_or(i32::MAX));
+        self.out.put_string(self.config.superuser_token.as_ref().map_or("", |token| &token.file));
+    }
+}
+
+/// The scheme by which a client presents the node's superuser token.
+pub const TOKEN_SCHEME: &str = "token";
+
+/// A secret that makes a client of this node a superuser, and the file in which the node has stored it.
+#[derive(Clone)]
+pub struct SuperuserToken {
+    pub secret: [u8; 16],
+    pub file: String,
+}
+
+impl core::fmt::Debug for SuperuserToken {
+    fn fmt(&self, formatter: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        write!(formatter, "the token in {}", self.file)
+    }
+}
+
+/// Returns the ids of a connection after it presented a token, or `None` if the token is wrong.
+pub fn with_token(config: &Config, own: &[AuthId], given: &[u8]) -> Option<Vec<AuthId>> {
+    config.superuser_token.as_ref().filter(|token| passwords_agree(token.secret, given))?;
+    let mut ids = own.to_vec();
+    ids.extend(Some(super_id()).filter(|id| !own.contains(id)));
+    Some(ids)
+}
+
+/// `skip_acl` lets every client pass ACLs, but does not make it a superuser.
+pub fn is_superuser(config: &Config, ids: &[AuthId]) -> bool {
+    own_ids(ids, config.skip_acl).contains(&super_id())
+}

@@ -1,0 +1,187 @@
+//! Decides whether the next request of a connection is accepted now or waits. Every request passes `obstacle`.
+//!
+//! Waiting is backpressure: the request stays in the input and the socket is not read. Small requests of connections
+//! with little outstanding do not wait for other clients.
+//!
+//! Waiting for memory helps only while the clients that hold it make progress. So the memory of stalled clients
+//! counts as free, and all waiters are accepted if no large transfer advances for `MEMORY_PROGRESS_US_MAX`. In both
+//! cases `budget.rs` then closes the largest consumers.
+//!
+//! A few requests above `frame_bytes_max` can use up the memory for transfers, and free it only by running. So once
+//! received, they go first and wait only for responses, not for each other.
+
+use super::Budget;
+use crate::front::config::Config;
+use crate::front::connection::flow::{has_enough, is_busy};
+use crate::front::connection::framing::{Frame, LENGTH_BYTES};
+use crate::front::connection::{Connection, Connections, Pause, State};
+use crate::front::limits::{
+    MEMORY_PROGRESS_US_MAX, OUTPUT_BYTES_MAX, SCANNED_ZNODES_MAX, SHARE_OF_REQUESTS, SMALL_BYTES,
+};
+use crate::front::opcode::is_write;
+use crate::front::proposal::Proposals;
+use crate::front::turn::CurrentTurn;
+use crate::front::watch::Watches;
+use crate::machine::Machine;
+
+/// What has to happen before the next request of a connection is accepted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Obstacle {
+    /// Earlier requests have to complete.
+    Log,
+    /// The client has to read its responses, or other connections have their turn.
+    Feed,
+    /// Transfers of other connections have to free memory.
+    Memory,
+}
+
+/// A read-only view of everything that uses memory, for deciding what can proceed.
+pub struct Admission<'a> {
+    pub config: &'a Config,
+    pub machine: &'a Machine,
+    pub connections: &'a Connections,
+    pub watches: &'a Watches,
+    pub proposals: &'a Proposals,
+    pub budget: &'a Budget,
+    pub turn: &'a CurrentTurn,
+}
+
+impl Admission<'_> {
+    /// Returns why `frame` has to wait, if it does. A frame that arrives in parts is checked twice: before the rest is
+    /// read, and when it is complete.
+    pub fn obstacle(&self, connection: &Connection, frame: &Frame<'_>) -> Option<Obstacle> {
+        match connection.state {
+            _ if connection.pause != Pause::Not => Some(Obstacle::Feed),
+            _ if connection.waits_for_memory => Some(Obstacle::Memory),
+            State::Handshake => None,
+            State::Opening | State::Asking => Some(Obstacle::Log),
+            _ if self.must_wait_for_log(connection, frame) => Some(Obstacle::Log),
+            _ if self.turn.is_exhausted(self.machine) || has_enough(connection) => {
+                Some(Obstacle::Feed)
+            }
+            _ if self.must_defer(|| self.bytes_needed(connection, frame)) => Some(Obstacle::Feed),
+            _ => self
+                .lacks_memory(connection, self.is_oversized(frame) && frame.is_complete(), || {
+                    self.bytes_needed(connection, frame)
+                })
+                .then_some(Obstacle::Memory),
+        }
+    }
+
+    fn must_wait_for_log(&self, connection: &Connection, frame: &Frame<'_>) -> bool {
+        let is_write = frame.request().is_some_and(|(op, _)| is_write(op));
+        if connection.queue.is_empty() && !is_write {
+            return false;
+        }
+        // Half as much again is reserved for connections with little outstanding.
+        let share = self.config.held_bytes_max / SHARE_OF_REQUESTS;
+        let is_small = connection.outstanding_bytes() + frame.length <= SMALL_BYTES;
+        self.requests_bytes() >= share + if is_small { share / 2 } else { 0 }
+            || is_busy(connection, self.config)
+            // In the queue it would use up the share that all writes need.
+            || (!is_write && self.is_oversized(frame))
+            || (is_write && self.must_delay_write(connection))
+    }
+
+    fn must_delay_write(&self, connection: &Connection) -> bool {
+        // Earlier reads must not see this write. Once it is in the log, making them wait for the client costs memory.
+        let reads = connection.queued_response_bytes;
+        let has_large_reads = reads > SMALL_BYTES && reads > self.fair_share_bytes();
+        // The log is first in, first out: whatever is in flight is ahead of every other client's next write.
+        let is_contended = self.turn.now_us() < self.budget.contended_until_us;
+        has_large_reads
+            || connection.scanned_znodes >= SCANNED_ZNODES_MAX
+            || (is_contended && connection.write_bytes >= self.config.batch_bytes_max)
+    }
+
+    /// Returns how many bytes a connection may buffer in one step, such that all can do so at the same time.
+    pub fn fair_share_bytes(&self) -> usize {
+        (self.free_bytes() / 4 / self.connections.len().max(1)).clamp(SMALL_BYTES, OUTPUT_BYTES_MAX)
+    }
+
+    /// Estimates the bytes that would be in transfer for the connection if `frame` were accepted.
+    fn bytes_needed(&self, connection: &Connection, frame: &Frame<'_>) -> usize {
+        match frame.request() {
+            _ if !frame.is_complete() => frame.length,
+            Some((op, body)) if connection.queue.is_empty() && !is_write(op) => {
+                connection.unsent_bytes()
+                    + self.machine.estimate_response(connection.session, op, body, 0)
+            }
+            _ => 0,
+        }
+    }
+
+    /// Returns whether a response of this size has to wait for its connection's next feed.
+    pub fn must_defer(&self, bytes: impl FnOnce() -> usize) -> bool {
+        self.budget.defers_large && bytes() > SMALL_BYTES
+    }
+
+    const fn is_oversized(&self, frame: &Frame<'_>) -> bool {
+        frame.length > self.config.frame_bytes_max
+    }
+
+    /// Returns whether large transfers should wait. With `ignores_requests`, only responses count as in transfer.
+    pub fn is_congested(&self, ignores_requests: bool) -> bool {
+        let usage = &self.budget.usage;
+        let in_transfer = if ignores_requests { usage.responses } else { usage.in_transfer() };
+        in_transfer.saturating_sub(usage.stalled) > self.free_bytes() + usage.stalled
+            && (self.budget.waiters.is_empty()
+                || self.turn.now_us() - self.budget.progress_us < MEMORY_PROGRESS_US_MAX)
+    }
+
+    fn lacks_memory(
+        &self,
+        connection: &Connection,
+        ignores_requests: bool,
+        bytes: impl FnOnce() -> usize,
+    ) -> bool {
+        self.is_congested(ignores_requests)
+            && self.budget.exempt != Some(connection.id)
+            && bytes() > SMALL_BYTES
+    }
+
+    /// Returns whether the response to the first queued request of a connection should wait for memory.
+    pub fn next_response_lacks_memory(&self, id: u64) -> bool {
+        self.connections.get(id).is_some_and(|connection| {
+            self.lacks_memory(connection, false, || {
+                let next = connection.queue.front();
+                next.map_or(0, |next| connection.unsent_bytes() + next.response_bytes())
+            })
+        })
+    }
+
+    /// Returns the first connection that waits for memory, if memory is available or its deadline has passed.
+    pub fn next_due_waiter(&self) -> Option<u64> {
+        let &(id, deadline_us) = self.budget.waiters.front()?;
+        let is_oversized =
+            self.connections.get(id).is_some_and(|c| holds_oversized(c, self.config));
+        (deadline_us <= self.turn.now_us() || !self.is_congested(is_oversized)).then_some(id)
+    }
+
+    /// Returns the bytes of queued requests, and of writes that are not applied yet.
+    pub const fn requests_bytes(&self) -> usize {
+        self.budget.usage.queued + self.proposals.bytes()
+    }
+
+    /// Returns the bytes that are not part of any connection's `Usage`.
+    fn shared_bytes(&self) -> usize {
+        let bytes = self.watches.bytes() + self.machine.history_bytes() + self.proposals.bytes();
+        // Each has its own limit, and evictions do not free it. An overshoot must not close every connection.
+        bytes.min(self.config.held_bytes_max / 4 * 3)
+    }
+
+    /// Returns the bytes that are charged to the budget.
+    pub fn held_bytes(&self) -> usize {
+        self.budget.usage.total() + self.shared_bytes()
+    }
+
+    pub fn free_bytes(&self) -> usize {
+        self.config.held_bytes_max.saturating_sub(self.held_bytes())
+    }
+}
+
+/// Returns whether a connection waits with a fully received request above `frame_bytes_max`.
+pub const fn holds_oversized(connection: &Connection, config: &Config) -> bool {
+    let bytes = connection.receiving_bytes;
+    bytes > LENGTH_BYTES + config.frame_bytes_max && connection.held.len() >= bytes
+}

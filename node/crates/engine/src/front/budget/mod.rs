@@ -1,0 +1,318 @@
+//! Bounds the memory that all connections together hold (`client.held_bytes_max`).
+//!
+//! **Charging.** Operations do not report what they allocate, because a new one could forget to. Instead
+//! `Connections::get_mut` marks the connection, and `settle` measures the marked ones after every request, response
+//! and watch event. The budget is therefore exceeded by one response at most.
+//!
+//! **Backpressure comes first** (`admission.rs`): large requests and responses wait while memory is short.
+//!
+//! **Then the largest consumer pays.** While the budget is exceeded, the largest connection of the address that holds
+//! most is closed. Size alone would pick a client that is reading one large response before many that read nothing. So
+//! bytes that wait for the client count once more for every 100 ms in which it has made no progress.
+//!
+//! | memory | limit | at the limit |
+//! |---|---|---|
+//! | watches | 1/2 | the largest consumers get no more, and are closed if others need the memory (`watches.rs`) |
+//! | requests that wait for the log | 1/8 | only connections with little outstanding are read |
+//! | unsent responses and partial requests | as much as is still free | large ones wait |
+//! | all of these, blocked input, identities, TLS buffers | the budget | the largest consumer is closed |
+
+pub mod admission;
+pub mod ledger;
+
+use std::collections::VecDeque;
+
+use super::auth::sets::AuthSets;
+use super::config::Config;
+use super::connection::{Connection, Connections, Pause, PendingRequest, State};
+use super::limits::{
+    CONTENTION_US, MEMORY_WAIT_PARTS, SMALL_BYTES, STALL_PERIOD_US, STALLED_PERIODS_MAX,
+    STALLED_PERIODS_MIN,
+};
+use admission::holds_oversized;
+use ledger::Ledger;
+
+pub const EVICTED: &str =
+    "client memory is exhausted and this is the largest consumer: client.held_bytes_max";
+
+pub const EVICTED_FOR_WATCHES: &str =
+    "watch memory is exhausted and this is the largest consumer: client.held_bytes_max";
+
+/// Bytes held for one connection, or for all.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Usage {
+    /// Responses and events that the client has not received.
+    pub responses: usize,
+    /// The request that is being received, at its declared length, until it is accepted.
+    pub partial: usize,
+    /// Input and queued reads that are held back.
+    pub blocked: usize,
+    /// Queued requests that wait for the log or the driver.
+    pub queued: usize,
+    /// Identities and TLS state.
+    pub overhead: usize,
+    /// The part of `in_transfer` whose client makes no progress.
+    pub stalled: usize,
+}
+
+impl Usage {
+    /// Returns the bytes that are freed only if the client reads or sends.
+    pub const fn in_transfer(&self) -> usize {
+        self.responses + self.partial
+    }
+
+    const fn total(&self) -> usize {
+        self.in_transfer() + self.blocked + self.queued + self.overhead
+    }
+
+    const fn replace(&mut self, before: &Self, after: &Self) {
+        self.responses = self.responses + after.responses - before.responses;
+        self.partial = self.partial + after.partial - before.partial;
+        self.blocked = self.blocked + after.blocked - before.blocked;
+        self.queued = self.queued + after.queued - before.queued;
+        self.overhead = self.overhead + after.overhead - before.overhead;
+        self.stalled = self.stalled + after.stalled - before.stalled;
+    }
+}
+
+/// What an I/O thread reports about the socket of a connection.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct SocketReport {
+    /// Bytes passed to `charge_in_transit` that have reached the thread since its last report.
+    pub arrived_bytes: usize,
+    /// Bytes that are buffered for sending.
+    pub unsent_bytes: usize,
+    /// Bytes of TLS state and receive buffers.
+    pub tls_bytes: usize,
+    /// The client has received something since the last report.
+    pub has_progressed: bool,
+}
+
+/// The budget's record of one connection.
+#[derive(Debug, Default)]
+pub struct Charge {
+    usage: Usage,
+    stalled_periods: usize,
+    /// Periods since the transfer began or last freed memory.
+    transfer_periods: usize,
+    /// The length of the partial frame when its growth last counted as progress.
+    received_bytes: usize,
+    has_progressed: bool,
+    /// Bytes of an event that is about to be written.
+    reserved_bytes: usize,
+    in_transit_bytes: usize,
+    unsent_bytes: usize,
+    tls_bytes: usize,
+    /// The socket is being closed immediately, which frees everything.
+    is_released: bool,
+}
+
+impl Charge {
+    /// Frees the whole charge because the socket is closing. Returns false if it was already freed.
+    pub const fn release(&mut self) -> bool {
+        !core::mem::replace(&mut self.is_released, true)
+    }
+
+    pub const fn add_in_transit(&mut self, bytes: usize) {
+        self.in_transit_bytes += bytes;
+    }
+
+    pub const fn record(&mut self, report: SocketReport) {
+        self.in_transit_bytes = self.in_transit_bytes.saturating_sub(report.arrived_bytes);
+        (self.unsent_bytes, self.tls_bytes) = (report.unsent_bytes, report.tls_bytes);
+        self.has_progressed |= report.has_progressed;
+    }
+
+    /// Charges an event before it is written.
+    pub const fn reserve(&mut self, bytes: usize) {
+        self.reserved_bytes = bytes;
+    }
+
+    pub const fn clear_stall(&mut self) {
+        self.stalled_periods = 0;
+    }
+}
+
+/// The usage of all connections.
+#[derive(Debug, Default)]
+pub struct Budget {
+    usage: Usage,
+    ledger: Ledger,
+    /// The session clock at the last tick, in stall periods.
+    period: i64,
+    /// When a large transfer last advanced, or the first of the current waiters arrived.
+    progress_us: i64,
+    /// (connection, deadline) of the connections that wait for memory, in the order of resumption.
+    waiters: VecDeque<(u64, i64)>,
+    /// The waiter that is being resumed although memory is short.
+    exempt: Option<u64>,
+    /// Whether large responses have to wait for their connection's next feed.
+    defers_large: bool,
+    last_writer: i64,
+    contended_until_us: i64,
+}
+
+impl Connection {
+    /// Returns the bytes of responses and events that were produced and not sent, wherever they are.
+    pub const fn unsent_bytes(&self) -> usize {
+        self.out.len() + self.charge.in_transit_bytes + self.charge.unsent_bytes
+    }
+
+    /// Measures the connection. Every buffer that a client can make grow belongs here.
+    fn usage(&self, auth_sets: &AuthSets) -> Usage {
+        if self.charge.is_released {
+            return Usage::default();
+        }
+        let input = self.held.capacity().max(self.receiving_bytes);
+        let slots = if self.queue.is_empty() { 0 } else { self.queue.capacity() };
+        let asked = if self.state == State::Asking { self.asked_bytes } else { 0 };
+        let queued = slots * size_of::<PendingRequest>() + self.queued_bytes + asked;
+        // Reads that wait for a client must not use up the share that every write needs.
+        let parked = if self.pause == Pause::Answers || self.waits_for_memory { queued } else { 0 };
+        Usage {
+            stalled: 0,
+            responses: self.unsent_bytes() + self.suspended.bytes() + self.charge.reserved_bytes,
+            partial: self.receiving_bytes,
+            blocked: input - self.receiving_bytes + parked,
+            queued: queued - parked,
+            overhead: auth_sets.bytes(self.auth) + self.charge.tls_bytes,
+        }
+    }
+}
+
+impl Budget {
+    /// Registers a new connection. `address` is the hash of its client address.
+    pub fn connect(&mut self, id: u64, address: u64) {
+        self.ledger.open(id, address);
+    }
+
+    pub const fn usage(&self) -> &Usage {
+        &self.usage
+    }
+
+    pub fn largest_consumer(&mut self) -> Option<u64> {
+        self.ledger.largest()
+    }
+
+    /// Records that a large transfer has advanced.
+    pub const fn note_progress(&mut self, now_us: i64) {
+        self.progress_us = now_us;
+    }
+
+    /// Records that a write of `session` was applied, whichever member it came from.
+    pub const fn note_writer(&mut self, session: i64, now_us: i64) {
+        if session != 0 && session != self.last_writer {
+            if self.last_writer != 0 {
+                self.contended_until_us = now_us + CONTENTION_US;
+            }
+            self.last_writer = session;
+        }
+    }
+
+    pub const fn defers_large(&self) -> bool {
+        self.defers_large
+    }
+
+    pub const fn defer_large(&mut self, defers: bool) {
+        self.defers_large = defers;
+    }
+
+    /// Updates the usage of every connection that has changed.
+    pub fn measure_changed(&mut self, connections: &mut Connections, sets: &AuthSets, now_us: i64) {
+        while let Some(connection) = connections.next_changed() {
+            let mut usage = connection.usage(sets);
+            let charge = &mut connection.charge;
+            let freed = charge.usage.in_transfer().saturating_sub(usage.in_transfer());
+            let received = connection.held.len().min(usage.partial);
+            if received.abs_diff(charge.received_bytes) >= SMALL_BYTES {
+                (charge.received_bytes, charge.has_progressed) = (received, true);
+            }
+            let has_progressed = core::mem::take(&mut charge.has_progressed);
+            if freed > 0 {
+                charge.transfer_periods = 0;
+            }
+            if freed > 0 || has_progressed {
+                charge.stalled_periods = 0;
+            }
+            // Every transfer moves at first, until the kernel's buffers are full. Later progress is real.
+            let is_moving = has_progressed && charge.transfer_periods >= STALLED_PERIODS_MIN;
+            if (freed > SMALL_BYTES || is_moving) && !charge.is_released {
+                self.progress_us = now_us;
+            }
+            if charge.stalled_periods >= STALLED_PERIODS_MIN {
+                usage.stalled = usage.in_transfer();
+            }
+            self.usage.replace(&charge.usage, &usage);
+            charge.usage = usage;
+            let weight = usage.total() + usage.in_transfer() * charge.stalled_periods;
+            self.ledger.set(connection.id, weight);
+        }
+    }
+
+    /// Counts the time since the last tick against every connection whose client has something to read or to send.
+    pub fn age_transfers(
+        &mut self,
+        connections: &mut Connections,
+        sets: &AuthSets,
+        clock_us: i64,
+        now_us: i64,
+    ) {
+        let period = clock_us / STALL_PERIOD_US;
+        let elapsed = period.abs_diff(core::mem::replace(&mut self.period, period)) as usize;
+        self.measure_changed(connections, sets, now_us);
+        if self.usage.in_transfer() > 0 {
+            let holders = connections
+                .iter()
+                .filter(|c| c.charge.usage.responses > 0 || c.held.len() < c.receiving_bytes);
+            for id in holders.map(|connection| connection.id).collect::<Vec<_>>() {
+                if let Some(Connection { charge, .. }) = connections.get_mut(id) {
+                    charge.stalled_periods =
+                        (charge.stalled_periods + elapsed).min(STALLED_PERIODS_MAX);
+                    charge.transfer_periods += elapsed;
+                }
+            }
+        }
+    }
+
+    /// Accepts no request of this connection until memory is available or its deadline has passed. Returns false if
+    /// it was already waiting.
+    pub fn wait_for_memory(
+        &mut self,
+        connection: &mut Connection,
+        config: &Config,
+        now_us: i64,
+    ) -> bool {
+        if core::mem::replace(&mut connection.waits_for_memory, true) {
+            return false;
+        }
+        let wait_us = i64::from(connection.timeout_ms) * 1000 / MEMORY_WAIT_PARTS;
+        if self.waiters.is_empty() {
+            self.progress_us = now_us;
+        }
+        let waiter = (connection.id, now_us + wait_us);
+        if holds_oversized(connection, config) {
+            self.waiters.push_front(waiter);
+        } else {
+            self.waiters.push_back(waiter);
+        }
+        true
+    }
+
+    pub fn waiter_count(&self) -> usize {
+        self.waiters.len()
+    }
+
+    pub fn remove_first_waiter(&mut self) {
+        self.waiters.pop_front();
+    }
+
+    /// Moves the waiters that are past their deadline to the front.
+    pub fn prioritize_overdue(&mut self, now_us: i64) {
+        self.waiters.make_contiguous().sort_by_key(|&(_, deadline_us)| deadline_us > now_us);
+    }
+
+    /// Lets one connection proceed although memory is short.
+    pub const fn exempt(&mut self, id: Option<u64>) {
+        self.exempt = id;
+    }
+}

@@ -1,0 +1,129 @@
+//! When a connection is read and when not: bounds on what waits, and who goes on when.
+//!
+//! Requests that wait for the log go on when their outcome is there. A connection is *paused* if its answers are
+//! many, or took long to make. The driver is asked once to feed it again, and does so as soon as there is room for
+//! answers. In both cases the client waits for this node, so it does not count as silent.
+
+use super::find_mut;
+use super::{Actions, Connection, Connections, Pause, State};
+use crate::front::Action;
+use crate::front::config::Config;
+use crate::front::limits::{OUTPUT_BYTES_MAX, QUEUED_BYTES_MAX, SMALL_BYTES};
+
+impl Connections {
+    /// Pauses this connection until its next feed. The driver is asked for that feed only once, because it feeds once
+    /// for each time that it is asked.
+    pub fn pause(&mut self, id: u64, pause: Pause) {
+        let Some(connection) = find_mut(&mut self.slots, &mut self.changed, id) else { return };
+        if pause == Pause::Answers {
+            self.outstanding -= connection.queue.len();
+        }
+        if core::mem::replace(&mut connection.pause, pause) == Pause::Not {
+            self.stop(id);
+        }
+    }
+
+    /// Ends the pause of a connection, and returns what was paused.
+    pub fn unpause(&mut self, id: u64) -> Option<Pause> {
+        let connection = find_mut(&mut self.slots, &mut self.changed, id)?;
+        let pause = core::mem::replace(&mut connection.pause, Pause::Not);
+        if pause == Pause::Answers {
+            self.outstanding += connection.queue.len();
+        }
+        Some(pause)
+    }
+
+    pub fn stop(&mut self, id: u64) {
+        let Some(connection) = find_mut(&mut self.slots, &mut self.changed, id) else { return };
+        if !connection.stopped {
+            connection.stopped = true;
+            self.stopped.push(id);
+        }
+        self.actions.push((id, Action::StopReading, "".into()));
+    }
+
+    /// Tells the driver to stop reading a connection that reached a bound.
+    pub fn stop_when_full(&mut self, id: u64, config: &Config, full: bool) {
+        let Some(connection) = self.get(id) else { return };
+        if connection.state == State::Closed || connection.stopped {
+            return;
+        }
+        // Connections without outstanding requests are read, as in ZooKeeper: a ping must not wait for a slow disk.
+        let has_part = full && connection.outstanding() > 0;
+        if has_part || is_busy(connection, config) || has_backlog(connection) {
+            self.stop(id);
+        }
+    }
+
+    /// Lets a connection be read again if it was stopped and has room now.
+    pub fn read_again(&mut self, id: u64, config: &Config, full: bool) {
+        let Some(connection) = find_mut(&mut self.slots, &mut self.changed, id) else { return };
+        if connection.stopped && has_room(connection, config, full) {
+            self.stopped.retain(|&other| other != id);
+            release(connection, &mut self.actions);
+        }
+    }
+
+    /// Resumes reading from every stopped connection that is below its limits again.
+    pub fn release_stopped(&mut self, config: &Config, full: bool) {
+        let mut stopped = core::mem::take(&mut self.stopped);
+        stopped.retain(|&id| {
+            let Some(connection) = self.get(id) else { return false };
+            if connection.state != State::Closed && !has_room(connection, config, full) {
+                return true;
+            }
+            if let Some(connection) = find_mut(&mut self.slots, &mut self.changed, id) {
+                release(connection, &mut self.actions);
+            }
+            false
+        });
+        self.stopped = stopped;
+    }
+
+    /// Returns the connections whose sockets are not being read.
+    pub fn stopped(&self) -> &[u64] {
+        &self.stopped
+    }
+
+    /// Returns the connections that are stopped because of this node, not because their clients are slow.
+    pub fn stopped_by_server(&self) -> Vec<u64> {
+        let waits = |c: &Connection| c.outstanding() > 0 || (c.is_blocked && c.pause == Pause::Not);
+        self.stopped.iter().copied().filter(|&id| self.get(id).is_some_and(waits)).collect()
+    }
+}
+
+fn release(connection: &mut Connection, actions: &mut Actions) {
+    connection.stopped = false;
+    if connection.state != State::Closed {
+        actions.push((connection.id, Action::ReadAgain, "".into()));
+    }
+}
+
+/// Whether its client must take answers before more are made.
+pub const fn has_enough(connection: &Connection) -> bool {
+    connection.unsent_bytes() >= OUTPUT_BYTES_MAX
+}
+
+pub fn is_busy(connection: &Connection, config: &Config) -> bool {
+    connection.queue.len() >= config.connection_outstanding_max
+        || connection.queued_bytes >= QUEUED_BYTES_MAX
+}
+
+/// Half of the bound must be free again. Otherwise the connection would be stopped and read again all the time.
+pub fn may_go_on(connection: &Connection, config: &Config, full: bool) -> bool {
+    connection.pause == Pause::Not
+        && connection.queue.len() <= config.connection_outstanding_max / 2
+        && connection.queued_bytes <= QUEUED_BYTES_MAX / 2
+        && (!full || connection.queue.is_empty())
+}
+
+fn has_room(connection: &Connection, config: &Config, full: bool) -> bool {
+    !has_backlog(connection) && may_go_on(connection, config, full)
+}
+
+/// Returns whether reading more would only add to input that has to wait.
+const fn has_backlog(connection: &Connection) -> bool {
+    // Clients send a few requests right behind their handshake. Reading on lets the node notice if they disconnect.
+    let is_starting = matches!(connection.state, State::Opening | State::Asking);
+    connection.is_blocked && !(is_starting && connection.held.len() <= SMALL_BYTES)
+}

@@ -1,0 +1,467 @@
+//! The client connections of this node: one slot each, and what waits in it.
+//!
+//! An id is `generation << 32 | slot`: a slot is used again, an id never. So a reply that comes late from the log
+//! finds nobody, and not another client.
+
+pub mod flow;
+pub mod framing;
+pub mod handshake;
+pub mod lifecycle;
+pub mod output;
+
+use std::borrow::Cow;
+use std::collections::VecDeque;
+
+use super::Action;
+use super::auth::sets::AuthSetId;
+use super::budget::Charge;
+use super::limits::{HANDSHAKE_US_MAX, QUEUE_SLOTS_KEPT_MAX};
+use super::metrics::ConnectionMetrics;
+use super::read::suspended::Suspended;
+use super::session::lease::SessionLease;
+use super::watch::fan_out::EventCount;
+use crate::entry::Request;
+use crate::error::ErrorCode;
+use crate::ops;
+
+/// How far a connection has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum State {
+    /// Its first frame has to be a `ConnectRequest`.
+    Handshake,
+    /// The log is asked for its session; what it sends meanwhile is held.
+    Opening,
+    Open,
+    /// Open, and takes nothing more until the driver has answered: a change of the membership, or a step of a login.
+    Asking,
+    /// Nothing more is taken from it; what it asked before is still answered.
+    Draining,
+    /// Like `Draining`, and then it is closed.
+    Leaving,
+    /// Its end was ordered: nothing more is written to it.
+    Closed,
+}
+
+/// What is kept back of a connection until its next feed. The driver feeds it as soon as there is room for answers,
+/// and without bytes if nothing has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Pause {
+    Not,
+    /// Input is kept back.
+    Input,
+    /// Requests in the queue, and the input behind them. None of them waits for the log, so they are not counted as
+    /// outstanding. No write is among them, because what stands before a write is never kept back.
+    Answers,
+}
+
+/// One request of a connection that cannot be answered yet; the queue holds them as they came.
+#[derive(Debug)]
+pub struct PendingRequest {
+    pub xid: i32,
+    pub op: i32,
+    pub start_us: i64,
+    pub kind: PendingKind,
+}
+
+impl PendingRequest {
+    const fn local(&self) -> Option<&LocalRequest> {
+        match &self.kind {
+            PendingKind::Local(local) | PendingKind::Barrier(_, local) => Some(local),
+            PendingKind::Write
+            | PendingKind::Driver
+            | PendingKind::Token(_)
+            | PendingKind::Answer(_) => None,
+        }
+    }
+
+    /// Returns the estimated size of the response to a read, and 0 for any other request.
+    pub fn response_bytes(&self) -> usize {
+        self.local().map_or(0, |local| local.response_bytes)
+    }
+
+    fn bytes(&self) -> usize {
+        self.local().map_or(0, |local| local.body.len())
+    }
+}
+
+/// A request that this node answers itself.
+#[derive(Debug)]
+pub struct LocalRequest {
+    pub body: Box<[u8]>,
+    /// The estimated size of its response.
+    pub response_bytes: usize,
+}
+
+#[derive(Debug)]
+pub enum PendingKind {
+    /// A write that is on its way through the log.
+    Write,
+    /// A request that this node answers itself once the barrier of this token is passed, too.
+    Barrier(u64, LocalRequest),
+    /// What the driver carries out: a change of the membership, or a step of a login. The last one in its queue.
+    Driver,
+    /// A request that this node answers itself, once everything before it is answered.
+    Local(LocalRequest),
+    /// The answer to a step of a login.
+    Token(TokenAnswer),
+    /// An answer that is certain already.
+    Answer(Answer),
+}
+
+/// The reply to a step of a login.
+#[derive(Clone, Debug)]
+pub struct TokenAnswer {
+    /// Clients read it even if there is an error.
+    pub token: Option<Box<[u8]>>,
+    /// The login has failed, and the connection is closed after this.
+    pub error: ErrorCode,
+}
+
+/// A reply that consists of a header only.
+#[derive(Clone, Copy, Debug)]
+pub struct Answer {
+    pub error: ErrorCode,
+    /// Auth packets are answered with zxid 0, as in ZooKeeper.
+    pub without_zxid: bool,
+    /// Why the connection is to be closed after it, if it is.
+    pub then_close: Option<&'static str>,
+}
+
+impl Answer {
+    pub const fn error(error: ErrorCode) -> Self {
+        Self { error, without_zxid: false, then_close: None }
+    }
+}
+
+/// One client.
+#[derive(Debug)]
+#[allow(clippy::struct_excessive_bools, reason = "each is known by itself, at another time")]
+pub struct Connection {
+    pub id: u64,
+    pub address: Box<str>,
+    pub state: State,
+    /// Input that is not handled yet: a partial frame, or frames that have to wait.
+    pub held: Vec<u8>,
+    /// `held` waits for this node, and not for more bytes.
+    pub is_blocked: bool,
+    /// The full size of the first frame in `held` if it is complete or being received, otherwise 0.
+    pub receiving_bytes: usize,
+    /// It is in the queue of connections that wait for memory.
+    pub waits_for_memory: bool,
+    /// What is to be written to the socket.
+    pub out: Vec<u8>,
+    /// It is in the list of connections that have something to be written.
+    pub dirty: bool,
+    /// The driver was told to stop reading.
+    pub stopped: bool,
+    pub pause: Pause,
+    /// Unfinished reads. `out` follows their responses, and the connection is paused while there are any.
+    pub suspended: Suspended,
+    /// The client knows the readOnly field of the handshake.
+    pub has_read_only: bool,
+    /// It is a client of ClickHouse; see `clickhouse`.
+    pub speaks_clickhouse: bool,
+    /// For `PromptClients`: the round in which it was answered, until it asks again.
+    pub answered_in: u32,
+    /// It is served without a leader: it may not write, and no deadline of a session holds for it.
+    pub read_only: bool,
+    pub session: i64,
+    pub timeout_ms: i32,
+    pub auth: AuthSetId,
+    /// Requests in order. Invariant: if the queue is neither empty nor paused, the first request is a write, or waits
+    /// for a barrier, the driver or memory.
+    pub queue: VecDeque<PendingRequest>,
+    /// The estimated size of the responses to the queued reads.
+    pub queued_response_bytes: usize,
+    /// How many bytes those requests have.
+    pub queued_bytes: usize,
+    /// Bytes of the writes in flight, and of the largest write since the queue was last empty.
+    pub write_bytes: usize,
+    pub largest_write_bytes: usize,
+    /// The estimated number of znodes that its writes scan, since the queue was last empty.
+    pub scanned_znodes: u64,
+    /// The size of the last request. In state `Asking` the driver holds a copy of it.
+    pub asked_bytes: usize,
+    pub write_events: EventCount,
+    pub charge: Charge,
+    /// It is in `Connections::changed`.
+    is_changed: bool,
+    /// When there was a sign of life of its client, by the session clock.
+    pub touched_us: i64,
+    pub lease: SessionLease,
+    pub metrics: ConnectionMetrics,
+}
+
+impl Connection {
+    /// Puts a request behind those that wait.
+    fn push(&mut self, pending: PendingRequest) {
+        self.queued_response_bytes += pending.response_bytes();
+        self.queued_bytes += pending.bytes();
+        self.queue.push_back(pending);
+    }
+
+    /// Takes the request whose turn it is.
+    fn pop(&mut self) -> Option<PendingRequest> {
+        let pending = self.queue.pop_front()?;
+        self.queued_response_bytes =
+            self.queued_response_bytes.saturating_sub(pending.response_bytes());
+        self.queued_bytes = self.queued_bytes.saturating_sub(pending.bytes());
+        if self.queue.is_empty() {
+            (self.write_bytes, self.largest_write_bytes, self.scanned_znodes) = (0, 0, 0);
+            if self.queue.capacity() > QUEUE_SLOTS_KEPT_MAX {
+                self.queue = VecDeque::new();
+            }
+        }
+        Some(pending)
+    }
+
+    pub const fn timeout_us(&self) -> i64 {
+        self.timeout_ms as i64 * 1000
+    }
+
+    /// Appends input to `held`. The buffer grows with the bytes that arrive, and not beyond the frame being received.
+    pub fn hold(&mut self, data: &[u8]) {
+        let needed = self.held.len() + data.len();
+        if needed > self.held.capacity() {
+            let capacity = (2 * self.held.len()).min(self.receiving_bytes).max(needed);
+            self.held.reserve_exact(capacity - self.held.len());
+        }
+        self.held.extend_from_slice(data);
+    }
+
+    /// Returns the bytes of its requests that have no response yet.
+    pub fn outstanding_bytes(&self) -> usize {
+        self.write_bytes + self.queued_bytes + self.queue.len() * size_of::<PendingRequest>()
+    }
+
+    pub fn has_writes(&self) -> bool {
+        self.queue.iter().any(|pending| matches!(pending.kind, PendingKind::Write))
+    }
+
+    /// Replaces the last `count` queued writes with `SYSTEMERROR` responses.
+    pub fn reject_last_writes(&mut self, count: usize) {
+        let writes = self.queue.iter_mut().rev();
+        for pending in writes.filter(|p| matches!(p.kind, PendingKind::Write)).take(count) {
+            let mut answer = Answer::error(ErrorCode::SYSTEM_ERROR);
+            if pending.op == ops::CLOSE_SESSION {
+                // The connection accepts no more input, so it must not stay open.
+                answer.then_close = Some("its session could not be closed");
+            }
+            pending.kind = PendingKind::Answer(answer);
+        }
+    }
+
+    fn mark_changed(&mut self, changed: &mut Vec<u32>) -> &mut Self {
+        if !core::mem::replace(&mut self.is_changed, true) {
+            changed.push(self.id as u32);
+        }
+        self
+    }
+
+    /// How many requests of it count as outstanding.
+    pub fn outstanding(&self) -> usize {
+        if self.pause == Pause::Answers { 0 } else { self.queue.len() }
+    }
+}
+
+/// (connection, action, reason), in the order in which the driver must perform them.
+pub type Actions = Vec<(u64, Action, Cow<'static, str>)>;
+
+struct Slot {
+    generation: u32,
+    connection: Option<Box<Connection>>,
+}
+
+/// All connections.
+#[derive(Default)]
+pub struct Connections {
+    slots: Vec<Slot>,
+    free: Vec<u32>,
+    /// Slots that were borrowed mutably since the budget last measured them.
+    changed: Vec<u32>,
+    /// The number of outstanding requests on all connections.
+    outstanding: usize,
+    /// Actions that the driver has not taken yet.
+    actions: Actions,
+    /// Connections with pending output, without duplicates.
+    dirty: Vec<u64>,
+    /// Connections whose sockets are not being read.
+    stopped: Vec<u64>,
+    /// Output buffers for reuse.
+    buffers: Vec<Vec<u8>>,
+    /// (deadline, connection) of handshakes, earliest first.
+    handshakes: VecDeque<(i64, u64)>,
+    draining: bool,
+}
+
+impl Connections {
+    pub fn insert(&mut self, address: &str, auth: AuthSetId, touched_us: i64) -> &mut Connection {
+        let number = self.free.pop().unwrap_or_else(|| {
+            self.slots.push(Slot { generation: 0, connection: None });
+            self.slots.len() as u32 - 1
+        });
+        let slot = &mut self.slots[number as usize];
+        slot.generation += 1;
+        let id = u64::from(slot.generation) << 32 | u64::from(number);
+        self.changed.push(number);
+        self.handshakes.push_back((touched_us + HANDSHAKE_US_MAX, id));
+        slot.connection.insert(Box::new(Connection {
+            id,
+            address: address.into(),
+            state: State::Handshake,
+            held: Vec::new(),
+            is_blocked: false,
+            receiving_bytes: 0,
+            waits_for_memory: false,
+            out: Vec::new(),
+            dirty: false,
+            stopped: false,
+            pause: Pause::Not,
+            suspended: Suspended::default(),
+            has_read_only: false,
+            speaks_clickhouse: false,
+            answered_in: 0,
+            read_only: false,
+            session: 0,
+            timeout_ms: 0,
+            auth,
+            queue: VecDeque::new(),
+            queued_response_bytes: 0,
+            queued_bytes: 0,
+            write_bytes: 0,
+            largest_write_bytes: 0,
+            scanned_znodes: 0,
+            asked_bytes: 0,
+            write_events: EventCount::default(),
+            charge: Charge::default(),
+            is_changed: true,
+            touched_us,
+            lease: SessionLease::default(),
+            metrics: ConnectionMetrics::default(),
+        }))
+    }
+
+    pub fn get(&self, id: u64) -> Option<&Connection> {
+        let connection = self.slots.get(id as u32 as usize)?.connection.as_deref()?;
+        (connection.id == id).then_some(connection)
+    }
+
+    pub fn get_mut(&mut self, id: u64) -> Option<&mut Connection> {
+        find_mut(&mut self.slots, &mut self.changed, id)
+    }
+
+    /// Appends a request to a connection's queue, and returns the connection.
+    pub fn enqueue(&mut self, id: u64, pending: PendingRequest) -> Option<&mut Connection> {
+        let connection = find_mut(&mut self.slots, &mut self.changed, id)?;
+        connection.push(pending);
+        self.outstanding += 1;
+        Some(connection)
+    }
+
+    /// Removes the first request from a connection's queue.
+    pub fn dequeue(&mut self, id: u64) -> Option<PendingRequest> {
+        let pending = self.get_mut(id)?.pop()?;
+        self.outstanding -= 1;
+        Some(pending)
+    }
+
+    /// Removes the queued write that `request` completes. Returns `None` if that write is not first in the queue.
+    pub fn dequeue_write(&mut self, request: &Request<'_>) -> Option<PendingRequest> {
+        let connection = self.get_mut(request.conn)?;
+        let pending = connection.pop().filter(|pending| {
+            pending.xid == request.xid && matches!(pending.kind, PendingKind::Write)
+        })?;
+        connection.write_bytes = connection.write_bytes.saturating_sub(request.body.len());
+        self.outstanding -= 1;
+        Some(pending)
+    }
+
+    pub const fn outstanding(&self) -> usize {
+        self.outstanding
+    }
+
+    pub const fn has_actions(&self) -> bool {
+        !self.actions.is_empty()
+    }
+
+    pub fn take_actions(&mut self) -> Actions {
+        core::mem::take(&mut self.actions)
+    }
+
+    /// Sets `dirty` and returns the connection. The flag holds no memory, so the budget need not measure again.
+    pub fn set_dirty(&mut self, id: u64, dirty: bool) -> Option<&Connection> {
+        let slot = self.slots.get_mut(id as u32 as usize)?;
+        let connection = slot.connection.as_deref_mut().filter(|c| c.id == id)?;
+        connection.dirty = dirty;
+        Some(connection)
+    }
+
+    /// Returns a connection that may have changed since this function last returned it.
+    pub fn next_changed(&mut self) -> Option<&mut Connection> {
+        let mut slots = core::iter::from_fn(|| self.changed.pop());
+        let slot = slots.find(|&slot| self.slots[slot as usize].connection.is_some())?;
+        let connection = self.slots[slot as usize].connection.as_deref_mut()?;
+        connection.is_changed = false;
+        Some(connection)
+    }
+
+    pub fn remove(&mut self, id: u64) -> Option<Box<Connection>> {
+        self.get(id)?;
+        let number = id as u32;
+        let slot = &mut self.slots[number as usize];
+        // A slot whose generations are used up stays empty: no id may come twice.
+        if slot.generation < u32::MAX {
+            self.free.push(number);
+        }
+        slot.connection.take().inspect(|connection| self.outstanding -= connection.outstanding())
+    }
+
+    pub fn len(&self) -> usize {
+        self.slots.len() - self.free.len()
+    }
+
+    /// The first one in this slot or a later one.
+    pub fn next(&self, slot: u32) -> Option<&Connection> {
+        self.slots.get(slot as usize..)?.iter().find_map(|slot| slot.connection.as_deref())
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = &Connection> {
+        self.slots.iter().filter_map(|slot| slot.connection.as_deref())
+    }
+
+    pub fn iter_mut(&mut self) -> impl Iterator<Item = &mut Connection> {
+        let all = self.slots.iter_mut().filter_map(|slot| slot.connection.as_deref_mut());
+        all.map(|connection| connection.mark_changed(&mut self.changed))
+    }
+}
+
+/// Looks up a connection and marks it as changed, without borrowing the rest of `Connections`.
+fn find_mut<'a>(
+    slots: &'a mut [Slot],
+    changed: &mut Vec<u32>,
+    id: u64,
+) -> Option<&'a mut Connection> {
+    let connection = slots.get_mut(id as u32 as usize)?.connection.as_deref_mut()?;
+    (connection.id == id).then(|| connection.mark_changed(changed))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::front::auth::sets::NOBODY;
+
+    /// A slot is used again, its id is not.
+    #[test]
+    fn id_never_comes_twice() {
+        let mut connections = Connections::default();
+        let first = connections.insert("a", NOBODY, 0).id;
+        assert!(connections.remove(first).is_some());
+        assert!(connections.remove(first).is_none());
+        let second = connections.insert("b", NOBODY, 0).id;
+        assert_ne!(first, second);
+        assert_eq!(first as u32, second as u32);
+        assert!(connections.get(first).is_none() && connections.get_mut(first).is_none());
+        assert_eq!(connections.get(second).map(|c| &*c.address), Some("b"));
+        assert_eq!((connections.len(), connections.iter().count()), (1, 1));
+    }
+}

@@ -1,0 +1,113 @@
+//! How replies and events are written into the buffers of their connections, and handed out.
+
+use super::find_mut;
+use super::handshake::ConnectResponse;
+use super::{Connection, Connections, State, TokenAnswer};
+use crate::error::ErrorCode;
+use crate::front::limits::{BUFFER_KEPT_BYTES_MAX, BUFFERS_KEPT_MAX};
+use crate::jute::{Writer, patch_i32};
+
+/// Bytes of a reply in front of its body: length, xid, zxid, err.
+pub const REPLY_HEADER_BYTES: usize = 4 + 4 + 8 + 4;
+pub const ERROR_AT: usize = 4 + 4 + 8;
+/// Bytes of an event in front of its path: the header, kind, state and path length.
+pub const EVENT_HEADER_BYTES: usize = REPLY_HEADER_BYTES + 4 + 4 + 4;
+const EVENT_XID: i32 = -1;
+/// The one state that a server tells: connected.
+const SYNC_CONNECTED: i32 = 3;
+
+/// Why a connection is cut off that asks for more than it may have unsent.
+pub const UNSENT_TOO_MUCH: &str = "asks for more at once than client.unsent_bytes_max";
+
+/// Writes a header with room for its length; returns where it began.
+pub fn begin_reply(out: &mut Vec<u8>, xid: i32, zxid: i64) -> usize {
+    let at = out.len();
+    let mut header = [0; REPLY_HEADER_BYTES];
+    header[4..8].copy_from_slice(&xid.to_be_bytes());
+    header[8..16].copy_from_slice(&zxid.to_be_bytes());
+    out.extend_from_slice(&header);
+    at
+}
+
+/// Fills in the length; an error takes back whatever body was written.
+pub fn end_reply(out: &mut Vec<u8>, at: usize, error: ErrorCode) {
+    if error != ErrorCode::OK {
+        out.truncate(at + REPLY_HEADER_BYTES);
+        patch_i32(out, at + ERROR_AT, error.0);
+    }
+    let length = (out.len() - at - 4) as i32;
+    patch_i32(out, at, length);
+}
+
+/// Writes one watch event.
+pub fn put_event(out: &mut Vec<u8>, kind: i32, zxid: i64, path: &str) {
+    let at = begin_reply(out, EVENT_XID, zxid);
+    out.put_i32(kind);
+    out.put_i32(SYNC_CONNECTED);
+    out.put_string(path);
+    end_reply(out, at, ErrorCode::OK);
+}
+
+impl Connections {
+    /// Returns a connection for writing: it has an output buffer, and `next_dirty` will return it.
+    pub fn output(&mut self, id: u64) -> Option<&mut Connection> {
+        let connection = find_mut(&mut self.slots, &mut self.changed, id)?;
+        if connection.out.capacity() == 0 {
+            connection.out = self.buffers.pop().unwrap_or_default();
+        }
+        if !connection.dirty {
+            connection.dirty = true;
+            self.dirty.push(id);
+        }
+        Some(connection)
+    }
+
+    /// Like `output`, but returns `None` for a closed connection.
+    pub fn open_output(&mut self, id: u64) -> Option<&mut Connection> {
+        self.get(id).filter(|connection| connection.state != State::Closed)?;
+        self.output(id)
+    }
+
+    /// Writes the response to a handshake.
+    pub fn write_connect_response(&mut self, id: u64, response: &ConnectResponse) {
+        if let Some(connection) = self.output(id) {
+            response.encode(connection.has_read_only, &mut connection.out);
+        }
+    }
+
+    /// Writes a SASL response. Its header has zxid 0, as in ZooKeeper.
+    pub fn write_token(&mut self, id: u64, xid: i32, answer: &TokenAnswer) {
+        if let Some(Connection { out, .. }) = self.open_output(id) {
+            let at = begin_reply(out, xid, 0);
+            out.put_buf(answer.token.as_deref());
+            end_reply(out, at, ErrorCode::OK);
+            patch_i32(out, at + ERROR_AT, answer.error.0);
+        }
+    }
+
+    pub const fn has_dirty(&self) -> bool {
+        !self.dirty.is_empty()
+    }
+
+    /// Returns a connection that was written to since this function last returned it.
+    pub fn next_dirty(&mut self) -> Option<u64> {
+        while let Some(id) = self.dirty.pop() {
+            if self.set_dirty(id, false).is_some() {
+                return Some(id);
+            }
+        }
+        None
+    }
+
+    /// A reply buffer whose bytes were passed on.
+    pub fn recycle(&mut self, mut buffer: Vec<u8>) {
+        let capacity = buffer.capacity();
+        if capacity > 0
+            && capacity <= BUFFER_KEPT_BYTES_MAX
+            && self.buffers.len() < BUFFERS_KEPT_MAX
+        {
+            buffer.clear();
+            self.buffers.push(buffer);
+        }
+    }
+}

@@ -1,0 +1,421 @@
+//! Calls from the driver that no client causes: ticks, leadership, batches, barriers, leases and settings.
+
+use std::collections::VecDeque;
+
+use super::auth::superuser::SuperuserToken;
+use super::connection::State;
+use super::limits::LEASE_CHECKS_MAX;
+use super::proposal::decisions::bootstrap_entry;
+use super::proposal::forwarding::BatchBytes;
+use super::proposal::queue::{BatchRefused, Proposal};
+use super::session::lease::LeaseCheck;
+use super::{Action, Front};
+use crate::jute::Malformed;
+use crate::machine::{CONFIG_PATH, Capacity, EventKind};
+use crate::ops;
+
+impl Front {
+    /// Moves the session clock. On a leader, sessions past their deadline go into its next entry, as
+    /// one request.
+    pub fn tick(&mut self, now_us: i64) {
+        self.observe(now_us);
+        self.sessions.tick(now_us);
+        self.go_on_with_postponed(now_us);
+        // These clients may well be active: their requests are waiting in sockets that this node does not read.
+        for id in self.connections.stopped_by_server() {
+            self.touch(id);
+        }
+        self.watches.sweep();
+        let clock_us = self.sessions.clock_us();
+        self.budget.age_transfers(&mut self.connections, self.auth.sets(), clock_us, now_us);
+        self.settle();
+        self.budget.prioritize_overdue(now_us);
+        self.begin_turn();
+        self.read_stopped_again();
+        self.machine.prune_history();
+        while let Some(id) = self.connections.next_late_handshake(clock_us) {
+            self.end(id, Action::Close, "it never asked for a session");
+        }
+        // No session expires while writes are rejected: its client could not have kept it alive through another member
+        // either. If the next entry is full, a later tick finds the same sessions again.
+        if self.proposals.can_decide()
+            && self.machine.bootstrapped()
+            && let Some(body) =
+                self.sessions.expire(&self.connections, &self.machine, self.proposals.is_leading())
+        {
+            self.proposals.decide(ops::EXPIRE_SESSIONS, &body);
+        }
+    }
+
+    /// This node begins to decide as the leader, or stops. A new leader knows nothing of what the others heard, so
+    /// every session gets its full time.
+    pub fn lead(&mut self, leading: bool, now_us: i64) {
+        self.observe(now_us);
+        if leading && !self.proposals.is_leading() {
+            self.sessions.extend_all();
+        }
+        if !leading {
+            self.sessions.step_down();
+        }
+        self.proposals.lead(leading, &self.config, &self.machine);
+    }
+
+    /// Restarts the timeout of every session.
+    pub fn extend_sessions(&mut self, now_us: i64) {
+        self.observe(now_us);
+        self.sessions.extend_all();
+    }
+
+    /// Returns the payload of the first entry of a new cluster.
+    pub fn bootstrap_entry(
+        &self,
+        cluster_id: &[u8],
+        secret: &[u8],
+        first_session: i64,
+        now_ms: i64,
+    ) -> Vec<u8> {
+        bootstrap_entry(self.config.origin, cluster_id, secret, first_session, now_ms)
+    }
+
+    /// On the leader: proposes the removal of some empty containers and expired TTL znodes. Returns whether the scan
+    /// is unfinished, in which case the driver should call again soon.
+    pub fn collect(&mut self, wall_ms: i64) -> bool {
+        self.proposals.collect(&self.config, &mut self.machine, wall_ms, self.turn.now_us())
+    }
+
+    /// Adds the members' capacities to the next entry. Does nothing unless this member leads and can write.
+    pub fn propose_capacities(&mut self, capacities: &[Capacity]) {
+        if self.proposals.is_leading() && self.proposals.can_decide() {
+            self.proposals.decide(ops::SET_CAPACITIES, &Capacity::encode(capacities));
+        }
+    }
+
+    /// Returns whether `next_entry` (on the leader) or `next_batch` (on a follower) has work.
+    pub fn wants_batch(&self) -> bool {
+        self.proposals.wants_batch()
+    }
+
+    /// Like `wants_batch`, but only if the clients send their next write as soon as they get a response.
+    pub fn wants_prompt_batch(&self) -> bool {
+        self.proposals.wants_prompt_batch()
+    }
+
+    /// Like `wants_batch`, but only if no prompt client is still expected to join the batch.
+    pub fn wants_whole_batch(&self) -> bool {
+        self.proposals.wants_whole_batch(&self.config)
+    }
+
+    /// Returns the next batch of this node's writes and its number. Numbers start at 1 and never repeat.
+    ///
+    /// Returns `None` if there are no writes, or if at least `pending_bytes_max` bytes are in flight.
+    pub fn next_batch(&mut self, pending_bytes_max: usize) -> Option<(u64, BatchBytes)> {
+        let batch = self.proposals.next_batch(
+            pending_bytes_max,
+            self.auth.sets_mut(),
+            &self.config,
+            &self.machine,
+        )?;
+        self.read_stopped_again();
+        Some(batch)
+    }
+
+    /// Returns the batches to resend to a new leader, oldest first.
+    pub fn pending_batches(&mut self) -> &VecDeque<(u64, BatchBytes)> {
+        self.proposals.pending_batches(&self.config, &self.machine)
+    }
+
+    /// Returns whether any write of this node's clients is queued or in flight.
+    pub fn has_own_writes(&mut self) -> bool {
+        self.proposals.has_own_writes(&self.config, &self.machine)
+    }
+
+    /// Stops resending the unsettled batches, and closes the connections that wait for a write.
+    pub fn discard_batches(&mut self) {
+        self.begin_turn();
+        self.give_up_batches("its writes could not be delivered to the leader");
+        self.proposals.forget_settled(&self.config, &self.machine);
+        self.read_stopped_again();
+    }
+
+    /// Begins a new run. Batches of the last one will not be applied, or nobody will be told.
+    pub(super) fn give_up_batches(&mut self, reason: &'static str) {
+        self.proposals.abandon_run(self.auth.sets_mut());
+        let waits = self.connections.iter().filter(|connection| connection.has_writes());
+        let lost: Vec<u64> = waits.map(|connection| connection.id).collect();
+        self.metrics.batches_discarded += 1;
+        for id in lost {
+            self.end(id, Action::Abort, reason);
+        }
+    }
+
+    /// On the leader: queues a follower's batch. Ignores a batch that has already arrived over the same link.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the batch is malformed or an earlier one is missing. The caller should close the link.
+    pub fn queue_batch(
+        &mut self,
+        member: u32,
+        number: u64,
+        bytes: &[u8],
+        is_prompt: bool,
+    ) -> Result<(), BatchRefused> {
+        self.proposals.queue_batch(member, number, bytes, is_prompt)
+    }
+
+    /// Discards a follower's queued batches after its link has closed. The follower resends them on its next link.
+    pub fn discard_queued_batches(&mut self, member: u32) {
+        self.proposals.discard_queued_batches(member);
+    }
+
+    /// On the leader: builds the next entry from its decisions and the queued batches. Its own clients' writes are
+    /// queued first, unless at least `pending_bytes_max` bytes are in flight.
+    pub fn next_entry(&mut self, wall_ms: i64, pending_bytes_max: usize) -> Option<Proposal> {
+        let is_prompt = self.proposals.has_prompt_clients();
+        if let Some((_, bytes)) = self.next_batch(pending_bytes_max) {
+            self.proposals.queue_own_batch(self.config.member, bytes, is_prompt);
+        }
+        self.proposals.next_entry(&self.config, &self.machine, wall_ms, self.turn.now_us())
+    }
+
+    /// The payload of `next_entry`, for tools and tests that have neither followers nor a log.
+    pub fn take_entry(&mut self, wall_ms: i64) -> Option<Vec<u8>> {
+        self.next_entry(wall_ms, usize::MAX).map(|proposal| proposal.payload)
+    }
+
+    /// From now on writes are answered with SYSTEMERROR, gathered ones too; '' allows them again.
+    pub fn reject_writes(&mut self, reason: &str) {
+        self.begin_turn();
+        if reason.is_empty() {
+            return self.proposals.accept_writes();
+        }
+        // The error responses keep their place in each queue: after writes in flight, and before later requests.
+        for (id, count) in self.proposals.reject_writes(reason, self.auth.sets_mut()) {
+            match self.connections.get_mut(id) {
+                Some(connection) if connection.state == State::Opening => {
+                    self.end(id, Action::Close, "no sessions while writes are refused");
+                }
+                Some(connection) => connection.reject_last_writes(count),
+                None => {}
+            }
+            self.answer_waiting(id, self.turn.now_us());
+        }
+        self.read_stopped_again();
+    }
+
+    /// `take_barrier` has something.
+    pub const fn wants_barrier(&self) -> bool {
+        self.barriers.is_gathering()
+    }
+
+    /// One token for everything that was gathered since the last one.
+    pub const fn take_barrier(&mut self) -> Option<u64> {
+        self.barriers.take()
+    }
+
+    /// Everything that was committed when `token` was asked for is at `index` or before it.
+    pub fn complete_barrier(&mut self, token: u64, index: u64) {
+        self.begin_turn();
+        self.barriers.grant(token, index);
+        self.run_passed(self.turn.now_us());
+        self.read_stopped_again();
+    }
+
+    /// `take_reconfigs` has something.
+    pub const fn wants_reconfigs(&self) -> bool {
+        self.proposals.has_reconfigs()
+    }
+
+    /// (connection, body of the request) of those that came since the last call.
+    pub fn take_reconfigs(&mut self) -> Vec<(u64, Box<[u8]>)> {
+        self.proposals.take_reconfigs()
+    }
+
+    /// The data of /zookeeper/config as this node serves it. Whoever watches it, and may read it, hears of
+    /// a change.
+    pub fn set_config(&mut self, data: &[u8]) {
+        if !self.machine.set_config(data) {
+            return;
+        }
+        if let Some(zxids) = self.machine.zxids(CONFIG_PATH) {
+            let zxid = self.machine.last_zxid();
+            self.tell_watchers(EventKind::DataChanged, CONFIG_PATH, zxids.acl, zxid);
+        }
+    }
+
+    /// Returns whether `take_sasl_events` has any events.
+    pub fn wants_logins(&self) -> bool {
+        self.auth.wants_logins()
+    }
+
+    /// Returns (connection, remote address) for each new SASL token, and (connection, `None`) for each connection that
+    /// closed during its exchange.
+    pub fn take_sasl_events(&mut self) -> Vec<(u64, Option<String>)> {
+        self.auth.take_sasl_events(&self.connections)
+    }
+
+    /// Takes a connection's pending SASL token. Returns `None` if the connection has closed.
+    pub fn take_sasl_token(&mut self, id: u64) -> Option<Box<[u8]>> {
+        self.auth.take_sasl_token(id)
+    }
+
+    /// Enables the audit log and sets the timestamp of the following lines. `user` is the user of this process.
+    pub fn set_audit_time(&mut self, time: &str, user: &str) {
+        self.auth.set_audit_time(time, user);
+    }
+
+    /// Returns the audit lines since the last call, each ending in a newline.
+    pub fn take_audit_lines(&mut self) -> String {
+        self.auth.take_audit_lines()
+    }
+
+    /// Records activity of a connection's client.
+    pub fn touch(&mut self, id: u64) {
+        if let Some(connection) = self.connections.get_mut(id) {
+            self.sessions.touch(connection, self.turn.now_us());
+        }
+    }
+
+    /// Returns whether a lease is running out, so that the next activity report should be sent early.
+    pub fn has_urgent_touches(&self) -> bool {
+        self.sessions.has_urgent_touches(self.turn.now_us())
+    }
+
+    /// Returns the next activity report for the leader. If it is lost, a later one repeats its connections.
+    pub fn take_touches(&mut self, now_us: i64) -> Vec<u8> {
+        self.observe(now_us);
+        self.sessions.take_touches(&mut self.connections, &self.config, now_us)
+    }
+
+    /// On the leader: extends the sessions in an activity report, and returns the grant for it.
+    ///
+    /// The grant is valid only if every entry of earlier terms was applied before this call, and a quorum confirms
+    /// the leadership after it.
+    ///
+    /// # Errors
+    ///
+    /// Fails without extending any session if the report is malformed.
+    pub fn merge_touches(&mut self, report: &[u8], now_us: i64) -> Result<Vec<u8>, Malformed> {
+        self.observe(now_us);
+        self.sessions.merge_touches(report, &self.machine)
+    }
+
+    /// Renews the leases that a grant covers. Returns false if it matches no report in flight.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the grant is malformed.
+    pub fn renew_leases(&mut self, grant: &[u8], now_us: i64) -> Result<bool, Malformed> {
+        self.observe(now_us);
+        self.sessions.renew_leases(grant, &mut self.connections, &self.config, now_us)
+    }
+
+    /// Sets whether sessions need leases, which they do whenever the ensemble has another member.
+    pub fn require_leases(&mut self, required: bool, now_us: i64) {
+        self.observe(now_us);
+        self.sessions.require_leases(required, &mut self.connections, now_us);
+    }
+
+    /// Stops or resumes serving sessions. `check_leases` closes their connections.
+    pub fn suspend_leases(&mut self, suspended: bool) {
+        self.sessions.suspend_leases(suspended, &mut self.connections);
+    }
+
+    /// Returns whether this member rejects new sessions because it has no lease.
+    pub fn read_only(&self) -> bool {
+        self.sessions.read_only(&self.config, self.turn.now_us())
+    }
+
+    /// Closes connections whose lease has lapsed, and returns how many connections it examined.
+    ///
+    /// `grace_us` is how long a healthy ensemble may go without a grant.
+    pub fn check_leases(&mut self, now_us: i64, grace_us: i64) -> usize {
+        self.observe(now_us);
+        self.sessions.set_lease_grace(grace_us);
+        let mut examined = 0;
+        while examined < LEASE_CHECKS_MAX
+            && let Some(id) = self.sessions.next_due_check(now_us)
+        {
+            self.check_lease(id);
+            examined += 1;
+        }
+        examined
+    }
+
+    /// Starts the lease of a session that the log has just opened or attached. Every leader restarts the timeout when
+    /// it applies that entry, which is after `requested_us`.
+    pub(super) fn begin_lease(&mut self, id: u64, requested_us: i64) {
+        let Some(connection) = self.connections.get_mut(id) else { return };
+        if connection.session != 0 {
+            connection.lease.acknowledged_us = Some(requested_us);
+            // The client counts from the response, which a slow log may have delayed.
+            self.touch(id);
+            self.check_lease(id);
+        }
+    }
+
+    /// Closes the connection and discards its output if its lease has lapsed.
+    pub(super) fn enforce_lease(&mut self, id: u64) {
+        if self.connections.get(id).is_some_and(|c| self.sessions.has_lapsed(c, self.turn.now_us()))
+        {
+            self.end_lease(id);
+        }
+    }
+
+    #[cold]
+    fn end_lease(&mut self, id: u64) {
+        let Some(connection) = self.connections.get_mut(id) else { return };
+        connection.out = Vec::new();
+        self.metrics.leases_lapsed += u64::from(connection.state != State::Closed);
+        let reason = self.sessions.end_lease(connection);
+        self.end(id, Action::Abort, reason);
+    }
+
+    /// Closes the connection if its lease has ended, and otherwise schedules its next check.
+    pub(super) fn check_lease(&mut self, id: u64) {
+        let Some(connection) = self.connections.get_mut(id) else { return };
+        match self.sessions.check_lease(connection, &self.config, self.turn.now_us()) {
+            LeaseCheck::Valid => {}
+            LeaseCheck::Lapsed => self.end_lease(id),
+            LeaseCheck::ReadOnlyEnded(reason) => self.end(id, Action::Close, reason),
+        }
+    }
+
+    /// Rejects new clients from now on, and closes up to `count` more connections once their requests are complete.
+    /// Returns the number of connections that are still open.
+    pub fn drain(&mut self, count: usize) -> usize {
+        let (idle, remaining) = self.connections.drain(count);
+        for id in idle {
+            self.end(id, Action::Close, "the node is being drained");
+        }
+        remaining
+    }
+
+    /// Accepts new clients again.
+    pub const fn undrain(&mut self) {
+        self.connections.undrain();
+    }
+
+    /// For a node that learns only later which member it is. Has no effect once a batch is numbered.
+    pub const fn set_member(&mut self, member: u32) {
+        if !self.proposals.has_started_run() {
+            self.config.member = member;
+        }
+    }
+
+    /// Sets whether the entries that this node builds as leader enforce hard quotas.
+    pub const fn set_quota_enforcement(&mut self, enabled: bool) {
+        self.proposals.set_quota_enforcement(enabled);
+    }
+
+    /// Lets ClickHouse clients send writes of up to `bytes_max`, which must fit into the log together with a full
+    /// batch. By default their writes are limited to `frame_bytes_max`, like those of other clients.
+    pub const fn allow_large_writes(&mut self, bytes_max: usize) {
+        self.proposals.allow_large_writes(bytes_max);
+    }
+
+    /// Accepts this token from now on.
+    pub fn set_superuser_token(&mut self, token: SuperuserToken) {
+        self.config.superuser_token = Some(token);
+    }
+}

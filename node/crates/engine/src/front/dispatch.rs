@@ -1,0 +1,458 @@
+//! Routes each frame: a handshake asks the log for a session, a write joins a batch, and the rest is served locally.
+
+use super::auth::sasl::LoginStep;
+use super::auth::sets::decode_auth;
+use super::auth::superuser::is_superuser;
+use super::config::Config;
+use super::connection::handshake::{ConnectRequest, ConnectResponse, is_foreign, passwords_agree};
+use super::connection::{Answer, LocalRequest, PendingKind, PendingRequest, State, TokenAnswer};
+use super::limits::SASL_TOKEN_BYTES_MAX;
+use super::opcode::{Class, class_of, disabled, shows_state, split_header};
+use super::proposal::batch::WriteHeader;
+use super::read::Header;
+use super::read::clickhouse::is_extension;
+use super::session::is_local;
+use super::{Action, Front};
+use crate::error::ErrorCode;
+use crate::jute::{Reader, Writer};
+use crate::machine::CONFIG_PATH;
+use crate::ops;
+
+impl Front {
+    /// The first frame: a session is created or attached through the log, or the client is refused.
+    pub(super) fn on_connect_request(&mut self, id: u64, frame: &[u8], now_us: i64) {
+        if is_foreign(frame) {
+            // The answer names protocol 0. A client that wanted compression connects again without; any other says so.
+            return self.refuse_session(id, "asks for ClickHouse's protocol 10, 11 or 12");
+        }
+        let Ok(request) = ConnectRequest::decode(frame) else {
+            self.metrics.handshakes_refused += 1;
+            return self.end(id, Action::Close, "the first frame is no ConnectRequest");
+        };
+        if let Some(reason) = self.why_not_serve(&request) {
+            self.metrics.handshakes_refused += 1;
+            return self.end(id, Action::Close, reason);
+        }
+        if let Some(connection) = self.connections.get_mut(id) {
+            connection.has_read_only = request.has_read_only;
+        }
+        if self.read_only() {
+            if !self.serve_read_only(id, &request) {
+                self.metrics.handshakes_refused += 1;
+                self.end(id, Action::Close, "this member has no lease from a leader");
+            }
+            return;
+        }
+        if request.session == 0
+            && self.connections.get(id).is_some_and(|c| {
+                self.sessions.is_over_share(&c.address, &self.machine, &self.config)
+            })
+        {
+            self.metrics.handshakes_refused += 1;
+            let reason = "its address has too many sessions for the ensemble's memory limit";
+            return self.end(id, Action::Close, reason);
+        }
+        if request.session == 0 {
+            let body = self.granted_timeout_ms(&request).to_be_bytes();
+            return self.ask_for_session(id, 0, ops::CREATE_SESSION, &body, now_us);
+        }
+        if !self.is_owner(&request) {
+            return self.refuse_session(id, "wrong password");
+        }
+        if request.last_zxid_seen > self.machine.last_zxid() {
+            if let Some(connection) = self.connections.get_mut(id) {
+                connection.state = State::Opening;
+            }
+            return self.wait_for_barrier(id, (0, ops::ATTACH_SESSION), frame, now_us);
+        }
+        self.take_up_session(id, &request, now_us);
+    }
+
+    /// Serves a client that asks for a read-only server. Returns false for any other client.
+    pub(super) fn serve_read_only(&mut self, id: u64, request: &ConnectRequest<'_>) -> bool {
+        if !(self.config.read_only_mode && request.read_only && self.read_only()) {
+            return false;
+        }
+        if request.session != 0 && !self.is_owner(request) {
+            self.refuse_session(id, "wrong password");
+            return true;
+        }
+        let session =
+            if request.session == 0 { self.sessions.next_local_id() } else { request.session };
+        let password = self.machine.password(session);
+        let timeout_ms = self.granted_timeout_ms(request);
+
+        let response = ConnectResponse { timeout_ms, session, password, read_only: true };
+        self.connections.accept(id, &response);
+        true
+    }
+
+    /// Decides about a client that had seen a later zxid than this node when it connected. Everything that was
+    /// committed at that moment is applied by now. If the client has still seen more, the data were replaced by older
+    /// ones. What the client saw may be lost, so its session ends.
+    pub(super) fn judge_client_ahead(&mut self, id: u64, frame: &[u8], now_us: i64) {
+        let Ok(request) = ConnectRequest::decode(frame) else { return };
+        if request.last_zxid_seen > self.machine.last_zxid() {
+            self.metrics.clients_ahead += 1;
+            return self
+                .refuse_session(id, "its client has seen a zxid that was never reached here");
+        }
+        self.take_up_session(id, &request, now_us);
+    }
+
+    fn take_up_session(&mut self, id: u64, request: &ConnectRequest<'_>, now_us: i64) {
+        let body = self.granted_timeout_ms(request).to_be_bytes();
+        self.metrics.sessions_revalidated += 1;
+        self.ask_for_session(id, request.session, ops::ATTACH_SESSION, &body, now_us);
+    }
+
+    /// Whether it is a session's own client that asks. This node may not have heard of the session yet:
+    /// the log knows whether it lives.
+    pub(super) fn is_owner(&self, request: &ConnectRequest<'_>) -> bool {
+        let ours = self.machine.password(request.session);
+        let old = self.machine.zookeeper_password(request.session, request.last_zxid_seen);
+        passwords_agree(ours, request.password)
+            || old.is_some_and(|old| passwords_agree(old, request.password))
+    }
+
+    /// The timeout is negotiated at every connect, for a session taken up again too.
+    pub(super) fn granted_timeout_ms(&self, request: &ConnectRequest<'_>) -> i32 {
+        let Config { min_session_timeout_ms, max_session_timeout_ms, .. } = self.config;
+        request.timeout_ms.clamp(min_session_timeout_ms, max_session_timeout_ms)
+    }
+
+    fn why_not_serve(&self, request: &ConnectRequest<'_>) -> Option<String> {
+        if !self.machine.bootstrapped() {
+            return Some("the cluster is not bootstrapped".into());
+        }
+        if self.connections.is_draining() {
+            return Some("the node is being drained".into());
+        }
+        if let Some(reason) = self.proposals.rejection() {
+            return Some(format!("no sessions while writes are refused: {reason}"));
+        }
+        // With a leader the node can wait until it has what the client has seen; without one it cannot.
+        (self.read_only() && request.last_zxid_seen > self.machine.last_zxid())
+            .then(|| "the client has seen more than this member, which has no lease".into())
+    }
+
+    fn ask_for_session(&mut self, id: u64, session: i64, op: i32, body: &[u8], now_us: i64) {
+        self.sessions.touch_reconnecting(session, now_us, self.proposals.is_leading());
+        let pending = PendingRequest { xid: 0, op, start_us: now_us, kind: PendingKind::Write };
+        let Some(connection) = self.connections.enqueue(id, pending) else { return };
+        connection.state = State::Opening;
+        let header = WriteHeader { conn: id, session, xid: 0, op, auth: connection.auth };
+        self.proposals.push(self.auth.sets_mut(), header, body);
+    }
+
+    /// Tells the client that its session is gone, which makes it ask for a new one.
+    pub(super) fn refuse_session(&mut self, id: u64, reason: &'static str) {
+        self.connections.write_connect_response(id, &ConnectResponse::REFUSED);
+        self.metrics.handshakes_refused += 1;
+        self.end(id, Action::Close, reason);
+    }
+
+    pub(super) fn on_request(&mut self, id: u64, frame: &[u8], now_us: i64) {
+        let Ok((xid, op, body)) = split_header(frame) else {
+            return self.end(id, Action::Close, "a frame without a request header");
+        };
+        if !matches!(op, ops::AUTH | ops::SASL) && !self.has_required_scheme(id) {
+            return self.refuse_unauthenticated(id, xid, op, now_us);
+        }
+        if is_extension(op)
+            && let Some(connection) = self.connections.get_mut(id)
+        {
+            connection.speaks_clickhouse = true;
+        }
+        if frame.len() > self.config.frame_bytes_max
+            && frame.len() > self.proposals.request_bytes_max(op, &self.config)
+        {
+            self.metrics.large_requests_refused += 1;
+            return self.answer_later(id, xid, op, Answer::error(ErrorCode::BAD_ARGUMENTS), now_us);
+        }
+        match class_of(op) {
+            Class::Local => self.on_local(id, xid, op, body, now_us),
+            Class::Write => self.on_write(id, xid, op, body, now_us),
+            Class::Sync => self.on_sync(id, xid, body, now_us),
+            Class::Auth => self.on_auth(id, xid, body, now_us),
+            Class::Sasl => self.on_sasl(id, xid, body, now_us),
+            Class::Unknown => {
+                let answer = Answer::error(ErrorCode::UNIMPLEMENTED);
+                self.answer_later(id, xid, op, answer, now_us);
+            }
+        }
+    }
+
+    /// Answers and closes as ZooKeeper does with `enforce.auth.enabled`. Its clients know this error, and give up.
+    fn refuse_unauthenticated(&mut self, id: u64, xid: i32, op: i32, now_us: i64) {
+        if let Some(connection) = self.connections.get_mut(id) {
+            connection.state = State::Draining;
+        }
+        self.metrics.auth_failed += 1;
+        let answer = Answer {
+            error: ErrorCode::SESSION_CLOSED_REQUIRE_SASL_AUTH,
+            without_zxid: true,
+            then_close: Some("it has not authenticated by any of auth.required_schemes"),
+        };
+        self.answer_later(id, xid, op, answer, now_us);
+    }
+
+    fn on_local(&mut self, id: u64, xid: i32, op: i32, body: &[u8], now_us: i64) {
+        let Some(connection) = self.connections.get_mut(id) else { return };
+        if self.config.linearizable_reads && shows_state(op) && !connection.read_only {
+            return self.wait_for_barrier(id, (xid, op), body, now_us);
+        }
+        if connection.queue.is_empty() {
+            self.run_local(id, Header { xid, op, start_us: now_us }, body, now_us);
+        } else {
+            let response_bytes = self.machine.estimate_response(
+                connection.session,
+                op,
+                body,
+                connection.largest_write_bytes,
+            );
+            let kind = PendingKind::Local(LocalRequest { body: body.into(), response_bytes });
+            self.connections.enqueue(id, PendingRequest { xid, op, start_us: now_us, kind });
+            self.metrics.reads_behind_writes += 1;
+        }
+    }
+
+    fn on_sync(&mut self, id: u64, xid: i32, body: &[u8], now_us: i64) {
+        if self.connections.get(id).is_some_and(|connection| connection.read_only) {
+            return self.on_read_only_write(id, xid, ops::SYNC, now_us);
+        }
+        self.wait_for_barrier(id, (xid, ops::SYNC), body, now_us);
+    }
+
+    fn has_required_scheme(&self, id: u64) -> bool {
+        self.config.required_schemes.is_empty()
+            || self
+                .connections
+                .get(id)
+                .is_some_and(|c| self.auth.has_required_scheme(c, &self.config))
+    }
+
+    /// Puts a request into its connection's queue until the barrier is passed.
+    pub(super) fn wait_for_barrier(
+        &mut self,
+        id: u64,
+        (xid, op): (i32, i32),
+        body: &[u8],
+        now_us: i64,
+    ) {
+        let Some(connection) = self.connections.get_mut(id) else { return };
+        let response_bytes = self.machine.estimate_response(
+            connection.session,
+            op,
+            body,
+            connection.largest_write_bytes,
+        );
+        let local = LocalRequest { body: body.into(), response_bytes };
+        let kind = PendingKind::Barrier(self.barriers.join(id), local);
+        self.connections.enqueue(id, PendingRequest { xid, op, start_us: now_us, kind });
+    }
+
+    /// Only a session that nobody else knows can end here.
+    fn on_read_only_write(&mut self, id: u64, xid: i32, op: i32, now_us: i64) {
+        let mut answer = Answer::error(ErrorCode::NOT_READ_ONLY);
+        if let Some(connection) = self.connections.get_mut(id)
+            && op == ops::CLOSE_SESSION
+            && is_local(connection.session)
+        {
+            connection.state = State::Draining;
+            answer = Answer { then_close: Some(""), ..Answer::error(ErrorCode::OK) };
+        }
+        self.answer_later(id, xid, op, answer, now_us);
+    }
+
+    fn on_write(&mut self, id: u64, xid: i32, op: i32, body: &[u8], now_us: i64) {
+        if self.connections.get(id).is_some_and(|connection| connection.read_only) {
+            return self.on_read_only_write(id, xid, op, now_us);
+        }
+        if self.proposals.rejects_writes() {
+            let answer = Answer::error(ErrorCode::SYSTEM_ERROR);
+            return self.answer_later(id, xid, op, answer, now_us);
+        }
+        if op == ops::IMPORT
+            && let Some(error) = self.check_import(id)
+        {
+            return self.answer_later(id, xid, op, Answer::error(error), now_us);
+        }
+        if op == ops::RECONFIG && self.config.reconfig_enabled {
+            return self.on_reconfig(id, xid, body, now_us);
+        }
+        if op == ops::RECONFIG {
+            self.audit_reconfig(id, false);
+        }
+        let pending = PendingRequest { xid, op, start_us: now_us, kind: PendingKind::Write };
+        let Some(connection) = self.connections.enqueue(id, pending) else { return };
+        if op == ops::CLOSE_SESSION {
+            connection.state = State::Draining;
+        }
+
+        connection.write_bytes += body.len();
+        connection.scanned_znodes += self.machine.estimate_scan(op, body);
+        connection.largest_write_bytes = connection.largest_write_bytes.max(body.len());
+        let (session, auth) = (connection.session, connection.auth);
+        let header = WriteHeader { conn: id, session, xid, op, auth };
+        self.proposals.note_write(connection, now_us);
+        let mut push = |op, body| {
+            self.proposals.push(self.auth.sets_mut(), WriteHeader { op, ..header }, body);
+        };
+        match disabled(&self.config, op, body) {
+            None => push(op, body),
+            Some(_) if op == ops::MULTI => push(ops::MULTI_WITHOUT_TTL, body),
+            Some(code) => push(ops::ERROR, &code.0.to_be_bytes()),
+        }
+    }
+
+    /// Returns the error for an import by this connection, or `None` if it may enter the log.
+    pub(super) fn check_import(&mut self, id: u64) -> Option<ErrorCode> {
+        let ids = self.auth.ids(self.connections.get(id)?.auth);
+        if is_superuser(&self.config, ids) {
+            return None;
+        }
+        self.metrics.auth_failed += 1;
+        Some(ErrorCode::NO_AUTH)
+    }
+
+    /// An auth packet holds for every request after it; its answer waits for its turn.
+    fn on_auth(&mut self, id: u64, xid: i32, body: &[u8], now_us: i64) {
+        if !self.config.ensemble_names.is_empty()
+            && let Ok(("ensemble", name)) = decode_auth(body)
+        {
+            return self.on_ensemble_name(id, xid, name.unwrap_or_default(), now_us);
+        }
+        let Some(connection) = self.connections.get_mut(id) else { return };
+
+        let mut answer = Answer::error(ErrorCode::OK);
+        answer.without_zxid = true;
+        if !self.auth.add_credentials(connection, body, &self.config, self.machine.meter()) {
+            connection.state = State::Draining;
+            answer.error = ErrorCode::AUTH_FAILED;
+            answer.then_close = Some("authentication failed");
+            self.metrics.auth_failed += 1;
+        }
+        self.answer_later(id, xid, ops::AUTH, answer, now_us);
+    }
+
+    /// The client says which ensemble it looks for. If it is another one, it gets no answer: one would end its session,
+    /// and it is to try its next address.
+    fn on_ensemble_name(&mut self, id: u64, xid: i32, name: &[u8], now_us: i64) {
+        let names = &self.config.ensemble_names;
+        if !name.is_empty() && !names.iter().any(|own| own.as_bytes() == name) {
+            return self.end(id, Action::Close, "it looks for an ensemble of another name");
+        }
+        let mut answer = Answer::error(ErrorCode::OK);
+        answer.without_zxid = true;
+        self.answer_later(id, xid, ops::AUTH, answer, now_us);
+    }
+
+    /// Hands the token out. Where nobody can log in, the client gets a null token, as from ZooKeeper, and gives up or
+    /// goes on as nobody. ZooKeeper hangs up on a client whose token cannot be read, too.
+    pub(super) fn on_sasl(&mut self, id: u64, xid: i32, body: &[u8], now_us: i64) {
+        let Ok(Some(token)) = Reader::new(body).buf() else {
+            return self.end(id, Action::Close, "a request sasl without a token");
+        };
+        if token.len() > SASL_TOKEN_BYTES_MAX {
+            self.metrics.auth_failed += 1;
+            let length = token.len();
+            let reason =
+                format!("SASL token of {length} bytes exceeds the limit of {SASL_TOKEN_BYTES_MAX}");
+            return self.end(id, Action::Close, reason);
+        }
+        if !self.config.sasl_enabled {
+            let kind = PendingKind::Token(TokenAnswer { token: None, error: ErrorCode::OK });
+            let pending = PendingRequest { xid, op: ops::SASL, start_us: now_us, kind };
+            return self.answer_in_turn(id, pending);
+        }
+        let Some(connection) = self.connections.get_mut(id) else { return };
+        connection.state = State::Asking;
+        let kind = PendingKind::Driver;
+        self.connections.enqueue(id, PendingRequest { xid, op: ops::SASL, start_us: now_us, kind });
+        self.auth.submit_login_token(id, token);
+    }
+
+    /// Answers the token that this connection sent last.
+    pub fn send_sasl_response(&mut self, id: u64, step: LoginStep, now_us: i64) {
+        let answer = self.auth.complete_step(id, step, &mut self.connections, &self.config);
+        self.metrics.auth_failed += u64::from(answer.error != ErrorCode::OK);
+        let kind = PendingKind::Token(answer);
+        self.answer_asked(id, ops::SASL, (ops::SASL, kind), now_us);
+    }
+
+    /// Hands the request out, if its sender may write /zookeeper/config.
+    pub(super) fn on_reconfig(&mut self, id: u64, xid: i32, body: &[u8], now_us: i64) {
+        let Some(connection) = self.connections.get_mut(id) else { return };
+        let mut kind = PendingKind::Driver;
+        if self.machine.may_reconfigure(self.auth.ids(connection.auth)) {
+            connection.state = State::Asking;
+            self.proposals.push_reconfig(id, body);
+        } else {
+            kind = PendingKind::Answer(Answer::error(ErrorCode::NO_AUTH));
+        }
+        let pending = PendingRequest { xid, op: ops::RECONFIG, start_us: now_us, kind };
+        if matches!(pending.kind, PendingKind::Answer(_)) {
+            self.audit_reconfig(id, false);
+            return self.answer_in_turn(id, pending);
+        }
+        self.connections.enqueue(id, pending);
+    }
+
+    /// How it ended. The answer of a success is /zookeeper/config as this node serves it by now.
+    pub fn complete_reconfig(&mut self, id: u64, error: i32, now_us: i64) {
+        self.audit_reconfig(id, error == ErrorCode::OK.0);
+        if error != ErrorCode::OK.0 {
+            let kind = PendingKind::Answer(Answer::error(ErrorCode(error)));
+            return self.answer_asked(id, ops::RECONFIG, (ops::RECONFIG, kind), now_us);
+        }
+        let mut body = Vec::new();
+        body.put_string(CONFIG_PATH);
+        body.put_bool(false);
+        let kind = PendingKind::Local(LocalRequest { body: body.into(), response_bytes: 0 });
+        self.answer_asked(id, ops::RECONFIG, (ops::GET_DATA, kind), now_us);
+    }
+
+    /// The driver has carried out what a connection asked for by `op`. It is answered in its turn, as if the client had
+    /// asked for `answer`, and the connection takes more again.
+    pub(super) fn answer_asked(
+        &mut self,
+        id: u64,
+        op: i32,
+        answer: (i32, PendingKind),
+        now_us: i64,
+    ) {
+        self.observe(now_us);
+        self.begin_turn();
+        let Some(connection) = self.connections.get_mut(id) else { return };
+        let asked = connection.queue.back_mut().filter(|last| last.op == op);
+        let Some(last) = asked.filter(|_| connection.state == State::Asking) else { return };
+        (last.op, last.kind) = answer;
+        connection.state = State::Open;
+        self.answer_waiting(id, now_us);
+        self.consume_held(id, now_us);
+        self.stop_when_full(id);
+        self.read_stopped_again();
+    }
+
+    fn audit_reconfig(&mut self, id: u64, succeeded: bool) {
+        if let Some(connection) = self.connections.get(id) {
+            self.auth.audit_reconfig(connection, succeeded);
+        }
+    }
+
+    fn answer_later(&mut self, id: u64, xid: i32, op: i32, answer: Answer, now_us: i64) {
+        let kind = PendingKind::Answer(answer);
+        self.answer_in_turn(id, PendingRequest { xid, op, start_us: now_us, kind });
+    }
+
+    /// Answers now, if nothing is pending before it; else in its turn.
+    pub(super) fn answer_in_turn(&mut self, id: u64, pending: PendingRequest) {
+        let Some(connection) = self.connections.get_mut(id) else { return };
+        if connection.queue.is_empty() {
+            self.run(id, &pending, pending.start_us);
+        } else {
+            self.connections.enqueue(id, pending);
+        }
+    }
+}

@@ -1,0 +1,291 @@
+//! The input side of a connection: accepting it, splitting its bytes into frames, and backpressure.
+
+use std::borrow::Cow;
+
+use super::budget::admission::Obstacle;
+use super::connection::flow::may_go_on;
+use super::connection::framing::{BadLength, Frame, LENGTH_BYTES};
+use super::connection::{Pause, State};
+use super::limits::STOPPED_CHECKED_MAX;
+use super::{Action, Front};
+use crate::ops;
+
+/// The length field of a ping, which consists of an xid and an opcode.
+const PING_LENGTH: [u8; 4] = 8_i32.to_be_bytes();
+
+impl Front {
+    /// A client connected; returns the connection's id.
+    pub fn connect(&mut self, address: &str, now_us: i64) -> u64 {
+        let auth = self.auth.connect(address, &self.config);
+        let touched_us = self.sessions.clock_us();
+        let connection = self.connections.insert(address, auth, touched_us);
+        connection.metrics.established_us = now_us;
+        let id = connection.id;
+        let address = self.config.hash_address(address);
+        self.budget.connect(id, address);
+        self.watches.connect(id, address);
+
+        self.metrics.connections_accepted += 1;
+        id
+    }
+
+    /// The connection's certificate names `subject`, as scheme x509 of the ACLs; `is_super` passes every
+    /// ACL. Call it right after `connect`, once.
+    pub fn certify(&mut self, id: u64, subject: &str, is_super: bool) {
+        let Some(connection) = self.connections.get_mut(id) else { return };
+        if !self.auth.add_certificate(connection, subject, is_super, &self.config) {
+            self.end(id, Action::Close, "the subject of its certificate is too long");
+        }
+    }
+
+    /// Takes one socket read. What can be answered is in `take_output` of this connection
+    /// afterwards.
+    ///
+    /// Input that is kept back because its answers are many, or took long, goes on with the next call,
+    /// which may bring no bytes; the driver is told to stop reading, once for every call that keeps
+    /// some back. What is kept back because too much is outstanding goes on when the log has answered.
+    pub fn feed(&mut self, id: u64, data: &[u8], now_us: i64) {
+        self.feed_shared(id, data, now_us, 1);
+    }
+
+    /// Like `feed`, but divides one turn of work among `sharers` such calls.
+    pub fn feed_shared(&mut self, id: u64, data: &[u8], now_us: i64, sharers: usize) {
+        self.observe(now_us);
+        self.turn.begin_shared(&self.machine, sharers.max(1));
+        // A feed without bytes counts too: it comes when the client has taken answers.
+        self.touch(id);
+        self.enforce_lease(id);
+        let must_wait = self.machine.is_unfinished();
+        let Some(mut connection) = self.connections.get_mut(id) else { return };
+        self.metrics.bytes_received += data.len() as u64;
+        if connection.state == State::Closed {
+            return;
+        }
+        if must_wait {
+            if self.answer_ping(id, data, now_us) {
+                return;
+            }
+            return self.feed_later(id, data);
+        }
+        // What is written now is fetched with this call: it need not be listed as dirty.
+        let was_dirty = core::mem::replace(&mut connection.dirty, true);
+        if connection.pause != Pause::Not {
+            self.resume(id, now_us);
+            let Some(again) = self.connections.get_mut(id) else { return };
+            connection = again;
+        }
+        if connection.held.is_empty() {
+            self.consume(id, Cow::Borrowed(data), now_us);
+        } else {
+            connection.hold(data);
+            self.consume_held(id, now_us);
+        }
+        let Some(connection) = self.connections.set_dirty(id, was_dirty) else { return };
+        if connection.stopped {
+            self.read_again(id);
+        } else {
+            self.stop_when_full(id);
+        }
+        self.resume_memory_waiters();
+    }
+
+    /// Responds to a lone ping while a write is in progress, because a ping reads no state. Returns whether it did.
+    fn answer_ping(&mut self, id: u64, data: &[u8], now_us: i64) -> bool {
+        let Some(frame) = data.strip_prefix(&PING_LENGTH) else { return false };
+        let is_next = frame.get(4..) == Some(&ops::PING.to_be_bytes())
+            && self.connections.get(id).is_some_and(|c| {
+                c.state == State::Open && !c.stopped && c.queue.is_empty() && c.held.is_empty()
+            });
+        if is_next {
+            self.on_frame(id, frame, now_us);
+        }
+        is_next
+    }
+
+    /// Keeps input back until the request is finished that is being applied.
+    fn feed_later(&mut self, id: u64, data: &[u8]) {
+        let Some(connection) = self.connections.get_mut(id) else { return };
+        connection.hold(data);
+        connection.is_blocked = !connection.held.is_empty();
+        if !connection.stopped {
+            self.connections.stop(id);
+        }
+        self.postpone(id);
+        self.settle();
+    }
+
+    /// Goes on with what was kept back.
+    pub(super) fn consume_held(&mut self, id: u64, now_us: i64) {
+        let Some(connection) = self.connections.get_mut(id) else { return };
+        if connection.held.is_empty() || connection.held.len() < connection.receiving_bytes {
+            connection.is_blocked = false;
+            return;
+        }
+        connection.receiving_bytes = 0;
+        let held = core::mem::take(&mut connection.held);
+        self.consume(id, Cow::Owned(held), now_us);
+    }
+
+    /// Handles the frames in `input` until one is incomplete or has to wait, and keeps the rest in `held`.
+    fn consume(&mut self, id: u64, input: Cow<'_, [u8]>, now_us: i64) {
+        let mut rest = &*input;
+        let (obstacle, receiving_bytes) = loop {
+            let connection = self.connections.get(id).filter(|c| takes_input(c.state));
+            let Some(connection) = connection else {
+                rest = &[];
+                break (None, 0);
+            };
+            let max = if connection.speaks_clickhouse {
+                self.config.clickhouse_frame_bytes_max()
+            } else {
+                self.config.frame_bytes_max
+            };
+            let frame = match Frame::peek(rest, max) {
+                Ok(Some(frame)) => frame,
+                Ok(None) => break (None, 0),
+                Err(BadLength(length)) => {
+                    self.metrics.large_requests_refused += 1;
+                    let reason = format!("a frame of {length} bytes; 0 to {max} are allowed");
+                    self.end(id, Action::Close, reason);
+                    continue;
+                }
+            };
+            if let Some(obstacle) = self.admission().obstacle(connection, &frame) {
+                // A received frame stays in transfer while it waits. Otherwise ever more would be let in behind it.
+                let bytes = if frame.is_complete() { LENGTH_BYTES + frame.length } else { 0 };
+                break (Some(obstacle), bytes);
+            }
+            if !frame.is_complete() {
+                // A connection without a session cannot reserve memory by declaring a length.
+                let has_session = connection.state != State::Handshake;
+                break (None, if has_session { LENGTH_BYTES + frame.length } else { 0 });
+            }
+            rest = &rest[LENGTH_BYTES + frame.length..];
+            self.on_frame(id, frame.payload, now_us);
+            self.settle();
+        };
+        let Some(connection) = self.connections.get(id) else { return };
+        let is_paused = connection.pause != Pause::Not;
+        let was_waiting = connection.held.capacity() > 0
+            || connection.is_blocked
+            || connection.receiving_bytes > 0;
+        // Usually there is nothing to record, and `get_mut` would cost another measurement.
+        if (was_waiting || !rest.is_empty())
+            && let Some(connection) = self.connections.get_mut(id)
+        {
+            connection.held =
+                if rest.len() == input.len() { input.into_owned() } else { rest.to_vec() };
+            (connection.is_blocked, connection.receiving_bytes) =
+                (obstacle.is_some(), receiving_bytes);
+        }
+        match obstacle {
+            Some(Obstacle::Feed) if !is_paused => self.connections.pause(id, Pause::Input),
+            Some(Obstacle::Memory) => self.wait_for_memory(id),
+            _ => {}
+        }
+        self.settle();
+    }
+
+    fn on_frame(&mut self, id: u64, frame: &[u8], now_us: i64) {
+        self.metrics.received += 1;
+        let Some(connection) = self.connections.get_mut(id) else { return };
+        connection.metrics.received += 1;
+        connection.asked_bytes = frame.len();
+        if connection.state == State::Handshake {
+            self.on_connect_request(id, frame, now_us);
+            self.check_lease(id);
+        } else {
+            self.on_request(id, frame, now_us);
+        }
+    }
+
+    /// The socket is gone. Watches go with it; the session stays until its deadline.
+    pub fn disconnect(&mut self, id: u64) {
+        if let Some(connection) = self.connections.get_mut(id) {
+            connection.cancel_suspended(&mut self.machine);
+            connection.charge.release();
+        }
+        self.measure_changed();
+        let Some(connection) = self.connections.remove(id) else { return };
+        self.watches.disconnect(id);
+        self.sessions.disconnect(&connection, self.proposals.is_leading());
+        self.auth.disconnect(&connection);
+        if self.connections.stopped().len() <= STOPPED_CHECKED_MAX {
+            self.read_stopped_again();
+        } else {
+            self.resume_memory_waiters();
+        }
+    }
+
+    /// Whether so many requests are outstanding in all that connections with such requests are not read.
+    fn is_full(&self) -> bool {
+        self.connections.outstanding() >= self.config.outstanding_max || self.proposals.is_full()
+    }
+
+    /// The feed that a paused connection waited for.
+    pub(super) fn resume(&mut self, id: u64, now_us: i64) {
+        let was_suspended = self.connections.get(id).is_some_and(|c| !c.suspended.is_empty());
+        if was_suspended && (self.budget.defers_large() || !self.resume_suspended(id, now_us)) {
+            return self.connections.stop(id);
+        }
+        let Some(pause) = self.connections.unpause(id) else { return };
+        if pause == Pause::Answers || was_suspended {
+            self.answer_waiting(id, now_us);
+        }
+    }
+
+    pub(super) fn stop_when_full(&mut self, id: u64) {
+        self.connections.stop_when_full(id, &self.config, self.is_full());
+    }
+
+    fn read_again(&mut self, id: u64) {
+        self.connections.read_again(id, &self.config, self.is_full());
+    }
+
+    /// Does the same for all connections, after something was answered. Goes on with input that they sent before.
+    pub(super) fn read_stopped_again(&mut self) {
+        self.proposals.forget_settled(&self.config, &self.machine);
+        self.resume_memory_waiters();
+        if self.connections.stopped().is_empty() || self.machine.is_unfinished() {
+            return;
+        }
+        for at in 0..self.connections.stopped().len() {
+            let (id, full) = (self.connections.stopped()[at], self.is_full());
+            let Some(connection) = self.connections.get(id) else { continue };
+            if connection.is_blocked && may_go_on(connection, &self.config, full) {
+                self.consume_held(id, self.turn.now_us());
+            }
+        }
+        self.connections.release_stopped(&self.config, self.is_full());
+    }
+
+    pub(super) fn wait_for_memory(&mut self, id: u64) {
+        if let Some(connection) = self.connections.get_mut(id)
+            && self.budget.wait_for_memory(connection, &self.config, self.turn.now_us())
+        {
+            self.metrics.memory_waits += 1;
+        }
+    }
+
+    /// Resumes connections that wait for memory, as far as memory and the work limit of this turn allow.
+    pub fn resume_memory_waiters(&mut self) {
+        for _ in 0..self.budget.waiter_count() {
+            let Some(id) = self.admission().next_due_waiter() else { return };
+            if self.turn.is_exhausted(&self.machine) || self.machine.is_unfinished() {
+                return;
+            }
+            self.budget.remove_first_waiter();
+            let Some(connection) = self.connections.get_mut(id) else { continue };
+            connection.waits_for_memory = false;
+            self.budget.exempt(self.admission().is_congested(false).then_some(id));
+            self.answer_waiting(id, self.turn.now_us());
+            self.consume_held(id, self.turn.now_us());
+            self.budget.exempt(None);
+            self.read_again(id);
+        }
+    }
+}
+
+const fn takes_input(state: State) -> bool {
+    !matches!(state, State::Draining | State::Leaving | State::Closed)
+}

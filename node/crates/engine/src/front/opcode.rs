@@ -1,0 +1,100 @@
+//! Classifies request opcodes by how they are served.
+
+use super::config::Config;
+use crate::error::ErrorCode;
+use crate::jute::{Malformed, Reader};
+use crate::machine::asks_for_ttl;
+use crate::ops;
+
+/// Who answers an operation that a client asks for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Class {
+    /// The log.
+    Write,
+    /// This node, from its state.
+    Local,
+    /// This node, once it knows what all others wrote.
+    Sync,
+    Auth,
+    Sasl,
+    Unknown,
+}
+
+pub const fn class_of(op: i32) -> Class {
+    match op {
+        ops::CREATE
+        | ops::DELETE
+        | ops::SET_DATA
+        | ops::SET_ACL
+        | ops::MULTI
+        | ops::CREATE2
+        | ops::RECONFIG
+        | ops::CREATE_CONTAINER
+        | ops::CREATE_TTL
+        | ops::IMPORT
+        | ops::CHECK_NOT_EXISTS..=ops::TRY_REMOVE
+        | ops::CLOSE_SESSION => Class::Write,
+        ops::EXISTS
+        | ops::GET_DATA
+        | ops::GET_ACL
+        | ops::GET_ACL_AND_TYPE
+        | ops::IMPORT_STATUS
+        | ops::GET_CHILDREN
+        | ops::GET_CHILDREN2
+        | ops::PING
+        | ops::CHECK_WATCHES
+        | ops::REMOVE_WATCHES
+        | ops::MULTI_READ
+        | ops::SET_WATCHES
+        | ops::SET_WATCHES2
+        | ops::GET_EPHEMERALS
+        | ops::GET_ALL_CHILDREN_NUMBER
+        | ops::ADD_WATCH
+        | ops::FILTERED_LIST
+        | ops::LIST_WITH_STATS_AND_DATA
+        | ops::LIST_RECURSIVE
+        | ops::WHO_AM_I => Class::Local,
+        ops::SYNC => Class::Sync,
+        ops::AUTH => Class::Auth,
+        ops::SASL => Class::Sasl,
+        _ => Class::Unknown,
+    }
+}
+
+/// What `linearizable_reads` is about: answers that tell what is in the tree.
+pub const fn shows_state(op: i32) -> bool {
+    matches!(
+        op,
+        ops::EXISTS
+            | ops::GET_DATA
+            | ops::GET_ACL
+            | ops::GET_ACL_AND_TYPE
+            | ops::GET_CHILDREN
+            | ops::GET_CHILDREN2
+            | ops::MULTI_READ
+            | ops::GET_EPHEMERALS
+            | ops::GET_ALL_CHILDREN_NUMBER
+            | ops::FILTERED_LIST
+            | ops::LIST_WITH_STATS_AND_DATA
+            | ops::LIST_RECURSIVE
+    )
+}
+
+/// What counts as a write in the statistics.
+pub fn is_write(op: i32) -> bool {
+    class_of(op) == Class::Write || matches!(op, ops::CREATE_SESSION | ops::ATTACH_SESSION)
+}
+
+/// The code that a request, or something in a multi, is to end with because of this node's configuration.
+/// The other nodes may be configured otherwise, so the log gets the outcome instead of the request.
+pub fn disabled(config: &Config, op: i32, body: &[u8]) -> Option<ErrorCode> {
+    if op == ops::RECONFIG && !config.reconfig_enabled {
+        return Some(ErrorCode::RECONFIG_DISABLED);
+    }
+    (!config.ttl_enabled && asks_for_ttl(op, body)).then_some(ErrorCode::UNIMPLEMENTED)
+}
+
+pub fn split_header(frame: &[u8]) -> Result<(i32, i32, &[u8]), Malformed> {
+    let mut reader = Reader::new(frame);
+    Ok((reader.i32()?, reader.i32()?, reader.rest()))
+}

@@ -1,0 +1,243 @@
+//! Writes on their way to the log are gathered in batches of bounded size.
+//!
+//! Writes go straight into the next batch while it has space. The rest wait in a fair queue with one flow for each
+//! connection, so a client that sends one write passes the backlog of clients that pipeline thousands.
+
+use super::prompt_clients::PromptClients;
+use crate::auth::AuthId;
+use crate::entry::{BatchBuilder, BatchId};
+use crate::fairness::FairQueue;
+use crate::front::auth::sets::{AuthSetId, AuthSets};
+use crate::front::limits::{BATCH_RESERVE_PARTS, BATCHES_WAITING_MAX};
+
+/// What a write is, besides its body.
+#[derive(Clone, Copy, Debug)]
+pub struct WriteHeader {
+    pub conn: u64,
+    pub session: i64,
+    pub xid: i32,
+    pub op: i32,
+    pub auth: AuthSetId,
+}
+
+#[derive(Debug)]
+struct QueuedWrite {
+    header: WriteHeader,
+    body: Box<[u8]>,
+}
+
+impl QueuedWrite {
+    fn bytes(&self) -> usize {
+        size_of::<Self>() + self.body.len()
+    }
+}
+
+/// The gathered writes. Those of one connection stay in order.
+#[derive(Debug)]
+pub struct Batches {
+    /// Writes behind `filling`. Each holds a reference to its auth list.
+    backlog: FairQueue<u64, QueuedWrite>,
+    filling: BatchBuilder,
+    /// Names the batch being filled, for the auth lists that are in it; 0 is none.
+    epoch: u64,
+    bytes_max: usize,
+    backlog_bytes: usize,
+    pub clients: PromptClients,
+    /// Each auth list says so: see `AuthId::knows_sasl`.
+    knows_sasl: bool,
+}
+
+impl Batches {
+    pub fn new(bytes_max: usize, knows_sasl: bool) -> Self {
+        Self {
+            backlog: FairQueue::default(),
+            filling: BatchBuilder::default(),
+            epoch: 1,
+            bytes_max,
+            backlog_bytes: 0,
+            clients: PromptClients::new(),
+            knows_sasl,
+        }
+    }
+
+    pub fn push(&mut self, sets: &mut AuthSets, header: WriteHeader, body: &[u8]) {
+        if !self.has_full_batch() && self.append(sets, header, body) {
+            return;
+        }
+        sets.retain(header.auth);
+        let write = QueuedWrite { header, body: body.into() };
+        self.backlog_bytes += write.bytes();
+        self.backlog.push(header.conn, write.bytes(), write);
+    }
+
+    /// Fills the next batch from the backlog. Call it before `finish`.
+    pub fn fill(&mut self, sets: &mut AuthSets) {
+        let mut backlog = core::mem::take(&mut self.backlog);
+        while self.filling.bytes() < self.bytes_max
+            && let Some(write) = backlog.peek()
+            && self.append(sets, write.header, &write.body)
+        {
+            self.backlog_bytes -= write.bytes();
+            sets.release(write.header.auth);
+            backlog.pop();
+        }
+        self.backlog = backlog;
+    }
+
+    /// Adds a write to the next batch. Returns false if the batch cannot take another auth list.
+    fn append(&mut self, sets: &mut AuthSets, header: WriteHeader, body: &[u8]) -> bool {
+        let Some(auth) = self.auth_index(sets, header.auth) else { return false };
+        let WriteHeader { conn, session, xid, op, .. } = header;
+        self.filling.push(conn, session, xid, op, auth, body);
+        true
+    }
+
+    fn auth_index(&mut self, sets: &mut AuthSets, set: AuthSetId) -> Option<u16> {
+        if let Some(index) = sets.index_in(set, self.epoch) {
+            return Some(index);
+        }
+        let also = self.knows_sasl.then(AuthId::knows_sasl);
+        let index = self.filling.add_auth(sets.ids(set), also.as_ref())?;
+        sets.set_index(set, self.epoch, index);
+        Some(index)
+    }
+
+    fn has_full_batch(&self) -> bool {
+        let unreserved = self.bytes_max - self.bytes_max / BATCH_RESERVE_PARTS;
+        !self.backlog.is_empty() || self.filling.bytes() >= unreserved
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.backlog.is_empty() && self.filling.is_empty()
+    }
+
+    /// Whether the log must take some before more is gathered.
+    pub const fn is_full(&self) -> bool {
+        self.bytes() >= BATCHES_WAITING_MAX * self.bytes_max
+    }
+
+    /// Whether the next batch will not grow: it is full, or nearly all who were answered have joined it.
+    pub fn is_whole(&self) -> bool {
+        self.has_full_batch() || self.clients.have_returned()
+    }
+
+    /// Bytes of everything that is gathered.
+    pub const fn bytes(&self) -> usize {
+        self.backlog_bytes + self.filling.bytes()
+    }
+
+    /// Bytes that `finish` will append.
+    pub const fn next_bytes(&self) -> usize {
+        self.filling.finished_bytes()
+    }
+
+    /// Appends the next batch to `out`.
+    pub fn finish(&mut self, id: BatchId, out: &mut Vec<u8>) {
+        self.clients.batch_left();
+        self.epoch += 1;
+        self.filling.finish(id, out);
+    }
+
+    /// Drops everything that was gathered, and names the connection of each write.
+    pub fn forget(&mut self, sets: &mut AuthSets, mut each: impl FnMut(u64)) {
+        core::mem::take(&mut self.filling).conns().for_each(&mut each);
+        self.epoch += 1;
+        while let Some(write) = self.backlog.pop() {
+            sets.release(write.header.auth);
+            each(write.header.conn);
+        }
+        self.backlog_bytes = 0;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::auth::AuthId;
+    use crate::entry::{Entry, Rules, begin_entry};
+    use crate::front::auth::sets::NOBODY;
+    use crate::front::keyed_hash::KeyedState;
+
+    fn header(xid: i32, auth: AuthSetId) -> WriteHeader {
+        WriteHeader { conn: 1, session: 2, xid, op: 5, auth }
+    }
+
+    fn build(batches: &mut Batches, sets: &mut AuthSets) -> Option<Vec<u8>> {
+        if batches.is_empty() {
+            return None;
+        }
+        batches.fill(sets);
+        let mut payload = begin_entry(1, Rules::default(), 0);
+        let expected = payload.len() + batches.next_bytes();
+        batches.finish(BatchId::of_leader(9), &mut payload);
+        assert_eq!(payload.len(), expected);
+        Some(payload)
+    }
+
+    fn decoded(payload: Option<Vec<u8>>) -> (usize, Vec<(i32, u16, usize)>) {
+        let payload = payload.unwrap_or_default();
+        let Ok(entry) = Entry::decode(&payload) else { return (usize::MAX, Vec::new()) };
+        let mut batch = entry.batches[0].clone();
+        let mut requests = Vec::new();
+        while let Ok(Some(request)) = batch.next_request() {
+            requests.push((request.xid, request.auth, request.body.len()));
+        }
+        (batch.auth_lists.len(), requests)
+    }
+
+    /// A list of ids is in each batch once, whoever uses it.
+    #[test]
+    fn auth_list_travels_once_per_batch() {
+        let mut sets = AuthSets::new(KeyedState::new(1));
+        let other = sets.acquire(vec![AuthId { scheme: "ip".into(), id: "::1".into() }]);
+        let mut batches = Batches::new(10_000, false);
+        for round in 0..2 {
+            for xid in 0..4 {
+                let auth = if xid % 2 == 0 { NOBODY } else { other };
+                batches.push(&mut sets, header(xid, auth), b"");
+            }
+            let expected = vec![(0, 0, 0), (1, 1, 0), (2, 0, 0), (3, 1, 0)];
+            assert_eq!(decoded(build(&mut batches, &mut sets)), (2, expected), "round {round}");
+            assert!(batches.is_empty());
+        }
+    }
+
+    /// It would only keep its clients waiting: whoever comes later joins the next one.
+    #[test]
+    fn full_batch_waits_for_nobody() {
+        let mut sets = AuthSets::new(KeyedState::new(1));
+        let mut batches = Batches::new(1000, false);
+        for answered_in in &mut [0; 10] {
+            batches.clients.answer(answered_in);
+        }
+        batches.push(&mut sets, header(0, NOBODY), &[0; 300]);
+        assert!(!batches.is_whole());
+        batches.push(&mut sets, header(1, NOBODY), &[0; 800]);
+        assert!(batches.is_whole());
+    }
+
+    /// Entries keep the order of the writes and stop growing once they reach the size.
+    #[test]
+    fn batches_are_bounded_and_ordered() {
+        let mut sets = AuthSets::new(KeyedState::new(1));
+        let mut batches = Batches::new(1000, false);
+        for xid in 0..10 {
+            batches.push(&mut sets, header(xid, NOBODY), &[0; 300]);
+        }
+        assert!(!batches.is_full());
+        let mut seen = Vec::new();
+        while let Some(payload) = build(&mut batches, &mut sets) {
+            assert!(payload.len() < 1000 + 400);
+            seen.extend(decoded(Some(payload)).1.iter().map(|request| request.0));
+        }
+        assert_eq!(seen, (0..10).collect::<Vec<_>>());
+        for xid in 0..100 {
+            batches.push(&mut sets, header(xid, NOBODY), &[0; 300]);
+        }
+        assert!(batches.is_full());
+        let mut conns = Vec::new();
+        batches.forget(&mut sets, |conn| conns.push(conn));
+        assert_eq!(conns, [1; 100]);
+        assert!(batches.is_empty() && !batches.is_full());
+    }
+}

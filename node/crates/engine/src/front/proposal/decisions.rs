@@ -1,0 +1,89 @@
+//! Requests that the leader issues itself: session expiries, removal of containers and TTL znodes, and capacities.
+
+use super::Proposals;
+use crate::entry::{BatchBuilder, BatchId, Rules, begin_entry};
+use crate::front::config::Config;
+use crate::front::limits::{COLLECT_LOOKS_MAX, COLLECT_MAX, DECISIONS_BYTES_MAX};
+use crate::jute::Writer;
+use crate::machine::Machine;
+use crate::ops;
+
+/// The first entry of a new cluster.
+pub fn bootstrap_entry(
+    origin: u64,
+    cluster_id: &[u8],
+    secret: &[u8],
+    first_session: i64,
+    now_ms: i64,
+) -> Vec<u8> {
+    let mut body = Vec::with_capacity(64);
+    body.put_buf(Some(cluster_id));
+    body.put_buf(Some(secret));
+    body.put_i64(first_session);
+    let mut batch = BatchBuilder::default();
+    let auth = batch.add_auth(&[], None).unwrap_or_default();
+    batch.push(0, 0, 0, ops::BOOTSTRAP, auth, &body);
+    let mut entry = begin_entry(now_ms, Rules::default(), batch.finished_bytes());
+    batch.finish(BatchId::of_leader(origin), &mut entry);
+    entry
+}
+
+impl Proposals {
+    /// Puts a decision of the leader into its next entry. It is in no numbered batch, so a former leader never sends
+    /// it again.
+    pub fn decide(&mut self, op: i32, body: &[u8]) {
+        // No client has asked for it, so the one list of ids is empty.
+        if self.decisions.is_empty() {
+            self.decisions.add_auth(&[], None);
+        }
+        self.decisions.push(0, 0, 0, op, 0, body);
+    }
+
+    /// Puts some removable containers and outlived TTL nodes into the leader's next entry. Returns whether the
+    /// round through all of them is unfinished, so that this is to be called again soon.
+    pub fn collect(
+        &mut self,
+        config: &Config,
+        machine: &mut Machine,
+        wall_ms: i64,
+        now_us: i64,
+    ) -> bool {
+        if !self.leading {
+            return false;
+        }
+        if self.collecting > 0 || self.rejects_writes() {
+            return true;
+        }
+        let time_ms = self.entry_time.now(wall_ms, machine.time_ms(), now_us);
+        let unused_ms = config.container_unused_ms;
+        let mut looks = COLLECT_LOOKS_MAX;
+        while self.collecting < COLLECT_MAX && self.can_decide() {
+            let next = machine.next_collectable(time_ms, unused_ms, &mut looks);
+            let Some((path, czxid)) = next else { return looks == 0 };
+            let mut body = Vec::with_capacity(path.len() + 20);
+            body.put_string(&path);
+            body.put_i64(czxid);
+            if unused_ms != 0 {
+                body.put_i64(unused_ms);
+            }
+            self.decide(ops::COLLECT, &body);
+            self.collecting += 1;
+        }
+        true
+    }
+
+    /// Records that one of this node's `COLLECT` requests was applied.
+    pub const fn note_collected(&mut self) {
+        self.collecting = self.collecting.saturating_sub(1);
+    }
+
+    /// Returns whether writes are accepted and the next entry has space for another decision.
+    pub const fn can_decide(&self) -> bool {
+        !self.rejects_writes() && self.decisions.bytes() < DECISIONS_BYTES_MAX
+    }
+
+    pub(super) fn discard_decisions(&mut self) {
+        self.decisions = BatchBuilder::default();
+        self.collecting = 0;
+    }
+}

@@ -1,0 +1,182 @@
+//! Everything on its way into the log: client writes, the leader's own requests and membership changes.
+//!
+//! ```text
+//! client writes ─► batch.rs ─► forwarding.rs ─► (on the leader) queue.rs ─► log entry
+//!                                                           decisions.rs ─┘
+//! ```
+
+pub mod batch;
+pub mod decisions;
+pub mod entry_time;
+pub mod forwarding;
+pub mod prompt_clients;
+pub mod queue;
+
+use std::collections::BTreeMap;
+
+use super::auth::sets::AuthSets;
+use super::config::Config;
+use super::connection::Connection;
+use super::opcode::is_write;
+use crate::entry::{BatchBuilder, Rules};
+use crate::machine::Machine;
+use crate::ops;
+use batch::{Batches, WriteHeader};
+use entry_time::EntryTime;
+use forwarding::{Numbering, PendingBatches};
+use queue::ProposalQueue;
+
+/// The writes that this node has accepted and not applied yet.
+pub struct Proposals {
+    batches: Batches,
+    numbering: Numbering,
+    unsettled: PendingBatches,
+    queue: ProposalQueue,
+    /// The leader's own requests for its next entry, such as session expiries.
+    decisions: BatchBuilder,
+    /// `COLLECT` requests that are not applied yet. No new round starts until there are none.
+    collecting: usize,
+    /// (connection, request body) of the `reconfig` requests that the driver has not taken yet.
+    reconfigs: Vec<(u64, Box<[u8]>)>,
+    leading: bool,
+    entry_time: EntryTime,
+    /// The rules of the entries that this node builds.
+    rules: Rules,
+    /// The reason why writes are rejected, if they are.
+    rejection: Option<Box<str>>,
+    /// The size limit for writes of ClickHouse clients.
+    large_write_bytes_max: usize,
+}
+
+impl Proposals {
+    pub fn new(config: &Config) -> Self {
+        Self {
+            batches: Batches::new(config.batch_bytes_max, config.sasl_enabled),
+            numbering: Numbering::default(),
+            unsettled: PendingBatches::default(),
+            queue: ProposalQueue::default(),
+            decisions: BatchBuilder::default(),
+            collecting: 0,
+            reconfigs: Vec::new(),
+            leading: true,
+            entry_time: EntryTime::default(),
+            rules: Rules::default(),
+            rejection: None,
+            large_write_bytes_max: 0,
+        }
+    }
+
+    /// Adds a write to the next batch.
+    pub fn push(&mut self, sets: &mut AuthSets, header: WriteHeader, body: &[u8]) {
+        self.batches.push(sets, header, body);
+    }
+
+    /// Records that a connection has sent a write, to measure how promptly clients follow up.
+    pub const fn note_write(&mut self, connection: &mut Connection, now_us: i64) {
+        let pause_us = now_us - connection.metrics.last_response_us;
+        self.batches.clients.ask(
+            &mut connection.answered_in,
+            pause_us,
+            connection.metrics.latency.last,
+        );
+    }
+
+    /// Records that a connection has received the response to a write.
+    pub const fn note_write_response(&mut self, connection: &mut Connection) {
+        self.batches.clients.answer(&mut connection.answered_in);
+    }
+
+    pub const fn has_prompt_clients(&self) -> bool {
+        self.batches.clients.are_prompt()
+    }
+
+    /// Returns whether the log must take some batches before more writes are accepted.
+    pub const fn is_full(&self) -> bool {
+        self.batches.is_full()
+    }
+
+    /// Returns the size of this node's writes that are not applied yet.
+    pub const fn bytes(&self) -> usize {
+        self.batches.bytes() + self.unsettled.bytes
+    }
+
+    pub const fn is_leading(&self) -> bool {
+        self.leading
+    }
+
+    /// Starts or ends leadership. Every member, including the new leader, resubmits its unsettled batches.
+    pub fn lead(&mut self, leading: bool, config: &Config, machine: &Machine) {
+        if !leading {
+            // The next leader makes its own decisions.
+            self.discard_decisions();
+        }
+        self.leading = leading;
+        self.queue = ProposalQueue::default();
+        if leading {
+            for (_, bytes) in self.pending_batches(config, machine).clone() {
+                self.queue_own_batch(config.member, bytes, false);
+            }
+        }
+    }
+
+    #[cfg(test)]
+    pub const fn prompt_clients_mut(&mut self) -> &mut prompt_clients::PromptClients {
+        &mut self.batches.clients
+    }
+
+    /// Sets whether the entries that this node builds as leader enforce hard quotas.
+    pub const fn set_quota_enforcement(&mut self, enabled: bool) {
+        self.rules.enforces_quotas = enabled;
+    }
+
+    pub const fn allow_large_writes(&mut self, bytes_max: usize) {
+        self.large_write_bytes_max = bytes_max;
+    }
+
+    /// Returns the length up to which a request for `op` may exceed `frame_bytes_max`.
+    pub fn request_bytes_max(&self, op: i32, config: &Config) -> usize {
+        match op {
+            ops::MULTI_READ => config.clickhouse_frame_bytes_max(),
+            // The value that it writes must stay readable.
+            _ if is_write(op) && op != ops::RECONFIG => {
+                self.large_write_bytes_max.min(config.unsent_bytes_max / 2)
+            }
+            _ => 0,
+        }
+    }
+
+    /// Returns the reason why writes are rejected, if they are.
+    pub fn rejection(&self) -> Option<&str> {
+        self.rejection.as_deref()
+    }
+
+    pub const fn rejects_writes(&self) -> bool {
+        self.rejection.is_some()
+    }
+
+    pub fn accept_writes(&mut self) {
+        self.rejection = None;
+    }
+
+    /// Rejects writes from now on and discards those that are not in a numbered batch yet. Returns the number of
+    /// discarded writes by connection.
+    pub fn reject_writes(&mut self, reason: &str, sets: &mut AuthSets) -> BTreeMap<u64, usize> {
+        self.rejection = Some(reason.into());
+        let mut discarded = BTreeMap::new();
+        self.batches.forget(sets, |conn| *discarded.entry(conn).or_default() += 1);
+        self.discard_decisions();
+        discarded
+    }
+
+    pub fn push_reconfig(&mut self, id: u64, body: &[u8]) {
+        self.reconfigs.push((id, body.into()));
+    }
+
+    pub const fn has_reconfigs(&self) -> bool {
+        !self.reconfigs.is_empty()
+    }
+
+    pub fn take_reconfigs(&mut self) -> Vec<(u64, Box<[u8]>)> {
+        core::mem::take(&mut self.reconfigs)
+    }
+}

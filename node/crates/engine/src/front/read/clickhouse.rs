@@ -1,0 +1,180 @@
+//! What clients of ClickHouse need of a node beyond what ZooKeeper's do.
+//!
+//! A connection counts as a ClickHouse client once it reads `/keeper/feature_flags` or `/keeper/api_version`, or sends
+//! an operation that only ClickHouse Keeper has. Its multiReads then use ClickHouse's format: an error has no body, and
+//! watches are set. It may also exceed `frame_bytes_max`, because ClickHouse Keeper has no such limit and ClickHouse
+//! does not split its batches (docs/reference/clickhouse.md).
+//!
+//! The znodes below `/keeper` are not in the tree. No list of the root names them, and whoever creates znodes of the
+//! same names still reads these: what they say has to be true of this node.
+
+use super::Scene;
+use crate::front::config::Config;
+use crate::front::limits::HELD_FRAMES_MIN;
+use crate::jute::{Malformed, Reader, Writer};
+use crate::machine::{Listing, Query, ReadRequest, put_stat, read_header};
+use crate::ops;
+use crate::store::Meta;
+
+const ROOT: &str = "/keeper";
+const FEATURE_FLAGS: &str = "feature_flags";
+const API_VERSION: &str = "api_version";
+const MAX_REQUEST_SIZE: &str = "max_request_size";
+const ZONE: &str = "availability_zone";
+
+/// Filtered lists and multiRead: all that clients know that look at this instead of the flags.
+const VERSION: &[u8] = b"2";
+
+/// What clients may ask for, by ClickHouse's numbers, and its name there.
+const FLAGS: [(&str, When); 15] = [
+    ("filtered_list", When::Always),
+    ("multi_read", When::Always),
+    ("check_not_exists", When::Always),
+    ("create_if_not_exists", When::Always),
+    ("remove_recursive", When::Always),
+    ("multi_watches", When::Always),
+    ("check_stat", When::Always),
+    ("persistent_watches", When::Always),
+    ("create_with_stats", When::Always),
+    ("try_remove", When::Always),
+    ("list_with_stat_and_data", When::Always),
+    ("get_children_recursive", When::Always),
+    ("create_ttl", When::Ttl),
+    ("max_request_size", When::Always),
+    ("create_container", When::Always),
+];
+
+/// What a feature depends on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum When {
+    Always,
+    /// The configuration may switch it off.
+    Ttl,
+}
+
+/// Each feature by its name, and whether clients may ask for it now.
+pub fn features(config: &Config) -> impl Iterator<Item = (&'static str, bool)> {
+    let ttl = config.ttl_enabled;
+    FLAGS.iter().map(move |&(name, when)| {
+        let is_served = match when {
+            When::Always => true,
+            When::Ttl => ttl,
+        };
+        (name, is_served)
+    })
+}
+
+/// The first flag is the highest bit of the first byte.
+fn flag_bytes(config: &Config) -> Vec<u8> {
+    let mut bytes = vec![0; FLAGS.len().div_ceil(8)];
+    for (number, (_, is_served)) in features(config).enumerate() {
+        if let Some(byte) = bytes.get_mut(number / 8) {
+            *byte |= u8::from(is_served) << (7 - number % 8);
+        }
+    }
+    bytes
+}
+
+/// Returns whether `op` is one of the opcodes that ClickHouse Keeper adds to ZooKeeper's.
+pub const fn is_extension(op: i32) -> bool {
+    matches!(op, ops::FILTERED_LIST..=ops::LIST_RECURSIVE)
+}
+
+/// Returns whether ClickHouse Keeper allows `op` in a multiRead and ZooKeeper does not.
+pub const fn is_extension_in_multi_read(op: i32) -> bool {
+    matches!(
+        op,
+        ops::EXISTS
+            | ops::GET_CHILDREN2
+            | ops::FILTERED_LIST
+            | ops::LIST_WITH_STATS_AND_DATA
+            | ops::LIST_RECURSIVE
+    )
+}
+
+/// Returns whether the body of a multiRead contains a sub-request that only ClickHouse Keeper allows.
+pub fn has_extension(body: &[u8]) -> Result<bool, Malformed> {
+    let mut reader = Reader::new(body);
+    while let Some(op) = read_header(&mut reader)? {
+        if !matches!(op, ops::GET_DATA | ops::GET_CHILDREN) {
+            return Ok(is_extension_in_multi_read(op));
+        }
+        let (_path, _watch) = (reader.buf()?, reader.bool()?);
+    }
+    Ok(false)
+}
+
+impl Config {
+    /// Returns the length of the longest frame that a ClickHouse client may send. It is at least `frame_bytes_max`.
+    pub const fn clickhouse_frame_bytes_max(&self) -> usize {
+        let bytes = self.held_bytes_max / HELD_FRAMES_MIN;
+        if bytes < i32::MAX as usize { bytes } else { i32::MAX as usize }
+    }
+}
+
+impl Scene<'_> {
+    /// Answers a read of one of the znodes that are not in the tree. Returns false for any other.
+    pub fn read_keeper_znode(&mut self, request: ReadRequest<'_>) -> bool {
+        let Some(below) = request.path.strip_prefix(ROOT) else { return false };
+        let (data, children) = match below.strip_prefix('/') {
+            Some(name) => match self.data_of(name) {
+                Some(data) => (data, Vec::new()),
+                None => return false,
+            },
+            // One of a client's own is shown instead.
+            None if below.is_empty()
+                && self.machine.store().at(self.viewer.version).lookup(ROOT).is_none() =>
+            {
+                (Vec::new(), self.children())
+            }
+            None => return false,
+        };
+        let out = &mut *self.out;
+        match request.query {
+            Query::Exists => {}
+            Query::Data => {
+                *self.speaks_clickhouse |= matches!(below, "/feature_flags" | "/api_version");
+                out.put_buf(Some(&data));
+            }
+            Query::Children(_) => {
+                out.put_i32(children.len() as i32);
+                for (name, _) in &children {
+                    out.put_string(name);
+                }
+            }
+            _ => return false,
+        }
+        if !matches!(request.query, Query::Children(Listing { parent_stat: false, .. })) {
+            put_stat(&Meta::default(), data.len(), children.len() as u32, out);
+        }
+        if let Query::Children(Listing { stats, data, has_details: true, .. }) = request.query {
+            let stats = if stats { &*children } else { &[] };
+            out.put_i32(stats.len() as i32);
+            for (_, data) in stats {
+                put_stat(&Meta::default(), data.len(), 0, out);
+            }
+            let contents = if data { &*children } else { &[] };
+            out.put_i32(contents.len() as i32);
+            for (_, data) in contents {
+                out.put_buf(Some(data));
+            }
+        }
+        true
+    }
+
+    fn children(&self) -> Vec<(&'static str, Vec<u8>)> {
+        let names = [API_VERSION, FEATURE_FLAGS, MAX_REQUEST_SIZE, ZONE];
+        names.into_iter().filter_map(|name| Some((name, self.data_of(name)?))).collect()
+    }
+
+    fn data_of(&self, name: &str) -> Option<Vec<u8>> {
+        let (frame_bytes_max, zone) = (self.config.clickhouse_frame_bytes_max(), &self.config.zone);
+        match name {
+            FEATURE_FLAGS => Some(flag_bytes(self.config)),
+            API_VERSION => Some(VERSION.to_vec()),
+            MAX_REQUEST_SIZE => Some(frame_bytes_max.to_string().into_bytes()),
+            ZONE if !zone.is_empty() => Some(zone.clone().into_bytes()),
+            _ => None,
+        }
+    }
+}

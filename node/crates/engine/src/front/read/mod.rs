@@ -1,0 +1,164 @@
+//! What this node answers itself: reads of its state, and everything about its watches.
+
+pub mod barriers;
+pub mod clickhouse;
+pub mod streaming;
+pub mod suspended;
+pub mod task;
+
+use super::auth::own_ids;
+use super::auth::sets::put_who_am_i;
+use super::config::Config;
+use super::connection::Connection;
+use super::metrics::Metrics;
+use super::watch::{CHILD, DATA, PERSISTENT, RECURSIVE, Watches};
+use crate::auth::AuthId;
+use crate::error::ErrorCode;
+use crate::jute::{Reader, Writer};
+use crate::machine::{Machine, ReadRequest, Turn, Viewer};
+use crate::ops;
+use crate::store::Version;
+use task::Task;
+
+/// Steps of work for decoding a request header and writing a response header.
+const REQUEST_STEPS: usize = 10;
+
+/// Identifies a request, and when it arrived.
+#[derive(Clone, Copy, Debug)]
+pub struct Header {
+    pub xid: i32,
+    pub op: i32,
+    pub start_us: i64,
+}
+
+/// What a local operation may look at and change.
+pub struct Scene<'a> {
+    pub machine: &'a Machine,
+    pub watches: &'a mut Watches,
+    pub config: &'a Config,
+    pub viewer: Viewer<'a>,
+    pub conn: u64,
+    pub turn: Turn,
+    pub speaks_clickhouse: &'a mut bool,
+    pub out: &'a mut Vec<u8>,
+}
+
+/// Runs the local requests of one connection.
+pub struct ReadExecutor<'a> {
+    pub config: &'a Config,
+    pub machine: &'a Machine,
+    pub watches: &'a mut Watches,
+    pub metrics: &'a mut Metrics,
+    pub connection: &'a mut Connection,
+    pub auth: &'a [AuthId],
+}
+
+impl ReadExecutor<'_> {
+    /// Starts a request, and appends to the connection's output as much of the response body as `turn` allows.
+    /// Unfinished work is left in `task`.
+    pub fn start(
+        &mut self,
+        op: i32,
+        body: &[u8],
+        task: &mut Task,
+        turn: Turn,
+    ) -> Result<(), ErrorCode> {
+        let mut out = core::mem::take(&mut self.connection.out);
+        let outcome = self.in_scene(None, turn, &mut out, |scene| {
+            scene.begin(op, &mut Reader::new(body), task)?;
+            scene.resume(task, body)
+        });
+        self.connection.out = out;
+        outcome
+    }
+
+    /// Runs part of a local request. Fails with `THROTTLED_OP` if it could not set a watch.
+    fn in_scene(
+        &mut self,
+
+        version: Option<Version>,
+        turn: Turn,
+        out: &mut Vec<u8>,
+        run: impl FnOnce(&mut Scene<'_>) -> Result<(), ErrorCode>,
+    ) -> Result<(), ErrorCode> {
+        let rejected = self.watches.rejected();
+        let outcome = run(&mut Scene {
+            machine: self.machine,
+            watches: self.watches,
+            config: self.config,
+            viewer: Viewer { auth: self.auth, session: self.connection.session, version },
+            conn: self.connection.id,
+            turn,
+            speaks_clickhouse: &mut self.connection.speaks_clickhouse,
+            out,
+        });
+        if self.watches.rejected() == rejected {
+            return outcome;
+        }
+        self.metrics.throttled += 1;
+        Err(ErrorCode::THROTTLED_OP)
+    }
+}
+
+impl Scene<'_> {
+    /// Starts a request. Work that its length does not bound is left in `task`.
+    fn begin(&mut self, op: i32, body: &mut Reader<'_>, task: &mut Task) -> Result<(), ErrorCode> {
+        self.machine.meter().charge(REQUEST_STEPS);
+        self.machine.meter().charge_copy(body.rest().len());
+        match op {
+            ops::PING => Ok(()),
+            ops::MULTI_READ => {
+                self.begin_multi(body.rest(), task);
+                Ok(())
+            }
+            ops::SET_WATCHES | ops::SET_WATCHES2 => self.begin_set_watches(op, body.rest(), task),
+            ops::CHECK_WATCHES | ops::REMOVE_WATCHES => self.ask_or_remove(op, body),
+            ops::ADD_WATCH => self.add_watch(body),
+            ops::SYNC => {
+                self.out.put_buf(body.buf()?);
+                Ok(())
+            }
+            ops::IMPORT_STATUS => {
+                self.put_import_status();
+                Ok(())
+            }
+            ops::WHO_AM_I => {
+                put_who_am_i(own_ids(self.viewer.auth, self.config.skip_acl), self.out);
+                Ok(())
+            }
+            _ => self.begin_single(ReadRequest::decode(op, body)?, task),
+        }
+    }
+
+    /// checkWatches and removeWatches: path, type of watch.
+    fn ask_or_remove(&mut self, op: i32, body: &mut Reader<'_>) -> Result<(), ErrorCode> {
+        let path = body.string()?;
+        let kinds = match body.i32()? {
+            1 => CHILD,
+            2 => DATA,
+            3 => DATA | CHILD | PERSISTENT | RECURSIVE,
+            4 => PERSISTENT,
+            5 => RECURSIVE,
+            _ => return Err(ErrorCode::MARSHALLING_ERROR),
+        };
+        let found = if op == ops::REMOVE_WATCHES {
+            self.watches.remove(self.conn, path, kinds)
+        } else {
+            self.watches.kinds(self.conn, path) & kinds != 0
+        };
+        if found { Ok(()) } else { Err(ErrorCode::NO_WATCHER) }
+    }
+
+    /// addWatch needs neither the znode nor a permission; Java's client expects an error code back.
+    fn add_watch(&mut self, body: &mut Reader<'_>) -> Result<(), ErrorCode> {
+        let path = body.string()?;
+        let kind = match body.i32()? {
+            0 => PERSISTENT,
+            1 => RECURSIVE,
+            _ => return Err(ErrorCode::MARSHALLING_ERROR),
+        };
+        self.watches.add(self.conn, path, kind);
+        self.out.put_i32(ErrorCode::OK.0);
+        Ok(())
+    }
+}

@@ -1,0 +1,111 @@
+//! Sends a large response in parts, so that its size is not limited by memory (ADR 16).
+//!
+//! A frame starts with its length, which is unknown until the read is finished. So a suspended read whose response
+//! becomes large runs twice on its pinned version. The first pass discards the output and counts it. The second pass
+//! produces the same bytes, as fast as the client receives them.
+//!
+//! Only final bytes can be discarded or sent (`Task::revisable_bytes`). The names of one list are not final until all
+//! are counted, so they must fit into `unsent_bytes_max`.
+
+use super::ReadExecutor;
+use super::suspended::SuspendedRead;
+use crate::error::ErrorCode;
+use crate::front::connection::framing::LENGTH_BYTES;
+use crate::front::connection::output::REPLY_HEADER_BYTES;
+use crate::front::limits::{BUFFERED_SHARE, OUTPUT_BYTES_MAX};
+use crate::jute::patch_i32;
+
+/// How the response of a suspended read reaches the client.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Delivery {
+    /// It is sent when it is complete.
+    Buffered,
+    /// The first pass. The response holds its header and the revisable bytes.
+    Measuring { discarded_bytes: usize },
+    /// The second pass. The header is sent, so an error can only close the connection.
+    Streaming { remaining_bytes: usize },
+}
+
+impl ReadExecutor<'_> {
+    /// Keeps, discards or sends the output of the last turn of a read. Fails if the response is too large.
+    pub fn deliver(
+        &mut self,
+        read: &mut SuspendedRead,
+        is_congested: bool,
+    ) -> Result<(), ErrorCode> {
+        let final_bytes = read.response.len() - read.task.revisable_bytes();
+        let buffered_bytes_max =
+            (self.config.held_bytes_max / BUFFERED_SHARE).min(self.config.unsent_bytes_max / 2);
+        let is_large = read.response.len() > buffered_bytes_max
+            || (read.response.len() > OUTPUT_BYTES_MAX && is_congested);
+        match read.delivery {
+            Delivery::Streaming { remaining_bytes } => {
+                return stream(read, final_bytes, remaining_bytes);
+            }
+            Delivery::Measuring { discarded_bytes } => {
+                self.measure(read, final_bytes, discarded_bytes)?;
+            }
+            Delivery::Buffered
+                if is_large && read.task.is_reading() && final_bytes > REPLY_HEADER_BYTES =>
+            {
+                self.measure(read, final_bytes, 0)?;
+            }
+            Delivery::Buffered => {}
+        }
+        if read.response.len() > self.config.unsent_bytes_max {
+            return Err(self.abort_read());
+        }
+        Ok(())
+    }
+
+    /// Counts and discards the final bytes, and starts the second pass when the first is finished.
+    fn measure(
+        &mut self,
+
+        read: &mut SuspendedRead,
+        final_bytes: usize,
+        discarded_before: usize,
+    ) -> Result<(), ErrorCode> {
+        let discarded_bytes =
+            discarded_before + read.response.drain(REPLY_HEADER_BYTES..final_bytes).len();
+        read.response.shrink_to(2 * read.response.len() + OUTPUT_BYTES_MAX);
+        let Ok(length) = i32::try_from(REPLY_HEADER_BYTES - LENGTH_BYTES + discarded_bytes) else {
+            return Err(self.abort_read());
+        };
+        read.delivery = Delivery::Measuring { discarded_bytes };
+        if read.task.is_reading() {
+            return Ok(());
+        }
+        let SuspendedRead { header, body, task, version, response, .. } = read;
+        let turn = self.machine.turn(0);
+        self.in_scene(*version, turn, response, |scene| scene.repeat(header.op, body, task))?;
+        patch_i32(&mut read.response, 0, length);
+        read.before.append(&mut read.response);
+        read.delivery = Delivery::Streaming { remaining_bytes: discarded_bytes };
+        self.metrics.reads_streamed += 1;
+        Ok(())
+    }
+
+    /// Counts a response that is too large, and returns the error to send instead.
+    const fn abort_read(&mut self) -> ErrorCode {
+        self.metrics.reads_aborted += 1;
+        ErrorCode::BAD_ARGUMENTS
+    }
+}
+
+/// Makes the final bytes sendable. Fails if the passes differ in length, which is possible because the data of
+/// /zookeeper/config is not versioned.
+fn stream(
+    read: &mut SuspendedRead,
+    final_bytes: usize,
+    remaining_before: usize,
+) -> Result<(), ErrorCode> {
+    let remaining_bytes = remaining_before
+        .checked_sub(final_bytes)
+        .filter(|&bytes| bytes == 0 || read.task.is_reading())
+        .ok_or(ErrorCode::SYSTEM_ERROR)?;
+    read.before.extend_from_slice(read.response.drain(..final_bytes).as_slice());
+    read.response.shrink_to(2 * read.response.len() + OUTPUT_BYTES_MAX);
+    read.delivery = Delivery::Streaming { remaining_bytes };
+    Ok(())
+}

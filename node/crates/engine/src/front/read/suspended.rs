@@ -1,0 +1,206 @@
+//! Reads that did not finish in their first turn (ADR 16).
+//!
+//! A suspended read pins the version that it started on, so writes continue. Its connection is paused, and each feed
+//! continues the read for one turn. Events and later responses are held back behind it:
+//!
+//! ```text
+//! read 1: before, response | read 2: before, response | connection.out
+//!         ▲ only this can be sent
+//! ```
+//!
+//! A connection has more than one only if its own later write was applied before they finished.
+
+use std::collections::VecDeque;
+
+use super::streaming::Delivery;
+use super::task::Task;
+use super::{Header, ReadExecutor};
+use crate::error::ErrorCode;
+use crate::front::connection::Connection;
+use crate::front::connection::output::REPLY_HEADER_BYTES;
+use crate::machine::{Machine, Turn};
+use crate::store::Version;
+
+/// The suspended reads of one connection, in request order.
+#[derive(Debug, Default)]
+pub struct Suspended {
+    reads: VecDeque<SuspendedRead>,
+    bytes: usize,
+    /// The expected size of the first request and its response. Charging it early makes other large reads wait,
+    /// instead of all growing together until the budget is exceeded.
+    reserved_bytes: usize,
+    /// Steps for which writes have waited for these reads.
+    overdue_steps: u64,
+}
+
+#[derive(Debug)]
+pub struct SuspendedRead {
+    pub(super) header: Header,
+    pub(super) body: Box<[u8]>,
+    pub(super) task: Task,
+    /// `None` once the result is complete.
+    pub(super) version: Option<Version>,
+    error: ErrorCode,
+    pub(super) delivery: Delivery,
+    /// Output between the previous suspended response and this one, and the sendable part of a streamed response.
+    pub(super) before: Vec<u8>,
+    pub(super) response: Vec<u8>,
+}
+
+impl SuspendedRead {
+    /// Continues the read for one turn.
+    pub fn resume(&mut self, executor: &mut ReadExecutor<'_>, turn: Turn) -> Result<(), ErrorCode> {
+        let Self { task, body, response, version, .. } = self;
+        executor.in_scene(*version, turn, response, |scene| scene.resume(task, body))
+    }
+
+    /// Records the outcome of a turn, and unpins the version if the read no longer needs it.
+    pub fn end_turn(&mut self, outcome: Result<(), ErrorCode>, machine: &mut Machine) {
+        if let Err(error) = outcome {
+            (self.error, self.task) = (error, Task::default());
+            if matches!(self.delivery, Delivery::Measuring { .. }) {
+                self.delivery = Delivery::Buffered;
+            }
+            // The partial result must not be charged: it could get this or another connection evicted.
+            self.response.truncate(REPLY_HEADER_BYTES);
+            self.response.shrink_to_fit();
+        }
+        if let Some(version) = self.version.take_if(|_| !self.task.is_reading()) {
+            machine.unpin(version);
+        }
+    }
+
+    pub fn is_finished(&self) -> bool {
+        self.task.is_finished()
+    }
+
+    pub const fn delivery(&self) -> Delivery {
+        self.delivery
+    }
+
+    /// The spare capacity of a large buffer is not resident, so lengths are counted.
+    fn bytes(&self) -> usize {
+        size_of::<Self>()
+            + self.body.len()
+            + self.task.memory_bytes()
+            + self.before.len()
+            + self.response.len()
+    }
+}
+
+impl Suspended {
+    pub fn is_empty(&self) -> bool {
+        self.reads.is_empty()
+    }
+
+    pub fn bytes(&self) -> usize {
+        self.bytes.max(self.reserved_bytes)
+    }
+
+    /// Takes the output that precedes every suspended response. `out` is the connection's buffer.
+    pub fn take_sendable(&mut self, out: &mut Vec<u8>) -> Vec<u8> {
+        let Some(first) = self.reads.front_mut() else { return core::mem::take(out) };
+        self.bytes -= first.before.len();
+        core::mem::take(&mut first.before)
+    }
+
+    /// Returns the size of the output that precedes the first suspended response, or `None` if there is no read.
+    pub fn sendable_bytes(&self) -> Option<usize> {
+        self.reads.front().map(|first| first.before.len())
+    }
+
+    /// Returns the index of the read that pins `version`, unless writes have already waited `steps_max` for these reads.
+    pub fn find_pinning(&self, version: Version, steps_max: u64) -> Option<usize> {
+        self.reads
+            .iter()
+            .position(|read| read.version == Some(version))
+            .filter(|_| self.overdue_steps < steps_max)
+    }
+
+    /// Records that writes have waited `steps` for these reads.
+    pub const fn add_overdue_steps(&mut self, steps: u64) {
+        self.overdue_steps += steps;
+    }
+
+    /// Puts back a read that `remove` returned.
+    pub fn restore(&mut self, index: usize, read: SuspendedRead) {
+        if index == 0 && read.delivery != Delivery::Buffered {
+            self.reserved_bytes = 0;
+        }
+        self.insert(index, read);
+    }
+
+    fn insert(&mut self, index: usize, read: SuspendedRead) {
+        self.bytes += read.bytes();
+        self.reads.insert(index, read);
+    }
+
+    pub fn remove(&mut self, index: usize) -> Option<SuspendedRead> {
+        self.reads.remove(index).inspect(|read| self.bytes -= read.bytes())
+    }
+}
+
+impl Connection {
+    /// Suspends a request whose partial response starts at `at` in the connection's output.
+    pub fn suspend(
+        &mut self,
+        header: Header,
+        body: &[u8],
+        task: Task,
+        at: usize,
+        machine: &mut Machine,
+        free_bytes: usize,
+    ) {
+        if self.suspended.is_empty() {
+            let expected = machine.estimate_response(self.session, header.op, body, 0);
+            self.suspended.reserved_bytes = body.len() + expected.min(free_bytes / 4);
+        }
+        let response = self.out.split_off(at);
+        let mut before = core::mem::take(&mut self.out);
+        before.shrink_to_fit();
+        let version = task.is_reading().then(|| machine.pin(self.id));
+        let read = SuspendedRead {
+            header,
+            body: body.into(),
+            task,
+            version,
+            error: ErrorCode::OK,
+            delivery: Delivery::Buffered,
+            before,
+            response,
+        };
+        self.suspended.insert(self.suspended.reads.len(), read);
+    }
+
+    /// Discards the suspended reads of a closing connection, and the output behind them.
+    pub fn cancel_suspended(&mut self, machine: &mut Machine) {
+        self.out = self.suspended.take_sendable(&mut self.out);
+        for read in core::mem::take(&mut self.suspended).reads {
+            if let Some(version) = read.version {
+                machine.unpin(version);
+            }
+        }
+    }
+
+    /// Makes the first suspended response sendable, with the output that follows it. Returns its header and status.
+    pub fn complete_first_suspended(&mut self) -> Option<(Header, ErrorCode)> {
+        let mut read = self.suspended.remove(0)?;
+        if matches!(read.delivery, Delivery::Streaming { .. }) {
+            read.response.extend_from_slice(read.task.events());
+        } else {
+            read.task.finish(read.header.op, read.error, &mut read.response, 0);
+        }
+        self.suspended.reserved_bytes = 0;
+        let mut output = read.response;
+        output.splice(..0, read.before);
+        output.extend(self.suspended.take_sendable(&mut self.out));
+        output.shrink_to_fit();
+        if let Some(next) = self.suspended.reads.front_mut() {
+            self.suspended.bytes += output.len();
+            next.before = output;
+        } else {
+            self.out = output;
+        }
+        Some((read.header, read.error))
+    }
+}

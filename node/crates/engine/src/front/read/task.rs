@@ -1,0 +1,336 @@
+//! The resumable part of a local request: one read, a multiRead, or the watches of a setWatches.
+//!
+//! A task first produces its result from one version of the state, and then sets the watches that it could not set at
+//! that version. Each of those is compared with the current state, as after a reconnect, and fires immediately if its
+//! znode has changed.
+
+use std::collections::VecDeque;
+
+use super::Scene;
+use super::clickhouse::{has_extension, is_extension_in_multi_read};
+use crate::error::ErrorCode;
+use crate::front::connection::output::{end_reply, put_event};
+use crate::front::watch::{CHILD, DATA, PERSISTENT, RECURSIVE};
+use crate::jute::Reader;
+use crate::machine::{
+    EventKind, Query, Read, ReadRequest, STEPS_PER_PATH, put_end, put_error, put_header,
+    read_header,
+};
+use crate::ops;
+
+/// The zxid in the header of an event that reports a missed change.
+const CATCH_UP_ZXID: i64 = -1;
+
+#[derive(Debug, Default)]
+pub struct Task {
+    work: Option<Work>,
+    /// Watches to set, each with the offset of its path in the request.
+    watches: VecDeque<(u32, Watch)>,
+    /// The zxid of the state that these watches refer to.
+    since: i64,
+    /// Events for the watches whose znodes have changed since then.
+    events: Vec<u8>,
+    /// A multiRead uses ClickHouse's format.
+    is_clickhouse: bool,
+    /// The result is being produced for the second time (`streaming.rs`). The first pass has recorded the watches.
+    is_repeated: bool,
+}
+
+#[derive(Debug)]
+enum Work {
+    Single(Read),
+    /// `offset` is where the next sub-request starts.
+    Multi {
+        offset: usize,
+        current: Option<SubRead>,
+    },
+}
+
+#[derive(Debug)]
+struct SubRead {
+    /// `None` if the result is already written.
+    read: Result<Option<Read>, ErrorCode>,
+    result_op: i32,
+    /// Bytes at the end of the output that an error would replace: its result so far, including the header.
+    written: usize,
+    /// The offset of its path and its query, if it requests a watch.
+    watch: Option<(u32, Query)>,
+}
+
+/// The kinds of watches, in the order of the lists in setWatches2.
+#[derive(Clone, Copy, Debug)]
+enum Watch {
+    Data,
+    Absent,
+    Children,
+    Persistent,
+    Recursive,
+}
+
+impl Watch {
+    /// Returns the watch that a read leaves. Only `exists` leaves one on a missing znode.
+    const fn after(query: Query, error: Option<ErrorCode>) -> Option<Self> {
+        match (query, error) {
+            (Query::Exists, Some(ErrorCode::NO_NODE)) => Some(Self::Absent),
+            (Query::Exists | Query::Data, None) => Some(Self::Data),
+            (Query::Children(_), None) => Some(Self::Children),
+            _ => None,
+        }
+    }
+
+    const fn bit(self) -> u8 {
+        match self {
+            Self::Data | Self::Absent => DATA,
+            Self::Children => CHILD,
+            Self::Persistent => PERSISTENT,
+            Self::Recursive => RECURSIVE,
+        }
+    }
+}
+
+impl Task {
+    /// Returns whether the task still needs its version of the state.
+    pub const fn is_reading(&self) -> bool {
+        self.work.is_some()
+    }
+
+    pub fn is_finished(&self) -> bool {
+        self.work.is_none() && self.watches.is_empty()
+    }
+
+    pub fn memory_bytes(&self) -> usize {
+        let read = match &self.work {
+            Some(
+                Work::Single(read)
+                | Work::Multi { current: Some(SubRead { read: Ok(Some(read)), .. }), .. },
+            ) => read.memory_bytes(),
+            _ => 0,
+        };
+        read + self.watches.capacity() * size_of::<(u32, Watch)>() + self.events.capacity()
+    }
+
+    /// Returns how many bytes at the end of the output the task may still change or read. Earlier ones are final.
+    pub const fn revisable_bytes(&self) -> usize {
+        match &self.work {
+            Some(Work::Single(read)) => read.revisable_bytes(),
+            Some(Work::Multi { current: Some(sub), .. }) => sub.written,
+            _ => 0,
+        }
+    }
+
+    /// Returns the events for watches that missed a change.
+    pub fn events(&self) -> &[u8] {
+        &self.events
+    }
+
+    /// Completes the response that starts at `at`, and adds the events. These follow the response of a read, because
+    /// a client registers its watches only when it receives that.
+    pub fn finish(&self, op: i32, error: ErrorCode, out: &mut Vec<u8>, at: usize) {
+        end_reply(out, at, error);
+        if !self.events.is_empty() {
+            let at = if is_set_watches(op) { at } else { out.len() };
+            out.splice(at..at, self.events.iter().copied());
+        }
+    }
+}
+
+pub const fn is_set_watches(op: i32) -> bool {
+    matches!(op, ops::SET_WATCHES | ops::SET_WATCHES2)
+}
+
+impl Scene<'_> {
+    /// Starts a single read, and leaves in `task` what does not fit into this turn.
+    pub fn begin_single(
+        &mut self,
+        request: ReadRequest<'_>,
+        task: &mut Task,
+    ) -> Result<(), ErrorCode> {
+        let outcome = self.begin_read(request).and_then(|read| {
+            if let Some(mut read) = read
+                && !self.resume_read(&mut read)?
+            {
+                task.work = Some(Work::Single(read));
+            }
+            Ok(())
+        });
+        if request.watch
+            && let Some(watch) = Watch::after(request.query, outcome.err())
+        {
+            self.watches.add(self.conn, request.path, watch.bit());
+        }
+        outcome
+    }
+
+    pub fn begin_multi(&mut self, body: &[u8], task: &mut Task) {
+        if !*self.speaks_clickhouse {
+            self.machine.meter().charge_copy(body.len());
+            *self.speaks_clickhouse = has_extension(body) == Ok(true);
+        }
+        task.since = self.machine.last_zxid();
+        task.is_clickhouse = *self.speaks_clickhouse;
+        task.work = Some(Work::Multi { offset: 0, current: None });
+    }
+
+    /// Restarts a task that has produced its result, so that it produces the same bytes again.
+    pub fn repeat(&self, op: i32, body: &[u8], task: &mut Task) -> Result<(), ErrorCode> {
+        task.is_repeated = true;
+        task.work = Some(if op == ops::MULTI_READ {
+            Work::Multi { offset: 0, current: None }
+        } else {
+            let request = ReadRequest::decode(op, &mut Reader::new(body))?;
+            Work::Single(self.machine.begin_read(request, self.viewer)?)
+        });
+        Ok(())
+    }
+
+    /// Decodes a setWatches completely, so that a malformed one has no effect.
+    pub fn begin_set_watches(
+        &self,
+        op: i32,
+        body: &[u8],
+        task: &mut Task,
+    ) -> Result<(), ErrorCode> {
+        let lists =
+            [Watch::Data, Watch::Absent, Watch::Children, Watch::Persistent, Watch::Recursive];
+        let mut reader = Reader::new(body);
+        self.machine.meter().charge_processing(body.len());
+        task.since = reader.i64()?;
+        for watch in lists.into_iter().take(if op == ops::SET_WATCHES { 3 } else { 5 }) {
+            for _ in 0..reader.vec_len()?.unwrap_or(0) {
+                task.watches.push_back(((body.len() - reader.rest().len()) as u32, watch));
+                reader.string()?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Continues a task until it is finished or the turn is over.
+    pub fn resume(&mut self, task: &mut Task, body: &[u8]) -> Result<(), ErrorCode> {
+        while !task.is_finished() && !self.machine.is_over(self.turn) {
+            if task.is_reading() {
+                self.read_some(task, body)?;
+            } else if self.machine.is_unfinished() {
+                // Watches are compared with the current state, which is not readable during a write.
+                break;
+            } else if let Some((offset, watch)) = task.watches.pop_front() {
+                self.catch_up(path_at(body, offset), watch, task);
+            }
+        }
+        Ok(())
+    }
+
+    fn read_some(&mut self, task: &mut Task, body: &[u8]) -> Result<(), ErrorCode> {
+        let is_clickhouse = task.is_clickhouse;
+        let (offset, current) = match &mut task.work {
+            None => return Ok(()),
+            Some(Work::Single(read)) => {
+                if self.resume_read(read)? {
+                    task.work = None;
+                }
+                return Ok(());
+            }
+            Some(Work::Multi { offset, current }) => (offset, current),
+        };
+        if current.is_none() {
+            *current = self.begin_sub_read(body, offset, is_clickhouse)?;
+        }
+        let Some(sub) = current else {
+            put_end(self.out);
+            task.work = None;
+            return Ok(());
+        };
+        let at = self.out.len() - sub.written;
+        let outcome = match &mut sub.read {
+            Ok(Some(read)) => self.resume_read(read),
+            Ok(None) => Ok(true),
+            Err(error) => Err(*error),
+        };
+        if outcome == Ok(false) {
+            let is_final = matches!(&sub.read, Ok(Some(read)) if read.only_appends());
+            sub.written = if is_final { 0 } else { self.out.len() - at };
+            return Ok(());
+        }
+        if let Err(error) = outcome {
+            self.out.truncate(at);
+            if is_clickhouse {
+                put_header(sub.result_op, false, error.0, self.out);
+            } else {
+                put_error(error, self.out);
+            }
+        }
+        if let Some((offset, query)) = sub.watch.filter(|_| !task.is_repeated)
+            && let Some(watch) = Watch::after(query, outcome.err())
+        {
+            // A znode below /keeper is not in the tree, and would appear to have been deleted.
+            if self.viewer.version.is_none() || matches!(sub.read, Ok(None)) {
+                self.watches.add(self.conn, path_at(body, offset), watch.bit());
+            } else {
+                task.watches.push_back((offset, watch));
+            }
+        }
+        *current = None;
+        Ok(())
+    }
+
+    /// Starts the next sub-request of a multiRead. Returns `None` after the last one.
+    fn begin_sub_read(
+        &mut self,
+        body: &[u8],
+        offset: &mut usize,
+        is_clickhouse: bool,
+    ) -> Result<Option<SubRead>, ErrorCode> {
+        let mut reader = Reader::new(body.get(*offset..).unwrap_or_default());
+        let Some(op) = read_header(&mut reader)? else { return Ok(None) };
+        let result_op = match op {
+            ops::GET_DATA | ops::GET_CHILDREN => op,
+            ops::FILTERED_LIST if is_clickhouse => ops::GET_CHILDREN2,
+            _ if is_clickhouse && is_extension_in_multi_read(op) => op,
+            _ => return Err(ErrorCode::MARSHALLING_ERROR),
+        };
+        let (at, path_offset) = (self.out.len(), (body.len() - reader.rest().len()) as u32);
+        let request = ReadRequest::decode(op, &mut reader)?;
+        *offset = body.len() - reader.rest().len();
+        self.machine.meter().charge(STEPS_PER_PATH);
+        put_header(result_op, false, 0, self.out);
+        // ZooKeeper's multiRead has no virtual znodes, and ignores the watch flag.
+        let read = if is_clickhouse {
+            self.begin_read(request)
+        } else {
+            self.machine.begin_read(request, self.viewer).map(Some)
+        };
+        let watch = (is_clickhouse && request.watch).then_some((path_offset, request.query));
+        Ok(Some(SubRead { read, result_op, written: self.out.len() - at, watch }))
+    }
+
+    #[inline]
+    fn begin_read(&mut self, request: ReadRequest<'_>) -> Result<Option<Read>, ErrorCode> {
+        if self.read_keeper_znode(request) {
+            return Ok(None);
+        }
+        self.machine.begin_read(request, self.viewer).map(Some)
+    }
+
+    #[inline]
+    fn resume_read(&mut self, read: &mut Read) -> Result<bool, ErrorCode> {
+        self.machine.resume_read(read, self.viewer, self.turn, self.out)
+    }
+
+    /// Sets a watch, or reports the change that it missed. A znode that the client may not read is watched without an
+    /// event, which would reveal more than a read does.
+    fn catch_up(&mut self, path: &str, watch: Watch, task: &mut Task) {
+        self.machine.meter().charge(2 * STEPS_PER_PATH);
+        let missed = match (watch, self.machine.readable_zxids(path, self.viewer.auth)) {
+            (Watch::Data | Watch::Children, Err(ErrorCode::NO_NODE)) => EventKind::Deleted,
+            (Watch::Data, Ok(zxids)) if zxids.mzxid > task.since => EventKind::DataChanged,
+            (Watch::Children, Ok(zxids)) if zxids.pzxid > task.since => EventKind::ChildrenChanged,
+            (Watch::Absent, Ok(_)) => EventKind::Created,
+            _ => return self.watches.add(self.conn, path, watch.bit()),
+        };
+        put_event(&mut task.events, missed as i32, CATCH_UP_ZXID, path);
+    }
+}
+
+/// Returns a path that was decoded before.
+fn path_at(body: &[u8], offset: u32) -> &str {
+    Reader::new(body.get(offset as usize..).unwrap_or_default()).string().unwrap_or_default()
+}

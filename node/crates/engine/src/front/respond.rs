@@ -1,0 +1,378 @@
+//! The output side of a connection: serving queued requests in order, charging their memory, and closing.
+
+use std::borrow::Cow;
+
+use super::budget::{EVICTED, EVICTED_FOR_WATCHES, SocketReport};
+use super::connection::flow::has_enough;
+use super::connection::output::{UNSENT_TOO_MUCH, begin_reply, end_reply};
+use super::connection::{Answer, Connection, Pause, PendingKind, PendingRequest, State};
+use super::limits::{OUTPUT_BYTES_MAX, SUSPENDED_STEPS_MAX};
+use super::opcode::is_write;
+use super::read::Header;
+use super::read::streaming::Delivery;
+use super::read::suspended::{Suspended, SuspendedRead};
+use super::read::task::{Task, is_set_watches};
+use super::{Action, Front};
+use crate::error::ErrorCode;
+use crate::machine::Turn;
+use crate::ops;
+
+impl Front {
+    /// Everything to be written to one connection; give the buffer back with `recycle`.
+    pub fn take_output(&mut self, id: u64) -> Vec<u8> {
+        self.enforce_lease(id);
+        self.settle();
+        let Some(connection) = self.connections.get_mut(id) else { return Vec::new() };
+        let out = connection.suspended.take_sendable(&mut connection.out);
+        if out.len() > self.config.unsent_bytes_max {
+            self.end(id, Action::Abort, UNSENT_TOO_MUCH);
+            return Vec::new();
+        }
+        if !out.is_empty() {
+            self.metrics.bytes_sent += out.len() as u64;
+            self.metrics.written_bytes.add(out.len() as i64);
+        }
+        out
+    }
+
+    /// The next connection that has something to be written, and what.
+    pub fn take_reply(&mut self) -> Option<(u64, Vec<u8>)> {
+        while let Some(id) = self.connections.next_dirty() {
+            // What was dirty may have been fetched by a `feed` in between.
+            let out = self.take_output(id);
+            if !out.is_empty() {
+                return Some((id, out));
+            }
+        }
+        None
+    }
+
+    /// Takes back an output buffer for reuse.
+    pub fn recycle(&mut self, buffer: Vec<u8>) {
+        self.connections.recycle(buffer);
+    }
+
+    /// `take_replies` has something.
+    pub fn wants_replies(&self) -> bool {
+        self.connections.has_dirty()
+    }
+
+    /// `take_actions` has something.
+    pub fn wants_actions(&self) -> bool {
+        self.connections.has_actions()
+    }
+
+    /// Takes the actions that are due, in order. Replies must be written first.
+    pub fn take_actions(&mut self) -> Vec<(u64, Action, Cow<'static, str>)> {
+        self.connections.take_actions()
+    }
+
+    /// Answers what waited, up to the next write, a barrier that is not passed, or a change of the membership. It
+    /// stops earlier when the answers are many, or took long to make, but only if no write waits behind them: what
+    /// stands before a write has to be answered before that write is applied.
+    pub(super) fn answer_waiting(&mut self, id: u64, now_us: i64) {
+        if self.machine.is_unfinished() {
+            return self.postpone(id);
+        }
+        self.answer_some(id, now_us);
+    }
+
+    fn answer_some(&mut self, id: u64, now_us: i64) {
+        let mut may_pause = None;
+        loop {
+            let worked = self.turn.is_exhausted(&self.machine);
+            let lacks_memory = self.admission().next_response_lacks_memory(id);
+            let Some(connection) = self.connections.get(id) else { return };
+            if connection.pause == Pause::Answers {
+                return;
+            }
+            match connection.queue.front() {
+                None => return self.close_when_answered(id),
+                Some(PendingRequest { kind: PendingKind::Write | PendingKind::Driver, .. }) => {
+                    return;
+                }
+                Some(PendingRequest { kind: PendingKind::Barrier(token, _), .. })
+                    if !self.barriers.has_passed(*token) =>
+                {
+                    return;
+                }
+                Some(_) => {}
+            }
+            let bytes = || connection.queue.front().map_or(0, PendingRequest::response_bytes);
+            let worked = worked || self.admission().must_defer(bytes);
+            if (worked || has_enough(connection) || !connection.suspended.is_empty())
+                && *may_pause.get_or_insert_with(|| !connection.has_writes())
+            {
+                return self.connections.pause(id, Pause::Answers);
+            }
+            if lacks_memory && *may_pause.get_or_insert_with(|| !connection.has_writes()) {
+                return self.wait_for_memory(id);
+            }
+            if let Some(pending) = self.connections.dequeue(id) {
+                self.run(id, &pending, now_us);
+            }
+        }
+    }
+
+    /// Answers what a connection asked before the write that is about to be applied.
+    pub(super) fn answer_ahead(&mut self, id: u64, now_us: i64) {
+        while let Some(connection) = self.connections.get_mut(id) {
+            if connection
+                .queue
+                .front()
+                .is_none_or(|first| matches!(first.kind, PendingKind::Write | PendingKind::Driver))
+            {
+                return;
+            }
+            if let Some(pending) = self.connections.dequeue(id) {
+                self.run(id, &pending, now_us);
+            }
+        }
+    }
+
+    /// Runs what waits for barriers that are passed by now.
+    pub(super) fn run_passed(&mut self, now_us: i64) {
+        if self.barriers.has_waiting() && !self.machine.is_unfinished() {
+            self.barriers.settle(self.applied_index());
+            while let Some(id) = self.barriers.next_passed() {
+                self.answer_waiting(id, now_us);
+            }
+        }
+    }
+
+    /// Answers a request that waited and whose turn it is.
+    pub(super) fn run(&mut self, id: u64, pending: &PendingRequest, now_us: i64) {
+        match &pending.kind {
+            PendingKind::Write | PendingKind::Driver => return,
+            PendingKind::Barrier(_, local) if pending.op == ops::ATTACH_SESSION => {
+                return self.judge_client_ahead(id, &local.body, now_us);
+            }
+            PendingKind::Local(local) | PendingKind::Barrier(_, local) => {
+                let PendingRequest { xid, op, start_us, .. } = *pending;
+                return self.run_local(id, Header { xid, op, start_us }, &local.body, now_us);
+            }
+            PendingKind::Token(token) => {
+                self.connections.write_token(id, pending.xid, token);
+                if token.error != ErrorCode::OK {
+                    self.end(id, Action::Close, "its login failed");
+                }
+            }
+            PendingKind::Answer(answer) => self.write_answer(id, pending.xid, *answer),
+        }
+        self.account(id, pending.xid, pending.op, now_us - pending.start_us, now_us);
+    }
+
+    /// Writes a reply that is a header only.
+    pub(super) fn write_answer(&mut self, id: u64, xid: i32, answer: Answer) {
+        let zxid = if answer.without_zxid { 0 } else { self.machine.last_zxid() };
+        if let Some(connection) = self.connections.open_output(id) {
+            let at = begin_reply(&mut connection.out, xid, zxid);
+            end_reply(&mut connection.out, at, answer.error);
+        }
+        if let Some(reason) = answer.then_close {
+            self.end(id, Action::Close, reason);
+        }
+    }
+
+    /// Starts a local request. Responds if it finishes in this turn, and suspends it otherwise.
+    pub(super) fn run_local(&mut self, id: u64, header: Header, body: &[u8], now_us: i64) {
+        let mut turn = self.turn.remaining(&self.machine);
+        let Some(connection) = self.connections.open_output(id) else { return };
+        if has_enough(connection) || !connection.suspended.is_empty() {
+            // The request has to start before a later write of its connection, but its response can wait.
+            turn = self.machine.turn(0);
+        }
+        let at = begin_reply(&mut connection.out, header.xid, self.machine.visible_zxid());
+        let Some(mut executor) = self.read_executor(id) else { return };
+        let mut task = Task::default();
+        let outcome = executor.start(header.op, body, &mut task, turn);
+        if outcome.is_ok() && !task.is_finished() {
+            return self.suspend(id, header, body, task, at);
+        }
+        let error = outcome.err().unwrap_or(ErrorCode::OK);
+        task.finish(header.op, error, &mut executor.connection.out, at);
+        self.after_response(id, header, error, now_us);
+    }
+
+    fn suspend(&mut self, id: u64, header: Header, body: &[u8], task: Task, at: usize) {
+        let free_bytes = self.admission().free_bytes();
+        let Some(connection) = self.connections.get_mut(id) else { return };
+        connection.suspend(header, body, task, at, &mut self.machine, free_bytes);
+        self.metrics.reads_suspended += 1;
+        if connection.pause == Pause::Not {
+            self.connections.pause(id, Pause::Input);
+        }
+        self.settle();
+    }
+
+    /// Continues the suspended reads of a connection for one turn. Returns whether all are finished.
+    pub(super) fn resume_suspended(&mut self, id: u64, now_us: i64) -> bool {
+        let turn = self.turn.remaining(&self.machine).min(self.machine.turn(SUSPENDED_STEPS_MAX));
+        loop {
+            let Some(connection) = self.connections.get_mut(id) else { return true };
+            let unsent_bytes = connection.unsent_bytes() - connection.out.len();
+            let Some(sendable_bytes) = connection.suspended.sendable_bytes() else {
+                connection.suspended = Suspended::default();
+                return true;
+            };
+            // The client is waiting for this node, not the reverse.
+            connection.charge.clear_stall();
+            if sendable_bytes + unsent_bytes >= OUTPUT_BYTES_MAX || !self.advance(id, 0, turn) {
+                return false;
+            }
+            if let Some((header, error)) =
+                self.connections.get_mut(id).and_then(Connection::complete_first_suspended)
+            {
+                self.connections.output(id);
+                self.after_response(id, header, error, now_us);
+            }
+        }
+    }
+
+    /// Continues one suspended read. Returns whether it is finished.
+    pub(super) fn advance(&mut self, id: u64, index: usize, turn: Turn) -> bool {
+        let read = self.connections.get_mut(id).and_then(|c| c.suspended.remove(index));
+        let Some(mut read) = read else { return false };
+        let outcome = self.run_suspended(id, &mut read, turn);
+        read.end_turn(outcome, &mut self.machine);
+        let is_finished = read.is_finished();
+        if read.delivery() != Delivery::Buffered {
+            self.budget.note_progress(self.turn.now_us());
+        }
+        let is_streamed = matches!(read.delivery(), Delivery::Streaming { .. });
+        let connection =
+            if is_streamed { self.connections.output(id) } else { self.connections.get_mut(id) };
+        if let Some(connection) = connection {
+            connection.suspended.restore(index, read);
+        }
+        if is_streamed && let Err(ErrorCode(code)) = outcome {
+            let reason = format!("error {code} occurred after a part of the response was sent");
+            self.end(id, Action::Abort, reason);
+        }
+        self.settle();
+        is_finished
+    }
+
+    fn run_suspended(
+        &mut self,
+        id: u64,
+        read: &mut SuspendedRead,
+        turn: Turn,
+    ) -> Result<(), ErrorCode> {
+        read.resume(&mut self.read_executor(id).ok_or(ErrorCode::SYSTEM_ERROR)?, turn)?;
+        let is_congested = self.admission().is_congested(false);
+        self.read_executor(id).ok_or(ErrorCode::SYSTEM_ERROR)?.deliver(read, is_congested)
+    }
+
+    /// Counts a complete response, and closes the connection if it has hit a limit.
+    pub(super) fn after_response(
+        &mut self,
+        id: u64,
+        header: Header,
+        error: ErrorCode,
+        now_us: i64,
+    ) {
+        if self.connections.get(id).is_some_and(|c| c.out.len() > self.config.unsent_bytes_max) {
+            self.end(id, Action::Abort, UNSENT_TOO_MUCH);
+        } else if error == ErrorCode::THROTTLED_OP && is_set_watches(header.op) {
+            // Clients do not look at the answer to this request, and would wait for events that never come.
+            self.end(id, Action::Abort, "no room for its watches: client.held_bytes_max");
+        }
+        self.account(id, header.xid, header.op, now_us - header.start_us, now_us);
+    }
+
+    /// Counts one response and charges its memory, which may close any connection.
+    pub(super) fn account(&mut self, id: u64, xid: i32, op: i32, latency_us: i64, now_us: i64) {
+        let Some(connection) = self.connections.get_mut(id) else { return };
+        let Connection { metrics: own, .. } = connection;
+        // The thread that answers may have read the clock before the one that took the request.
+        let latency_us = latency_us.max(0);
+        own.sent += 1;
+        own.last_op = op;
+        own.last_response_us = now_us;
+        own.last_zxid = self.machine.last_zxid();
+        own.latency.add(latency_us);
+        if xid >= 0 {
+            own.last_cxid = xid;
+        }
+        let all = &mut self.metrics;
+        all.sent += 1;
+        all.all.add(latency_us);
+        if is_write(op) {
+            all.writes.add(latency_us);
+            self.proposals.note_write_response(connection);
+        } else {
+            all.reads.add(latency_us);
+        }
+        self.settle();
+    }
+
+    /// Keeps output charged after `take_output` or `take_reply`, until `report_socket` reports that it has arrived.
+    pub fn charge_in_transit(&mut self, id: u64, bytes: usize) {
+        if let Some(connection) = self.connections.get_mut(id) {
+            connection.charge.add_in_transit(bytes);
+        }
+    }
+
+    /// Charges what an I/O thread holds for a connection. May close connections.
+    ///
+    /// Reports must arrive in order. Call `resume_memory_waiters` after the last one.
+    pub fn report_socket(&mut self, id: u64, report: SocketReport, now_us: i64) {
+        self.observe(now_us);
+        self.begin_turn();
+        let Some(Connection { charge, .. }) = self.connections.get_mut(id) else { return };
+        charge.record(report);
+        self.settle();
+    }
+
+    /// Charges every change since the last call, and closes the largest consumers while the budget is exceeded.
+    pub(super) fn settle(&mut self) {
+        while let Some(id) = self.watches.next_evicted() {
+            self.evict(id, EVICTED_FOR_WATCHES);
+        }
+        self.measure_changed();
+        while self.admission().held_bytes() > self.config.held_bytes_max
+            && let Some(id) = self.budget.largest_consumer()
+        {
+            self.evict(id, EVICTED);
+            self.measure_changed();
+        }
+    }
+
+    fn evict(&mut self, id: u64, reason: &'static str) {
+        let Some(connection) = self.connections.get_mut(id) else { return };
+        if !connection.charge.release() {
+            return;
+        }
+        self.metrics.connections_shed += 1;
+        self.connections.abort_if_closed(id, reason);
+        self.end(id, Action::Abort, reason);
+    }
+
+    pub(super) fn measure_changed(&mut self) {
+        self.budget.measure_changed(&mut self.connections, self.auth.sets(), self.turn.now_us());
+    }
+
+    /// A connection has got every answer. It is closed if it was asked to go.
+    pub(super) fn close_when_answered(&mut self, id: u64) {
+        let Some(connection) = self.connections.get(id) else { return };
+        if connection.state == State::Leaving && connection.suspended.is_empty() {
+            let has_closed_session = self.machine.session(connection.session).is_none();
+            self.end(
+                id,
+                Action::Close,
+                if has_closed_session { "" } else { "the node is being drained" },
+            );
+        }
+    }
+
+    /// Orders the end of a connection. Nothing is written to it after this.
+    pub(super) fn end(&mut self, id: u64, action: Action, reason: impl Into<Cow<'static, str>>) {
+        let Some(connection) = self.connections.get_mut(id) else { return };
+        connection.cancel_suspended(&mut self.machine);
+        if self.connections.close(id, action, reason.into()) {
+            self.auth.abandon_login(id);
+            self.metrics.connections_dropped += u64::from(action == Action::Abort);
+        }
+    }
+}

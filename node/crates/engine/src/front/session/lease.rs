@@ -1,0 +1,220 @@
+//! Session leases: a member stops responding to a session before the leader can expire it (ADR 13).
+//!
+//! Receiving heartbeats does not prove that the leader receives this member's reports of client activity. So the
+//! leader acknowledges each report (`touches.rs`), and a connection is served only until the earlier of two deadlines:
+//!
+//! ```text
+//! safety         latest acknowledged activity + session timeout - margin
+//! availability   arrival of the latest grant  + grace + a third of the session timeout
+//! ```
+//!
+//! The first is the invariant. The second disconnects the clients of an isolated member while they still have time to
+//! move their sessions to another one.
+//!
+//! Both are checked whenever a connection's input arrives or its output leaves, so they hold even if no timer runs.
+//! `check_leases` closes idle connections. Times are on this member's monotonic clock, which, unlike the session clock,
+//! keeps running while the process is stopped.
+
+use std::collections::BTreeSet;
+
+use super::Sessions;
+use crate::front::config::Config;
+use crate::front::connection::{Connection, Connections, State};
+use crate::front::limits::{LEASE_MARGIN_PARTS, UNRENEWED_PARTS};
+
+/// The lease state that all connections of this member share.
+#[derive(Debug, Default)]
+pub struct MemberLease {
+    /// False for the only member of an ensemble: it closes a connection in the step that applies its expiry.
+    pub(super) required: bool,
+    /// The member cannot apply committed entries, and serves no session.
+    suspended: bool,
+    /// When the latest grant arrived.
+    renewed_us: i64,
+    /// How long a healthy ensemble may go without a grant, for example during an election.
+    grace_us: i64,
+    /// (when to check, connection). Renewals do not update it: a check that comes too early is rescheduled.
+    checks: BTreeSet<(i64, u64)>,
+}
+
+/// The lease of one connection.
+#[derive(Debug, Default)]
+pub struct SessionLease {
+    /// When the client was last active.
+    pub active_us: i64,
+    /// The latest activity from which every leader counts the session's timeout. `None` until the session is open, and
+    /// for read-only clients.
+    pub acknowledged_us: Option<i64>,
+    /// The connection is queued for the next report.
+    pub unreported: bool,
+    /// The connection's key in `MemberLease::checks`.
+    check_us: i64,
+}
+
+impl MemberLease {
+    fn availability_deadline_us(&self, timeout_ms: i32) -> i64 {
+        if self.suspended {
+            return i64::MIN;
+        }
+        self.renewed_us + self.grace_us + i64::from(timeout_ms) * 1000 / UNRENEWED_PARTS
+    }
+
+    /// Returns when this member must stop responding, or `None` if the connection needs no lease.
+    fn deadline_us(&self, connection: &Connection) -> Option<i64> {
+        let acknowledged_us = connection.lease.acknowledged_us.filter(|_| self.required)?;
+        let timeout_us = connection.timeout_us();
+        let safe_until_us = acknowledged_us + timeout_us - timeout_us / LEASE_MARGIN_PARTS;
+        Some(safe_until_us.min(self.availability_deadline_us(connection.timeout_ms)))
+    }
+
+    pub fn schedule_check(&mut self, connection: &mut Connection, check_us: i64) {
+        self.cancel_check(connection);
+        connection.lease.check_us = check_us;
+        self.checks.insert((check_us, connection.id));
+    }
+
+    pub fn cancel_check(&mut self, connection: &Connection) {
+        self.checks.remove(&(connection.lease.check_us, connection.id));
+    }
+}
+
+/// The result of checking a connection's lease.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LeaseCheck {
+    Valid,
+    /// The connection must be aborted.
+    Lapsed,
+    /// The connection is read-only and must be closed, for this reason.
+    ReadOnlyEnded(&'static str),
+}
+
+impl Sessions {
+    /// Sets whether sessions need leases, which they do whenever the ensemble has another member.
+    pub fn require_leases(&mut self, required: bool, connections: &mut Connections, now_us: i64) {
+        if core::mem::replace(&mut self.lease.required, required) == required {
+            return;
+        }
+        self.lease.renewed_us = now_us;
+        if required {
+            // Until now this member was the leader, and saw all activity itself.
+            for Connection { lease, session, .. } in connections.iter_mut() {
+                if !self.touches.expiring.contains_key(session) {
+                    lease.acknowledged_us = lease.acknowledged_us.and(Some(lease.active_us));
+                }
+            }
+        }
+        self.check_all_leases(connections);
+    }
+
+    /// Stops or resumes serving sessions. `check_leases` closes their connections.
+    pub fn suspend_leases(&mut self, suspended: bool, connections: &mut Connections) {
+        if core::mem::replace(&mut self.lease.suspended, suspended) != suspended {
+            self.check_all_leases(connections);
+        }
+    }
+
+    /// Returns whether this member rejects new sessions because it has no lease.
+    pub fn read_only(&self, config: &Config, now_us: i64) -> bool {
+        self.lease.required && now_us >= self.admission_deadline_us(config)
+    }
+
+    /// Sets how long a healthy ensemble may go without a grant.
+    pub const fn set_lease_grace(&mut self, grace_us: i64) {
+        self.lease.grace_us = grace_us;
+    }
+
+    /// Returns the next connection whose lease is due for a check.
+    pub fn next_due_check(&mut self, now_us: i64) -> Option<u64> {
+        self.lease.checks.first().filter(|&&(check_us, _)| check_us <= now_us)?;
+        self.lease.checks.pop_first().map(|(_, id)| id)
+    }
+
+    pub fn has_lapsed(&self, connection: &Connection, now_us: i64) -> bool {
+        self.lease.deadline_us(connection).is_some_and(|deadline_us| deadline_us <= now_us)
+    }
+
+    /// Records the arrival of a grant.
+    pub fn renew_member_lease(
+        &mut self,
+        connections: &mut Connections,
+        config: &Config,
+        now_us: i64,
+    ) {
+        let was_read_only = self.read_only(config, now_us);
+        self.lease.renewed_us = now_us;
+        if was_read_only && !self.read_only(config, now_us) && config.read_only_mode {
+            self.check_all_leases(connections);
+        }
+    }
+
+    /// Checks a connection's lease and, if it is valid, schedules the next check.
+    pub fn check_lease(
+        &mut self,
+        connection: &mut Connection,
+        config: &Config,
+        now_us: i64,
+    ) -> LeaseCheck {
+        if connection.read_only {
+            return self.check_read_only(connection, config, now_us);
+        }
+        if !self.lease.required || matches!(connection.state, State::Handshake | State::Closed) {
+            return LeaseCheck::Valid;
+        }
+        let mut deadline_us = self
+            .lease
+            .deadline_us(connection)
+            .unwrap_or_else(|| self.admission_deadline_us(config));
+        let is_silent = connection.lease.acknowledged_us >= Some(connection.lease.active_us);
+        if deadline_us <= now_us && is_silent {
+            // As in ZooKeeper, the expiry itself disconnects a silent client. Nothing is sent to it meanwhile.
+            deadline_us = self.lease.availability_deadline_us(connection.timeout_ms);
+        }
+        if deadline_us <= now_us {
+            return LeaseCheck::Lapsed;
+        }
+        self.lease.schedule_check(connection, deadline_us);
+        LeaseCheck::Valid
+    }
+
+    fn admission_deadline_us(&self, config: &Config) -> i64 {
+        self.lease.availability_deadline_us(config.min_session_timeout_ms)
+    }
+
+    /// Makes every connection due for a check. Only for rare changes of the member's state.
+    fn check_all_leases(&mut self, connections: &mut Connections) {
+        let due_now = |connection: &mut Connection| {
+            connection.lease.check_us = i64::MIN;
+            (i64::MIN, connection.id)
+        };
+        self.lease.checks = connections.iter_mut().map(due_now).collect();
+    }
+
+    /// A read-only connection lasts until the member has a lease again or its client times out.
+    fn check_read_only(
+        &mut self,
+        connection: &mut Connection,
+        config: &Config,
+        now_us: i64,
+    ) -> LeaseCheck {
+        if !self.read_only(config, now_us) {
+            return LeaseCheck::ReadOnlyEnded("this member is no longer read-only");
+        }
+        let left_us = connection.touched_us + connection.timeout_us() - self.clock_us();
+        if left_us <= 0 {
+            return LeaseCheck::ReadOnlyEnded("its read-only session timed out");
+        }
+        self.lease.schedule_check(connection, now_us + left_us);
+        LeaseCheck::Valid
+    }
+
+    /// Detaches a connection whose lease has lapsed, and returns the reason for closing it.
+    pub fn end_lease(&mut self, connection: &Connection) -> &'static str {
+        // This disconnect is not client activity, so it must not extend the session.
+        self.tracker.detach(connection.session, connection.id, connection.touched_us);
+        if self.lease.suspended {
+            "this member cannot apply committed entries"
+        } else {
+            "the session's lease was not renewed in time"
+        }
+    }
+}

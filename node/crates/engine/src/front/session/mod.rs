@@ -1,0 +1,179 @@
+//! Sessions as this node sees them: their deadlines, their leases and the activity reports that renew both.
+//!
+//! Which sessions exist is replicated state, and belongs to the state machine.
+
+pub mod creators;
+pub mod lease;
+pub mod touches;
+pub mod tracker;
+
+use super::config::Config;
+use super::connection::{Connection, Connections};
+use super::keyed_hash::KeyedState;
+use super::limits::{SESSION_HOG_PARTS, SESSION_RESERVE_PARTS};
+use crate::auth::AuthId;
+use crate::jute::{Writer, patch_i32};
+use crate::machine::{Effects, Machine};
+use creators::SessionCreators;
+use lease::MemberLease;
+use touches::Touches;
+use tracker::SessionTracker;
+
+/// The node-local state of all sessions.
+#[derive(Debug)]
+pub struct Sessions {
+    tracker: SessionTracker,
+    lease: MemberLease,
+    touches: Touches,
+    creators: SessionCreators,
+    /// The latest ID of a read-only session. These IDs are negative, unlike those of replicated sessions.
+    last_local_id: i64,
+}
+
+impl Sessions {
+    pub fn new(hash: KeyedState) -> Self {
+        Self {
+            tracker: SessionTracker::new(hash),
+            lease: MemberLease::default(),
+            touches: Touches::default(),
+            creators: SessionCreators::default(),
+            last_local_id: 0,
+        }
+    }
+
+    pub fn len(&self) -> usize {
+        self.tracker.len()
+    }
+
+    /// Returns the time on the session clock.
+    pub const fn clock_us(&self) -> i64 {
+        self.tracker.now_us()
+    }
+
+    /// Advances the session clock between ticks.
+    pub fn observe(&mut self, now_us: i64) {
+        self.tracker.observe(now_us);
+    }
+
+    /// Advances the session clock at a tick.
+    pub fn tick(&mut self, now_us: i64) {
+        self.tracker.advance(now_us);
+    }
+
+    /// Restarts the timeout of every session.
+    pub const fn extend_all(&mut self) {
+        self.tracker.grant_all();
+    }
+
+    /// Allocates the ID of a read-only session.
+    pub const fn next_local_id(&mut self) -> i64 {
+        self.last_local_id -= 1;
+        self.last_local_id
+    }
+
+    /// Records that `session` is served by the connection `id`.
+    pub fn attach(&mut self, session: i64, id: u64) {
+        self.tracker.attach(session, id);
+    }
+
+    /// Detaches a session from its connection. Its timeout counts from now.
+    pub fn detach(&mut self, connection: &Connection) {
+        self.tracker.disconnect(connection.session, connection.id);
+    }
+
+    /// Forgets a connection whose socket has closed. Its session remains until it times out.
+    pub fn disconnect(&mut self, connection: &Connection, leading: bool) {
+        self.detach(connection);
+        self.lease.cancel_check(connection);
+        if connection.lease.unreported {
+            self.report_unattached(connection.session, connection.lease.active_us, leading);
+        }
+    }
+
+    /// Tracks the session that an applied request opened or attached, on any member. Returns the local connection
+    /// that the session has moved away from, if any.
+    pub fn follow(&mut self, auth: &[AuthId], effects: &Effects, config: &Config) -> Option<u64> {
+        self.creators.record(auth, effects, config);
+        if let Some(opened) = &effects.session_opened {
+            self.tracker.open(opened.session, opened.timeout_ms);
+        }
+        let attached = effects.attached.as_ref()?;
+        // A connection at another member keeps its lease until that member applies this entry.
+        let is_leased_elsewhere = self.lease.required
+            && attached.previous_owner.is_some_and(|(origin, _)| origin != config.origin);
+        self.tracker.reopen(attached.session, attached.timeout_ms, is_leased_elsewhere);
+        attached.previous_owner.filter(|&(origin, _)| origin == config.origin).map(|(_, id)| id)
+    }
+
+    /// Stops tracking a session that has ended. Returns its local connection, if it has one.
+    pub fn close(&mut self, session: i64) -> Option<u64> {
+        let id = self.tracker.conn(session);
+        self.tracker.close(session);
+        self.touches.expiring.remove(&session);
+        id
+    }
+
+    /// Finds sessions that have timed out. On the leader, returns the body of the request that expires them.
+    ///
+    /// Followers must call this too, or their deadlines would accumulate.
+    pub fn expire(
+        &mut self,
+        connections: &Connections,
+        machine: &Machine,
+        leading: bool,
+    ) -> Option<Vec<u8>> {
+        let mut expired = Vec::new();
+        let touched = |id| connections.get(id).map(|c| c.touched_us);
+        self.tracker.expired(touched, |session| machine.ephemerals_of(session), &mut expired);
+        if expired.is_empty() || !leading {
+            return None;
+        }
+        let (mut body, mut count) = (Vec::with_capacity(4 + 24 * expired.len()), 0);
+        body.put_i32(count);
+        for session in expired {
+            let Some(view) = machine.session(session) else { continue };
+            self.touches.expiring.insert(session, view.owner);
+            body.put_i64(session);
+            body.put_u64(view.owner.0);
+            body.put_u64(view.owner.1);
+            count += 1;
+        }
+        patch_i32(&mut body, 0, count);
+        Some(body)
+    }
+
+    /// Forgets the expiries that this member proposed as the leader.
+    pub fn step_down(&mut self) {
+        self.touches.expiring.clear();
+    }
+
+    /// Returns the time until a session expires if its client stays idle.
+    pub fn remaining_us(&self, session: i64, connections: &Connections) -> Option<i64> {
+        self.tracker.left_us(session, |id| connections.get(id).map(|c| c.touched_us))
+    }
+
+    /// Returns whether sessions are running out and `address` has too many to get another.
+    pub fn is_over_share(&self, address: &str, machine: &Machine, config: &Config) -> bool {
+        let limit = machine.sessions_max();
+        self.len() as u64 >= limit - limit / SESSION_RESERVE_PARTS
+            && self.creators.count(config.hash_address(address)) >= Some(limit / SESSION_HOG_PARTS)
+    }
+
+    /// Forgets all sessions before a snapshot is restored.
+    pub fn clear(&mut self) {
+        self.tracker.clear();
+        self.creators = SessionCreators::default();
+    }
+
+    /// Tracks the sessions of a restored snapshot, each with its full timeout.
+    pub fn restore(&mut self, machine: &Machine) {
+        for (session, view) in machine.sessions() {
+            self.tracker.restore(session, view.timeout_ms, view.former_timeout_ms);
+        }
+    }
+}
+
+/// A session is local if no other node knows it.
+pub const fn is_local(session: i64) -> bool {
+    session < 0
+}

@@ -1,0 +1,212 @@
+//! Reports of client activity to the leader, and the leader's grants, which renew leases (`lease.rs`).
+//!
+//! ```text
+//! report = number u64, (session i64, age u32 in ms, timeout i32 in ms)*
+//! grant  = number u64, (rejected session i64)*
+//! ```
+//!
+//! Ages are relative, so the clocks of members need not agree. The time that a report takes makes a session live
+//! longer, and never shorter. The leader reports its own sessions to itself in the same way.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use super::Sessions;
+use crate::front::config::Config;
+use crate::front::connection::{Connection, Connections, State};
+use crate::front::limits::{
+    ARRIVING_MAX, REPORT_SESSIONS_MAX, REPORTS_IN_FLIGHT_MAX, TOUCHES_IN_FLIGHT_MAX,
+};
+use crate::jute::{Malformed, Reader, Writer};
+use crate::machine::Machine;
+
+/// Activity that the leader has not acknowledged yet.
+#[derive(Debug, Default)]
+pub struct Touches {
+    reports_taken: u64,
+    /// Connections that were active since they were last reported, each once.
+    unreported: VecDeque<u64>,
+    /// When the first of them will have used up half of its lease.
+    urgent_us: Option<i64>,
+    /// (session, time of its activity) for clients that are reconnecting, or have just left.
+    unattached: Vec<(i64, i64)>,
+    /// Oldest first.
+    in_flight: VecDeque<Report>,
+    /// On the leader: sessions whose expiry it has decided but not applied, with their owner at that time.
+    pub(super) expiring: BTreeMap<i64, (u64, u64)>,
+}
+
+#[derive(Debug)]
+struct Report {
+    number: u64,
+    /// (connection, time of its latest activity).
+    activity: Vec<(u64, i64)>,
+}
+
+impl Touches {
+    /// Queues a connection for the next report, if it has unacknowledged activity.
+    fn queue(&mut self, connection: &mut Connection) {
+        let lease = &mut connection.lease;
+        if !lease.unreported
+            && connection.state != State::Closed
+            && let Some(acknowledged_us) = lease.acknowledged_us.filter(|&us| us < lease.active_us)
+        {
+            lease.unreported = true;
+            self.unreported.push_back(connection.id);
+            let urgent_us = acknowledged_us + connection.timeout_us() / 2;
+            self.urgent_us = Some(self.urgent_us.map_or(urgent_us, |us| us.min(urgent_us)));
+        }
+    }
+}
+
+impl Sessions {
+    /// Records activity of a connection's client.
+    pub fn touch(&mut self, connection: &mut Connection, now_us: i64) {
+        connection.touched_us = self.tracker.now_us();
+        connection.lease.active_us = now_us;
+        if self.lease.required {
+            self.touches.queue(connection);
+        }
+    }
+
+    /// Records activity of a session that is reconnecting, so that its expiry cannot follow the reconnect in the log.
+    pub fn touch_reconnecting(&mut self, session: i64, now_us: i64, leading: bool) {
+        self.tracker.touch(session);
+        self.report_unattached(session, now_us, leading);
+    }
+
+    /// Queues activity of a session that has no open connection here for the next report.
+    pub fn report_unattached(&mut self, session: i64, active_us: i64, leading: bool) {
+        if !leading && session != 0 && self.touches.unattached.len() < ARRIVING_MAX {
+            self.touches.unattached.push((session, active_us));
+        }
+    }
+
+    /// Returns whether a lease is running out, so that the next report should not wait for its interval.
+    pub fn has_urgent_touches(&self, now_us: i64) -> bool {
+        self.touches.urgent_us.is_some_and(|urgent_us| urgent_us <= now_us)
+    }
+
+    /// Returns the next report for the leader. If it is lost, a later one repeats its connections.
+    pub fn take_touches(
+        &mut self,
+        connections: &mut Connections,
+        config: &Config,
+        now_us: i64,
+    ) -> Vec<u8> {
+        if self.touches.in_flight.len() == REPORTS_IN_FLIGHT_MAX {
+            self.requeue_oldest_report(connections);
+        }
+        let touches = &mut self.touches;
+        touches.reports_taken += 1;
+        // The origin is random, so a grant for an earlier process of this member matches no report.
+        let number = config.origin.wrapping_add(touches.reports_taken);
+        let mut out = Vec::new();
+        out.put_u64(number);
+        for (session, active_us) in touches.unattached.drain(..) {
+            put_touch(&mut out, session, now_us - active_us, 0);
+        }
+        let in_flight: usize = touches.in_flight.iter().map(|report| report.activity.len()).sum();
+        let capacity = REPORT_SESSIONS_MAX.min(TOUCHES_IN_FLIGHT_MAX - in_flight);
+        let count = capacity.min(touches.unreported.len());
+        let mut activity = Vec::with_capacity(count);
+        for id in touches.unreported.drain(..count) {
+            let Some(connection) = connections.get_mut(id) else { continue };
+            connection.lease.unreported = false;
+            let active_us = connection.lease.active_us;
+            put_touch(&mut out, connection.session, now_us - active_us, connection.timeout_ms);
+            activity.push((id, active_us));
+        }
+        touches.urgent_us = (!touches.unreported.is_empty()).then_some(now_us);
+        touches.in_flight.push_back(Report { number, activity });
+        out
+    }
+
+    /// On the leader: extends the sessions in a report, and returns the grant for it.
+    ///
+    /// The grant is valid only if every entry of earlier terms was applied before this call, and a quorum confirms
+    /// the leadership after it. A malformed report changes nothing.
+    pub fn merge_touches(
+        &mut self,
+        report: &[u8],
+        machine: &Machine,
+    ) -> Result<Vec<u8>, Malformed> {
+        let (number, records) = split::<TOUCH_BYTES>(report)?;
+        let mut grant = Vec::new();
+        grant.put_u64(number);
+        for record in records {
+            let mut reader = Reader::new(record);
+            let (session, age_ms, timeout_ms) = (reader.i64()?, reader.u32()?, reader.i32()?);
+            self.tracker.heard(session, i64::from(age_ms) * 1000);
+            if !self.may_renew(session, timeout_ms, machine) {
+                grant.put_i64(session);
+            }
+        }
+        Ok(grant)
+    }
+
+    /// Renews the leases that a grant covers. Returns false if it matches no report in flight.
+    pub fn renew_leases(
+        &mut self,
+        grant: &[u8],
+        connections: &mut Connections,
+        config: &Config,
+        now_us: i64,
+    ) -> Result<bool, Malformed> {
+        let (number, records) = split::<8>(grant)?;
+        let position = self.touches.in_flight.iter().position(|report| report.number == number);
+        let Some(position) = position else { return Ok(false) };
+        let rejected: BTreeSet<i64> = records.iter().copied().map(i64::from_be_bytes).collect();
+        let report = self.touches.in_flight.remove(position);
+        for (id, active_us) in report.into_iter().flat_map(|report| report.activity) {
+            let Some(connection) = connections.get_mut(id) else { continue };
+            if rejected.contains(&connection.session) {
+                // The leader may not have applied the session's reconnection yet.
+                self.touches.queue(connection);
+            } else {
+                let lease = &mut connection.lease;
+                lease.acknowledged_us = lease.acknowledged_us.max(Some(active_us));
+            }
+        }
+        // Grants arrive in order, so earlier reports or their grants were lost.
+        for _ in 0..position {
+            self.requeue_oldest_report(connections);
+        }
+        self.renew_member_lease(connections, config, now_us);
+        Ok(true)
+    }
+
+    /// Returns whether this leader will keep the session for `timeout_ms` after its reported activity.
+    fn may_renew(&self, session: i64, timeout_ms: i32, machine: &Machine) -> bool {
+        // A follower may apply a new session first. Its timeout starts here only later.
+        machine.session(session).map_or(session >= machine.next_session_id(), |view| {
+            timeout_ms <= view.timeout_ms
+                && self.touches.expiring.get(&session) != Some(&view.owner)
+        })
+    }
+
+    fn requeue_oldest_report(&mut self, connections: &mut Connections) {
+        let Some(report) = self.touches.in_flight.pop_front() else { return };
+        for (id, _) in report.activity {
+            if let Some(connection) = connections.get_mut(id) {
+                self.touches.queue(connection);
+            }
+        }
+    }
+}
+
+const TOUCH_BYTES: usize = 8 + 4 + 4;
+
+fn put_touch(out: &mut Vec<u8>, session: i64, age_us: i64, timeout_ms: i32) {
+    out.put_i64(session);
+    // An I/O thread may have read the clock later than the caller.
+    out.put_u32(u32::try_from(age_us.max(0) / 1000).unwrap_or(u32::MAX));
+    out.put_i32(timeout_ms);
+}
+
+/// Splits a report or a grant into its number and its records.
+fn split<const N: usize>(bytes: &[u8]) -> Result<(u64, &[[u8; N]]), Malformed> {
+    let mut reader = Reader::new(bytes);
+    let number = reader.u64()?;
+    let (records, rest) = reader.rest().as_chunks::<N>();
+    if rest.is_empty() { Ok((number, records)) } else { Err(Malformed) }
+}

@@ -1,0 +1,48 @@
+//! Bounds the work done in one call from the driver, so that no client delays the others for long.
+
+use super::limits::{STEPS_MAX, STEPS_MIN};
+use crate::machine::{Machine, Turn};
+
+/// The time and the work allowance of the current call from the driver.
+#[derive(Debug, Default)]
+pub struct CurrentTurn {
+    /// The latest reading of the monotonic clock.
+    now_us: i64,
+    /// The state machine's step count when the turn began.
+    steps_before: u64,
+}
+
+impl CurrentTurn {
+    pub const fn now_us(&self) -> i64 {
+        self.now_us
+    }
+
+    pub const fn observe(&mut self, now_us: i64) {
+        self.now_us = now_us;
+    }
+
+    pub fn begin(&mut self, machine: &Machine) {
+        self.steps_before = machine.steps();
+    }
+
+    /// Begins a turn that gets one of `count` equal parts of the full allowance.
+    pub fn begin_shared(&mut self, machine: &Machine, count: usize) {
+        let share = (STEPS_MAX / count as u64).max(STEPS_MIN);
+        self.steps_before = machine.steps().wrapping_sub(STEPS_MAX - share);
+    }
+
+    /// Excludes `steps` from the work counted against this turn.
+    pub const fn exclude(&mut self, steps: u64) {
+        self.steps_before = self.steps_before.wrapping_add(steps);
+    }
+
+    /// Returns the rest of this turn, which is always enough for a small read.
+    pub fn remaining(&self, machine: &Machine) -> Turn {
+        let used = machine.steps().wrapping_sub(self.steps_before);
+        machine.turn(STEPS_MAX.saturating_sub(used).max(STEPS_MIN))
+    }
+
+    pub fn is_exhausted(&self, machine: &Machine) -> bool {
+        machine.steps().wrapping_sub(self.steps_before) >= STEPS_MAX
+    }
+}

@@ -1,0 +1,72 @@
+//! Bounds the watch events that one write sends.
+//!
+//! Reads wait while a write is in progress, and its events multiply: 300 recursive watchers of a subtree with 100,000
+//! znodes get 30 million when it is removed, which takes seconds. The write cannot be rejected, because watches are
+//! local to a member. So the connections that cause the work pay for it: they are closed, and their clients reconnect.
+
+use super::Watches;
+use crate::front::connection::Connections;
+use crate::front::connection::output::put_event;
+use crate::front::limits::WRITE_EVENTS_MAX;
+use crate::machine::EventKind;
+use crate::meter::Meter;
+
+/// Counts the events of the latest write that had any.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct EventCount {
+    zxid: i64,
+    count: usize,
+}
+
+impl EventCount {
+    /// Adds events of the write `zxid`, and returns their total so far.
+    pub const fn add(&mut self, zxid: i64, events: usize) -> usize {
+        let count = if self.zxid == zxid { self.count + events } else { events };
+        *self = Self { zxid, count };
+        count
+    }
+}
+
+impl Watches {
+    /// Fires the watches on `path`, and selects as recipients the watchers for which `may_read` holds. Returns the work
+    /// of the search.
+    pub fn select_recipients(
+        &mut self,
+        kind: EventKind,
+        path: &str,
+        may_read: impl Fn(u64) -> bool,
+    ) -> Meter {
+        let mut recipients = core::mem::take(&mut self.recipients);
+        let work = self.fire(kind, path, may_read, &mut recipients);
+        self.recipients = recipients;
+        work
+    }
+
+    pub fn recipients(&self) -> &[u64] {
+        &self.recipients
+    }
+
+    /// Adds events of the write `zxid`. Returns whether that write has exceeded its limit.
+    pub const fn count_events(&mut self, zxid: i64, events: usize) -> bool {
+        self.write_events.add(zxid, events) > WRITE_EVENTS_MAX
+    }
+
+    /// Writes an event to every recipient that is still open, and returns their number.
+    pub fn send(
+        &self,
+        kind: EventKind,
+        path: &str,
+        zxid: i64,
+        connections: &mut Connections,
+    ) -> usize {
+        let mut sent = 0;
+        for &id in &self.recipients {
+            let Some(connection) = connections.open_output(id) else { continue };
+            put_event(&mut connection.out, kind as i32, zxid, path);
+            connection.write_events.add(zxid, 1);
+            connection.metrics.sent += 1;
+            sent += 1;
+        }
+        sent
+    }
+}

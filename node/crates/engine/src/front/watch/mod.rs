@@ -1,0 +1,500 @@
+//! Who watches what on this node: standard, persistent and recursive watches.
+//!
+//! One entry per watched path holds its watchers, sorted by connection, each with the kinds it has. ZooKeeper keeps
+//! two tables (data and child); here the kinds are bits of one, so that a deletion, which fires in both, finds each
+//! connection once.
+
+pub mod fan_out;
+pub mod index;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::BuildHasher;
+
+use super::budget::ledger::Ledger;
+use super::keyed_hash::{KeyedMap, KeyedState};
+use super::limits::{
+    LISTED_BYTES_PER_ROW, WATCH_RESERVE_PARTS, WATCHED_PATH_BYTES, WATCHER_BYTES,
+    WATCHES_SWEPT_MAX, WATCHES_SWEPT_PER_ADD,
+};
+use crate::machine::EventKind;
+use crate::meter::Meter;
+use fan_out::EventCount;
+use index::WatchIndex;
+
+/// A standard watch left by exists or getData; gone once fired.
+pub const DATA: u8 = 1;
+/// A standard watch left by getChildren; gone once fired.
+pub const CHILD: u8 = 2;
+/// Stays; fires for the path itself, as both standard kinds do.
+pub const PERSISTENT: u8 = 4;
+/// Stays; fires for the path and every descendant, but never for lists of children.
+pub const RECURSIVE: u8 = 8;
+/// The kinds that ZooKeeper keeps in its data table: its dumps show these.
+pub const DATA_TABLE: u8 = DATA | PERSISTENT | RECURSIVE;
+const CHILD_TABLE: u8 = CHILD | PERSISTENT;
+
+/// (kinds that an event fires at the path itself, kinds that are gone then)
+const fn kinds_of(event: EventKind) -> (u8, u8) {
+    match event {
+        EventKind::Created | EventKind::DataChanged => (DATA_TABLE, DATA),
+        EventKind::Deleted => (DATA_TABLE | CHILD_TABLE, DATA | CHILD),
+        EventKind::ChildrenChanged => (CHILD_TABLE, CHILD),
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Watcher {
+    conn: u64,
+    kinds: u8,
+}
+
+#[derive(Debug)]
+struct WatchedPath {
+    path: Box<str>,
+    /// Sorted by connection: adding and finding stay cheap where thousands watch one path.
+    watchers: Vec<Watcher>,
+    /// How many of them are in the data table.
+    in_data_table: u32,
+}
+
+/// What one connection watches.
+#[derive(Debug, Default)]
+struct Watching {
+    /// Numbers of paths, in order, so that a listing can go on where it stopped.
+    paths: BTreeSet<u32>,
+    /// At how many of them it is in the data table.
+    in_data_table: u32,
+    /// The memory of its watches, as if it shared no path with other connections.
+    bytes: usize,
+}
+
+/// All watches of this node's connections.
+#[derive(Debug)]
+pub struct Watches {
+    paths: Vec<WatchedPath>,
+    free: Vec<u32>,
+    hash: KeyedState,
+    by_path: WatchIndex,
+    by_conn: KeyedMap<u64, Watching>,
+    /// Lost connections, with the paths they still have to be forgotten at.
+    leaving: Vec<(u64, BTreeSet<u32>)>,
+    /// The number of recursive watches by path length. Hashing every ancestor of a deep path would take quadratic time.
+    recursive_lengths: BTreeMap<usize, usize>,
+    data_table_count: usize,
+    child_table_count: usize,
+    /// Connections, and paths, that are in the data table at all.
+    data_conns: usize,
+    data_paths: usize,
+    /// Memory of paths and watchers.
+    bytes: usize,
+    bytes_max: usize,
+    /// Watches that there was no room for.
+    refused: u64,
+    ledger: Ledger,
+    /// Connections that lost their watches to smaller consumers. `Front::settle` closes them, so their clients know.
+    evicted: Vec<u64>,
+    /// The connections that the event being published is sent to.
+    recipients: Vec<u64>,
+    write_events: EventCount,
+}
+
+impl Watches {
+    pub fn new(hash: KeyedState, bytes_max: usize) -> Self {
+        Self {
+            paths: Vec::new(),
+            free: Vec::new(),
+            hash,
+            by_path: WatchIndex::new(),
+            by_conn: KeyedMap::with_hasher(hash),
+            leaving: Vec::new(),
+            recursive_lengths: BTreeMap::new(),
+            data_table_count: 0,
+            child_table_count: 0,
+            data_conns: 0,
+            data_paths: 0,
+            bytes: 0,
+            bytes_max,
+            refused: 0,
+            ledger: Ledger::default(),
+            evicted: Vec::new(),
+            recipients: Vec::new(),
+            write_events: EventCount::default(),
+        }
+    }
+
+    /// Registers a new connection. `address` is the hash of its client address.
+    pub fn connect(&mut self, conn: u64, address: u64) {
+        self.ledger.open(conn, address);
+    }
+
+    /// Returns the number of watches rejected for lack of memory so far.
+    pub const fn rejected(&self) -> u64 {
+        self.refused
+    }
+
+    /// Returns a connection that lost its watches to smaller consumers and must be closed.
+    pub fn next_evicted(&mut self) -> Option<u64> {
+        self.evicted.pop()
+    }
+
+    /// Adds kinds to what `conn` watches at `path`, or counts it as refused when there is no room for that.
+    pub fn add(&mut self, conn: u64, path: &str, kinds: u8) {
+        if !self.leaving.is_empty() {
+            self.sweep_some(WATCHES_SWEPT_PER_ADD);
+        }
+        let more = watch_bytes(path);
+        let unreserved = self.bytes_max - self.bytes_max / WATCH_RESERVE_PARTS;
+        if self.bytes + more > unreserved
+            && self.kinds(conn, path) == 0
+            && !self.make_space(conn, more, unreserved)
+        {
+            self.refused += 1;
+            return;
+        }
+        let number = self.intern(path);
+        let watchers = &mut self.paths[number as usize].watchers;
+        let (before, after) = match watchers.binary_search_by_key(&conn, |watcher| watcher.conn) {
+            Ok(at) => {
+                let before = watchers[at].kinds;
+                watchers[at].kinds |= kinds;
+                (before, before | kinds)
+            }
+            Err(at) => {
+                watchers.insert(at, Watcher { conn, kinds });
+                self.bytes += WATCHER_BYTES;
+                let watching = self.by_conn.entry(conn).or_default();
+                watching.paths.insert(number);
+                watching.bytes += more;
+                self.ledger.set(conn, watching.bytes);
+                (0, kinds)
+            }
+        };
+        self.count(conn, number, before, after);
+    }
+
+    /// Finds `more` bytes for `conn` in the reserve, or takes them from the largest consumers. Returns false if `conn`
+    /// would be one of those itself.
+    fn make_space(&mut self, conn: u64, more: usize, unreserved: usize) -> bool {
+        let own = self.by_conn.get(&conn).map_or(0, |watching| watching.bytes);
+        self.ledger.set(conn, own + more);
+        // Watches of closed connections go first. Freeing as much as is added is enough.
+        let target = unreserved.max(self.bytes);
+        let has_space = loop {
+            while self.bytes + more > target && !self.leaving.is_empty() {
+                self.sweep_some(1);
+            }
+            if self.bytes + more <= target {
+                break true;
+            }
+            if self.ledger.is_among_largest(conn) {
+                break false;
+            }
+            if self.bytes + more <= self.bytes_max {
+                break true;
+            }
+            let Some(largest) = self.ledger.largest() else { break false };
+            self.evicted.push(largest);
+            self.disconnect(largest);
+        };
+        self.ledger.set(conn, own);
+        has_space
+    }
+
+    /// The kinds that `conn` watches at `path`.
+    pub fn kinds(&self, conn: u64, path: &str) -> u8 {
+        self.find(path).map_or(0, |number| kinds_in(&self.paths[number as usize].watchers, conn))
+    }
+
+    /// Takes kinds away from what `conn` watches at `path`. Returns false if it had none of them.
+    pub fn remove(&mut self, conn: u64, path: &str, kinds: u8) -> bool {
+        let had = self.kinds(conn, path) & kinds != 0;
+        if let Some(number) = self.find(path).filter(|_| had) {
+            self.clear(number, conn, kinds);
+        }
+        had
+    }
+
+    /// Gathers the connections that an event reaches, each once, and drops the watches it uses up. A
+    /// connection that may not hear of it keeps its watch: a missing watch would tell it of the event.
+    ///
+    /// Returns the work of the search, which neither the length of the path nor the number of recipients bounds.
+    pub fn fire(
+        &mut self,
+        event: EventKind,
+        path: &str,
+        may_hear: impl Fn(u64) -> bool,
+        reached: &mut Vec<u64>,
+    ) -> Meter {
+        let work = Meter::default();
+        reached.clear();
+        if self.by_path.is_empty() {
+            return work;
+        }
+        let (fired, used_up) = kinds_of(event);
+        if let Some(number) = self.find(path) {
+            work.charge(self.paths[number as usize].watchers.len());
+            self.fire_at(number, (fired, used_up), &may_hear, reached);
+        }
+        if !self.recursive_lengths.is_empty() && event != EventKind::ChildrenChanged {
+            self.fire_at_ancestors(path, &may_hear, reached, &work);
+        }
+        work
+    }
+
+    fn fire_at(
+        &mut self,
+        number: u32,
+        (fired, used_up): (u8, u8),
+        may_hear: &impl Fn(u64) -> bool,
+        reached: &mut Vec<u64>,
+    ) {
+        let mut watchers = core::mem::take(&mut self.paths[number as usize].watchers);
+        watchers.retain_mut(|watcher| {
+            if watcher.kinds & fired == 0 || !may_hear(watcher.conn) {
+                return true;
+            }
+            reached.push(watcher.conn);
+            let before = watcher.kinds;
+            watcher.kinds &= !used_up;
+            self.count(watcher.conn, number, before, watcher.kinds);
+            watcher.kinds != 0
+        });
+        shrink(&mut watchers);
+        let empty = watchers.is_empty();
+        self.paths[number as usize].watchers = watchers;
+        if empty {
+            self.free_path(number);
+        }
+    }
+
+    fn fire_at_ancestors(
+        &self,
+        path: &str,
+        may_hear: &impl Fn(u64) -> bool,
+        reached: &mut Vec<u64>,
+        work: &Meter,
+    ) {
+        let own = reached.len();
+        let mut rest = path;
+        while let Some(at) = rest.rfind('/') {
+            if rest == "/" {
+                break;
+            }
+            rest = if at == 0 { "/" } else { &rest[..at] };
+            work.charge(1);
+            if !self.recursive_lengths.contains_key(&rest.len()) {
+                continue;
+            }
+            work.charge_processing(rest.len());
+            if let Some(number) = self.find(rest) {
+                let watchers = &self.paths[number as usize].watchers;
+                work.charge(2 * watchers.len());
+                let recursive = watchers.iter().filter(|watcher| watcher.kinds & RECURSIVE != 0);
+                let conns = recursive.map(|watcher| watcher.conn);
+                reached.extend(conns.filter(|&conn| may_hear(conn)));
+            }
+        }
+        if reached.len() > own {
+            reached.sort_unstable();
+            reached.dedup();
+        }
+    }
+
+    /// Forgets what `conn` watched: up to a bound now, the rest by `sweep`. Until then an event may
+    /// still name the connection, whose id nobody else ever has.
+    pub fn disconnect(&mut self, conn: u64) {
+        self.ledger.set(conn, 0);
+        if let Some(watching) = self.by_conn.remove(&conn) {
+            self.data_conns -= usize::from(watching.in_data_table > 0);
+            self.leaving.push((conn, watching.paths));
+            self.sweep();
+        }
+    }
+
+    /// Goes on forgetting the watches of lost connections.
+    pub fn sweep(&mut self) {
+        self.sweep_some(WATCHES_SWEPT_MAX);
+    }
+
+    fn sweep_some(&mut self, count: usize) {
+        let mut left = count;
+        while left > 0 {
+            let Some((conn, numbers)) = self.leaving.last_mut() else { return };
+            let conn = *conn;
+            if let Some(number) = numbers.pop_first() {
+                left -= 1;
+                self.forget_path(conn, number);
+            } else {
+                self.leaving.pop();
+            }
+        }
+    }
+
+    fn forget_path(&mut self, conn: u64, number: u32) {
+        let entry = &mut self.paths[number as usize];
+        if let Ok(at) = entry.watchers.binary_search_by_key(&conn, |watcher| watcher.conn) {
+            let kinds = entry.watchers.remove(at).kinds;
+            shrink(&mut entry.watchers);
+            let empty = entry.watchers.is_empty();
+            self.count(conn, number, kinds, 0);
+            if empty {
+                self.free_path(number);
+            }
+        }
+    }
+
+    fn find(&self, path: &str) -> Option<u32> {
+        self.find_hashed(path, self.hash.hash_one(path) as u32)
+    }
+
+    fn find_hashed(&self, path: &str, hash: u32) -> Option<u32> {
+        self.by_path.candidates(hash).find(|&number| *self.paths[number as usize].path == *path)
+    }
+
+    fn intern(&mut self, path: &str) -> u32 {
+        let hash = self.hash.hash_one(path) as u32;
+        if let Some(number) = self.find_hashed(path, hash) {
+            return number;
+        }
+        let entry =
+            WatchedPath { path: path.into(), watchers: Vec::with_capacity(1), in_data_table: 0 };
+        let number = if let Some(number) = self.free.pop() {
+            self.paths[number as usize] = entry;
+            number
+        } else {
+            self.paths.push(entry);
+            self.paths.len() as u32 - 1
+        };
+        self.bytes += path.len() + WATCHED_PATH_BYTES;
+        self.by_path.insert(number, hash);
+        number
+    }
+
+    fn clear(&mut self, number: u32, conn: u64, kinds: u8) {
+        let watchers = &mut self.paths[number as usize].watchers;
+        let Ok(at) = watchers.binary_search_by_key(&conn, |watcher| watcher.conn) else {
+            return;
+        };
+        let before = watchers[at].kinds;
+        let after = before & !kinds;
+        watchers[at].kinds = after;
+        if after == 0 {
+            watchers.remove(at);
+            shrink(watchers);
+        }
+        let empty = watchers.is_empty();
+        self.count(conn, number, before, after);
+        if empty {
+            self.free_path(number);
+        }
+    }
+
+    fn free_path(&mut self, number: u32) {
+        let entry = &mut self.paths[number as usize];
+        self.by_path.remove(number);
+        self.bytes -= entry.path.len() + WATCHED_PATH_BYTES;
+        entry.path = Box::default();
+        entry.watchers = Vec::new();
+        self.free.push(number);
+    }
+
+    /// Keeps the counts when one connection's kinds at one path change; with none left, the path goes from
+    /// what the connection watches.
+    fn count(&mut self, conn: u64, number: u32, before: u8, after: u8) {
+        let data = |kinds: u8| (kinds & DATA_TABLE).count_ones() as usize;
+        let child = |kinds: u8| (kinds & CHILD_TABLE).count_ones() as usize;
+        let recursive = |kinds: u8| usize::from(kinds & RECURSIVE != 0);
+        self.data_table_count = self.data_table_count + data(after) - data(before);
+        self.child_table_count = self.child_table_count + child(after) - child(before);
+        if recursive(before) != recursive(after) {
+            let length = self.paths[number as usize].path.len();
+            let count = self.recursive_lengths.entry(length).or_default();
+            *count = *count + recursive(after) - recursive(before);
+            if *count == 0 {
+                self.recursive_lengths.remove(&length);
+            }
+        }
+        self.bytes -= if after == 0 { WATCHER_BYTES } else { 0 };
+        let (was, is) = (u32::from(data(before) > 0), u32::from(data(after) > 0));
+        let path = &mut self.paths[number as usize];
+        recount(&mut path.in_data_table, &mut self.data_paths, was, is);
+        // One that is leaving is not there any more.
+        let Some(watching) = self.by_conn.get_mut(&conn) else { return };
+        recount(&mut watching.in_data_table, &mut self.data_conns, was, is);
+        if after == 0 {
+            watching.paths.remove(&number);
+            watching.bytes -= watch_bytes(&path.path);
+            self.ledger.set(conn, watching.bytes);
+            if watching.paths.is_empty() {
+                self.by_conn.remove(&conn);
+            }
+        }
+    }
+
+    /// Memory of all of them.
+    pub const fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Watches in all, counted as ZooKeeper counts its two tables.
+    pub const fn watch_count(&self) -> usize {
+        self.data_table_count + self.child_table_count
+    }
+
+    /// (connections, paths, watches) of the data table, as `wchs` shows them.
+    pub const fn data_counts(&self) -> (usize, usize, usize) {
+        (self.data_conns, self.data_paths, self.data_table_count)
+    }
+
+    /// Looks at up to `count` paths that `conn` watches, from a number on, or fewer that are long: those in
+    /// the data table, and the number to go on from, if there are more.
+    pub fn some_of_conn(&self, conn: u64, from: u32, count: usize) -> (Vec<&str>, Option<u32>) {
+        let (mut names, mut bytes) = (Vec::new(), 0);
+        let Some(watching) = self.by_conn.get(&conn) else { return (names, None) };
+        for (at, &number) in watching.paths.range(from..).enumerate() {
+            if at == count || bytes > LISTED_BYTES_PER_ROW {
+                return (names, Some(number));
+            }
+            let WatchedPath { path, watchers, .. } = &self.paths[number as usize];
+            if kinds_in(watchers, conn) & DATA_TABLE != 0 {
+                names.push(&**path);
+                bytes += path.len();
+            }
+        }
+        (names, None)
+    }
+
+    /// The path of this number, and who is in its data table; `None` behind the last.
+    pub fn at(&self, number: u32) -> Option<(&str, impl Iterator<Item = u64>)> {
+        let path = self.paths.get(number as usize)?;
+        let watchers = path.watchers.iter().filter(|watcher| watcher.kinds & DATA_TABLE != 0);
+        Some((&*path.path, watchers.map(|watcher| watcher.conn)))
+    }
+}
+
+/// Frees the slots of watchers that are gone, which are no longer charged.
+fn shrink(watchers: &mut Vec<Watcher>) {
+    if watchers.capacity() > 4 * watchers.len() {
+        watchers.shrink_to_fit();
+    }
+}
+
+const fn watch_bytes(path: &str) -> usize {
+    path.len() + WATCHED_PATH_BYTES + WATCHER_BYTES
+}
+
+/// The kinds that a connection has among the watchers of a path.
+fn kinds_in(watchers: &[Watcher], conn: u64) -> u8 {
+    let found = watchers.binary_search_by_key(&conn, |watcher| watcher.conn);
+    found.map_or(0, |at| watchers[at].kinds)
+}
+
+/// Changes `own` by one. `all` counts the numbers that are not zero.
+fn recount(own: &mut u32, all: &mut usize, was: u32, is: u32) {
+    let before = *own;
+    *own = before + is - was;
+    *all = *all + usize::from(*own > 0) - usize::from(before > 0);
+}
+
+#[cfg(test)]
+mod tests;
