@@ -151,7 +151,7 @@ def test_every_metric_in_alerts_and_dashboard_exists() -> None:
         path.read_text(encoding="utf-8")
         for path in [
             *(ROOT / "node/python/raftkeeper/admin").glob("*.py"),
-            ROOT / "node/crates/engine/src/front/views.rs",
+            ROOT / "node/crates/engine/src/front/status.rs",
         ]
     )
     known = set(re.findall(r'"([a-z][a-z0-9_]{2,})"', sources))

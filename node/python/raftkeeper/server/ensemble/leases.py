@@ -1,4 +1,4 @@
-"""Renews session leases (ADR 13). The engine enforces them, in `front/lease.rs`.
+"""Renews session leases (ADR 13). The engine enforces them, in `front/session/lease.rs`.
 
     member ── touches ──► leader: extends the sessions ── heartbeat round ──► quorum
     member ◄── grant ──── leader ◄────────────────────────────────────────────┘

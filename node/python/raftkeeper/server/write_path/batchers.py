@@ -9,8 +9,8 @@ When does a batch leave?
 ------------------------
 It costs nearly the same with one write in it as with a hundred, and each entry is work for all members. So where
 clients are *prompt*, which means that they ask again at once, one batch is under way, and the next one waits for all
-who were answered. Each member waits for its clients (`crates/engine/src/front/prompt_clients.rs`). The leader also waits for
-the batches of those members whose prompt clients were in the last entry (`crates/engine/src/front/proposals.rs`).
+who were answered. Each member waits for its clients (`crates/engine/src/front/proposal/prompt_clients.rs`). The leader also waits for
+the batches of those members whose prompt clients were in the last entry (`crates/engine/src/front/proposal/queue.rs`).
 
 Where most clients think between two requests, waiting is in vain: a batch leaves at once, while fewer than
 `BATCHES_UNDER_WAY` are under way.
