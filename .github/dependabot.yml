@@ -1,0 +1,14 @@
+# Python pins are updated with `make lock UPGRADE=1`, which keeps the requirements files consistent.
+version: 2
+updates:
+  - package-ecosystem: cargo
+    directories: [/node, /bench/load]
+    schedule:
+      interval: monthly
+    groups:
+      crates:
+        patterns: ["*"]
+  - package-ecosystem: github-actions
+    directories: [/, /.github/actions/setup]
+    schedule:
+      interval: monthly
