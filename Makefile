@@ -1,10 +1,9 @@
-# Every human entry point. `make help` lists them. Nothing here is needed to understand the code:
-# each target is a few commands that may as well be typed by hand.
+# Development tasks. Run `make help` for a list.
 #
-# Needed on the machine: Python with venv. A Rust toolchain and a C linker are used where they are found, and
-# come into .toolchain where not. All else goes into .venv.
+# The only prerequisite is Python with the venv module. Rust and a C linker are installed into
+# .toolchain if they are missing. Everything else is installed into .venv.
 
-# The newest one that works: version managers leave names in PATH that only fail.
+# Run each candidate, newest first, because version managers leave broken shims in PATH.
 ifndef PYTHON
 PYTHON := $(shell for python in python3.14 python3.13 python3.12 python3.11 python3; do \
   $$python -c 'import ensurepip, sys, venv; sys.exit(not (3, 11) <= sys.version_info < (3, 15))' 2>/dev/null \
@@ -22,49 +21,51 @@ HELM   ?= helm
 DOCKER ?= docker
 REGISTRY ?= raftkeeper
 BASE   ?=
-# Of the Dockerfile's base, whatever Python made .venv.
+# The Python version of the image's base, which may differ from the one in .venv.
 WHEELS_PYTHON ?= 3.11
 SEEDS  ?= 10000
-STORY  ?=
+K      ?=
 KEEP   ?=
 MINUTES ?=
 FUZZ   ?=
 FUZZ_SECONDS ?= 60
+# The edit loop uses an unoptimized engine, which rebuilds in seconds.
+PROFILE ?= $(if $(filter test-unit,$(MAKECMDGOALS)),dev,release)
 
 SHELL       := bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
-# Targets share .venv and the cargo folder; the work inside each is parallel already.
+# Targets share .venv and Cargo's target directory, and each is parallel internally.
 .NOTPARALLEL:
 
 VENV := .venv
 BIN  := $(VENV)/bin
 TOOLCHAIN := $(CURDIR)/.toolchain
-# Stamps: a target whose inputs are older than its stamp has nothing to do.
+# Stamp files that record completed steps.
 VENV_READY     := $(VENV)/.ready-packages
-ENGINE_READY   := $(VENV)/.ready-engine
+ENGINE_READY   := $(VENV)/.ready-engine-$(PROFILE)
 OPERATOR_READY := $(VENV)/.ready-operator
 WHEELS_READY   := dist/wheels/.ready-$(WHEELS_PYTHON)
 
-# Of both images: the charts', which is the operator's own.
+# The tag of both images.
 VERSION := $(shell sed -n 's/^appVersion: //p' charts/raftkeeper-operator/Chart.yaml)
 IMAGE_ARGS := $(if $(BASE),--build-arg BASE=$(BASE))
 
 RUST_SOURCES := $(shell find node/crates -name '*.rs' -o -name Cargo.toml) node/Cargo.toml node/Cargo.lock
-PYTHON_SOURCES := $(shell find node/python operator/src -name '*.py' -not -path '*/testing/*' 2>/dev/null) \
+PYTHON_SOURCES := $(shell find node/python operator/src -name '*.py' 2>/dev/null) \
 	node/pyproject.toml operator/pyproject.toml
 QUIETLY := --quiet --disable-pip-version-check
-# The load generator is a crate of its own, so that the node's build never waits for it.
+# The load generator is a separate workspace, so that it does not slow down the node's build.
 CARGO_IN_LOAD := --manifest-path bench/load/Cargo.toml --locked
 CARGO_IN_NODE := --manifest-path node/Cargo.toml --locked
-# What maturin and pip look at to know whose venv they fill.
+# Selects the virtual environment for maturin and pip.
 IN_VENV := PIP_QUIET=1 VIRTUAL_ENV='$(CURDIR)/$(VENV)' PATH='$(CURDIR)/$(BIN)':"$$PATH"
-# The bindings crate is compiled against this interpreter, whichever others the machine has.
+# The interpreter that PyO3 builds against.
 export PYO3_PYTHON := $(CURDIR)/$(BIN)/python
 PYTEST  := $(CURDIR)/$(BIN)/python -P -m pytest $(if $(SEED),--hypothesis-seed=$(SEED))
-# One more than there are processors: tests of whole nodes wait for disks and clocks now and then.
+# One worker more than the number of CPUs, because integration tests often wait for I/O and timers.
 PARALLEL := -n $(shell expr 1 + $$(getconf _NPROCESSORS_ONLN)) --dist worksteal
-# Tests that are named with T run even if they are slow.
+# Tests selected with T run even if they are slow.
 MARK ?= $(if $(T),,not slow)
 SELECT := -m 'not compat and not perf$(if $(MARK), and ($(MARK)))'
 # The operator has neither of the other two markers, and pytest rejects an unknown one.
@@ -75,33 +76,34 @@ unexport PYTHONDONTWRITEBYTECODE
 ##@ Running
 
 .PHONY: help
-help: ## This list
-	@awk 'BEGIN { FS = ":.*## "; print "make TARGET [VARIABLE=value]" } \
+help: ## Show this help
+	@awk 'BEGIN { FS = ":.*## "; print "Usage: make TARGET [VARIABLE=value]" } \
 	  /^##@/ { printf "\n%s\n", substr($$0, 5) } \
-	  /^[a-z0-9-]+:.*## / { printf "  %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	  /^[a-z0-9-]+:.*## / { printf "  %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 	@printf '\nVariables\n'
-	@printf '  %-14s %s\n' \
-	  'PORT=$(PORT)' 'where `make run` listens, on 127.0.0.1' \
-	  'DATA=$(DATA)' 'where `make run` keeps its data' \
-	  'NODES=$(NODES)' 'how many nodes `make run` starts, on ports from PORT up, data in DATA/1, DATA/2, …' \
-	  'ARGS=' 'more flags of `make run` (ARGS="--http-port 8081")' \
-	  'T=' 'one folder, file or test for `make test-node`, from node/ (T=tests/unit/raft)' \
-	  'BENCH=' 'arguments of `make bench` (BENCH=--quick)' \
-	  'SEED=' 'the seed that a failing property test, `make kill` or `make faults`, has printed' \
-	  'ROUNDS=$(ROUNDS)' 'how often `make kill` kills' \
+	@printf '  %-19s %s\n' \
+	  'PORT=$(PORT)' 'first client port of `make run`, on 127.0.0.1' \
+	  'DATA=$(DATA)' 'data directory of `make run`' \
+	  'NODES=$(NODES)' 'number of nodes that `make run` starts' \
+	  'ARGS=' 'extra flags for run, sim, fuzz, faults and failover' \
+	  'PROFILE=$(PROFILE)' 'engine build: release or dev (default for test-unit)' \
+	  'T=' 'test path for test-node or compat (T=tests/unit/raft)' \
+	  'K=' 'run only the e2e tests that match this expression' \
+	  'KEEP=' 'if set, keep the e2e cluster after the tests' \
+	  'BENCH=' 'arguments for `make bench` (BENCH=--quick)' \
+	  'SEED=' 'random seed, to reproduce a failure' \
+	  'SEEDS=$(SEEDS)' 'number of seeds that `make sim` runs' \
+	  'ROUNDS=$(ROUNDS)' 'number of rounds that `make kill` runs' \
 	  'MINUTES=' 'duration of `make faults` (20) and `make soak` (30)' \
-	  'SEEDS=$(SEEDS)' 'how many ensembles `make sim` simulates (SEED= for one of them)' \
-	  'FUZZ=' 'targets of `make fuzz` (default: all)' \
-	  'FUZZ_SECONDS=$(FUZZ_SECONDS)' 'how long `make fuzz` runs each target' \
-	  'REGISTRY=$(REGISTRY)' 'first part of the names of `make images`, without the slash' \
-	  'BASE=' 'image that `make images` builds on: any Debian-like one with Python $(WHEELS_PYTHON)' \
-	  'WHEELS_PYTHON=$(WHEELS_PYTHON)' 'the Python that `make wheels` and `make images` make packages for' \
-	  'STORY=' 'stories of `make e2e` whose name has this in it' \
-	  'KEEP=' 'set: the cluster that `make e2e` has brought up stays' \
-	  'PYTHON=' 'the interpreter that makes .venv: 3.11 to 3.14, now $(PYTHON)'
+	  'FUZZ=' 'targets for `make fuzz` (default: all)' \
+	  'FUZZ_SECONDS=$(FUZZ_SECONDS)' 'duration of each fuzz target' \
+	  'REGISTRY=$(REGISTRY)' 'image name prefix for `make images`' \
+	  'BASE=' 'Debian-based base image with Python $(WHEELS_PYTHON)' \
+	  'WHEELS_PYTHON=$(WHEELS_PYTHON)' 'Python version of the wheels and images' \
+	  'PYTHON=$(notdir $(PYTHON))' 'interpreter for .venv, 3.11 to 3.14'
 
 .PHONY: run
-run: $(NEEDS) $(ENGINE_READY) ## Build what is needed and start one node on 127.0.0.1:2181, data under ./data (NODES=3: an ensemble)
+run: $(NEEDS) $(ENGINE_READY) ## Build and start a node on 127.0.0.1:2181 (NODES=3 for three)
 ifeq ($(NODES),1)
 	@exec $(BIN)/raftkeeper server --client-listen 127.0.0.1 --client-port $(PORT) --storage-data-dir '$(DATA)' $(ARGS)
 else
@@ -111,10 +113,10 @@ endif
 ##@ Building
 
 .PHONY: venv
-venv: $(VENV_READY) ## Make .venv with the pinned packages
+venv: $(VENV_READY) ## Create .venv with the pinned dependencies
 
 .PHONY: engine
-engine: $(NEEDS) $(ENGINE_READY) ## Compile the engine (release) and install the node into .venv
+engine: $(NEEDS) $(ENGINE_READY) ## Build the Rust engine and install the node into .venv
 
 $(VENV_READY): requirements/dev.txt | need-python
 	@test -x $(BIN)/python || $(PYTHON) -m venv $(VENV)
@@ -123,8 +125,8 @@ $(VENV_READY): requirements/dev.txt | need-python
 	@touch $@
 
 $(ENGINE_READY): $(VENV_READY) node/pyproject.toml $(RUST_SOURCES) | need-cargo need-cc
-	rm -f node/python/raftkeeper/_engine.*.so
-	cd node && $(IN_VENV) maturin develop --release --locked --quiet
+	rm -f node/python/raftkeeper/_engine.*.so $(VENV)/.ready-engine-*
+	cd node && $(IN_VENV) maturin develop --profile $(PROFILE) --locked --quiet
 	@touch $@
 
 $(OPERATOR_READY): $(VENV_READY) operator/pyproject.toml
@@ -133,9 +135,9 @@ $(OPERATOR_READY): $(VENV_READY) operator/pyproject.toml
 
 DOWNLOAD := $(BIN)/python -m pip $(QUIETLY) download --require-hashes --only-binary=:all: --python-version $(WHEELS_PYTHON)
 
-# Both images' packages, so that building an image needs neither a compiler nor a network.
+# With these wheels, building an image needs neither a compiler nor network access.
 .PHONY: wheels
-wheels: $(NEEDS) $(WHEELS_READY) ## Every package of both images into dist/wheels
+wheels: $(NEEDS) $(WHEELS_READY) ## Collect the wheels for both images in dist/wheels
 
 $(WHEELS_READY): $(VENV_READY) requirements/runtime.txt requirements/operator.txt $(RUST_SOURCES) $(PYTHON_SOURCES)
 	rm -rf dist/wheels && mkdir -p dist/wheels
@@ -145,17 +147,16 @@ $(WHEELS_READY): $(VENV_READY) requirements/runtime.txt requirements/operator.tx
 	$(BIN)/python -m pip $(QUIETLY) wheel --no-deps --no-build-isolation -w dist/wheels/operator ./operator
 	@touch $@
 
-# Under the names that install.yaml and the charts' defaults use; there are no published ones.
+# The default names match install.yaml and the charts. No images are published.
 .PHONY: images
-images: need-docker wheels ## Both images with docker, as install.yaml names them (REGISTRY=… for a registry of yours, BASE=…)
+images: need-docker wheels ## Build the node and operator images with Docker
 	$(DOCKER) build $(IMAGE_ARGS) --target node --tag $(REGISTRY)/raftkeeper:$(VERSION) .
 	$(DOCKER) build $(IMAGE_ARGS) --target operator --tag $(REGISTRY)/raftkeeper-operator:$(VERSION) .
 
-# Python cannot be brought without root: it is named, with the one command that brings it. So is what only some
-# targets need.
+# Prerequisites that need root are not installed automatically; the error shows the command.
 SUDO := $(if $(filter 0,$(shell id -u)),,sudo )
 APT := $(SUDO)apt-get update && $(SUDO)apt-get install -y
-BRING_JAVA := $(APT) default-jdk-headless maven
+INSTALL_JAVA := $(APT) default-jdk-headless maven
 NEEDS := need-python need-cargo need-cc
 
 HAS_CARGO := $(shell cargo --version 2>/dev/null | awk '{ split($$2, v, "."); if (v[1] > 1 || v[2] >= 91) print "yes" }')
@@ -172,21 +173,21 @@ endif
 .PHONY: need-python need-cargo need-rust-checks need-nightly need-cc need-java need-docker
 need-python:
 	@$(or $(PYTHON),false) -c 'import ensurepip, venv' 2>/dev/null || { \
-	  echo "make: Python 3.11 to 3.14 with its venv module is missing; this brings it: $(APT) python3-venv" >&2; exit 1; }
+	  echo "make: Python 3.11 to 3.14 with venv not found. Install it with: $(APT) python3-venv" >&2; exit 1; }
 need-cargo: $(if $(HAS_CARGO),,$(TOOLCHAIN)/cargo/bin/cargo)
 need-cc: $(if $(HAS_CC),,$(TOOLCHAIN)/bin/cc)
 
-# Rust by its own installer; of the linkers that pip can bring, zig's. Neither touches anything outside.
+# Install Rust with rustup, and use zig from PyPI as the C linker. Both stay inside .toolchain.
 $(TOOLCHAIN)/cargo/bin/cargo: | $(VENV_READY)
-	@echo "make: Rust 1.91 or newer is missing; bringing it into .toolchain (some 700 MB)" >&2
+	@echo "make: Rust 1.91 or newer not found; installing it into .toolchain (about 700 MB)" >&2
 	$(BIN)/python -m pip $(QUIETLY) install --require-hashes -r requirements/rust.txt --target $(TOOLCHAIN)/installer
 	@PYTHONPATH=$(TOOLCHAIN)/installer $(BIN)/python -m puccinialin --location $(TOOLCHAIN) >/dev/null \
 	  && $(TOOLCHAIN)/cargo/bin/rustup --quiet component add rustfmt clippy || { \
-	  echo "make: Rust could not be brought; https://rustup.rs has other ways, and any Rust in PATH is used" >&2; exit 1; }
-# Crates with C in them name the machine as Rust does, which zig does not understand. It is this machine in any case.
+	  echo "make: failed to install Rust. Install it from https://rustup.rs and add it to PATH" >&2; exit 1; }
+# Crates with C code pass a Rust target triple, which zig rejects. These builds are native, so drop it.
 WITHOUT_TARGET := for word do shift; case $$word in --target=*) ;; *) set -- "$$@" "$$word" ;; esac; done
 $(TOOLCHAIN)/bin/cc: | $(VENV_READY)
-	@echo "make: a C linker (cc) is missing; bringing one into .toolchain (some 400 MB)" >&2
+	@echo "make: C linker (cc) not found; installing one into .toolchain (about 400 MB)" >&2
 	$(BIN)/python -m pip $(QUIETLY) install --require-hashes -r requirements/linker.txt --target $(TOOLCHAIN)/linker
 	@mkdir -p $(@D)
 	@printf '#!/bin/sh\n%s\nexec "%s/linker/ziglang/zig" cc "$$@"\n' '$(WITHOUT_TARGET)' '$(TOOLCHAIN)' >$@
@@ -195,101 +196,130 @@ $(TOOLCHAIN)/bin/cc: | $(VENV_READY)
 
 need-rust-checks: need-cargo
 	@{ cargo fmt --version && cargo clippy --version; } >/dev/null 2>&1 || { \
-	  echo "make: rustfmt and clippy are missing; this brings them: rustup component add rustfmt clippy" >&2; exit 1; }
+	  echo "make: rustfmt or clippy not found. Install them with: rustup component add rustfmt clippy" >&2; exit 1; }
 need-nightly:
 	@test -d "$$(rustc +nightly --print sysroot 2>/dev/null)/lib/rustlib/src/rust/library" || { \
-	  echo "make: Rust's nightly with its sources is missing; this brings it:" \
+	  echo "make: nightly Rust with rust-src not found. Install it with:" \
 	    "rustup toolchain install nightly --profile minimal --component rust-src" >&2; exit 1; }
 need-docker:
 	@command -v $(firstword $(DOCKER)) >/dev/null || { \
-	  echo "make: $(DOCKER) is missing; this brings it: $(APT) docker.io" >&2; exit 1; }
+	  echo "make: $(DOCKER) not found. Install it with: $(APT) docker.io" >&2; exit 1; }
 need-java:
 	@{ command -v java && command -v mvn; } >/dev/null || { \
-	  echo "make: java and mvn are missing; this brings them: $(BRING_JAVA)" >&2; exit 1; }
+	  echo "make: java or mvn not found. Install them with: $(INSTALL_JAVA)" >&2; exit 1; }
+need-%:
+	@command -v $* >/dev/null || { \
+	  echo "make: $* not found. Install it, for example with: micromamba install -c conda-forge $*" >&2; exit 1; }
 
-##@ Checking
+##@ Testing
 
 .PHONY: test-unit
-test-unit: $(NEEDS) $(ENGINE_READY) $(OPERATOR_READY) ## Python unit tests, for the edit loop
+test-unit: $(NEEDS) $(ENGINE_READY) $(OPERATOR_READY) ## Run the Python unit tests against a debug build
 	cd node && $(PYTEST) --quiet -n auto --dist worksteal $(SELECT) tests/unit tests/scenarios
 	cd operator && $(PYTEST) --quiet $(SELECT_OPERATOR) tests/{api,manifests,decide,observe,report}
 
 .PHONY: test
-test: $(NEEDS) test-engine test-node test-operator test-harness contracts tidy ## Test every component (a few minutes)
+test: $(NEEDS) test-engine test-node test-operator test-harness test-repository contracts ## Run the tests of every component (a few minutes)
 
 .PHONY: test-slow
-test-slow: $(NEEDS) ## Only the tests that `make test` leaves out
+test-slow: $(NEEDS) ## Run the slow tests that `make test` skips
 	$(MAKE) --no-print-directory test-node test-operator MARK=slow
 
 .PHONY: test-full
-test-full: test test-slow ## `make test`, then `make test-slow`
+test-full: test test-slow ## Run both the quick and the slow tests
 
 .PHONY: test-engine
-test-engine: need-cargo need-cc ## Tests of the Rust engine, of the threads that serve clients, and of the load generator
+test-engine: need-cargo need-cc ## Run the Rust tests
 	cargo test --quiet $(CARGO_IN_NODE) -p raftkeeper-engine -p raftkeeper-client-io
 	cargo test --quiet $(CARGO_IN_LOAD)
 
-# Left out are the model check, which brings its own threads, and those that wait for a deliberate bug to show.
+# Skips the model check, which has its own scheduler, and the tests that wait for an injected bug.
 .PHONY: sanitize
-sanitize: need-nightly need-cc ## Thread and address sanitizer over the threads that serve clients (half an hour)
+sanitize: need-nightly need-cc ## Run the client I/O tests under TSan and ASan (30 minutes)
 	for sanitizer in thread address; do \
 	  RUSTFLAGS=-Zsanitizer=$$sanitizer cargo +nightly test --quiet $(CARGO_IN_NODE) -p raftkeeper-client-io \
 	    -Zbuild-std --target $$(uname -m)-unknown-linux-gnu -- --skip tests::model --skip late_; \
 	done
 
-# Each member is its own root for pytest; see CONTRIBUTING, "The folder operator/".
+# Each workspace member is its own pytest root, so that operator/ cannot shadow the standard library.
 .PHONY: test-node
-test-node: $(ENGINE_READY) ## Tests of the node (T=… for some of them)
+test-node: $(ENGINE_READY) ## Run the node's Python tests (T=path for a subset)
 	cd node && $(PYTEST) $(PARALLEL) $(SELECT) $(T)
 
 .PHONY: test-operator
-test-operator: $(ENGINE_READY) $(OPERATOR_READY) ## Tests of the operator
+test-operator: $(ENGINE_READY) $(OPERATOR_READY) ## Run the operator's tests
 	cd operator && $(PYTEST) $(PARALLEL) $(SELECT_OPERATOR)
 
 .PHONY: test-harness
-test-harness: $(VENV_READY) ## Tests of the end-to-end harness itself; no cluster
+test-harness: $(VENV_READY) ## Test the e2e framework itself, without a cluster
 	cd tests/e2e && $(PYTEST)
 
+.PHONY: test-repository
+test-repository: $(VENV_READY) ## Check documentation links, dependency pins and versions
+	$(PYTEST) --quiet
+
+# The Rust report combines the Rust tests with the Python tests, which run an instrumented engine.
+.PHONY: coverage
+coverage: $(NEEDS) need-cargo-llvm-cov $(OPERATOR_READY) ## Write Python and Rust coverage reports to build/coverage
+	PYTHON='$(CURDIR)/$(BIN)/python' tools/coverage.sh
+
+##@ Static checks
+
 .PHONY: contracts
-contracts: $(ENGINE_READY) $(OPERATOR_READY) ## Who may import whom (import-linter)
+contracts: $(ENGINE_READY) $(OPERATOR_READY) ## Check the import rules with import-linter
 	$(BIN)/lint-imports --no-cache --no-logo
 
-.PHONY: tidy
-tidy: $(VENV_READY) ## Style as tests: sizes, headers, names, leftovers
-	$(PYTEST) --quiet tools
-
 .PHONY: verify
-verify: $(NEEDS) need-rust-checks lint types contracts stubs clippy tidy ## Lint, format, types, contracts, stubs; never writes the tree
+verify: $(NEEDS) lint types contracts stubs clippy ## Run the linters and type checks without changing files
+
+.PHONY: hooks
+hooks: $(VENV_READY) ## Install the pre-commit hooks
+	$(BIN)/pre-commit install
+
+.PHONY: pre-commit
+pre-commit: need-rust-checks $(VENV_READY) ## Run the pre-commit hooks on all files
+	$(BIN)/pre-commit run --all-files --show-diff-on-failure
+
+.PHONY: lint-workflows
+lint-workflows: need-actionlint ## Check the GitHub workflows with actionlint
+	actionlint
+
+.PHONY: audit
+audit: need-cargo need-cargo-deny $(VENV_READY) ## Check dependencies for vulnerabilities and licenses
+	$(BIN)/pip-audit --disable-pip --require-hashes -r requirements/runtime.txt -r requirements/operator.txt
+	cargo deny $(CARGO_IN_NODE) check
 
 .PHONY: lint
-lint: need-rust-checks $(VENV_READY) ## Ruff and the formatters, looking only
+lint: need-rust-checks $(VENV_READY) ## Check formatting and run ruff
 	$(BIN)/ruff check --no-cache .
 	$(BIN)/ruff format --no-cache --check .
 	cargo fmt --manifest-path node/Cargo.toml --all --check
 	cargo fmt --manifest-path bench/load/Cargo.toml --check
 
 .PHONY: types
-types: $(ENGINE_READY) $(OPERATOR_READY) ## mypy, strict
+types: $(ENGINE_READY) $(OPERATOR_READY) ## Check types with mypy
 	$(BIN)/mypy
 
 .PHONY: stubs
-stubs: $(ENGINE_READY) ## The stub of the engine against the compiled module
+stubs: $(ENGINE_READY) ## Check _engine.pyi against the compiled module
 	MYPYPATH=node/python $(BIN)/stubtest raftkeeper._engine --allowlist tools/stubtest-allowlist.txt
 
 .PHONY: clippy
-clippy: need-rust-checks need-cc $(VENV_READY) ## Clippy; a warning is an error
+clippy: need-rust-checks need-cc $(VENV_READY) ## Run clippy, treating warnings as errors
 	cargo clippy --quiet $(CARGO_IN_NODE) --workspace --all-targets -- -D warnings
 	cargo clippy --quiet $(CARGO_IN_LOAD) --all-targets -- -D warnings
 
 .PHONY: fix
-fix: need-rust-checks $(VENV_READY) ## Let the formatters and the safe lint fixes write
+fix: need-rust-checks $(VENV_READY) ## Format the code and apply safe lint fixes
 	$(BIN)/ruff check --fix .
 	$(BIN)/ruff format .
 	cargo fmt --manifest-path node/Cargo.toml --all
 	cargo fmt --manifest-path bench/load/Cargo.toml
 
+##@ Long-running suites
+
 .PHONY: sim
-sim: $(NEEDS) $(ENGINE_READY) ## Simulate SEEDS ensembles with all their bad luck; exit 10 crash, 11 promise broken, 12 no progress
+sim: $(NEEDS) $(ENGINE_READY) ## Run the deterministic simulator
 	cd node && $(CURDIR)/$(BIN)/python -m harness.sim --jobs 2 $(if $(SEED),--seed $(SEED),--seeds $(SEEDS)) $(ARGS)
 
 # An explicit --target keeps the instrumentation out of build scripts and macros.
@@ -297,7 +327,7 @@ FUZZ_TRIPLE = $(shell uname -m)-unknown-linux-gnu
 FUZZ_RUSTFLAGS := -Cpasses=sancov-module \
 	$(addprefix -Cllvm-args=-sanitizer-coverage-,level=3 inline-8bit-counters pc-table trace-compares)
 .PHONY: fuzz
-fuzz: $(NEEDS) $(ENGINE_READY) ## Coverage-guided fuzzing of client frames, peer frames and snapshot readers
+fuzz: $(NEEDS) $(ENGINE_READY) ## Fuzz the protocol and snapshot parsers
 	$(BIN)/python -m pip $(QUIETLY) install --require-hashes -r requirements/fuzz.txt
 	PYO3_BUILD_EXTENSION_MODULE=1 RUSTFLAGS='$(FUZZ_RUSTFLAGS)' \
 	  cargo build --quiet $(CARGO_IN_NODE) --profile fuzz --target $(FUZZ_TRIPLE) --target-dir node/target
@@ -305,70 +335,69 @@ fuzz: $(NEEDS) $(ENGINE_READY) ## Coverage-guided fuzzing of client frames, peer
 	  --output '$(CURDIR)/build/fuzz' --seconds $(FUZZ_SECONDS) $(ARGS) $(FUZZ)
 
 .PHONY: kill
-kill: $(NEEDS) $(ENGINE_READY) ## SIGKILL a node ROUNDS times under load; no acknowledged write may be lost
+kill: $(NEEDS) $(ENGINE_READY) ## Check that SIGKILL under load loses no acknowledged write
 	cd node && $(CURDIR)/$(BIN)/python -m tests.faults.kill --rounds $(ROUNDS) $(if $(SEED),--seed $(SEED))
 
-# Exit 3: this machine cannot run it (no root, no namespaces); it says what is missing.
+# Exits with status 3 if the machine lacks root access or network namespaces.
 .PHONY: faults
-faults: $(NEEDS) $(ENGINE_READY) ## Three to five real nodes in network namespaces, MINUTES of faults under load, a judged history (root)
+faults: $(NEEDS) $(ENGINE_READY) ## Inject faults and check linearizability (requires root)
 	cd node && $(CURDIR)/$(BIN)/python -m tests.faults.ensemble --minutes $(or $(MINUTES),20) $(if $(SEED),--seed $(SEED)) $(ARGS)
 
 .PHONY: soak
-soak: $(NEEDS) $(ENGINE_READY) ## Check three members limited to 256 MiB for leaks (30 minutes)
+soak: $(NEEDS) $(ENGINE_READY) ## Check for memory leaks under load (30 minutes)
 	cd node && $(CURDIR)/$(BIN)/python -m tests.faults.soak $(if $(MINUTES),--minutes $(MINUTES))
 
 .PHONY: failover
-failover: $(NEEDS) need-java $(ENGINE_READY) ## How long writes stand still when the leader goes, beside ZooKeeper 3.9 (minutes; cut-off leaders as root)
+failover: $(NEEDS) need-java $(ENGINE_READY) ## Compare failover time with ZooKeeper
 	cd node && $(CURDIR)/$(BIN)/python -m tests.faults.failover --docs ../docs/internals $(ARGS)
 
 .PHONY: bench
-bench: $(NEEDS) need-java $(ENGINE_READY) ## RaftKeeper and ZooKeeper 3.9 side by side, one each and three each (half an hour)
+bench: $(NEEDS) need-java $(ENGINE_READY) ## Compare performance with ZooKeeper (30 minutes)
 	$(BIN)/python bench/run.py $(BENCH)
 
 .PHONY: compat
-compat: $(NEEDS) need-java $(ENGINE_READY) ## Software of others, and docs/reference/compatibility.md of it: kazoo, Curator, HBase, ClickHouse … (half an hour)
+compat: $(NEEDS) need-java $(ENGINE_READY) ## Test against real clients and applications (30 minutes)
 	cd node && $(PYTEST) -m compat tests/compat --write-page $(if $(shell command -v go),tests/faults) $(T)
 
-# A machine that cannot run it is told what is missing, and what brings that.
+# Uses kind if Docker and kind work, and otherwise a local cluster, which requires root.
 .PHONY: e2e
-e2e: $(NEEDS) $(VENV_READY) ## The operator on a real Kubernetes of three zones: what CI runs of it (STORY=… for some, KEEP=1) (root)
+e2e: $(NEEDS) $(VENV_READY) ## Run the main end-to-end tests on Kubernetes
 	PYTHONPATH=tests $(BIN)/python -P -m e2e check
-	cd tests/e2e && KEEP='$(KEEP)' $(PYTEST) --durations=0 $(if $(STORY),-k '$(STORY)',-m ci) stories
+	cd tests/e2e && KEEP='$(KEEP)' $(PYTEST) --durations=0 $(if $(K),-k '$(K)',-m ci) stories
 
 .PHONY: e2e-full
-e2e-full: $(NEEDS) $(VENV_READY) ## All stories of the operator (an hour) (root)
+e2e-full: $(NEEDS) $(VENV_READY) ## Run all end-to-end tests (one hour)
 	PYTHONPATH=tests $(BIN)/python -P -m e2e check
 	cd tests/e2e && KEEP='$(KEEP)' $(PYTEST) --durations=0 stories
 
-##@ Keeping house
+##@ Maintenance
 
 .PHONY: crds
-crds: $(OPERATOR_READY) ## Write CRDs and their reference anew from the operator's models (a test compares)
+crds: $(OPERATOR_READY) ## Regenerate the CRDs and their reference page
 	$(BIN)/python -m raftkeeper_operator.api.crd crds
 	$(BIN)/python -m raftkeeper_operator.api.reference docs/reference/resources.md
 
-# The pins carry hashes and no addresses, so that any mirror of the registry serves.
-LOCK := compile --quiet --generate-hashes --universal --python-version 3.11 \
-	--no-emit-index-url --no-emit-find-links --no-annotate --no-header
+# The pins contain hashes but no URLs, so they work with any package mirror.
+LOCK := $(BIN)/uv pip compile --quiet --generate-hashes --universal --python-version 3.11 \
+	--no-emit-index-url --no-emit-find-links --no-annotate --no-header $(if $(UPGRADE),--upgrade)
 .PHONY: lock
-lock: $(VENV_READY) ## Pin requirements/*.in anew (UPGRADE=1 takes newer versions)
-	cd requirements && ../$(BIN)/uv pip $(LOCK) $(if $(UPGRADE),--upgrade) -o runtime.txt runtime.in
-	cd requirements && ../$(BIN)/uv pip $(LOCK) $(if $(UPGRADE),--upgrade) -c runtime.txt -o operator.txt operator.in
-	cd requirements && ../$(BIN)/uv pip $(LOCK) $(if $(UPGRADE),--upgrade) -c runtime.txt -c operator.txt -o dev.txt dev.in
-	cd requirements && ../$(BIN)/uv pip $(LOCK) $(if $(UPGRADE),--upgrade) -o rust.txt rust.in
-	cd requirements && ../$(BIN)/uv pip $(LOCK) $(if $(UPGRADE),--upgrade) -o linker.txt linker.in
-	cd requirements && ../$(BIN)/uv pip $(LOCK) $(if $(UPGRADE),--upgrade) -o fuzz.txt fuzz.in
+lock: $(VENV_READY) ## Regenerate requirements/*.txt (UPGRADE=1 for newer versions)
+	$(LOCK) node/pyproject.toml -o requirements/runtime.txt
+	$(LOCK) operator/pyproject.toml -c requirements/runtime.txt -o requirements/operator.txt
+	$(LOCK) node/pyproject.toml operator/pyproject.toml --group dev \
+	  -c requirements/runtime.txt -c requirements/operator.txt -o requirements/dev.txt
+	for group in rust linker fuzz; do $(LOCK) --group $$group -o requirements/$$group.txt; done
 
 .PHONY: dashboard
-dashboard: need-python ## Write the Grafana dashboard anew from tools/make_dashboard.py
+dashboard: need-python ## Regenerate the Grafana dashboard
 	$(PYTHON) tools/make_dashboard.py
 
 .PHONY: install-yaml
-install-yaml: need-python ## Write install.yaml anew from charts/ (HELM=…)
+install-yaml: need-python ## Regenerate install.yaml from the charts
 	$(PYTHON) tools/make_install.py --helm $(HELM)
 
 .PHONY: clean
-clean: ## Remove what was built; ./data and .toolchain stay
+clean: ## Remove build output, keeping ./data and .toolchain
 	rm -rf $(VENV) node/target bench/load/target build dist .mypy_cache .ruff_cache .hypothesis node/.hypothesis
-	find node operator tools -name __pycache__ -prune -exec rm -rf {} +
+	find node operator tests tools -name __pycache__ -prune -exec rm -rf {} +
 	rm -f node/python/raftkeeper/_engine*.so

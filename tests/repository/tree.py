@@ -1,7 +1,4 @@
-"""The tree as the style's tests see it: the files git knows, and new ones that are not ignored.
-
-It reads and never writes, and judges nothing.
-"""
+"""Lists the repository's files: tracked ones, and new ones that are not ignored."""
 
 import subprocess
 from collections.abc import Iterator
@@ -13,7 +10,6 @@ ROOT = Path(__file__).resolve().parent.parent
 
 @cache
 def tracked() -> tuple[Path, ...]:
-    """Every file of the tree that belongs to the project."""
     listing = subprocess.run(
         ["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"],
         cwd=ROOT,
@@ -27,10 +23,6 @@ def tracked() -> tuple[Path, ...]:
 
 def name_of(path: Path) -> str:
     return path.relative_to(ROOT).as_posix()
-
-
-def is_text(path: Path) -> bool:
-    return b"\0" not in path.read_bytes()[:8192]
 
 
 @cache
