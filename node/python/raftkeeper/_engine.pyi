@@ -48,7 +48,7 @@ class Engine:
         linearizable_reads: bool = False,
         read_only_mode: bool = False,
         unsent_bytes_max: int = 67108864,
-        held_bytes_max: int = 536870912,
+        memory_bytes_max: int = 536870912,
         apply_steps_max: int = ...,
     ) -> Self:
         """Create an empty engine. Restore a snapshot and apply the log before serving clients.
@@ -78,7 +78,7 @@ class Engine:
             linearizable_reads: Make every read wait for a barrier, as `sync` does.
             read_only_mode: Serve read-only clients while there is no lease. See `read_only`.
             unsent_bytes_max: Limit on one connection's unsent responses, above which it is aborted.
-            held_bytes_max: Memory budget for all client connections together.
+            memory_bytes_max: Memory budget for all client connections together.
             apply_steps_max: Work limit for one call of `apply`, in steps of tens of nanoseconds.
 
         Raises:

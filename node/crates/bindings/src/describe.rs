@@ -3,7 +3,7 @@
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyList};
 use raftkeeper_engine::entry::{Batch, Entry};
-use raftkeeper_engine::front::Refusal;
+use raftkeeper_engine::front::FatalError;
 use raftkeeper_engine::machine::describe;
 
 use crate::errors::to_py;
@@ -11,7 +11,7 @@ use crate::errors::to_py;
 /// Describes the requests in an entry payload. Raises `EngineError` if it is malformed.
 #[pyfunction]
 pub fn describe_entry<'py>(py: Python<'py>, payload: &[u8]) -> PyResult<Bound<'py, PyDict>> {
-    let entry = Entry::decode(payload).map_err(|why| to_py(Refusal::from(why)))?;
+    let entry = Entry::decode(payload).map_err(|why| to_py(FatalError::from(why)))?;
     let out = PyDict::new(py);
     out.set_item("time_ms", entry.time_ms)?;
     out.set_item("enforces_quotas", entry.rules.enforces_quotas)?;
@@ -30,7 +30,7 @@ fn describe_batch<'py>(py: Python<'py>, mut batch: Batch<'_>) -> PyResult<Bound<
     out.set_item("origin", batch.id.origin)?;
     out.set_item("sequence", batch.id.sequence)?;
     let requests = PyList::empty(py);
-    while let Some(request) = batch.next_request().map_err(|why| to_py(Refusal::from(why)))? {
+    while let Some(request) = batch.next_request().map_err(|why| to_py(FatalError::from(why)))? {
         let row = PyDict::new(py);
         row.set_item("conn", request.conn)?;
         row.set_item("session", request.session)?;

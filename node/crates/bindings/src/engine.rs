@@ -11,7 +11,7 @@ use pyo3::types::{PyBytes, PyDict};
 use raftkeeper_client_io::{LoopKey, Served, SharedEngine};
 use raftkeeper_engine::front::limits::APPLY_STEPS_MAX;
 use raftkeeper_engine::front::{
-    BatchRefused, Config, DigestAlgorithm, Front, LoginStep, SuperuserToken,
+    BatchError, Config, DigestAlgorithm, Front, SaslStep, SuperuserToken,
 };
 use raftkeeper_engine::machine::Capacity;
 
@@ -40,7 +40,7 @@ impl Engine {
         required_schemes = vec![], ensemble_names = vec![], skip_acl = false, sasl_enabled = false,
         reconfig_enabled = false, ttl_enabled = true, container_unused_ms = 0, zone = "", member = 1,
         linearizable_reads = false, read_only_mode = false, unsent_bytes_max = 67_108_864,
-        held_bytes_max = 536_870_912, apply_steps_max = APPLY_STEPS_MAX
+        memory_bytes_max = 536_870_912, apply_steps_max = APPLY_STEPS_MAX
     ))]
     #[allow(clippy::too_many_arguments, clippy::fn_params_excessive_bools)] // keyword arguments in Python
     fn new(
@@ -65,12 +65,12 @@ impl Engine {
         linearizable_reads: bool,
         read_only_mode: bool,
         unsent_bytes_max: usize,
-        held_bytes_max: usize,
+        memory_bytes_max: usize,
         apply_steps_max: usize,
     ) -> PyResult<Self> {
         let digest_algorithm = match digest_algorithm {
             "none" => None,
-            name => Some(DigestAlgorithm::named(name).ok_or_else(|| {
+            name => Some(DigestAlgorithm::from_name(name).ok_or_else(|| {
                 PyValueError::new_err(format!("unknown digest_algorithm {name:?}"))
             })?),
         };
@@ -84,7 +84,7 @@ impl Engine {
             connection_outstanding_max,
             outstanding_max,
             unsent_bytes_max,
-            held_bytes_max,
+            memory_bytes_max,
             digest_algorithm,
             super_digest: super_digest.to_owned(),
             superuser_token: None,
@@ -189,7 +189,7 @@ impl Engine {
 
     #[getter]
     fn entry_in_progress(&mut self) -> bool {
-        self.with(|front| front.is_amid_entry())
+        self.with(|front| front.is_entry_in_progress())
     }
 
     #[getter]
@@ -287,8 +287,8 @@ impl Engine {
     ) -> PyResult<()> {
         self.with(|front| front.queue_batch(member, number, data, is_prompt)).map_err(|refused| {
             PyValueError::new_err(match refused {
-                BatchRefused::Malformed => "malformed batch",
-                BatchRefused::Gap => "batch is out of order: an earlier batch is missing",
+                BatchError::Malformed => "malformed batch",
+                BatchError::Gap => "batch is out of order: an earlier batch is missing",
             })
         })
     }
@@ -312,7 +312,7 @@ impl Engine {
     }
 
     fn set_leader(&mut self, leading: bool, now_us: i64) {
-        self.with(|front| front.lead(leading, now_us));
+        self.with(|front| front.set_leader(leading, now_us));
     }
 
     #[pyo3(signature = (*, enabled))]
@@ -424,14 +424,14 @@ impl Engine {
     ) {
         let token = token.map(Into::into);
         let step = match name {
-            Some(name) => LoginStep::Done { name, is_super, token },
-            None => LoginStep::GoesOn(token.unwrap_or_default()),
+            Some(name) => SaslStep::Done { name, is_super, token },
+            None => SaslStep::Challenge(token.unwrap_or_default()),
         };
         self.with(|front| front.send_sasl_response(conn, step, now_us));
     }
 
     fn fail_sasl(&mut self, conn: u64, now_us: i64) {
-        self.with(|front| front.send_sasl_response(conn, LoginStep::Failed, now_us));
+        self.with(|front| front.send_sasl_response(conn, SaslStep::Failed, now_us));
     }
 
     // ---- the audit log

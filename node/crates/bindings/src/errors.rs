@@ -3,11 +3,11 @@
 use pyo3::create_exception;
 use pyo3::exceptions::PyException;
 use pyo3::prelude::*;
-use raftkeeper_engine::front::Refusal;
+use raftkeeper_engine::front::FatalError;
 
 create_exception!(raftkeeper._engine, EngineError, PyException);
 
 /// Converts an engine error to `EngineError`. The orphan rule prevents a `From` implementation.
-pub fn to_py(refusal: Refusal) -> PyErr {
+pub fn to_py(refusal: FatalError) -> PyErr {
     EngineError::new_err(refusal.0.into_owned())
 }

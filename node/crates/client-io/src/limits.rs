@@ -49,7 +49,7 @@ pub const FIRST_BYTES_US_MAX: i64 = 10_000_000;
 pub const COMMAND_STALL_US_MAX: i64 = 10_000_000;
 /// TLS handshakes in progress on all threads. Each takes up to a millisecond of CPU time.
 pub const HANDSHAKES_MAX: usize = 256;
-/// Bytes of `client.held_bytes_max` for each handshake slot. A handshake can buffer 64 KiB, so all of them together add
+/// Bytes of `client.memory_bytes_max` for each handshake slot. A handshake can buffer 64 KiB, so all of them together add
 /// at most a quarter to the budget.
 pub const BUDGET_BYTES_PER_HANDSHAKE: usize = 256 * 1024;
 /// How long a handshake, or a connection without a session, keeps its slot against consumers of similar size.

@@ -161,7 +161,7 @@ impl Served {
                 }
                 let conn = self.connect(thread, *socket, peer, now_us);
                 if let Some(Identity { subject, is_super }) = identity {
-                    self.front.certify(conn, subject, *is_super);
+                    self.front.set_certificate(conn, subject, *is_super);
                 }
                 mail.push(Mail::Connected { socket: *socket, conn });
                 return self.feed(*socket, conn, data, now_us, mail);
@@ -250,11 +250,11 @@ impl Routing for Served {
         let bit = |is_pending: bool, bit: u8| if is_pending { bit } else { 0 };
         let front = &self.front;
         bit(front.wants_batch(), PENDING_BATCH)
-            | bit(front.wants_whole_batch(), PENDING_WHOLE_BATCH)
+            | bit(front.wants_complete_batch(), PENDING_WHOLE_BATCH)
             | bit(front.wants_prompt_batch(), PENDING_PROMPT_BATCH)
             | bit(front.wants_actions() || front.wants_replies(), PENDING_ACTIONS)
             | bit(front.wants_barrier(), PENDING_BARRIER)
             | bit(front.wants_reconfigs(), PENDING_RECONFIGS)
-            | bit(front.wants_logins(), PENDING_LOGINS)
+            | bit(front.wants_sasl_events(), PENDING_LOGINS)
     }
 }

@@ -136,7 +136,7 @@ impl Node {
             connection_outstanding_max: 100_000,
             outstanding_max: 100_000,
             unsent_bytes_max: 64 << 20,
-            held_bytes_max: 512 << 20,
+            memory_bytes_max: 512 << 20,
             digest_algorithm: Some(DigestAlgorithm::Sha1),
             super_digest: String::new(),
             superuser_token: None,

@@ -29,7 +29,7 @@ fn config() -> Config {
         connection_outstanding_max: 1000,
         outstanding_max: 100_000,
         unsent_bytes_max: 64 << 20,
-        held_bytes_max: 512 << 20,
+        memory_bytes_max: 512 << 20,
         digest_algorithm: None,
         super_digest: String::new(),
         superuser_token: None,

@@ -72,7 +72,7 @@ def build_engine(config: "Config") -> Engine:
         connection_outstanding_max=config.client.connection_outstanding_max,
         outstanding_max=config.client.outstanding_max,
         unsent_bytes_max=min(config.client.unsent_bytes_max, response_bytes_max),
-        held_bytes_max=budget.clients_bytes,
+        memory_bytes_max=budget.clients_bytes,
         digest_algorithm=config.auth.digest_algorithm,
         super_digest=config.auth.super_digest,
         required_schemes=config.auth.required_schemes,

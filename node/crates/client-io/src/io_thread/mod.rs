@@ -91,7 +91,7 @@ impl IoThread {
         acceptor: Acceptor,
     ) -> Self {
         let mut mail = Vec::new();
-        let budget = engine.enter(&mut key, &mut mail, |served, _| served.front.held_bytes_max());
+        let budget = engine.enter(&mut key, &mut mail, |served, _| served.front.memory_bytes_max());
         let slots = (budget / BUDGET_BYTES_PER_HANDSHAKE).min(HANDSHAKES_MAX) / common.open.len();
         Self {
             common,

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use mio::{Interest, Token};
 use raftkeeper_engine::front::Action;
-use raftkeeper_engine::front::limits::{BUFFER_KEPT_BYTES_MAX, BUFFERS_KEPT_MAX};
+use raftkeeper_engine::front::limits::{POOLED_BUFFER_BYTES_MAX, POOLED_BUFFERS_MAX};
 
 use super::{FIRST_SOCKET, IoThread};
 use crate::accept::Accepted;
@@ -160,7 +160,7 @@ impl IoThread {
                     self.requests.push(Request::Feed { socket, conn, data: 0..0 });
                 }
             }
-            Action::ReadAgain => {
+            Action::ResumeReading => {
                 connection.is_stopped = !self.reads_clients;
                 self.read_again(socket);
             }
@@ -337,7 +337,9 @@ impl IoThread {
 /// Keeps a few buffers for the engine to reuse.
 fn recycle(spent: &mut Vec<Vec<u8>>, buffer: Vec<u8>) {
     // Freeing a long buffer may be a system call, which must not happen in the engine.
-    if (1..=BUFFER_KEPT_BYTES_MAX).contains(&buffer.capacity()) && spent.len() < BUFFERS_KEPT_MAX {
+    if (1..=POOLED_BUFFER_BYTES_MAX).contains(&buffer.capacity())
+        && spent.len() < POOLED_BUFFERS_MAX
+    {
         spent.push(buffer);
     }
 }

@@ -52,7 +52,7 @@ fn config() -> Config {
         connection_outstanding_max: 1000,
         outstanding_max: 10_000,
         unsent_bytes_max: 64 << 20,
-        held_bytes_max: 512 << 20,
+        memory_bytes_max: 512 << 20,
         digest_algorithm: Some(DigestAlgorithm::Sha1),
         super_digest: String::new(),
         superuser_token: None,

@@ -14,7 +14,7 @@ use super::auth::audit::STEPS_PER_LINE;
 use super::connection::State;
 use super::connection::handshake::ConnectResponse;
 use super::connection::output::{EVENT_HEADER_BYTES, begin_reply, end_reply};
-use super::error::Refusal;
+use super::error::FatalError;
 use super::limits::{
     APPLY_STEPS_MAX, EVENTS_PER_WATCHER_MIN, HISTORY_SHARE, OVERDUE_STEPS_MAX, STEPS_MAX,
 };
@@ -79,11 +79,14 @@ impl Front {
     ///
     /// Returns whether the entry is finished. If it is not, call this again with the same entry, and with no other.
     /// After an error the state must not be used any more: part of the entry may be applied.
-    pub fn apply(&mut self, index: u64, payload: &[u8], now_us: i64) -> Result<bool, Refusal> {
+    pub fn apply(&mut self, index: u64, payload: &[u8], now_us: i64) -> Result<bool, FatalError> {
         self.observe(now_us);
         self.begin_turn();
-        let before =
-            if self.is_amid_entry() { self.applying.digest_before } else { Some(self.digest()) };
+        let before = if self.is_entry_in_progress() {
+            self.applying.digest_before
+        } else {
+            Some(self.digest())
+        };
         let is_finished = if payload.is_empty() {
             self.begin(index, None)?;
             true
@@ -91,9 +94,9 @@ impl Front {
             self.apply_payload(index, payload, now_us)?
         };
         self.applying.digest_before = before.filter(|_| !is_finished);
-        self.go_on_with_postponed(now_us);
+        self.resume_postponed(now_us);
         self.run_passed(now_us);
-        self.read_stopped_again();
+        self.resume_stopped();
         Ok(is_finished)
     }
 
@@ -103,7 +106,7 @@ impl Front {
     }
 
     /// Does what was postponed, unless a request is still under way.
-    pub(super) fn go_on_with_postponed(&mut self, now_us: i64) {
+    pub(super) fn resume_postponed(&mut self, now_us: i64) {
         if self.applying.postponed.is_empty() || self.machine.is_unfinished() {
             return;
         }
@@ -114,11 +117,11 @@ impl Front {
             self.budget.defer_large(self.machine.is_over(turn));
             self.turn.begin_shared(&self.machine, count);
             self.resume(id, now_us);
-            self.answer_waiting(id, now_us);
-            self.consume_held(id, now_us);
+            self.serve_queued(id, now_us);
+            self.consume_buffered(id, now_us);
         }
         self.budget.defer_large(false);
-        self.read_stopped_again();
+        self.resume_stopped();
     }
 
     /// The last entry that is applied whole.
@@ -127,11 +130,16 @@ impl Front {
     }
 
     /// An entry is applied in part. Its state belongs to no index.
-    pub const fn is_amid_entry(&self) -> bool {
+    pub const fn is_entry_in_progress(&self) -> bool {
         self.applying.progress.is_some()
     }
 
-    fn apply_payload(&mut self, index: u64, payload: &[u8], now_us: i64) -> Result<bool, Refusal> {
+    fn apply_payload(
+        &mut self,
+        index: u64,
+        payload: &[u8],
+        now_us: i64,
+    ) -> Result<bool, FatalError> {
         let entry = Entry::decode(payload)?;
         let mut progress = match self.applying.progress.take() {
             Some(progress) if index == self.machine.applied_index() => progress,
@@ -158,7 +166,7 @@ impl Front {
         Ok(true)
     }
 
-    fn begin(&mut self, index: u64, time_ms: Option<i64>) -> Result<(), Refusal> {
+    fn begin(&mut self, index: u64, time_ms: Option<i64>) -> Result<(), FatalError> {
         Ok(self.machine.begin(index, time_ms)?)
     }
 
@@ -169,7 +177,7 @@ impl Front {
         progress: &mut Progress,
         left: &mut usize,
         now_us: i64,
-    ) -> Result<bool, Refusal> {
+    ) -> Result<bool, FatalError> {
         let finished = match progress.requests {
             Some(finished) => finished,
             None => match self.machine.admit(batch.id) {
@@ -204,12 +212,12 @@ impl Front {
         progress: &mut Progress,
         left: &mut usize,
         now_us: i64,
-    ) -> Result<bool, Refusal> {
+    ) -> Result<bool, FatalError> {
         let ours = request.origin == self.config.origin;
         let mut effects = core::mem::take(&mut self.applying.effects);
         let has_begun = self.machine.is_unfinished();
         if !has_begun && ours && request.conn != 0 && self.barriers.has_waiting() {
-            self.answer_ahead(request.conn, now_us);
+            self.serve_before_write(request.conn, now_us);
         }
         let (before, turn) = (self.machine.steps(), self.machine.turn(*left as u64));
         progress.is_publishing =
@@ -229,11 +237,11 @@ impl Front {
         }
         self.budget.note_writer(request.session, now_us);
         if let Some(previous) = self.sessions.follow(auth, &effects, &self.config) {
-            self.end(previous, Action::Abort, "its session moved to another connection");
+            self.close(previous, Action::Abort, "its session moved to another connection");
         }
         let mut outcome = Ok(());
         if ours && request.conn != 0 {
-            outcome = self.answer_write(request, &effects, now_us);
+            outcome = self.respond_to_write(request, &effects, now_us);
         } else if ours && request.op == ops::COLLECT {
             self.proposals.note_collected();
         }
@@ -259,7 +267,7 @@ impl Front {
                 end => return end == Published::Finished,
             };
             let path = effects.path(&event);
-            let reached = self.tell_watchers(event.kind, path, event.acl, effects.zxid);
+            let reached = self.notify_watchers(event.kind, path, event.acl, effects.zxid);
             self.machine.meter().charge(STEPS_PER_EVENT_SENT * reached);
             self.machine.meter().charge_copy(path.len() * reached);
             if let Some(audit) = self.auth.audit().filter(|_| request.origin == self.config.origin)
@@ -272,7 +280,7 @@ impl Front {
 
     /// Sends an event to every connection that watches this path and may read it. Returns to how many. `acl`: that of
     /// the znode.
-    pub(super) fn tell_watchers(
+    pub(super) fn notify_watchers(
         &mut self,
         kind: EventKind,
         path: &str,
@@ -280,11 +288,11 @@ impl Front {
         zxid: i64,
     ) -> usize {
         let Self { machine, connections, watches, auth, .. } = self;
-        let may_hear = |id| {
+        let may_read = |id| {
             let connection = connections.get(id).filter(|c| c.state != State::Closed);
             connection.is_some_and(|c| machine.can_read(acl, auth.ids(c.auth)))
         };
-        let work = watches.select_recipients(kind, path, may_hear);
+        let work = watches.select_recipients(kind, path, may_read);
         // The fixed charge for an event covers an ordinary search.
         machine.meter().charge((work.steps() as usize).saturating_sub(STEPS_PER_EVENT));
         if self.watches.recipients().is_empty() {
@@ -297,7 +305,7 @@ impl Front {
             self.metrics.sent += sent as u64;
             self.metrics.events[kind as usize - 1].add(sent as i64);
         }
-        self.settle();
+        self.enforce_budget();
         sent
     }
 
@@ -311,7 +319,7 @@ impl Front {
             let Some(connection) = self.connections.get_mut(id) else { continue };
             if connection.write_events.add(zxid, 0) >= EVENTS_PER_WATCHER_MIN {
                 self.metrics.connections_shed += 1;
-                self.end(id, Action::Abort, "one write caused too many watch events");
+                self.close(id, Action::Abort, "one write caused too many watch events");
                 self.watches.disconnect(id);
             }
         }
@@ -323,7 +331,7 @@ impl Front {
             return;
         }
         self.reserve_for_reached(bytes);
-        self.settle();
+        self.enforce_budget();
         self.reserve_for_reached(0);
     }
 
@@ -335,32 +343,34 @@ impl Front {
         }
     }
 
-    pub(super) fn answer_write(
+    pub(super) fn respond_to_write(
         &mut self,
         request: &Request<'_>,
         effects: &Effects,
         now_us: i64,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), FatalError> {
         let id = request.conn;
         if self.connections.get(id).is_none_or(|c| c.state == State::Closed) {
             return Ok(());
         }
         let Some(pending) = self.connections.dequeue_write(request) else {
-            return Err(Refusal("a write came back that its connection does not wait for".into()));
+            return Err(FatalError(
+                "a write came back that its connection does not wait for".into(),
+            ));
         };
 
         self.metrics.quota_exceeded += u64::from(effects.over_quota);
         match request.op {
             // A rejected handshake would mean "session expired". A closed connection makes the client retry.
             ops::CREATE_SESSION if effects.session_opened.is_none() => {
-                self.end(id, Action::Close, "too many sessions for the ensemble's memory limit");
+                self.close(id, Action::Close, "too many sessions for the ensemble's memory limit");
             }
             ops::CREATE_SESSION | ops::ATTACH_SESSION => {
                 self.open_session(id, effects, now_us);
                 self.begin_lease(id, pending.start_us);
             }
             _ if effects.moved => {
-                self.end(id, Action::Abort, "its session moved to another connection");
+                self.close(id, Action::Abort, "its session moved to another connection");
             }
             _ => {
                 let Some(connection) = self.connections.output(id) else { return Ok(()) };
@@ -369,18 +379,18 @@ impl Front {
                 end_reply(&mut connection.out, at, effects.error);
             }
         }
-        self.account(id, pending.xid, pending.op, now_us - pending.start_us, now_us);
+        self.record_response(id, pending.xid, pending.op, now_us - pending.start_us, now_us);
         if pending.op == ops::CLOSE_SESSION {
             match self.connections.get_mut(id).filter(|c| !c.suspended.is_empty()) {
                 Some(connection) => {
                     // It still gets the responses to its earlier reads.
-                    connection.state = State::Leaving;
+                    connection.state = State::Closing;
                     self.sessions.detach(connection);
                 }
-                None => self.end(id, Action::Close, ""),
+                None => self.close(id, Action::Close, ""),
             }
         }
-        self.answer_waiting(id, now_us);
+        self.serve_queued(id, now_us);
         Ok(())
     }
 
@@ -391,13 +401,13 @@ impl Front {
             .map(|o| (o.session, o.timeout_ms, o.password))
             .or_else(|| effects.attached.as_ref().map(|a| (a.session, a.timeout_ms, a.password)));
         let Some((session, timeout_ms, password)) = granted else {
-            return self.refuse_session(id, "the session ended while it was being attached");
+            return self.reject_session(id, "the session ended while it was being attached");
         };
 
         let response = ConnectResponse { timeout_ms, session, password, read_only: false };
         self.connections.accept(id, &response);
         self.sessions.attach(session, id);
-        self.consume_held(id, now_us);
+        self.consume_buffered(id, now_us);
         self.stop_when_full(id);
     }
 
@@ -405,7 +415,7 @@ impl Front {
     pub(super) fn end_sessions(&mut self, request: &Request<'_>, effects: &Effects) {
         for &session in &effects.sessions_closed {
             if let Some(conn) = self.sessions.close(session) {
-                self.end(conn, Action::Close, "its session expired");
+                self.close(conn, Action::Close, "its session expired");
             }
         }
         if request.op == ops::EXPIRE_SESSIONS {
@@ -419,7 +429,7 @@ impl Front {
     /// connection that delays writes for too long is closed, so that it does not starve them.
     pub(super) fn limit_history(&mut self) -> bool {
         let has_pruned = self.machine.prune_history();
-        if self.machine.history_bytes() <= self.config.held_bytes_max / HISTORY_SHARE {
+        if self.machine.history_bytes() <= self.config.memory_bytes_max / HISTORY_SHARE {
             self.applying.overdue_steps = 0;
             return true;
         }
@@ -443,10 +453,10 @@ impl Front {
             }
         } else {
             self.metrics.reads_aborted += 1;
-            self.end(
+            self.close(
                 id,
                 Action::Abort,
-                "its read delays writes: send smaller reads or raise client.held_bytes_max",
+                "its read delays writes: send smaller reads or raise client.memory_bytes_max",
             );
         }
         false
@@ -460,9 +470,9 @@ impl Front {
         }
         match verdict {
             Verdict::Apply | Verdict::Repeated => {}
-            Verdict::Gap => self.give_up_batches("a batch of writes before its own was lost"),
+            Verdict::Gap => self.abandon_batches("a batch of writes before its own was lost"),
             Verdict::Superseded => {
-                self.give_up_batches("another process writes as the same member of the ensemble");
+                self.abandon_batches("another process writes as the same member of the ensemble");
             }
         }
     }
@@ -494,10 +504,10 @@ impl Front {
     }
 
     /// Freezes the state; returns its index and zxid.
-    pub fn snapshot_begin(&mut self) -> Result<(u64, i64), Refusal> {
-        if self.is_amid_entry() {
+    pub fn snapshot_begin(&mut self) -> Result<(u64, i64), FatalError> {
+        if self.is_entry_in_progress() {
             let why = "an entry is applied in part: the state belongs to no index";
-            return Err(Refusal(why.into()));
+            return Err(FatalError(why.into()));
         }
         Ok(self.machine.snapshot_begin())
     }
@@ -515,25 +525,25 @@ impl Front {
     pub fn restore_begin(&mut self) {
         let ids: Vec<u64> = self.connections.iter().map(|connection| connection.id).collect();
         for id in ids {
-            self.end(id, Action::Abort, "the node's state is being replaced");
+            self.close(id, Action::Abort, "the node's state is being replaced");
         }
         self.sessions.clear();
         (self.applying.progress, self.applying.digest_before) = (None, None);
         self.machine.restore_begin();
     }
 
-    pub fn restore_chunk(&mut self, data: &[u8]) -> Result<(), Refusal> {
-        self.machine.restore_chunk(data).map_err(Refusal::from)
+    pub fn restore_chunk(&mut self, data: &[u8]) -> Result<(), FatalError> {
+        self.machine.restore_chunk(data).map_err(FatalError::from)
     }
 
     /// After the last piece: does a part of what `restore_end` would do at once, for about so many znodes. Returns
     /// whether something is left.
-    pub fn restore_step(&mut self, znodes: u32) -> Result<bool, Refusal> {
-        self.machine.restore_step(znodes).map_err(Refusal::from)
+    pub fn restore_step(&mut self, znodes: u32) -> Result<bool, FatalError> {
+        self.machine.restore_step(znodes).map_err(FatalError::from)
     }
 
     /// Checks that all is there, and gives every session its full time.
-    pub fn restore_end(&mut self) -> Result<(), Refusal> {
+    pub fn restore_end(&mut self) -> Result<(), FatalError> {
         self.machine.restore_end()?;
         self.sessions.restore(&self.machine);
         Ok(())
@@ -545,9 +555,9 @@ impl Front {
         cluster_id: &[u8],
         secret: &[u8],
         now_ms: i64,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), FatalError> {
         let (Ok(cluster_id), Ok(secret)) = (cluster_id.try_into(), secret.try_into()) else {
-            return Err(Refusal("a cluster has an id of 16 bytes and a secret of 32".into()));
+            return Err(FatalError("a cluster has an id of 16 bytes and a secret of 32".into()));
         };
         Ok(self.machine.fork_cluster(ClusterIdentity { cluster_id, secret }, now_ms)?)
     }

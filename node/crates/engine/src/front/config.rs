@@ -26,7 +26,7 @@ pub struct Config {
     /// Bytes of answers that may be made for one connection at once; with more, it is cut off.
     pub unsent_bytes_max: usize,
     /// Memory that all clients together can make this node hold beside the tree; see `budget.rs`.
-    pub held_bytes_max: usize,
+    pub memory_bytes_max: usize,
     /// The hash of scheme `digest`; `None` switches the scheme off.
     pub digest_algorithm: Option<DigestAlgorithm>,
     pub super_digest: String,

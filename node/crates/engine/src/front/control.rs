@@ -7,7 +7,7 @@ use super::connection::State;
 use super::limits::LEASE_CHECKS_MAX;
 use super::proposal::decisions::bootstrap_entry;
 use super::proposal::forwarding::BatchBytes;
-use super::proposal::queue::{BatchRefused, Proposal};
+use super::proposal::queue::{BatchError, Proposal};
 use super::session::lease::LeaseCheck;
 use super::{Action, Front};
 use crate::jute::Malformed;
@@ -20,7 +20,7 @@ impl Front {
     pub fn tick(&mut self, now_us: i64) {
         self.observe(now_us);
         self.sessions.tick(now_us);
-        self.go_on_with_postponed(now_us);
+        self.resume_postponed(now_us);
         // These clients may well be active: their requests are waiting in sockets that this node does not read.
         for id in self.connections.stopped_by_server() {
             self.touch(id);
@@ -28,13 +28,13 @@ impl Front {
         self.watches.sweep();
         let clock_us = self.sessions.clock_us();
         self.budget.age_transfers(&mut self.connections, self.auth.sets(), clock_us, now_us);
-        self.settle();
+        self.enforce_budget();
         self.budget.prioritize_overdue(now_us);
         self.begin_turn();
-        self.read_stopped_again();
+        self.resume_stopped();
         self.machine.prune_history();
         while let Some(id) = self.connections.next_late_handshake(clock_us) {
-            self.end(id, Action::Close, "it never asked for a session");
+            self.close(id, Action::Close, "it never asked for a session");
         }
         // No session expires while writes are rejected: its client could not have kept it alive through another member
         // either. If the next entry is full, a later tick finds the same sessions again.
@@ -49,7 +49,7 @@ impl Front {
 
     /// This node begins to decide as the leader, or stops. A new leader knows nothing of what the others heard, so
     /// every session gets its full time.
-    pub fn lead(&mut self, leading: bool, now_us: i64) {
+    pub fn set_leader(&mut self, leading: bool, now_us: i64) {
         self.observe(now_us);
         if leading && !self.proposals.is_leading() {
             self.sessions.extend_all();
@@ -57,7 +57,7 @@ impl Front {
         if !leading {
             self.sessions.step_down();
         }
-        self.proposals.lead(leading, &self.config, &self.machine);
+        self.proposals.set_leader(leading, &self.config, &self.machine);
     }
 
     /// Restarts the timeout of every session.
@@ -101,8 +101,8 @@ impl Front {
     }
 
     /// Like `wants_batch`, but only if no prompt client is still expected to join the batch.
-    pub fn wants_whole_batch(&self) -> bool {
-        self.proposals.wants_whole_batch(&self.config)
+    pub fn wants_complete_batch(&self) -> bool {
+        self.proposals.wants_complete_batch(&self.config)
     }
 
     /// Returns the next batch of this node's writes and its number. Numbers start at 1 and never repeat.
@@ -115,7 +115,7 @@ impl Front {
             &self.config,
             &self.machine,
         )?;
-        self.read_stopped_again();
+        self.resume_stopped();
         Some(batch)
     }
 
@@ -132,19 +132,19 @@ impl Front {
     /// Stops resending the unsettled batches, and closes the connections that wait for a write.
     pub fn discard_batches(&mut self) {
         self.begin_turn();
-        self.give_up_batches("its writes could not be delivered to the leader");
-        self.proposals.forget_settled(&self.config, &self.machine);
-        self.read_stopped_again();
+        self.abandon_batches("its writes could not be delivered to the leader");
+        self.proposals.drop_completed(&self.config, &self.machine);
+        self.resume_stopped();
     }
 
     /// Begins a new run. Batches of the last one will not be applied, or nobody will be told.
-    pub(super) fn give_up_batches(&mut self, reason: &'static str) {
+    pub(super) fn abandon_batches(&mut self, reason: &'static str) {
         self.proposals.abandon_run(self.auth.sets_mut());
         let waits = self.connections.iter().filter(|connection| connection.has_writes());
         let lost: Vec<u64> = waits.map(|connection| connection.id).collect();
         self.metrics.batches_discarded += 1;
         for id in lost {
-            self.end(id, Action::Abort, reason);
+            self.close(id, Action::Abort, reason);
         }
     }
 
@@ -159,7 +159,7 @@ impl Front {
         number: u64,
         bytes: &[u8],
         is_prompt: bool,
-    ) -> Result<(), BatchRefused> {
+    ) -> Result<(), BatchError> {
         self.proposals.queue_batch(member, number, bytes, is_prompt)
     }
 
@@ -193,14 +193,14 @@ impl Front {
         for (id, count) in self.proposals.reject_writes(reason, self.auth.sets_mut()) {
             match self.connections.get_mut(id) {
                 Some(connection) if connection.state == State::Opening => {
-                    self.end(id, Action::Close, "no sessions while writes are refused");
+                    self.close(id, Action::Close, "no sessions while writes are refused");
                 }
                 Some(connection) => connection.reject_last_writes(count),
                 None => {}
             }
-            self.answer_waiting(id, self.turn.now_us());
+            self.serve_queued(id, self.turn.now_us());
         }
-        self.read_stopped_again();
+        self.resume_stopped();
     }
 
     /// `take_barrier` has something.
@@ -218,7 +218,7 @@ impl Front {
         self.begin_turn();
         self.barriers.grant(token, index);
         self.run_passed(self.turn.now_us());
-        self.read_stopped_again();
+        self.resume_stopped();
     }
 
     /// `take_reconfigs` has something.
@@ -239,13 +239,13 @@ impl Front {
         }
         if let Some(zxids) = self.machine.zxids(CONFIG_PATH) {
             let zxid = self.machine.last_zxid();
-            self.tell_watchers(EventKind::DataChanged, CONFIG_PATH, zxids.acl, zxid);
+            self.notify_watchers(EventKind::DataChanged, CONFIG_PATH, zxids.acl, zxid);
         }
     }
 
     /// Returns whether `take_sasl_events` has any events.
-    pub fn wants_logins(&self) -> bool {
-        self.auth.wants_logins()
+    pub fn wants_sasl_events(&self) -> bool {
+        self.auth.wants_sasl_events()
     }
 
     /// Returns (connection, remote address) for each new SASL token, and (connection, `None`) for each connection that
@@ -368,7 +368,7 @@ impl Front {
         connection.out = Vec::new();
         self.metrics.leases_lapsed += u64::from(connection.state != State::Closed);
         let reason = self.sessions.end_lease(connection);
-        self.end(id, Action::Abort, reason);
+        self.close(id, Action::Abort, reason);
     }
 
     /// Closes the connection if its lease has ended, and otherwise schedules its next check.
@@ -377,7 +377,7 @@ impl Front {
         match self.sessions.check_lease(connection, &self.config, self.turn.now_us()) {
             LeaseCheck::Valid => {}
             LeaseCheck::Lapsed => self.end_lease(id),
-            LeaseCheck::ReadOnlyEnded(reason) => self.end(id, Action::Close, reason),
+            LeaseCheck::ReadOnlyEnded(reason) => self.close(id, Action::Close, reason),
         }
     }
 
@@ -386,7 +386,7 @@ impl Front {
     pub fn drain(&mut self, count: usize) -> usize {
         let (idle, remaining) = self.connections.drain(count);
         for id in idle {
-            self.end(id, Action::Close, "the node is being drained");
+            self.close(id, Action::Close, "the node is being drained");
         }
         remaining
     }

@@ -1,13 +1,17 @@
 //! Routes each frame: a handshake asks the log for a session, a write joins a batch, and the rest is served locally.
 
-use super::auth::sasl::LoginStep;
+use super::auth::sasl::SaslStep;
 use super::auth::sets::decode_auth;
 use super::auth::superuser::is_superuser;
 use super::config::Config;
-use super::connection::handshake::{ConnectRequest, ConnectResponse, is_foreign, passwords_agree};
-use super::connection::{Answer, LocalRequest, PendingKind, PendingRequest, State, TokenAnswer};
+use super::connection::handshake::{
+    ConnectRequest, ConnectResponse, is_unsupported_protocol, passwords_match,
+};
+use super::connection::{
+    LocalRequest, PendingKind, PendingRequest, SaslResponse, State, StatusResponse,
+};
 use super::limits::SASL_TOKEN_BYTES_MAX;
-use super::opcode::{Class, class_of, disabled, shows_state, split_header};
+use super::opcode::{Class, class_of, disabled, reads_tree, split_header};
 use super::proposal::batch::WriteHeader;
 use super::read::Header;
 use super::read::clickhouse::is_extension;
@@ -21,25 +25,25 @@ use crate::ops;
 impl Front {
     /// The first frame: a session is created or attached through the log, or the client is refused.
     pub(super) fn on_connect_request(&mut self, id: u64, frame: &[u8], now_us: i64) {
-        if is_foreign(frame) {
+        if is_unsupported_protocol(frame) {
             // The answer names protocol 0. A client that wanted compression connects again without; any other says so.
-            return self.refuse_session(id, "asks for ClickHouse's protocol 10, 11 or 12");
+            return self.reject_session(id, "asks for ClickHouse's protocol 10, 11 or 12");
         }
         let Ok(request) = ConnectRequest::decode(frame) else {
-            self.metrics.handshakes_refused += 1;
-            return self.end(id, Action::Close, "the first frame is no ConnectRequest");
+            self.metrics.handshakes_rejected += 1;
+            return self.close(id, Action::Close, "the first frame is no ConnectRequest");
         };
-        if let Some(reason) = self.why_not_serve(&request) {
-            self.metrics.handshakes_refused += 1;
-            return self.end(id, Action::Close, reason);
+        if let Some(reason) = self.rejection_reason(&request) {
+            self.metrics.handshakes_rejected += 1;
+            return self.close(id, Action::Close, reason);
         }
         if let Some(connection) = self.connections.get_mut(id) {
             connection.has_read_only = request.has_read_only;
         }
         if self.read_only() {
             if !self.serve_read_only(id, &request) {
-                self.metrics.handshakes_refused += 1;
-                self.end(id, Action::Close, "this member has no lease from a leader");
+                self.metrics.handshakes_rejected += 1;
+                self.close(id, Action::Close, "this member has no lease from a leader");
             }
             return;
         }
@@ -48,16 +52,16 @@ impl Front {
                 self.sessions.is_over_share(&c.address, &self.machine, &self.config)
             })
         {
-            self.metrics.handshakes_refused += 1;
+            self.metrics.handshakes_rejected += 1;
             let reason = "its address has too many sessions for the ensemble's memory limit";
-            return self.end(id, Action::Close, reason);
+            return self.close(id, Action::Close, reason);
         }
         if request.session == 0 {
             let body = self.granted_timeout_ms(&request).to_be_bytes();
-            return self.ask_for_session(id, 0, ops::CREATE_SESSION, &body, now_us);
+            return self.propose_session(id, 0, ops::CREATE_SESSION, &body, now_us);
         }
         if !self.is_owner(&request) {
-            return self.refuse_session(id, "wrong password");
+            return self.reject_session(id, "wrong password");
         }
         if request.last_zxid_seen > self.machine.last_zxid() {
             if let Some(connection) = self.connections.get_mut(id) {
@@ -65,7 +69,7 @@ impl Front {
             }
             return self.wait_for_barrier(id, (0, ops::ATTACH_SESSION), frame, now_us);
         }
-        self.take_up_session(id, &request, now_us);
+        self.reattach_session(id, &request, now_us);
     }
 
     /// Serves a client that asks for a read-only server. Returns false for any other client.
@@ -74,7 +78,7 @@ impl Front {
             return false;
         }
         if request.session != 0 && !self.is_owner(request) {
-            self.refuse_session(id, "wrong password");
+            self.reject_session(id, "wrong password");
             return true;
         }
         let session =
@@ -90,20 +94,20 @@ impl Front {
     /// Decides about a client that had seen a later zxid than this node when it connected. Everything that was
     /// committed at that moment is applied by now. If the client has still seen more, the data were replaced by older
     /// ones. What the client saw may be lost, so its session ends.
-    pub(super) fn judge_client_ahead(&mut self, id: u64, frame: &[u8], now_us: i64) {
+    pub(super) fn resolve_client_ahead(&mut self, id: u64, frame: &[u8], now_us: i64) {
         let Ok(request) = ConnectRequest::decode(frame) else { return };
         if request.last_zxid_seen > self.machine.last_zxid() {
             self.metrics.clients_ahead += 1;
             return self
-                .refuse_session(id, "its client has seen a zxid that was never reached here");
+                .reject_session(id, "its client has seen a zxid that was never reached here");
         }
-        self.take_up_session(id, &request, now_us);
+        self.reattach_session(id, &request, now_us);
     }
 
-    fn take_up_session(&mut self, id: u64, request: &ConnectRequest<'_>, now_us: i64) {
+    fn reattach_session(&mut self, id: u64, request: &ConnectRequest<'_>, now_us: i64) {
         let body = self.granted_timeout_ms(request).to_be_bytes();
         self.metrics.sessions_revalidated += 1;
-        self.ask_for_session(id, request.session, ops::ATTACH_SESSION, &body, now_us);
+        self.propose_session(id, request.session, ops::ATTACH_SESSION, &body, now_us);
     }
 
     /// Whether it is a session's own client that asks. This node may not have heard of the session yet:
@@ -111,8 +115,8 @@ impl Front {
     pub(super) fn is_owner(&self, request: &ConnectRequest<'_>) -> bool {
         let ours = self.machine.password(request.session);
         let old = self.machine.zookeeper_password(request.session, request.last_zxid_seen);
-        passwords_agree(ours, request.password)
-            || old.is_some_and(|old| passwords_agree(old, request.password))
+        passwords_match(ours, request.password)
+            || old.is_some_and(|old| passwords_match(old, request.password))
     }
 
     /// The timeout is negotiated at every connect, for a session taken up again too.
@@ -121,7 +125,7 @@ impl Front {
         request.timeout_ms.clamp(min_session_timeout_ms, max_session_timeout_ms)
     }
 
-    fn why_not_serve(&self, request: &ConnectRequest<'_>) -> Option<String> {
+    fn rejection_reason(&self, request: &ConnectRequest<'_>) -> Option<String> {
         if !self.machine.bootstrapped() {
             return Some("the cluster is not bootstrapped".into());
         }
@@ -136,7 +140,7 @@ impl Front {
             .then(|| "the client has seen more than this member, which has no lease".into())
     }
 
-    fn ask_for_session(&mut self, id: u64, session: i64, op: i32, body: &[u8], now_us: i64) {
+    fn propose_session(&mut self, id: u64, session: i64, op: i32, body: &[u8], now_us: i64) {
         self.sessions.touch_reconnecting(session, now_us, self.proposals.is_leading());
         let pending = PendingRequest { xid: 0, op, start_us: now_us, kind: PendingKind::Write };
         let Some(connection) = self.connections.enqueue(id, pending) else { return };
@@ -146,29 +150,35 @@ impl Front {
     }
 
     /// Tells the client that its session is gone, which makes it ask for a new one.
-    pub(super) fn refuse_session(&mut self, id: u64, reason: &'static str) {
-        self.connections.write_connect_response(id, &ConnectResponse::REFUSED);
-        self.metrics.handshakes_refused += 1;
-        self.end(id, Action::Close, reason);
+    pub(super) fn reject_session(&mut self, id: u64, reason: &'static str) {
+        self.connections.write_connect_response(id, &ConnectResponse::EXPIRED);
+        self.metrics.handshakes_rejected += 1;
+        self.close(id, Action::Close, reason);
     }
 
     pub(super) fn on_request(&mut self, id: u64, frame: &[u8], now_us: i64) {
         let Ok((xid, op, body)) = split_header(frame) else {
-            return self.end(id, Action::Close, "a frame without a request header");
+            return self.close(id, Action::Close, "a frame without a request header");
         };
         if !matches!(op, ops::AUTH | ops::SASL) && !self.has_required_scheme(id) {
-            return self.refuse_unauthenticated(id, xid, op, now_us);
+            return self.reject_unauthenticated(id, xid, op, now_us);
         }
         if is_extension(op)
             && let Some(connection) = self.connections.get_mut(id)
         {
-            connection.speaks_clickhouse = true;
+            connection.is_clickhouse_client = true;
         }
         if frame.len() > self.config.frame_bytes_max
             && frame.len() > self.proposals.request_bytes_max(op, &self.config)
         {
-            self.metrics.large_requests_refused += 1;
-            return self.answer_later(id, xid, op, Answer::error(ErrorCode::BAD_ARGUMENTS), now_us);
+            self.metrics.large_requests_rejected += 1;
+            return self.queue_status(
+                id,
+                xid,
+                op,
+                StatusResponse::error(ErrorCode::BAD_ARGUMENTS),
+                now_us,
+            );
         }
         match class_of(op) {
             Class::Local => self.on_local(id, xid, op, body, now_us),
@@ -177,29 +187,29 @@ impl Front {
             Class::Auth => self.on_auth(id, xid, body, now_us),
             Class::Sasl => self.on_sasl(id, xid, body, now_us),
             Class::Unknown => {
-                let answer = Answer::error(ErrorCode::UNIMPLEMENTED);
-                self.answer_later(id, xid, op, answer, now_us);
+                let response = StatusResponse::error(ErrorCode::UNIMPLEMENTED);
+                self.queue_status(id, xid, op, response, now_us);
             }
         }
     }
 
     /// Answers and closes as ZooKeeper does with `enforce.auth.enabled`. Its clients know this error, and give up.
-    fn refuse_unauthenticated(&mut self, id: u64, xid: i32, op: i32, now_us: i64) {
+    fn reject_unauthenticated(&mut self, id: u64, xid: i32, op: i32, now_us: i64) {
         if let Some(connection) = self.connections.get_mut(id) {
             connection.state = State::Draining;
         }
         self.metrics.auth_failed += 1;
-        let answer = Answer {
+        let response = StatusResponse {
             error: ErrorCode::SESSION_CLOSED_REQUIRE_SASL_AUTH,
             without_zxid: true,
             then_close: Some("it has not authenticated by any of auth.required_schemes"),
         };
-        self.answer_later(id, xid, op, answer, now_us);
+        self.queue_status(id, xid, op, response, now_us);
     }
 
     fn on_local(&mut self, id: u64, xid: i32, op: i32, body: &[u8], now_us: i64) {
         let Some(connection) = self.connections.get_mut(id) else { return };
-        if self.config.linearizable_reads && shows_state(op) && !connection.read_only {
+        if self.config.linearizable_reads && reads_tree(op) && !connection.read_only {
             return self.wait_for_barrier(id, (xid, op), body, now_us);
         }
         if connection.queue.is_empty() {
@@ -254,15 +264,16 @@ impl Front {
 
     /// Only a session that nobody else knows can end here.
     fn on_read_only_write(&mut self, id: u64, xid: i32, op: i32, now_us: i64) {
-        let mut answer = Answer::error(ErrorCode::NOT_READ_ONLY);
+        let mut response = StatusResponse::error(ErrorCode::NOT_READ_ONLY);
         if let Some(connection) = self.connections.get_mut(id)
             && op == ops::CLOSE_SESSION
             && is_local(connection.session)
         {
             connection.state = State::Draining;
-            answer = Answer { then_close: Some(""), ..Answer::error(ErrorCode::OK) };
+            response =
+                StatusResponse { then_close: Some(""), ..StatusResponse::error(ErrorCode::OK) };
         }
-        self.answer_later(id, xid, op, answer, now_us);
+        self.queue_status(id, xid, op, response, now_us);
     }
 
     fn on_write(&mut self, id: u64, xid: i32, op: i32, body: &[u8], now_us: i64) {
@@ -270,13 +281,13 @@ impl Front {
             return self.on_read_only_write(id, xid, op, now_us);
         }
         if self.proposals.rejects_writes() {
-            let answer = Answer::error(ErrorCode::SYSTEM_ERROR);
-            return self.answer_later(id, xid, op, answer, now_us);
+            let response = StatusResponse::error(ErrorCode::SYSTEM_ERROR);
+            return self.queue_status(id, xid, op, response, now_us);
         }
         if op == ops::IMPORT
             && let Some(error) = self.check_import(id)
         {
-            return self.answer_later(id, xid, op, Answer::error(error), now_us);
+            return self.queue_status(id, xid, op, StatusResponse::error(error), now_us);
         }
         if op == ops::RECONFIG && self.config.reconfig_enabled {
             return self.on_reconfig(id, xid, body, now_us);
@@ -325,15 +336,15 @@ impl Front {
         }
         let Some(connection) = self.connections.get_mut(id) else { return };
 
-        let mut answer = Answer::error(ErrorCode::OK);
-        answer.without_zxid = true;
+        let mut response = StatusResponse::error(ErrorCode::OK);
+        response.without_zxid = true;
         if !self.auth.add_credentials(connection, body, &self.config, self.machine.meter()) {
             connection.state = State::Draining;
-            answer.error = ErrorCode::AUTH_FAILED;
-            answer.then_close = Some("authentication failed");
+            response.error = ErrorCode::AUTH_FAILED;
+            response.then_close = Some("authentication failed");
             self.metrics.auth_failed += 1;
         }
-        self.answer_later(id, xid, ops::AUTH, answer, now_us);
+        self.queue_status(id, xid, ops::AUTH, response, now_us);
     }
 
     /// The client says which ensemble it looks for. If it is another one, it gets no answer: one would end its session,
@@ -341,44 +352,44 @@ impl Front {
     fn on_ensemble_name(&mut self, id: u64, xid: i32, name: &[u8], now_us: i64) {
         let names = &self.config.ensemble_names;
         if !name.is_empty() && !names.iter().any(|own| own.as_bytes() == name) {
-            return self.end(id, Action::Close, "it looks for an ensemble of another name");
+            return self.close(id, Action::Close, "it looks for an ensemble of another name");
         }
-        let mut answer = Answer::error(ErrorCode::OK);
-        answer.without_zxid = true;
-        self.answer_later(id, xid, ops::AUTH, answer, now_us);
+        let mut response = StatusResponse::error(ErrorCode::OK);
+        response.without_zxid = true;
+        self.queue_status(id, xid, ops::AUTH, response, now_us);
     }
 
     /// Hands the token out. Where nobody can log in, the client gets a null token, as from ZooKeeper, and gives up or
     /// goes on as nobody. ZooKeeper hangs up on a client whose token cannot be read, too.
     pub(super) fn on_sasl(&mut self, id: u64, xid: i32, body: &[u8], now_us: i64) {
         let Ok(Some(token)) = Reader::new(body).buf() else {
-            return self.end(id, Action::Close, "a request sasl without a token");
+            return self.close(id, Action::Close, "a request sasl without a token");
         };
         if token.len() > SASL_TOKEN_BYTES_MAX {
             self.metrics.auth_failed += 1;
             let length = token.len();
             let reason =
                 format!("SASL token of {length} bytes exceeds the limit of {SASL_TOKEN_BYTES_MAX}");
-            return self.end(id, Action::Close, reason);
+            return self.close(id, Action::Close, reason);
         }
         if !self.config.sasl_enabled {
-            let kind = PendingKind::Token(TokenAnswer { token: None, error: ErrorCode::OK });
+            let kind = PendingKind::Token(SaslResponse { token: None, error: ErrorCode::OK });
             let pending = PendingRequest { xid, op: ops::SASL, start_us: now_us, kind };
-            return self.answer_in_turn(id, pending);
+            return self.respond_in_order(id, pending);
         }
         let Some(connection) = self.connections.get_mut(id) else { return };
-        connection.state = State::Asking;
+        connection.state = State::AwaitingDriver;
         let kind = PendingKind::Driver;
         self.connections.enqueue(id, PendingRequest { xid, op: ops::SASL, start_us: now_us, kind });
-        self.auth.submit_login_token(id, token);
+        self.auth.submit_sasl_token(id, token);
     }
 
     /// Answers the token that this connection sent last.
-    pub fn send_sasl_response(&mut self, id: u64, step: LoginStep, now_us: i64) {
-        let answer = self.auth.complete_step(id, step, &mut self.connections, &self.config);
-        self.metrics.auth_failed += u64::from(answer.error != ErrorCode::OK);
-        let kind = PendingKind::Token(answer);
-        self.answer_asked(id, ops::SASL, (ops::SASL, kind), now_us);
+    pub fn send_sasl_response(&mut self, id: u64, step: SaslStep, now_us: i64) {
+        let response = self.auth.complete_sasl_step(id, step, &mut self.connections, &self.config);
+        self.metrics.auth_failed += u64::from(response.error != ErrorCode::OK);
+        let kind = PendingKind::Token(response);
+        self.complete_driver_request(id, ops::SASL, (ops::SASL, kind), now_us);
     }
 
     /// Hands the request out, if its sender may write /zookeeper/config.
@@ -386,15 +397,15 @@ impl Front {
         let Some(connection) = self.connections.get_mut(id) else { return };
         let mut kind = PendingKind::Driver;
         if self.machine.may_reconfigure(self.auth.ids(connection.auth)) {
-            connection.state = State::Asking;
+            connection.state = State::AwaitingDriver;
             self.proposals.push_reconfig(id, body);
         } else {
-            kind = PendingKind::Answer(Answer::error(ErrorCode::NO_AUTH));
+            kind = PendingKind::StatusResponse(StatusResponse::error(ErrorCode::NO_AUTH));
         }
         let pending = PendingRequest { xid, op: ops::RECONFIG, start_us: now_us, kind };
-        if matches!(pending.kind, PendingKind::Answer(_)) {
+        if matches!(pending.kind, PendingKind::StatusResponse(_)) {
             self.audit_reconfig(id, false);
-            return self.answer_in_turn(id, pending);
+            return self.respond_in_order(id, pending);
         }
         self.connections.enqueue(id, pending);
     }
@@ -403,36 +414,38 @@ impl Front {
     pub fn complete_reconfig(&mut self, id: u64, error: i32, now_us: i64) {
         self.audit_reconfig(id, error == ErrorCode::OK.0);
         if error != ErrorCode::OK.0 {
-            let kind = PendingKind::Answer(Answer::error(ErrorCode(error)));
-            return self.answer_asked(id, ops::RECONFIG, (ops::RECONFIG, kind), now_us);
+            let kind = PendingKind::StatusResponse(StatusResponse::error(ErrorCode(error)));
+            return self.complete_driver_request(id, ops::RECONFIG, (ops::RECONFIG, kind), now_us);
         }
         let mut body = Vec::new();
         body.put_string(CONFIG_PATH);
         body.put_bool(false);
         let kind = PendingKind::Local(LocalRequest { body: body.into(), response_bytes: 0 });
-        self.answer_asked(id, ops::RECONFIG, (ops::GET_DATA, kind), now_us);
+        self.complete_driver_request(id, ops::RECONFIG, (ops::GET_DATA, kind), now_us);
     }
 
     /// The driver has carried out what a connection asked for by `op`. It is answered in its turn, as if the client had
-    /// asked for `answer`, and the connection takes more again.
-    pub(super) fn answer_asked(
+    /// asked for `response`, and the connection takes more again.
+    pub(super) fn complete_driver_request(
         &mut self,
         id: u64,
         op: i32,
-        answer: (i32, PendingKind),
+        response: (i32, PendingKind),
         now_us: i64,
     ) {
         self.observe(now_us);
         self.begin_turn();
         let Some(connection) = self.connections.get_mut(id) else { return };
         let asked = connection.queue.back_mut().filter(|last| last.op == op);
-        let Some(last) = asked.filter(|_| connection.state == State::Asking) else { return };
-        (last.op, last.kind) = answer;
+        let Some(last) = asked.filter(|_| connection.state == State::AwaitingDriver) else {
+            return;
+        };
+        (last.op, last.kind) = response;
         connection.state = State::Open;
-        self.answer_waiting(id, now_us);
-        self.consume_held(id, now_us);
+        self.serve_queued(id, now_us);
+        self.consume_buffered(id, now_us);
         self.stop_when_full(id);
-        self.read_stopped_again();
+        self.resume_stopped();
     }
 
     fn audit_reconfig(&mut self, id: u64, succeeded: bool) {
@@ -441,16 +454,16 @@ impl Front {
         }
     }
 
-    fn answer_later(&mut self, id: u64, xid: i32, op: i32, answer: Answer, now_us: i64) {
-        let kind = PendingKind::Answer(answer);
-        self.answer_in_turn(id, PendingRequest { xid, op, start_us: now_us, kind });
+    fn queue_status(&mut self, id: u64, xid: i32, op: i32, response: StatusResponse, now_us: i64) {
+        let kind = PendingKind::StatusResponse(response);
+        self.respond_in_order(id, PendingRequest { xid, op, start_us: now_us, kind });
     }
 
     /// Answers now, if nothing is pending before it; else in its turn.
-    pub(super) fn answer_in_turn(&mut self, id: u64, pending: PendingRequest) {
+    pub(super) fn respond_in_order(&mut self, id: u64, pending: PendingRequest) {
         let Some(connection) = self.connections.get_mut(id) else { return };
         if connection.queue.is_empty() {
-            self.run(id, &pending, pending.start_us);
+            self.serve(id, &pending, pending.start_us);
         } else {
             self.connections.enqueue(id, pending);
         }

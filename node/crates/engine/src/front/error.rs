@@ -8,22 +8,22 @@ use crate::machine::{CannotApply, Damaged, NoSuccessor};
 
 /// The log and the state do not fit: the node must stop.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Refusal(pub Cow<'static, str>);
+pub struct FatalError(pub Cow<'static, str>);
 
-impl From<CannotApply> for Refusal {
+impl From<CannotApply> for FatalError {
     fn from(why: CannotApply) -> Self {
         Self(why.to_string().into())
     }
 }
 
-impl From<Damaged> for Refusal {
+impl From<Damaged> for FatalError {
     fn from(damaged: Damaged) -> Self {
         let Damaged { offset, what } = damaged;
         Self(format!("the snapshot is damaged at byte {offset}: {what}").into())
     }
 }
 
-impl From<NoSuccessor> for Refusal {
+impl From<NoSuccessor> for FatalError {
     fn from(why: NoSuccessor) -> Self {
         match why {
             NoSuccessor::NotBegun => Self("there is no cluster in this state".into()),
@@ -32,13 +32,13 @@ impl From<NoSuccessor> for Refusal {
     }
 }
 
-impl From<Malformed> for Refusal {
+impl From<Malformed> for FatalError {
     fn from(_: Malformed) -> Self {
         Self("the payload of the log entry is malformed".into())
     }
 }
 
-impl From<NoEntry> for Refusal {
+impl From<NoEntry> for FatalError {
     fn from(why: NoEntry) -> Self {
         match why {
             NoEntry::Malformed => Malformed.into(),

@@ -2,8 +2,8 @@
 
 use std::borrow::Cow;
 
-use super::budget::admission::Obstacle;
-use super::connection::flow::may_go_on;
+use super::budget::admission::WaitReason;
+use super::connection::flow::can_resume_input;
 use super::connection::framing::{BadLength, Frame, LENGTH_BYTES};
 use super::connection::{Pause, State};
 use super::limits::STOPPED_CHECKED_MAX;
@@ -31,10 +31,10 @@ impl Front {
 
     /// The connection's certificate names `subject`, as scheme x509 of the ACLs; `is_super` passes every
     /// ACL. Call it right after `connect`, once.
-    pub fn certify(&mut self, id: u64, subject: &str, is_super: bool) {
+    pub fn set_certificate(&mut self, id: u64, subject: &str, is_super: bool) {
         let Some(connection) = self.connections.get_mut(id) else { return };
         if !self.auth.add_certificate(connection, subject, is_super, &self.config) {
-            self.end(id, Action::Close, "the subject of its certificate is too long");
+            self.close(id, Action::Close, "the subject of its certificate is too long");
         }
     }
 
@@ -62,27 +62,27 @@ impl Front {
             return;
         }
         if must_wait {
-            if self.answer_ping(id, data, now_us) {
+            if self.respond_to_ping(id, data, now_us) {
                 return;
             }
-            return self.feed_later(id, data);
+            return self.postpone_input(id, data);
         }
         // What is written now is fetched with this call: it need not be listed as dirty.
         let was_dirty = core::mem::replace(&mut connection.dirty, true);
-        if connection.pause != Pause::Not {
+        if connection.pause != Pause::None {
             self.resume(id, now_us);
             let Some(again) = self.connections.get_mut(id) else { return };
             connection = again;
         }
-        if connection.held.is_empty() {
+        if connection.input.is_empty() {
             self.consume(id, Cow::Borrowed(data), now_us);
         } else {
-            connection.hold(data);
-            self.consume_held(id, now_us);
+            connection.buffer_input(data);
+            self.consume_buffered(id, now_us);
         }
         let Some(connection) = self.connections.set_dirty(id, was_dirty) else { return };
         if connection.stopped {
-            self.read_again(id);
+            self.resume_reading(id);
         } else {
             self.stop_when_full(id);
         }
@@ -90,11 +90,11 @@ impl Front {
     }
 
     /// Responds to a lone ping while a write is in progress, because a ping reads no state. Returns whether it did.
-    fn answer_ping(&mut self, id: u64, data: &[u8], now_us: i64) -> bool {
+    fn respond_to_ping(&mut self, id: u64, data: &[u8], now_us: i64) -> bool {
         let Some(frame) = data.strip_prefix(&PING_LENGTH) else { return false };
         let is_next = frame.get(4..) == Some(&ops::PING.to_be_bytes())
             && self.connections.get(id).is_some_and(|c| {
-                c.state == State::Open && !c.stopped && c.queue.is_empty() && c.held.is_empty()
+                c.state == State::Open && !c.stopped && c.queue.is_empty() && c.input.is_empty()
             });
         if is_next {
             self.on_frame(id, frame, now_us);
@@ -103,39 +103,39 @@ impl Front {
     }
 
     /// Keeps input back until the request is finished that is being applied.
-    fn feed_later(&mut self, id: u64, data: &[u8]) {
+    fn postpone_input(&mut self, id: u64, data: &[u8]) {
         let Some(connection) = self.connections.get_mut(id) else { return };
-        connection.hold(data);
-        connection.is_blocked = !connection.held.is_empty();
+        connection.buffer_input(data);
+        connection.is_blocked = !connection.input.is_empty();
         if !connection.stopped {
             self.connections.stop(id);
         }
         self.postpone(id);
-        self.settle();
+        self.enforce_budget();
     }
 
     /// Goes on with what was kept back.
-    pub(super) fn consume_held(&mut self, id: u64, now_us: i64) {
+    pub(super) fn consume_buffered(&mut self, id: u64, now_us: i64) {
         let Some(connection) = self.connections.get_mut(id) else { return };
-        if connection.held.is_empty() || connection.held.len() < connection.receiving_bytes {
+        if connection.input.is_empty() || connection.input.len() < connection.receiving_bytes {
             connection.is_blocked = false;
             return;
         }
         connection.receiving_bytes = 0;
-        let held = core::mem::take(&mut connection.held);
-        self.consume(id, Cow::Owned(held), now_us);
+        let input = core::mem::take(&mut connection.input);
+        self.consume(id, Cow::Owned(input), now_us);
     }
 
-    /// Handles the frames in `input` until one is incomplete or has to wait, and keeps the rest in `held`.
+    /// Handles the frames in `input` until one is incomplete or has to wait, and keeps the rest in `input`.
     fn consume(&mut self, id: u64, input: Cow<'_, [u8]>, now_us: i64) {
         let mut rest = &*input;
-        let (obstacle, receiving_bytes) = loop {
+        let (wait_reason, receiving_bytes) = loop {
             let connection = self.connections.get(id).filter(|c| takes_input(c.state));
             let Some(connection) = connection else {
                 rest = &[];
                 break (None, 0);
             };
-            let max = if connection.speaks_clickhouse {
+            let max = if connection.is_clickhouse_client {
                 self.config.clickhouse_frame_bytes_max()
             } else {
                 self.config.frame_bytes_max
@@ -144,16 +144,16 @@ impl Front {
                 Ok(Some(frame)) => frame,
                 Ok(None) => break (None, 0),
                 Err(BadLength(length)) => {
-                    self.metrics.large_requests_refused += 1;
+                    self.metrics.large_requests_rejected += 1;
                     let reason = format!("a frame of {length} bytes; 0 to {max} are allowed");
-                    self.end(id, Action::Close, reason);
+                    self.close(id, Action::Close, reason);
                     continue;
                 }
             };
-            if let Some(obstacle) = self.admission().obstacle(connection, &frame) {
+            if let Some(wait_reason) = self.admission().wait_reason(connection, &frame) {
                 // A received frame stays in transfer while it waits. Otherwise ever more would be let in behind it.
                 let bytes = if frame.is_complete() { LENGTH_BYTES + frame.length } else { 0 };
-                break (Some(obstacle), bytes);
+                break (Some(wait_reason), bytes);
             }
             if !frame.is_complete() {
                 // A connection without a session cannot reserve memory by declaring a length.
@@ -162,35 +162,35 @@ impl Front {
             }
             rest = &rest[LENGTH_BYTES + frame.length..];
             self.on_frame(id, frame.payload, now_us);
-            self.settle();
+            self.enforce_budget();
         };
         let Some(connection) = self.connections.get(id) else { return };
-        let is_paused = connection.pause != Pause::Not;
-        let was_waiting = connection.held.capacity() > 0
+        let is_paused = connection.pause != Pause::None;
+        let was_waiting = connection.input.capacity() > 0
             || connection.is_blocked
             || connection.receiving_bytes > 0;
         // Usually there is nothing to record, and `get_mut` would cost another measurement.
         if (was_waiting || !rest.is_empty())
             && let Some(connection) = self.connections.get_mut(id)
         {
-            connection.held =
+            connection.input =
                 if rest.len() == input.len() { input.into_owned() } else { rest.to_vec() };
             (connection.is_blocked, connection.receiving_bytes) =
-                (obstacle.is_some(), receiving_bytes);
+                (wait_reason.is_some(), receiving_bytes);
         }
-        match obstacle {
-            Some(Obstacle::Feed) if !is_paused => self.connections.pause(id, Pause::Input),
-            Some(Obstacle::Memory) => self.wait_for_memory(id),
+        match wait_reason {
+            Some(WaitReason::Feed) if !is_paused => self.connections.pause(id, Pause::Input),
+            Some(WaitReason::Memory) => self.wait_for_memory(id),
             _ => {}
         }
-        self.settle();
+        self.enforce_budget();
     }
 
     fn on_frame(&mut self, id: u64, frame: &[u8], now_us: i64) {
         self.metrics.received += 1;
         let Some(connection) = self.connections.get_mut(id) else { return };
         connection.metrics.received += 1;
-        connection.asked_bytes = frame.len();
+        connection.last_request_bytes = frame.len();
         if connection.state == State::Handshake {
             self.on_connect_request(id, frame, now_us);
             self.check_lease(id);
@@ -211,7 +211,7 @@ impl Front {
         self.sessions.disconnect(&connection, self.proposals.is_leading());
         self.auth.disconnect(&connection);
         if self.connections.stopped().len() <= STOPPED_CHECKED_MAX {
-            self.read_stopped_again();
+            self.resume_stopped();
         } else {
             self.resume_memory_waiters();
         }
@@ -229,8 +229,8 @@ impl Front {
             return self.connections.stop(id);
         }
         let Some(pause) = self.connections.unpause(id) else { return };
-        if pause == Pause::Answers || was_suspended {
-            self.answer_waiting(id, now_us);
+        if pause == Pause::Responses || was_suspended {
+            self.serve_queued(id, now_us);
         }
     }
 
@@ -238,13 +238,13 @@ impl Front {
         self.connections.stop_when_full(id, &self.config, self.is_full());
     }
 
-    fn read_again(&mut self, id: u64) {
-        self.connections.read_again(id, &self.config, self.is_full());
+    fn resume_reading(&mut self, id: u64) {
+        self.connections.resume_reading(id, &self.config, self.is_full());
     }
 
     /// Does the same for all connections, after something was answered. Goes on with input that they sent before.
-    pub(super) fn read_stopped_again(&mut self) {
-        self.proposals.forget_settled(&self.config, &self.machine);
+    pub(super) fn resume_stopped(&mut self) {
+        self.proposals.drop_completed(&self.config, &self.machine);
         self.resume_memory_waiters();
         if self.connections.stopped().is_empty() || self.machine.is_unfinished() {
             return;
@@ -252,8 +252,8 @@ impl Front {
         for at in 0..self.connections.stopped().len() {
             let (id, full) = (self.connections.stopped()[at], self.is_full());
             let Some(connection) = self.connections.get(id) else { continue };
-            if connection.is_blocked && may_go_on(connection, &self.config, full) {
-                self.consume_held(id, self.turn.now_us());
+            if connection.is_blocked && can_resume_input(connection, &self.config, full) {
+                self.consume_buffered(id, self.turn.now_us());
             }
         }
         self.connections.release_stopped(&self.config, self.is_full());
@@ -278,14 +278,14 @@ impl Front {
             let Some(connection) = self.connections.get_mut(id) else { continue };
             connection.waits_for_memory = false;
             self.budget.exempt(self.admission().is_congested(false).then_some(id));
-            self.answer_waiting(id, self.turn.now_us());
-            self.consume_held(id, self.turn.now_us());
+            self.serve_queued(id, self.turn.now_us());
+            self.consume_buffered(id, self.turn.now_us());
             self.budget.exempt(None);
-            self.read_again(id);
+            self.resume_reading(id);
         }
     }
 }
 
 const fn takes_input(state: State) -> bool {
-    !matches!(state, State::Draining | State::Leaving | State::Closed)
+    !matches!(state, State::Draining | State::Closing | State::Closed)
 }

@@ -29,10 +29,10 @@ pub const EXPIRED_ZNODES_PER_TICK: usize = 10_000;
 /// Containers and TTL nodes put into the log by one call of `collect`, for the same reason.
 pub const COLLECT_MAX: usize = 1000;
 /// Containers and TTL nodes that one call of `collect` looks at: about a millisecond or two of work.
-pub const COLLECT_LOOKS_MAX: usize = 10_000;
+pub const COLLECT_SCAN_MAX: usize = 10_000;
 /// Reply buffers kept for reuse, and the size above which one is given back to the allocator.
-pub const BUFFERS_KEPT_MAX: usize = 64;
-pub const BUFFER_KEPT_BYTES_MAX: usize = 64 * 1024;
+pub const POOLED_BUFFERS_MAX: usize = 64;
+pub const POOLED_BUFFER_BYTES_MAX: usize = 64 * 1024;
 /// Bytes of lines for the audit log that wait to be written: a second of the most writes that a node takes.
 pub const AUDIT_BYTES_MAX: usize = 8 << 20;
 /// How long a connection may take until it asks for a session, as ZooKeeper's default.
@@ -50,14 +50,14 @@ pub const QUEUED_BYTES_MAX: usize = 1 << 20;
 /// otherwise a mass disconnect would take quadratic time.
 pub const STOPPED_CHECKED_MAX: usize = 256;
 /// Slots that an empty request queue keeps. A larger allocation is left over from a burst, and is freed.
-pub const QUEUE_SLOTS_KEPT_MAX: usize = 8;
+pub const IDLE_QUEUE_SLOTS_MAX: usize = 8;
 /// Steps that a read may take even in a turn that is over. Suspending a small read would cost more than finishing it.
 pub const STEPS_MIN: u64 = 500;
 /// Steps of each further turn of a suspended read. Other clients may wait for one at every step of their requests.
 pub const SUSPENDED_STEPS_MAX: u64 = STEPS_MAX / 4;
-/// Old values that are saved for suspended reads may use an eighth of `held_bytes_max`.
+/// Old values that are saved for suspended reads may use an eighth of `memory_bytes_max`.
 pub const HISTORY_SHARE: usize = 8;
-/// A response is streamed once it exceeds a sixteenth of `held_bytes_max`. Streaming takes twice the CPU time.
+/// A response is streamed once it exceeds a sixteenth of `memory_bytes_max`. Streaming takes twice the CPU time.
 pub const BUFFERED_SHARE: usize = 16;
 /// Steps for which writes wait for suspended reads when that share is used up: about 0.2 s, which is enough to
 /// list a million znodes.
@@ -79,7 +79,7 @@ pub const REPORTS_IN_FLIGHT_MAX: usize = 256;
 pub const TOUCHES_IN_FLIGHT_MAX: usize = 1 << 19;
 /// Sessions on their way to this node that are reported at once. Further ones have only the time that is left to
 /// them.
-pub const ARRIVING_MAX: usize = 4096;
+pub const UNATTACHED_TOUCHES_MAX: usize = 4096;
 /// Bytes of decisions at which a leader decides nothing more until they are in an entry. One more portion of
 /// expiries, or one long path, may come on top.
 pub const DECISIONS_BYTES_MAX: usize = 64 * 1024;
@@ -97,11 +97,11 @@ pub const EVENTS_PER_WATCHER_MIN: usize = 100;
 pub const LISTED_PER_ROW: usize = 100;
 /// Bytes of paths at which a row ends earlier: one path may have a megabyte.
 pub const LISTED_BYTES_PER_ROW: usize = 64 * 1024;
-/// Shares of `held_bytes_max`: 2 is a half of it, 8 an eighth. Watches get the most, as they stay for as long
+/// Shares of `memory_bytes_max`: 2 is a half of it, 8 an eighth. Watches get the most, as they stay for as long
 /// as their clients, and thousands of clients have a million of them.
-pub const SHARE_OF_WATCHES: usize = 2;
+pub const WATCH_SHARE: usize = 2;
 /// For requests that wait for the log.
-pub const SHARE_OF_REQUESTS: usize = 8;
+pub const REQUEST_SHARE: usize = 8;
 /// The last eighth of the watch memory is reserved for smaller consumers, so that one leaking client is rejected
 /// before any connection has to be closed.
 pub const WATCH_RESERVE_PARTS: usize = 8;
@@ -110,7 +110,7 @@ pub const SESSION_RESERVE_PARTS: u64 = 8;
 pub const SESSION_HOG_PARTS: u64 = 64;
 /// The budget holds at least this many of the largest requests, since only a quarter of it is certain to be available.
 /// A ClickHouse client may use all of that quarter for one request.
-pub const HELD_FRAMES_MIN: usize = 4;
+pub const BUDGET_FRAMES_MIN: usize = 4;
 /// Requests and responses up to this size never wait for memory. Most are far smaller.
 pub const SMALL_BYTES: usize = 4096;
 /// How long no large transfer may advance before backpressure gives way to eviction. Clients that do read

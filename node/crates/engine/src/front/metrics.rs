@@ -34,13 +34,13 @@ impl Summary {
 /// A histogram of latencies.
 #[derive(Clone, Debug, Default)]
 pub struct Latencies {
-    pub spread: Summary,
+    pub summary: Summary,
     pub counts: [u64; LATENCY_BOUNDS_US.len() + 1],
 }
 
 impl Latencies {
     pub fn add(&mut self, latency_us: i64) {
-        self.spread.add(latency_us);
+        self.summary.add(latency_us);
         let bucket = LATENCY_BOUNDS_US.iter().position(|&bound| latency_us <= bound);
         self.counts[bucket.unwrap_or(LATENCY_BOUNDS_US.len())] += 1;
     }
@@ -56,8 +56,8 @@ pub struct Metrics {
     pub commits: u64,
     pub connections_accepted: u64,
     pub connections_dropped: u64,
-    pub handshakes_refused: u64,
-    pub large_requests_refused: u64,
+    pub handshakes_rejected: u64,
+    pub large_requests_rejected: u64,
     /// Clients that had seen more than the whole ensemble knows.
     pub clients_ahead: u64,
     /// Connections closed because their lease lapsed.

@@ -41,20 +41,20 @@ use crate::machine::Machine;
 use apply::ApplyState;
 use auth::Authenticator;
 pub use auth::digest::DigestAlgorithm;
-pub use auth::sasl::LoginStep;
+pub use auth::sasl::SaslStep;
 pub use auth::superuser::SuperuserToken;
 use budget::Budget;
 pub use budget::SocketReport;
 use budget::admission::Admission;
 pub use config::Config;
 use connection::Connections;
-pub use error::Refusal;
+pub use error::FatalError;
 use keyed_hash::KeyedState;
-use limits::{HELD_FRAMES_MIN, SHARE_OF_WATCHES};
+use limits::{BUDGET_FRAMES_MIN, WATCH_SHARE};
 pub use metrics::LATENCY_BOUNDS_US;
 use metrics::Metrics;
 use proposal::Proposals;
-pub use proposal::queue::{BatchRefused, Proposal};
+pub use proposal::queue::{BatchError, Proposal};
 use read::ReadExecutor;
 use read::barriers::Barriers;
 use session::Sessions;
@@ -70,7 +70,7 @@ pub enum Action {
     /// Close it at once.
     Abort = 2,
     StopReading = 3,
-    ReadAgain = 4,
+    ResumeReading = 4,
 }
 
 /// The server side of all client connections, and the replicated state machine behind them.
@@ -91,8 +91,9 @@ pub struct Front {
 
 impl Front {
     pub fn new(mut config: Config) -> Self {
-        config.held_bytes_max = config.held_bytes_max.max(HELD_FRAMES_MIN * config.frame_bytes_max);
-        config.unsent_bytes_max = config.unsent_bytes_max.min(config.held_bytes_max);
+        config.memory_bytes_max =
+            config.memory_bytes_max.max(BUDGET_FRAMES_MIN * config.frame_bytes_max);
+        config.unsent_bytes_max = config.unsent_bytes_max.min(config.memory_bytes_max);
         // The length of an answer has 31 bits.
         config.unsent_bytes_max = config.unsent_bytes_max.min(i32::MAX as usize);
         config.apply_steps_max = config.apply_steps_max.max(1);
@@ -101,7 +102,7 @@ impl Front {
             machine: Machine::new(config.origin),
             connections: Connections::default(),
             sessions: Sessions::new(hash),
-            watches: Watches::new(hash, config.held_bytes_max / SHARE_OF_WATCHES),
+            watches: Watches::new(hash, config.memory_bytes_max / WATCH_SHARE),
             auth: Authenticator::new(hash),
             proposals: Proposals::new(&config),
             barriers: Barriers::default(),

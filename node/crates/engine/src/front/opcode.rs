@@ -62,7 +62,7 @@ pub const fn class_of(op: i32) -> Class {
 }
 
 /// What `linearizable_reads` is about: answers that tell what is in the tree.
-pub const fn shows_state(op: i32) -> bool {
+pub const fn reads_tree(op: i32) -> bool {
     matches!(
         op,
         ops::EXISTS

@@ -3,9 +3,9 @@
 use std::borrow::Cow;
 
 use super::budget::{EVICTED, EVICTED_FOR_WATCHES, SocketReport};
-use super::connection::flow::has_enough;
-use super::connection::output::{UNSENT_TOO_MUCH, begin_reply, end_reply};
-use super::connection::{Answer, Connection, Pause, PendingKind, PendingRequest, State};
+use super::connection::flow::is_output_full;
+use super::connection::output::{UNSENT_LIMIT_EXCEEDED, begin_reply, end_reply};
+use super::connection::{Connection, Pause, PendingKind, PendingRequest, State, StatusResponse};
 use super::limits::{OUTPUT_BYTES_MAX, SUSPENDED_STEPS_MAX};
 use super::opcode::is_write;
 use super::read::Header;
@@ -21,11 +21,11 @@ impl Front {
     /// Everything to be written to one connection; give the buffer back with `recycle`.
     pub fn take_output(&mut self, id: u64) -> Vec<u8> {
         self.enforce_lease(id);
-        self.settle();
+        self.enforce_budget();
         let Some(connection) = self.connections.get_mut(id) else { return Vec::new() };
         let out = connection.suspended.take_sendable(&mut connection.out);
         if out.len() > self.config.unsent_bytes_max {
-            self.end(id, Action::Abort, UNSENT_TOO_MUCH);
+            self.close(id, Action::Abort, UNSENT_LIMIT_EXCEEDED);
             return Vec::new();
         }
         if !out.is_empty() {
@@ -70,24 +70,24 @@ impl Front {
     /// Answers what waited, up to the next write, a barrier that is not passed, or a change of the membership. It
     /// stops earlier when the answers are many, or took long to make, but only if no write waits behind them: what
     /// stands before a write has to be answered before that write is applied.
-    pub(super) fn answer_waiting(&mut self, id: u64, now_us: i64) {
+    pub(super) fn serve_queued(&mut self, id: u64, now_us: i64) {
         if self.machine.is_unfinished() {
             return self.postpone(id);
         }
-        self.answer_some(id, now_us);
+        self.serve_queued_now(id, now_us);
     }
 
-    fn answer_some(&mut self, id: u64, now_us: i64) {
+    fn serve_queued_now(&mut self, id: u64, now_us: i64) {
         let mut may_pause = None;
         loop {
             let worked = self.turn.is_exhausted(&self.machine);
             let lacks_memory = self.admission().next_response_lacks_memory(id);
             let Some(connection) = self.connections.get(id) else { return };
-            if connection.pause == Pause::Answers {
+            if connection.pause == Pause::Responses {
                 return;
             }
             match connection.queue.front() {
-                None => return self.close_when_answered(id),
+                None => return self.close_if_drained(id),
                 Some(PendingRequest { kind: PendingKind::Write | PendingKind::Driver, .. }) => {
                     return;
                 }
@@ -100,22 +100,22 @@ impl Front {
             }
             let bytes = || connection.queue.front().map_or(0, PendingRequest::response_bytes);
             let worked = worked || self.admission().must_defer(bytes);
-            if (worked || has_enough(connection) || !connection.suspended.is_empty())
+            if (worked || is_output_full(connection) || !connection.suspended.is_empty())
                 && *may_pause.get_or_insert_with(|| !connection.has_writes())
             {
-                return self.connections.pause(id, Pause::Answers);
+                return self.connections.pause(id, Pause::Responses);
             }
             if lacks_memory && *may_pause.get_or_insert_with(|| !connection.has_writes()) {
                 return self.wait_for_memory(id);
             }
             if let Some(pending) = self.connections.dequeue(id) {
-                self.run(id, &pending, now_us);
+                self.serve(id, &pending, now_us);
             }
         }
     }
 
     /// Answers what a connection asked before the write that is about to be applied.
-    pub(super) fn answer_ahead(&mut self, id: u64, now_us: i64) {
+    pub(super) fn serve_before_write(&mut self, id: u64, now_us: i64) {
         while let Some(connection) = self.connections.get_mut(id) {
             if connection
                 .queue
@@ -125,7 +125,7 @@ impl Front {
                 return;
             }
             if let Some(pending) = self.connections.dequeue(id) {
-                self.run(id, &pending, now_us);
+                self.serve(id, &pending, now_us);
             }
         }
     }
@@ -135,42 +135,42 @@ impl Front {
         if self.barriers.has_waiting() && !self.machine.is_unfinished() {
             self.barriers.settle(self.applied_index());
             while let Some(id) = self.barriers.next_passed() {
-                self.answer_waiting(id, now_us);
+                self.serve_queued(id, now_us);
             }
         }
     }
 
     /// Answers a request that waited and whose turn it is.
-    pub(super) fn run(&mut self, id: u64, pending: &PendingRequest, now_us: i64) {
+    pub(super) fn serve(&mut self, id: u64, pending: &PendingRequest, now_us: i64) {
         match &pending.kind {
             PendingKind::Write | PendingKind::Driver => return,
             PendingKind::Barrier(_, local) if pending.op == ops::ATTACH_SESSION => {
-                return self.judge_client_ahead(id, &local.body, now_us);
+                return self.resolve_client_ahead(id, &local.body, now_us);
             }
             PendingKind::Local(local) | PendingKind::Barrier(_, local) => {
                 let PendingRequest { xid, op, start_us, .. } = *pending;
                 return self.run_local(id, Header { xid, op, start_us }, &local.body, now_us);
             }
             PendingKind::Token(token) => {
-                self.connections.write_token(id, pending.xid, token);
+                self.connections.write_sasl_response(id, pending.xid, token);
                 if token.error != ErrorCode::OK {
-                    self.end(id, Action::Close, "its login failed");
+                    self.close(id, Action::Close, "its login failed");
                 }
             }
-            PendingKind::Answer(answer) => self.write_answer(id, pending.xid, *answer),
+            PendingKind::StatusResponse(response) => self.write_status(id, pending.xid, *response),
         }
-        self.account(id, pending.xid, pending.op, now_us - pending.start_us, now_us);
+        self.record_response(id, pending.xid, pending.op, now_us - pending.start_us, now_us);
     }
 
     /// Writes a reply that is a header only.
-    pub(super) fn write_answer(&mut self, id: u64, xid: i32, answer: Answer) {
-        let zxid = if answer.without_zxid { 0 } else { self.machine.last_zxid() };
+    pub(super) fn write_status(&mut self, id: u64, xid: i32, response: StatusResponse) {
+        let zxid = if response.without_zxid { 0 } else { self.machine.last_zxid() };
         if let Some(connection) = self.connections.open_output(id) {
             let at = begin_reply(&mut connection.out, xid, zxid);
-            end_reply(&mut connection.out, at, answer.error);
+            end_reply(&mut connection.out, at, response.error);
         }
-        if let Some(reason) = answer.then_close {
-            self.end(id, Action::Close, reason);
+        if let Some(reason) = response.then_close {
+            self.close(id, Action::Close, reason);
         }
     }
 
@@ -178,7 +178,7 @@ impl Front {
     pub(super) fn run_local(&mut self, id: u64, header: Header, body: &[u8], now_us: i64) {
         let mut turn = self.turn.remaining(&self.machine);
         let Some(connection) = self.connections.open_output(id) else { return };
-        if has_enough(connection) || !connection.suspended.is_empty() {
+        if is_output_full(connection) || !connection.suspended.is_empty() {
             // The request has to start before a later write of its connection, but its response can wait.
             turn = self.machine.turn(0);
         }
@@ -199,10 +199,10 @@ impl Front {
         let Some(connection) = self.connections.get_mut(id) else { return };
         connection.suspend(header, body, task, at, &mut self.machine, free_bytes);
         self.metrics.reads_suspended += 1;
-        if connection.pause == Pause::Not {
+        if connection.pause == Pause::None {
             self.connections.pause(id, Pause::Input);
         }
-        self.settle();
+        self.enforce_budget();
     }
 
     /// Continues the suspended reads of a connection for one turn. Returns whether all are finished.
@@ -247,9 +247,9 @@ impl Front {
         }
         if is_streamed && let Err(ErrorCode(code)) = outcome {
             let reason = format!("error {code} occurred after a part of the response was sent");
-            self.end(id, Action::Abort, reason);
+            self.close(id, Action::Abort, reason);
         }
-        self.settle();
+        self.enforce_budget();
         is_finished
     }
 
@@ -273,16 +273,23 @@ impl Front {
         now_us: i64,
     ) {
         if self.connections.get(id).is_some_and(|c| c.out.len() > self.config.unsent_bytes_max) {
-            self.end(id, Action::Abort, UNSENT_TOO_MUCH);
+            self.close(id, Action::Abort, UNSENT_LIMIT_EXCEEDED);
         } else if error == ErrorCode::THROTTLED_OP && is_set_watches(header.op) {
             // Clients do not look at the answer to this request, and would wait for events that never come.
-            self.end(id, Action::Abort, "no room for its watches: client.held_bytes_max");
+            self.close(id, Action::Abort, "no room for its watches: client.memory_bytes_max");
         }
-        self.account(id, header.xid, header.op, now_us - header.start_us, now_us);
+        self.record_response(id, header.xid, header.op, now_us - header.start_us, now_us);
     }
 
     /// Counts one response and charges its memory, which may close any connection.
-    pub(super) fn account(&mut self, id: u64, xid: i32, op: i32, latency_us: i64, now_us: i64) {
+    pub(super) fn record_response(
+        &mut self,
+        id: u64,
+        xid: i32,
+        op: i32,
+        latency_us: i64,
+        now_us: i64,
+    ) {
         let Some(connection) = self.connections.get_mut(id) else { return };
         let Connection { metrics: own, .. } = connection;
         // The thread that answers may have read the clock before the one that took the request.
@@ -304,7 +311,7 @@ impl Front {
         } else {
             all.reads.add(latency_us);
         }
-        self.settle();
+        self.enforce_budget();
     }
 
     /// Keeps output charged after `take_output` or `take_reply`, until `report_socket` reports that it has arrived.
@@ -322,16 +329,16 @@ impl Front {
         self.begin_turn();
         let Some(Connection { charge, .. }) = self.connections.get_mut(id) else { return };
         charge.record(report);
-        self.settle();
+        self.enforce_budget();
     }
 
     /// Charges every change since the last call, and closes the largest consumers while the budget is exceeded.
-    pub(super) fn settle(&mut self) {
+    pub(super) fn enforce_budget(&mut self) {
         while let Some(id) = self.watches.next_evicted() {
             self.evict(id, EVICTED_FOR_WATCHES);
         }
         self.measure_changed();
-        while self.admission().held_bytes() > self.config.held_bytes_max
+        while self.admission().used_bytes() > self.config.memory_bytes_max
             && let Some(id) = self.budget.largest_consumer()
         {
             self.evict(id, EVICTED);
@@ -346,7 +353,7 @@ impl Front {
         }
         self.metrics.connections_shed += 1;
         self.connections.abort_if_closed(id, reason);
-        self.end(id, Action::Abort, reason);
+        self.close(id, Action::Abort, reason);
     }
 
     pub(super) fn measure_changed(&mut self) {
@@ -354,11 +361,11 @@ impl Front {
     }
 
     /// A connection has got every answer. It is closed if it was asked to go.
-    pub(super) fn close_when_answered(&mut self, id: u64) {
+    pub(super) fn close_if_drained(&mut self, id: u64) {
         let Some(connection) = self.connections.get(id) else { return };
-        if connection.state == State::Leaving && connection.suspended.is_empty() {
+        if connection.state == State::Closing && connection.suspended.is_empty() {
             let has_closed_session = self.machine.session(connection.session).is_none();
-            self.end(
+            self.close(
                 id,
                 Action::Close,
                 if has_closed_session { "" } else { "the node is being drained" },
@@ -367,11 +374,11 @@ impl Front {
     }
 
     /// Orders the end of a connection. Nothing is written to it after this.
-    pub(super) fn end(&mut self, id: u64, action: Action, reason: impl Into<Cow<'static, str>>) {
+    pub(super) fn close(&mut self, id: u64, action: Action, reason: impl Into<Cow<'static, str>>) {
         let Some(connection) = self.connections.get_mut(id) else { return };
         connection.cancel_suspended(&mut self.machine);
         if self.connections.close(id, action, reason.into()) {
-            self.auth.abandon_login(id);
+            self.auth.abort_sasl(id);
             self.metrics.connections_dropped += u64::from(action == Action::Abort);
         }
     }

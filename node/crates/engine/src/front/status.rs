@@ -90,9 +90,9 @@ impl Front {
             ("commit_count", all.commits),
             ("connection_request_count", all.connections_accepted),
             ("connection_drop_count", all.connections_dropped),
-            ("connection_rejected", all.handshakes_refused),
+            ("connection_rejected", all.handshakes_rejected),
             ("connection_revalidate_count", all.sessions_revalidated),
-            ("large_requests_rejected", all.large_requests_refused),
+            ("large_requests_rejected", all.large_requests_rejected),
             ("clients_ahead_count", all.clients_ahead),
             ("session_leases_expired", all.leases_lapsed),
             ("throttled_ops", all.throttled),
@@ -116,18 +116,18 @@ impl Front {
             let parts = [fired.count.cast_signed(), fired.sum, fired.min, fired.max];
             (name, Value::Histogram(parts.to_vec()))
         }));
-        let spread = all.all;
-        out.push(("avg_latency", Value::Mean(spread.mean() / 1000.0)));
-        out.push(("min_latency", Value::Count(spread.min / 1000)));
-        out.push(("max_latency", Value::Count(spread.max / 1000)));
+        let summary = all.all;
+        out.push(("avg_latency", Value::Mean(summary.mean() / 1000.0)));
+        out.push(("min_latency", Value::Count(summary.min / 1000)));
+        out.push(("max_latency", Value::Count(summary.max / 1000)));
         out.push(("last_client_response_size", Value::Count(all.written_bytes.last)));
         out.push(("min_client_response_size", Value::Count(all.written_bytes.min)));
         out.push(("max_client_response_size", Value::Count(all.written_bytes.max)));
         out.push(("latency_bounds_us", Value::Histogram(LATENCY_BOUNDS_US.to_vec())));
         out.push(("latency_read_us", histogram(&all.reads)));
         out.push(("latency_write_us", histogram(&all.writes)));
-        out.push(("latency_read_sum_us", Value::Count(all.reads.spread.sum)));
-        out.push(("latency_write_sum_us", Value::Count(all.writes.spread.sum)));
+        out.push(("latency_read_sum_us", Value::Count(all.reads.summary.sum)));
+        out.push(("latency_write_sum_us", Value::Count(all.writes.summary.sum)));
         out
     }
 
@@ -183,8 +183,8 @@ impl Front {
     }
 
     /// Returns the size of the budget in bytes.
-    pub const fn held_bytes_max(&self) -> usize {
-        self.config.held_bytes_max
+    pub const fn memory_bytes_max(&self) -> usize {
+        self.config.memory_bytes_max
     }
 
     /// Returns the size of the largest response that can be served.
@@ -230,7 +230,7 @@ impl Front {
         let connection = self.connections.next(cursor.number())?;
         let slot = slot_of(connection);
         let from = if slot == cursor.key { cursor.entry } else { 0 };
-        let (paths, rest) = self.watches.some_of_conn(connection.id, from, LISTED_PER_ROW);
+        let (paths, rest) = self.watches.paths_of_connection(connection.id, from, LISTED_PER_ROW);
         *cursor = Cursor::after(slot, rest);
         Some((connection.session, paths))
     }

@@ -71,8 +71,8 @@ impl Audit {
 
     /// What is no change of a znode that watches hear of: a request that failed, an ACL that was set, or an import.
     pub fn add_outcome(&mut self, request: &Request<'_>, auth: &[AuthId], effects: &Effects) {
-        let is_done = effects.error == ErrorCode::OK && !is_failed_multi(request.op, effects);
-        if is_done && !matches!(request.op, ops::SET_ACL | ops::IMPORT) {
+        let succeeded = effects.error == ErrorCode::OK && !is_failed_multi(request.op, effects);
+        if succeeded && !matches!(request.op, ops::SET_ACL | ops::IMPORT) {
             return;
         }
         let body = &mut Reader::new(request.body);
@@ -101,17 +101,17 @@ impl Audit {
         let znode = znode.unwrap_or_default();
         let fields =
             [("operation", operation), ("znode", znode), ("znode_type", mode), ("acl", &acl)];
-        self.put(request.session, auth, &fields, is_done);
+        self.put(request.session, auth, &fields, succeeded);
     }
 
     /// One line. Without ids it is this node itself that did it. Fields without a value are left out.
-    fn put(&mut self, session: i64, auth: &[AuthId], fields: &[(&str, &str)], is_done: bool) {
+    fn put(&mut self, session: i64, auth: &[AuthId], fields: &[(&str, &str)], succeeded: bool) {
         let Self { time, user, lines, dropped } = self;
         if lines.len() >= AUDIT_BYTES_MAX {
             *dropped += 1;
             return;
         }
-        let (level, result) = if is_done { ("INFO", "success") } else { ("ERROR", "failure") };
+        let (level, result) = if succeeded { ("INFO", "success") } else { ("ERROR", "failure") };
         // Writing to a String cannot fail.
         let _ = write!(lines, "{time} {level} audit.Slf4jAuditLogger: session={session:#x}");
         if auth.is_empty() {
@@ -120,8 +120,8 @@ impl Audit {
             let users: Vec<&str> =
                 auth.iter().map(user_of).filter(|user| !user.is_empty()).collect();
             put_field(lines, "user", &users.join(","));
-            let address = auth.iter().find(|who| &*who.scheme == "ip");
-            put_field(lines, "ip", address.map_or("", |who| &who.id));
+            let address = auth.iter().find(|identity| &*identity.scheme == "ip");
+            put_field(lines, "ip", address.map_or("", |identity| &identity.id));
         }
         for (name, value) in fields {
             put_field(lines, name, value);
@@ -152,11 +152,11 @@ fn mode_name(mode: i64) -> &'static str {
 }
 
 /// Who it is, without the hash of a password. The id that passes every ACL is nobody's name.
-fn user_of(who: &AuthId) -> &str {
-    match &*who.scheme {
+fn user_of(identity: &AuthId) -> &str {
+    match &*identity.scheme {
         "super" => "",
-        "digest" => who.id.split(':').next().unwrap_or_default(),
-        _ => &who.id,
+        "digest" => identity.id.split(':').next().unwrap_or_default(),
+        _ => &identity.id,
     }
 }
 
@@ -188,13 +188,13 @@ impl Authenticator {
     }
 
     /// The membership has entries of its own in the log, so its changes are told when they are answered.
-    pub fn audit_reconfig(&mut self, connection: &Connection, is_done: bool) {
+    pub fn audit_reconfig(&mut self, connection: &Connection, succeeded: bool) {
         let Some(audit) = &mut self.audit else {
             return;
         };
-        let znode = if is_done { CONFIG_PATH } else { "" };
+        let znode = if succeeded { CONFIG_PATH } else { "" };
         let fields = [("operation", "reconfig"), ("znode", znode)];
-        audit.put(connection.session, self.sets.ids(connection.auth), &fields, is_done);
+        audit.put(connection.session, self.sets.ids(connection.auth), &fields, succeeded);
     }
 
     /// Returns the audit log, if it is enabled.

@@ -25,7 +25,7 @@ pub enum DigestAlgorithm {
 
 impl DigestAlgorithm {
     /// Finds the algorithm by its name in Java, which `digestAlg` has too.
-    pub fn named(name: &str) -> Option<Self> {
+    pub fn from_name(name: &str) -> Option<Self> {
         Some(match name {
             "SHA1" => Self::Sha1,
             "SHA-224" => Self::Sha224,
@@ -87,9 +87,10 @@ mod tests {
             ),
         ];
         for (name, hash) in expected {
-            let id = DigestAlgorithm::named(name).map(|algorithm| algorithm.id_of("super:test"));
+            let id =
+                DigestAlgorithm::from_name(name).map(|algorithm| algorithm.id_of("super:test"));
             assert_eq!(id, Some(format!("super:{hash}")), "{name}");
         }
-        assert_eq!(DigestAlgorithm::named("MD5"), None);
+        assert_eq!(DigestAlgorithm::from_name("MD5"), None);
     }
 }

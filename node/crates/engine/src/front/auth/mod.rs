@@ -13,21 +13,21 @@ use crate::auth::AuthId;
 use crate::machine::STEPS_PER_PATH;
 use crate::meter::Meter;
 use audit::Audit;
-use sasl::Logins;
-use sets::{AuthSetId, AuthSets, authenticate, decode_auth, fits, super_id};
+use sasl::SaslExchanges;
+use sets::{AuthSetId, AuthSets, authenticate, decode_auth, is_within_size_limit, super_id};
 use superuser::{TOKEN_SCHEME, with_token};
 
 /// The identities of all connections, their SASL exchanges, and the audit log of their writes.
 pub struct Authenticator {
     sets: AuthSets,
-    logins: Logins,
+    exchanges: SaslExchanges,
     /// `None` unless audit logging is enabled.
     audit: Option<Audit>,
 }
 
 impl Authenticator {
     pub fn new(hash: KeyedState) -> Self {
-        Self { sets: AuthSets::new(hash), logins: Logins::default(), audit: None }
+        Self { sets: AuthSets::new(hash), exchanges: SaslExchanges::default(), audit: None }
     }
 
     pub fn ids(&self, set: AuthSetId) -> &[AuthId] {
@@ -49,7 +49,7 @@ impl Authenticator {
     }
 
     pub fn disconnect(&mut self, connection: &Connection) {
-        self.abandon_login(connection.id);
+        self.abort_sasl(connection.id);
         self.sets.release(connection.auth);
     }
 
@@ -74,7 +74,7 @@ impl Authenticator {
             ids.push(super_id());
         }
         ids.push(AuthId { scheme: "x509".into(), id: subject.into() });
-        if !fits(&ids) {
+        if !is_within_size_limit(&ids) {
             return false;
         }
         self.replace(connection, ids, config);
@@ -90,7 +90,7 @@ impl Authenticator {
         meter: &Meter,
     ) -> bool {
         let own = own_ids(self.ids(connection.auth), config.skip_acl);
-        let bytes: usize = own.iter().map(|who| who.id.len()).sum();
+        let bytes: usize = own.iter().map(|identity| identity.id.len()).sum();
         meter.charge(own.len() * STEPS_PER_PATH);
         meter.charge_processing(bytes + packet.len());
         let ids = match decode_auth(packet) {

@@ -6,21 +6,21 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::sets::{fits, super_id};
+use super::sets::{is_within_size_limit, super_id};
 use super::{Authenticator, own_ids};
 use crate::auth::AuthId;
 use crate::error::ErrorCode;
 use crate::front::config::Config;
-use crate::front::connection::{Connection, Connections, TokenAnswer};
+use crate::front::connection::{Connection, Connections, SaslResponse};
 use crate::front::limits::AUTH_IDS_MAX;
 
 const SCHEME: &str = "sasl";
 
 /// What the driver makes of a token.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum LoginStep {
+pub enum SaslStep {
     /// The client is to answer this token.
-    GoesOn(Box<[u8]>),
+    Challenge(Box<[u8]>),
     /// The client is `name`, and gets the last token if there is one. `is_super` passes every ACL.
     Done {
         name: String,
@@ -33,7 +33,7 @@ pub enum LoginStep {
 /// SASL exchanges in progress. A token stays here until the driver is ready to verify it, so that closing its
 /// connection frees it.
 #[derive(Debug, Default)]
-pub struct Logins {
+pub struct SaslExchanges {
     /// By connection, with the token that the driver has not taken yet.
     open: BTreeMap<u64, Option<Box<[u8]>>>,
     /// Connections that have sent a token or closed since the last `take_sasl_events`.
@@ -42,29 +42,29 @@ pub struct Logins {
 
 impl Authenticator {
     /// Stores a client's token until the driver takes it.
-    pub fn submit_login_token(&mut self, id: u64, token: &[u8]) {
-        self.logins.open.insert(id, Some(token.into()));
-        self.logins.changed.insert(id);
+    pub fn submit_sasl_token(&mut self, id: u64, token: &[u8]) {
+        self.exchanges.open.insert(id, Some(token.into()));
+        self.exchanges.changed.insert(id);
     }
 
     /// Ends the exchange of a connection that is closing, if it has one.
-    pub fn abandon_login(&mut self, id: u64) {
-        if self.logins.open.remove(&id).is_some() {
-            self.logins.changed.insert(id);
+    pub fn abort_sasl(&mut self, id: u64) {
+        if self.exchanges.open.remove(&id).is_some() {
+            self.exchanges.changed.insert(id);
         }
     }
 
     /// Returns whether `take_sasl_events` has any events.
-    pub fn wants_logins(&self) -> bool {
-        !self.logins.changed.is_empty()
+    pub fn wants_sasl_events(&self) -> bool {
+        !self.exchanges.changed.is_empty()
     }
 
     /// Returns (connection, remote address) for each new token, and (connection, `None`) for each connection that
     /// closed during its exchange.
     pub fn take_sasl_events(&mut self, connections: &Connections) -> Vec<(u64, Option<String>)> {
-        let changed = core::mem::take(&mut self.logins.changed);
+        let changed = core::mem::take(&mut self.exchanges.changed);
         let address = |id| {
-            self.logins.open.get(&id)?;
+            self.exchanges.open.get(&id)?;
             Some(connections.get(id)?.address.to_string())
         };
         changed.into_iter().map(|id| (id, address(id))).collect()
@@ -72,36 +72,36 @@ impl Authenticator {
 
     /// Takes a connection's waiting token. Returns `None` if the connection has closed.
     pub fn take_sasl_token(&mut self, id: u64) -> Option<Box<[u8]>> {
-        self.logins.open.get_mut(&id)?.take()
+        self.exchanges.open.get_mut(&id)?.take()
     }
 
     /// Applies the driver's verdict on a token, and returns the response for the client.
-    pub fn complete_step(
+    pub fn complete_sasl_step(
         &mut self,
         id: u64,
-        step: LoginStep,
+        step: SaslStep,
         connections: &mut Connections,
         config: &Config,
-    ) -> TokenAnswer {
-        if !matches!(step, LoginStep::GoesOn(_)) {
-            self.logins.open.remove(&id);
+    ) -> SaslResponse {
+        if !matches!(step, SaslStep::Challenge(_)) {
+            self.exchanges.open.remove(&id);
         }
         match step {
-            LoginStep::GoesOn(token) => TokenAnswer { token: Some(token), error: ErrorCode::OK },
-            LoginStep::Done { name, is_super, token }
+            SaslStep::Challenge(token) => SaslResponse { token: Some(token), error: ErrorCode::OK },
+            SaslStep::Done { name, is_super, token }
                 if connections
                     .get_mut(id)
                     .is_some_and(|c| self.add_sasl_id(c, &name, is_super, config)) =>
             {
-                TokenAnswer { token, error: ErrorCode::OK }
+                SaslResponse { token, error: ErrorCode::OK }
             }
-            LoginStep::Done { .. } | LoginStep::Failed => {
+            SaslStep::Done { .. } | SaslStep::Failed => {
                 let error = if config.required_schemes.iter().any(|scheme| scheme == SCHEME) {
                     ErrorCode::SESSION_CLOSED_REQUIRE_SASL_AUTH
                 } else {
                     ErrorCode::AUTH_FAILED
                 };
-                TokenAnswer { token: None, error }
+                SaslResponse { token: None, error }
             }
         }
     }
@@ -121,7 +121,7 @@ impl Authenticator {
                 ids.push(new);
             }
         }
-        if ids.len() > AUTH_IDS_MAX || !fits(&ids) {
+        if ids.len() > AUTH_IDS_MAX || !is_within_size_limit(&ids) {
             return false;
         }
         self.replace(connection, ids, config);

@@ -14,7 +14,7 @@ use crate::jute::{Malformed, Reader, Writer, patch_i32};
 pub struct AuthSetId(u32);
 
 /// The list of requests that no client made: nobody.
-pub const NOBODY: AuthSetId = AuthSetId(0);
+pub const NO_IDENTITIES: AuthSetId = AuthSetId(0);
 
 #[derive(Debug)]
 struct AuthSet {
@@ -72,11 +72,11 @@ impl AuthSets {
 
     /// Adds a reference to a list, to be dropped with `release`.
     pub fn retain(&mut self, set: AuthSetId) {
-        self.sets[set.0 as usize].references += u32::from(set != NOBODY);
+        self.sets[set.0 as usize].references += u32::from(set != NO_IDENTITIES);
     }
 
     pub fn release(&mut self, set: AuthSetId) {
-        if set == NOBODY {
+        if set == NO_IDENTITIES {
             return;
         }
         let entry = &mut self.sets[set.0 as usize];
@@ -129,11 +129,11 @@ pub fn authenticate(
         "ip" => {}
         _ => return None,
     }
-    (after.len() <= AUTH_IDS_MAX && fits(&after)).then_some(after)
+    (after.len() <= AUTH_IDS_MAX && is_within_size_limit(&after)).then_some(after)
 }
 
 /// Whether a connection may have all of these ids.
-pub fn fits(ids: &[AuthId]) -> bool {
+pub fn is_within_size_limit(ids: &[AuthId]) -> bool {
     ids.iter().map(|id| id.scheme.len() + id.id.len()).sum::<usize>() <= AUTH_IDS_BYTES_MAX
 }
 

@@ -4,11 +4,11 @@ use super::own_ids;
 use super::sets::super_id;
 use crate::auth::AuthId;
 use crate::front::config::Config;
-use crate::front::connection::handshake::passwords_agree;
-use crate::front::read::Scene;
+use crate::front::connection::handshake::passwords_match;
+use crate::front::read::ReadContext;
 use crate::jute::Writer;
 
-impl Scene<'_> {
+impl ReadContext<'_> {
     /// Writes the response to `IMPORT_STATUS`.
     pub fn put_import_status(&mut self) {
         self.out.put_bool(is_superuser(self.config, self.viewer.auth));
@@ -35,7 +35,7 @@ impl core::fmt::Debug for SuperuserToken {
 
 /// Returns the ids of a connection after it presented a token, or `None` if the token is wrong.
 pub fn with_token(config: &Config, own: &[AuthId], given: &[u8]) -> Option<Vec<AuthId>> {
-    config.superuser_token.as_ref().filter(|token| passwords_agree(token.secret, given))?;
+    config.superuser_token.as_ref().filter(|token| passwords_match(token.secret, given))?;
     let mut ids = own.to_vec();
     ids.extend(Some(super_id()).filter(|id| !own.contains(id)));
     Some(ids)

@@ -1,4 +1,4 @@
-//! Decides whether the next request of a connection is accepted now or waits. Every request passes `obstacle`.
+//! Decides whether the next request of a connection is accepted now or waits. Every request passes `wait_reason`.
 //!
 //! Waiting is backpressure: the request stays in the input and the socket is not read. Small requests of connections
 //! with little outstanding do not wait for other clients.
@@ -12,11 +12,11 @@
 
 use super::Budget;
 use crate::front::config::Config;
-use crate::front::connection::flow::{has_enough, is_busy};
+use crate::front::connection::flow::{is_busy, is_output_full};
 use crate::front::connection::framing::{Frame, LENGTH_BYTES};
 use crate::front::connection::{Connection, Connections, Pause, State};
 use crate::front::limits::{
-    MEMORY_PROGRESS_US_MAX, OUTPUT_BYTES_MAX, SCANNED_ZNODES_MAX, SHARE_OF_REQUESTS, SMALL_BYTES,
+    MEMORY_PROGRESS_US_MAX, OUTPUT_BYTES_MAX, REQUEST_SHARE, SCANNED_ZNODES_MAX, SMALL_BYTES,
 };
 use crate::front::opcode::is_write;
 use crate::front::proposal::Proposals;
@@ -26,7 +26,7 @@ use crate::machine::Machine;
 
 /// What has to happen before the next request of a connection is accepted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Obstacle {
+pub enum WaitReason {
     /// Earlier requests have to complete.
     Log,
     /// The client has to read its responses, or other connections have their turn.
@@ -49,22 +49,22 @@ pub struct Admission<'a> {
 impl Admission<'_> {
     /// Returns why `frame` has to wait, if it does. A frame that arrives in parts is checked twice: before the rest is
     /// read, and when it is complete.
-    pub fn obstacle(&self, connection: &Connection, frame: &Frame<'_>) -> Option<Obstacle> {
+    pub fn wait_reason(&self, connection: &Connection, frame: &Frame<'_>) -> Option<WaitReason> {
         match connection.state {
-            _ if connection.pause != Pause::Not => Some(Obstacle::Feed),
-            _ if connection.waits_for_memory => Some(Obstacle::Memory),
+            _ if connection.pause != Pause::None => Some(WaitReason::Feed),
+            _ if connection.waits_for_memory => Some(WaitReason::Memory),
             State::Handshake => None,
-            State::Opening | State::Asking => Some(Obstacle::Log),
-            _ if self.must_wait_for_log(connection, frame) => Some(Obstacle::Log),
-            _ if self.turn.is_exhausted(self.machine) || has_enough(connection) => {
-                Some(Obstacle::Feed)
+            State::Opening | State::AwaitingDriver => Some(WaitReason::Log),
+            _ if self.must_wait_for_log(connection, frame) => Some(WaitReason::Log),
+            _ if self.turn.is_exhausted(self.machine) || is_output_full(connection) => {
+                Some(WaitReason::Feed)
             }
-            _ if self.must_defer(|| self.bytes_needed(connection, frame)) => Some(Obstacle::Feed),
+            _ if self.must_defer(|| self.bytes_needed(connection, frame)) => Some(WaitReason::Feed),
             _ => self
                 .lacks_memory(connection, self.is_oversized(frame) && frame.is_complete(), || {
                     self.bytes_needed(connection, frame)
                 })
-                .then_some(Obstacle::Memory),
+                .then_some(WaitReason::Memory),
         }
     }
 
@@ -74,7 +74,7 @@ impl Admission<'_> {
             return false;
         }
         // Half as much again is reserved for connections with little outstanding.
-        let share = self.config.held_bytes_max / SHARE_OF_REQUESTS;
+        let share = self.config.memory_bytes_max / REQUEST_SHARE;
         let is_small = connection.outstanding_bytes() + frame.length <= SMALL_BYTES;
         self.requests_bytes() >= share + if is_small { share / 2 } else { 0 }
             || is_busy(connection, self.config)
@@ -167,21 +167,21 @@ impl Admission<'_> {
     fn shared_bytes(&self) -> usize {
         let bytes = self.watches.bytes() + self.machine.history_bytes() + self.proposals.bytes();
         // Each has its own limit, and evictions do not free it. An overshoot must not close every connection.
-        bytes.min(self.config.held_bytes_max / 4 * 3)
+        bytes.min(self.config.memory_bytes_max / 4 * 3)
     }
 
     /// Returns the bytes that are charged to the budget.
-    pub fn held_bytes(&self) -> usize {
+    pub fn used_bytes(&self) -> usize {
         self.budget.usage.total() + self.shared_bytes()
     }
 
     pub fn free_bytes(&self) -> usize {
-        self.config.held_bytes_max.saturating_sub(self.held_bytes())
+        self.config.memory_bytes_max.saturating_sub(self.used_bytes())
     }
 }
 
 /// Returns whether a connection waits with a fully received request above `frame_bytes_max`.
 pub const fn holds_oversized(connection: &Connection, config: &Config) -> bool {
     let bytes = connection.receiving_bytes;
-    bytes > LENGTH_BYTES + config.frame_bytes_max && connection.held.len() >= bytes
+    bytes > LENGTH_BYTES + config.frame_bytes_max && connection.input.len() >= bytes
 }

@@ -1,4 +1,4 @@
-//! Bounds the memory that all connections together hold (`client.held_bytes_max`).
+//! Bounds the memory that all connections together hold (`client.memory_bytes_max`).
 //!
 //! **Charging.** Operations do not report what they allocate, because a new one could forget to. Instead
 //! `Connections::get_mut` marks the connection, and `settle` measures the marked ones after every request, response
@@ -33,10 +33,10 @@ use admission::holds_oversized;
 use ledger::Ledger;
 
 pub const EVICTED: &str =
-    "client memory is exhausted and this is the largest consumer: client.held_bytes_max";
+    "client memory is exhausted and this is the largest consumer: client.memory_bytes_max";
 
 pub const EVICTED_FOR_WATCHES: &str =
-    "watch memory is exhausted and this is the largest consumer: client.held_bytes_max";
+    "watch memory is exhausted and this is the largest consumer: client.memory_bytes_max";
 
 /// Bytes held for one connection, or for all.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -163,12 +163,13 @@ impl Connection {
         if self.charge.is_released {
             return Usage::default();
         }
-        let input = self.held.capacity().max(self.receiving_bytes);
+        let input = self.input.capacity().max(self.receiving_bytes);
         let slots = if self.queue.is_empty() { 0 } else { self.queue.capacity() };
-        let asked = if self.state == State::Asking { self.asked_bytes } else { 0 };
+        let asked = if self.state == State::AwaitingDriver { self.last_request_bytes } else { 0 };
         let queued = slots * size_of::<PendingRequest>() + self.queued_bytes + asked;
         // Reads that wait for a client must not use up the share that every write needs.
-        let parked = if self.pause == Pause::Answers || self.waits_for_memory { queued } else { 0 };
+        let parked =
+            if self.pause == Pause::Responses || self.waits_for_memory { queued } else { 0 };
         Usage {
             stalled: 0,
             responses: self.unsent_bytes() + self.suspended.bytes() + self.charge.reserved_bytes,
@@ -223,7 +224,7 @@ impl Budget {
             let mut usage = connection.usage(sets);
             let charge = &mut connection.charge;
             let freed = charge.usage.in_transfer().saturating_sub(usage.in_transfer());
-            let received = connection.held.len().min(usage.partial);
+            let received = connection.input.len().min(usage.partial);
             if received.abs_diff(charge.received_bytes) >= SMALL_BYTES {
                 (charge.received_bytes, charge.has_progressed) = (received, true);
             }
@@ -263,7 +264,7 @@ impl Budget {
         if self.usage.in_transfer() > 0 {
             let holders = connections
                 .iter()
-                .filter(|c| c.charge.usage.responses > 0 || c.held.len() < c.receiving_bytes);
+                .filter(|c| c.charge.usage.responses > 0 || c.input.len() < c.receiving_bytes);
             for id in holders.map(|connection| connection.id).collect::<Vec<_>>() {
                 if let Some(Connection { charge, .. }) = connections.get_mut(id) {
                     charge.stalled_periods =

@@ -15,10 +15,10 @@ impl Connections {
     /// for each time that it is asked.
     pub fn pause(&mut self, id: u64, pause: Pause) {
         let Some(connection) = find_mut(&mut self.slots, &mut self.changed, id) else { return };
-        if pause == Pause::Answers {
+        if pause == Pause::Responses {
             self.outstanding -= connection.queue.len();
         }
-        if core::mem::replace(&mut connection.pause, pause) == Pause::Not {
+        if core::mem::replace(&mut connection.pause, pause) == Pause::None {
             self.stop(id);
         }
     }
@@ -26,8 +26,8 @@ impl Connections {
     /// Ends the pause of a connection, and returns what was paused.
     pub fn unpause(&mut self, id: u64) -> Option<Pause> {
         let connection = find_mut(&mut self.slots, &mut self.changed, id)?;
-        let pause = core::mem::replace(&mut connection.pause, Pause::Not);
-        if pause == Pause::Answers {
+        let pause = core::mem::replace(&mut connection.pause, Pause::None);
+        if pause == Pause::Responses {
             self.outstanding += connection.queue.len();
         }
         Some(pause)
@@ -56,9 +56,9 @@ impl Connections {
     }
 
     /// Lets a connection be read again if it was stopped and has room now.
-    pub fn read_again(&mut self, id: u64, config: &Config, full: bool) {
+    pub fn resume_reading(&mut self, id: u64, config: &Config, full: bool) {
         let Some(connection) = find_mut(&mut self.slots, &mut self.changed, id) else { return };
-        if connection.stopped && has_room(connection, config, full) {
+        if connection.stopped && can_resume_reading(connection, config, full) {
             self.stopped.retain(|&other| other != id);
             release(connection, &mut self.actions);
         }
@@ -69,7 +69,7 @@ impl Connections {
         let mut stopped = core::mem::take(&mut self.stopped);
         stopped.retain(|&id| {
             let Some(connection) = self.get(id) else { return false };
-            if connection.state != State::Closed && !has_room(connection, config, full) {
+            if connection.state != State::Closed && !can_resume_reading(connection, config, full) {
                 return true;
             }
             if let Some(connection) = find_mut(&mut self.slots, &mut self.changed, id) {
@@ -87,7 +87,8 @@ impl Connections {
 
     /// Returns the connections that are stopped because of this node, not because their clients are slow.
     pub fn stopped_by_server(&self) -> Vec<u64> {
-        let waits = |c: &Connection| c.outstanding() > 0 || (c.is_blocked && c.pause == Pause::Not);
+        let waits =
+            |c: &Connection| c.outstanding() > 0 || (c.is_blocked && c.pause == Pause::None);
         self.stopped.iter().copied().filter(|&id| self.get(id).is_some_and(waits)).collect()
     }
 }
@@ -95,12 +96,12 @@ impl Connections {
 fn release(connection: &mut Connection, actions: &mut Actions) {
     connection.stopped = false;
     if connection.state != State::Closed {
-        actions.push((connection.id, Action::ReadAgain, "".into()));
+        actions.push((connection.id, Action::ResumeReading, "".into()));
     }
 }
 
 /// Whether its client must take answers before more are made.
-pub const fn has_enough(connection: &Connection) -> bool {
+pub const fn is_output_full(connection: &Connection) -> bool {
     connection.unsent_bytes() >= OUTPUT_BYTES_MAX
 }
 
@@ -110,20 +111,20 @@ pub fn is_busy(connection: &Connection, config: &Config) -> bool {
 }
 
 /// Half of the bound must be free again. Otherwise the connection would be stopped and read again all the time.
-pub fn may_go_on(connection: &Connection, config: &Config, full: bool) -> bool {
-    connection.pause == Pause::Not
+pub fn can_resume_input(connection: &Connection, config: &Config, full: bool) -> bool {
+    connection.pause == Pause::None
         && connection.queue.len() <= config.connection_outstanding_max / 2
         && connection.queued_bytes <= QUEUED_BYTES_MAX / 2
         && (!full || connection.queue.is_empty())
 }
 
-fn has_room(connection: &Connection, config: &Config, full: bool) -> bool {
-    !has_backlog(connection) && may_go_on(connection, config, full)
+fn can_resume_reading(connection: &Connection, config: &Config, full: bool) -> bool {
+    !has_backlog(connection) && can_resume_input(connection, config, full)
 }
 
 /// Returns whether reading more would only add to input that has to wait.
 const fn has_backlog(connection: &Connection) -> bool {
     // Clients send a few requests right behind their handshake. Reading on lets the node notice if they disconnect.
-    let is_starting = matches!(connection.state, State::Opening | State::Asking);
-    connection.is_blocked && !(is_starting && connection.held.len() <= SMALL_BYTES)
+    let is_starting = matches!(connection.state, State::Opening | State::AwaitingDriver);
+    connection.is_blocked && !(is_starting && connection.input.len() <= SMALL_BYTES)
 }

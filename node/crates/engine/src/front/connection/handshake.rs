@@ -40,7 +40,7 @@ impl<'a> ConnectRequest<'a> {
 
 /// Whether a client asks for a protocol that is not spoken here. The rest of such a frame cannot be relied on: its
 /// length leaves out the fields that these protocols add.
-pub fn is_foreign(frame: &[u8]) -> bool {
+pub fn is_unsupported_protocol(frame: &[u8]) -> bool {
     Reader::new(frame).i32().is_ok_and(|version| CLICKHOUSE_PROTOCOLS.contains(&version))
 }
 
@@ -55,7 +55,7 @@ pub struct ConnectResponse {
 }
 
 impl ConnectResponse {
-    pub const REFUSED: Self =
+    pub const EXPIRED: Self =
         Self { timeout_ms: 0, session: 0, password: [0; PASSWORD_BYTES], read_only: false };
 
     pub fn encode(&self, has_read_only: bool, out: &mut Vec<u8>) {
@@ -74,7 +74,7 @@ impl ConnectResponse {
 }
 
 /// Compares in a time that does not depend on where the first difference is.
-pub fn passwords_agree(expected: [u8; PASSWORD_BYTES], given: &[u8]) -> bool {
+pub fn passwords_match(expected: [u8; PASSWORD_BYTES], given: &[u8]) -> bool {
     given.len() == PASSWORD_BYTES
         && expected.iter().zip(given).fold(0, |difference, (a, b)| difference | (a ^ b)) == 0
 }
@@ -128,21 +128,21 @@ mod tests {
     fn reply_length_follows_the_request() {
         for (has_read_only, length) in [(false, 36), (true, 37)] {
             let mut out = Vec::new();
-            ConnectResponse::REFUSED.encode(has_read_only, &mut out);
+            ConnectResponse::EXPIRED.encode(has_read_only, &mut out);
             assert_eq!(out.len(), 4 + length);
             assert_eq!(out[..4], (length as i32).to_be_bytes());
         }
         let mut out = Vec::new();
-        ConnectResponse { read_only: true, ..ConnectResponse::REFUSED }.encode(true, &mut out);
+        ConnectResponse { read_only: true, ..ConnectResponse::EXPIRED }.encode(true, &mut out);
         assert_eq!(out.last(), Some(&1));
     }
 
     /// Only the very password agrees.
     #[test]
     fn password_must_agree_whole() {
-        assert!(passwords_agree([3; 16], &[3; 16]));
-        assert!(!passwords_agree([3; 16], &[3; 15]));
-        assert!(!passwords_agree([3; 16], &[0; 16]));
-        assert!(!passwords_agree([0; 16], &[]));
+        assert!(passwords_match([3; 16], &[3; 16]));
+        assert!(!passwords_match([3; 16], &[3; 15]));
+        assert!(!passwords_match([3; 16], &[0; 16]));
+        assert!(!passwords_match([0; 16], &[]));
     }
 }

@@ -37,7 +37,7 @@ impl Connections {
             return false;
         };
         connection.state = State::Closed;
-        connection.held = Vec::new();
+        connection.input = Vec::new();
         (connection.is_blocked, connection.receiving_bytes) = (false, 0);
         self.outstanding -= connection.outstanding();
         connection.queue = VecDeque::new();
@@ -75,7 +75,7 @@ impl Connections {
             if connection.queue.is_empty() && connection.suspended.is_empty() {
                 idle.push(connection.id);
             } else {
-                connection.state = State::Leaving;
+                connection.state = State::Closing;
             }
         }
         left -= idle.len();

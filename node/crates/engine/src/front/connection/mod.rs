@@ -15,7 +15,7 @@ use std::collections::VecDeque;
 use super::Action;
 use super::auth::sets::AuthSetId;
 use super::budget::Charge;
-use super::limits::{HANDSHAKE_US_MAX, QUEUE_SLOTS_KEPT_MAX};
+use super::limits::{HANDSHAKE_US_MAX, IDLE_QUEUE_SLOTS_MAX};
 use super::metrics::ConnectionMetrics;
 use super::read::suspended::Suspended;
 use super::session::lease::SessionLease;
@@ -33,11 +33,11 @@ pub enum State {
     Opening,
     Open,
     /// Open, and takes nothing more until the driver has answered: a change of the membership, or a step of a login.
-    Asking,
+    AwaitingDriver,
     /// Nothing more is taken from it; what it asked before is still answered.
     Draining,
     /// Like `Draining`, and then it is closed.
-    Leaving,
+    Closing,
     /// Its end was ordered: nothing more is written to it.
     Closed,
 }
@@ -46,12 +46,12 @@ pub enum State {
 /// and without bytes if nothing has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pause {
-    Not,
+    None,
     /// Input is kept back.
     Input,
     /// Requests in the queue, and the input behind them. None of them waits for the log, so they are not counted as
     /// outstanding. No write is among them, because what stands before a write is never kept back.
-    Answers,
+    Responses,
 }
 
 /// One request of a connection that cannot be answered yet; the queue holds them as they came.
@@ -70,7 +70,7 @@ impl PendingRequest {
             PendingKind::Write
             | PendingKind::Driver
             | PendingKind::Token(_)
-            | PendingKind::Answer(_) => None,
+            | PendingKind::StatusResponse(_) => None,
         }
     }
 
@@ -103,14 +103,14 @@ pub enum PendingKind {
     /// A request that this node answers itself, once everything before it is answered.
     Local(LocalRequest),
     /// The answer to a step of a login.
-    Token(TokenAnswer),
+    Token(SaslResponse),
     /// An answer that is certain already.
-    Answer(Answer),
+    StatusResponse(StatusResponse),
 }
 
 /// The reply to a step of a login.
 #[derive(Clone, Debug)]
-pub struct TokenAnswer {
+pub struct SaslResponse {
     /// Clients read it even if there is an error.
     pub token: Option<Box<[u8]>>,
     /// The login has failed, and the connection is closed after this.
@@ -119,7 +119,7 @@ pub struct TokenAnswer {
 
 /// A reply that consists of a header only.
 #[derive(Clone, Copy, Debug)]
-pub struct Answer {
+pub struct StatusResponse {
     pub error: ErrorCode,
     /// Auth packets are answered with zxid 0, as in ZooKeeper.
     pub without_zxid: bool,
@@ -127,7 +127,7 @@ pub struct Answer {
     pub then_close: Option<&'static str>,
 }
 
-impl Answer {
+impl StatusResponse {
     pub const fn error(error: ErrorCode) -> Self {
         Self { error, without_zxid: false, then_close: None }
     }
@@ -141,10 +141,10 @@ pub struct Connection {
     pub address: Box<str>,
     pub state: State,
     /// Input that is not handled yet: a partial frame, or frames that have to wait.
-    pub held: Vec<u8>,
-    /// `held` waits for this node, and not for more bytes.
+    pub input: Vec<u8>,
+    /// `input` waits for this node, and not for more bytes.
     pub is_blocked: bool,
-    /// The full size of the first frame in `held` if it is complete or being received, otherwise 0.
+    /// The full size of the first frame in `input` if it is complete or being received, otherwise 0.
     pub receiving_bytes: usize,
     /// It is in the queue of connections that wait for memory.
     pub waits_for_memory: bool,
@@ -160,9 +160,9 @@ pub struct Connection {
     /// The client knows the readOnly field of the handshake.
     pub has_read_only: bool,
     /// It is a client of ClickHouse; see `clickhouse`.
-    pub speaks_clickhouse: bool,
+    pub is_clickhouse_client: bool,
     /// For `PromptClients`: the round in which it was answered, until it asks again.
-    pub answered_in: u32,
+    pub response_round: u32,
     /// It is served without a leader: it may not write, and no deadline of a session holds for it.
     pub read_only: bool,
     pub session: i64,
@@ -180,8 +180,8 @@ pub struct Connection {
     pub largest_write_bytes: usize,
     /// The estimated number of znodes that its writes scan, since the queue was last empty.
     pub scanned_znodes: u64,
-    /// The size of the last request. In state `Asking` the driver holds a copy of it.
-    pub asked_bytes: usize,
+    /// The size of the last request. In state `AwaitingDriver` the driver holds a copy of it.
+    pub last_request_bytes: usize,
     pub write_events: EventCount,
     pub charge: Charge,
     /// It is in `Connections::changed`.
@@ -208,7 +208,7 @@ impl Connection {
         self.queued_bytes = self.queued_bytes.saturating_sub(pending.bytes());
         if self.queue.is_empty() {
             (self.write_bytes, self.largest_write_bytes, self.scanned_znodes) = (0, 0, 0);
-            if self.queue.capacity() > QUEUE_SLOTS_KEPT_MAX {
+            if self.queue.capacity() > IDLE_QUEUE_SLOTS_MAX {
                 self.queue = VecDeque::new();
             }
         }
@@ -219,14 +219,14 @@ impl Connection {
         self.timeout_ms as i64 * 1000
     }
 
-    /// Appends input to `held`. The buffer grows with the bytes that arrive, and not beyond the frame being received.
-    pub fn hold(&mut self, data: &[u8]) {
-        let needed = self.held.len() + data.len();
-        if needed > self.held.capacity() {
-            let capacity = (2 * self.held.len()).min(self.receiving_bytes).max(needed);
-            self.held.reserve_exact(capacity - self.held.len());
+    /// Appends input to `input`. The buffer grows with the bytes that arrive, and not beyond the frame being received.
+    pub fn buffer_input(&mut self, data: &[u8]) {
+        let needed = self.input.len() + data.len();
+        if needed > self.input.capacity() {
+            let capacity = (2 * self.input.len()).min(self.receiving_bytes).max(needed);
+            self.input.reserve_exact(capacity - self.input.len());
         }
-        self.held.extend_from_slice(data);
+        self.input.extend_from_slice(data);
     }
 
     /// Returns the bytes of its requests that have no response yet.
@@ -242,12 +242,12 @@ impl Connection {
     pub fn reject_last_writes(&mut self, count: usize) {
         let writes = self.queue.iter_mut().rev();
         for pending in writes.filter(|p| matches!(p.kind, PendingKind::Write)).take(count) {
-            let mut answer = Answer::error(ErrorCode::SYSTEM_ERROR);
+            let mut response = StatusResponse::error(ErrorCode::SYSTEM_ERROR);
             if pending.op == ops::CLOSE_SESSION {
                 // The connection accepts no more input, so it must not stay open.
-                answer.then_close = Some("its session could not be closed");
+                response.then_close = Some("its session could not be closed");
             }
-            pending.kind = PendingKind::Answer(answer);
+            pending.kind = PendingKind::StatusResponse(response);
         }
     }
 
@@ -260,7 +260,7 @@ impl Connection {
 
     /// How many requests of it count as outstanding.
     pub fn outstanding(&self) -> usize {
-        if self.pause == Pause::Answers { 0 } else { self.queue.len() }
+        if self.pause == Pause::Responses { 0 } else { self.queue.len() }
     }
 }
 
@@ -309,18 +309,18 @@ impl Connections {
             id,
             address: address.into(),
             state: State::Handshake,
-            held: Vec::new(),
+            input: Vec::new(),
             is_blocked: false,
             receiving_bytes: 0,
             waits_for_memory: false,
             out: Vec::new(),
             dirty: false,
             stopped: false,
-            pause: Pause::Not,
+            pause: Pause::None,
             suspended: Suspended::default(),
             has_read_only: false,
-            speaks_clickhouse: false,
-            answered_in: 0,
+            is_clickhouse_client: false,
+            response_round: 0,
             read_only: false,
             session: 0,
             timeout_ms: 0,
@@ -331,7 +331,7 @@ impl Connections {
             write_bytes: 0,
             largest_write_bytes: 0,
             scanned_znodes: 0,
-            asked_bytes: 0,
+            last_request_bytes: 0,
             write_events: EventCount::default(),
             charge: Charge::default(),
             is_changed: true,
@@ -448,16 +448,16 @@ fn find_mut<'a>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::front::auth::sets::NOBODY;
+    use crate::front::auth::sets::NO_IDENTITIES;
 
     /// A slot is used again, its id is not.
     #[test]
     fn id_never_comes_twice() {
         let mut connections = Connections::default();
-        let first = connections.insert("a", NOBODY, 0).id;
+        let first = connections.insert("a", NO_IDENTITIES, 0).id;
         assert!(connections.remove(first).is_some());
         assert!(connections.remove(first).is_none());
-        let second = connections.insert("b", NOBODY, 0).id;
+        let second = connections.insert("b", NO_IDENTITIES, 0).id;
         assert_ne!(first, second);
         assert_eq!(first as u32, second as u32);
         assert!(connections.get(first).is_none() && connections.get_mut(first).is_none());

@@ -2,9 +2,9 @@
 
 use super::find_mut;
 use super::handshake::ConnectResponse;
-use super::{Connection, Connections, State, TokenAnswer};
+use super::{Connection, Connections, SaslResponse, State};
 use crate::error::ErrorCode;
-use crate::front::limits::{BUFFER_KEPT_BYTES_MAX, BUFFERS_KEPT_MAX};
+use crate::front::limits::{POOLED_BUFFER_BYTES_MAX, POOLED_BUFFERS_MAX};
 use crate::jute::{Writer, patch_i32};
 
 /// Bytes of a reply in front of its body: length, xid, zxid, err.
@@ -17,7 +17,7 @@ const EVENT_XID: i32 = -1;
 const SYNC_CONNECTED: i32 = 3;
 
 /// Why a connection is cut off that asks for more than it may have unsent.
-pub const UNSENT_TOO_MUCH: &str = "asks for more at once than client.unsent_bytes_max";
+pub const UNSENT_LIMIT_EXCEEDED: &str = "asks for more at once than client.unsent_bytes_max";
 
 /// Writes a header with room for its length; returns where it began.
 pub fn begin_reply(out: &mut Vec<u8>, xid: i32, zxid: i64) -> usize {
@@ -76,12 +76,12 @@ impl Connections {
     }
 
     /// Writes a SASL response. Its header has zxid 0, as in ZooKeeper.
-    pub fn write_token(&mut self, id: u64, xid: i32, answer: &TokenAnswer) {
+    pub fn write_sasl_response(&mut self, id: u64, xid: i32, response: &SaslResponse) {
         if let Some(Connection { out, .. }) = self.open_output(id) {
             let at = begin_reply(out, xid, 0);
-            out.put_buf(answer.token.as_deref());
+            out.put_buf(response.token.as_deref());
             end_reply(out, at, ErrorCode::OK);
-            patch_i32(out, at + ERROR_AT, answer.error.0);
+            patch_i32(out, at + ERROR_AT, response.error.0);
         }
     }
 
@@ -103,8 +103,8 @@ impl Connections {
     pub fn recycle(&mut self, mut buffer: Vec<u8>) {
         let capacity = buffer.capacity();
         if capacity > 0
-            && capacity <= BUFFER_KEPT_BYTES_MAX
-            && self.buffers.len() < BUFFERS_KEPT_MAX
+            && capacity <= POOLED_BUFFER_BYTES_MAX
+            && self.buffers.len() < POOLED_BUFFERS_MAX
         {
             buffer.clear();
             self.buffers.push(buffer);

@@ -117,7 +117,7 @@ impl Batches {
     }
 
     /// Whether the next batch will not grow: it is full, or nearly all who were answered have joined it.
-    pub fn is_whole(&self) -> bool {
+    pub fn is_complete(&self) -> bool {
         self.has_full_batch() || self.clients.have_returned()
     }
 
@@ -133,13 +133,13 @@ impl Batches {
 
     /// Appends the next batch to `out`.
     pub fn finish(&mut self, id: BatchId, out: &mut Vec<u8>) {
-        self.clients.batch_left();
+        self.clients.next_round();
         self.epoch += 1;
         self.filling.finish(id, out);
     }
 
     /// Drops everything that was gathered, and names the connection of each write.
-    pub fn forget(&mut self, sets: &mut AuthSets, mut each: impl FnMut(u64)) {
+    pub fn discard(&mut self, sets: &mut AuthSets, mut each: impl FnMut(u64)) {
         core::mem::take(&mut self.filling).conns().for_each(&mut each);
         self.epoch += 1;
         while let Some(write) = self.backlog.pop() {
@@ -155,7 +155,7 @@ mod tests {
     use super::*;
     use crate::auth::AuthId;
     use crate::entry::{Entry, Rules, begin_entry};
-    use crate::front::auth::sets::NOBODY;
+    use crate::front::auth::sets::NO_IDENTITIES;
     use crate::front::keyed_hash::KeyedState;
 
     fn header(xid: i32, auth: AuthSetId) -> WriteHeader {
@@ -193,7 +193,7 @@ mod tests {
         let mut batches = Batches::new(10_000, false);
         for round in 0..2 {
             for xid in 0..4 {
-                let auth = if xid % 2 == 0 { NOBODY } else { other };
+                let auth = if xid % 2 == 0 { NO_IDENTITIES } else { other };
                 batches.push(&mut sets, header(xid, auth), b"");
             }
             let expected = vec![(0, 0, 0), (1, 1, 0), (2, 0, 0), (3, 1, 0)];
@@ -207,13 +207,13 @@ mod tests {
     fn full_batch_waits_for_nobody() {
         let mut sets = AuthSets::new(KeyedState::new(1));
         let mut batches = Batches::new(1000, false);
-        for answered_in in &mut [0; 10] {
-            batches.clients.answer(answered_in);
+        for response_round in &mut [0; 10] {
+            batches.clients.note_response(response_round);
         }
-        batches.push(&mut sets, header(0, NOBODY), &[0; 300]);
-        assert!(!batches.is_whole());
-        batches.push(&mut sets, header(1, NOBODY), &[0; 800]);
-        assert!(batches.is_whole());
+        batches.push(&mut sets, header(0, NO_IDENTITIES), &[0; 300]);
+        assert!(!batches.is_complete());
+        batches.push(&mut sets, header(1, NO_IDENTITIES), &[0; 800]);
+        assert!(batches.is_complete());
     }
 
     /// Entries keep the order of the writes and stop growing once they reach the size.
@@ -222,7 +222,7 @@ mod tests {
         let mut sets = AuthSets::new(KeyedState::new(1));
         let mut batches = Batches::new(1000, false);
         for xid in 0..10 {
-            batches.push(&mut sets, header(xid, NOBODY), &[0; 300]);
+            batches.push(&mut sets, header(xid, NO_IDENTITIES), &[0; 300]);
         }
         assert!(!batches.is_full());
         let mut seen = Vec::new();
@@ -232,11 +232,11 @@ mod tests {
         }
         assert_eq!(seen, (0..10).collect::<Vec<_>>());
         for xid in 0..100 {
-            batches.push(&mut sets, header(xid, NOBODY), &[0; 300]);
+            batches.push(&mut sets, header(xid, NO_IDENTITIES), &[0; 300]);
         }
         assert!(batches.is_full());
         let mut conns = Vec::new();
-        batches.forget(&mut sets, |conn| conns.push(conn));
+        batches.discard(&mut sets, |conn| conns.push(conn));
         assert_eq!(conns, [1; 100]);
         assert!(batches.is_empty() && !batches.is_full());
     }

@@ -3,7 +3,7 @@
 use super::Proposals;
 use crate::entry::{BatchBuilder, BatchId, Rules, begin_entry};
 use crate::front::config::Config;
-use crate::front::limits::{COLLECT_LOOKS_MAX, COLLECT_MAX, DECISIONS_BYTES_MAX};
+use crate::front::limits::{COLLECT_MAX, COLLECT_SCAN_MAX, DECISIONS_BYTES_MAX};
 use crate::jute::Writer;
 use crate::machine::Machine;
 use crate::ops;
@@ -56,10 +56,10 @@ impl Proposals {
         }
         let time_ms = self.entry_time.now(wall_ms, machine.time_ms(), now_us);
         let unused_ms = config.container_unused_ms;
-        let mut looks = COLLECT_LOOKS_MAX;
+        let mut scan_budget = COLLECT_SCAN_MAX;
         while self.collecting < COLLECT_MAX && self.can_decide() {
-            let next = machine.next_collectable(time_ms, unused_ms, &mut looks);
-            let Some((path, czxid)) = next else { return looks == 0 };
+            let next = machine.next_collectable(time_ms, unused_ms, &mut scan_budget);
+            let Some((path, czxid)) = next else { return scan_budget == 0 };
             let mut body = Vec::with_capacity(path.len() + 20);
             body.put_string(&path);
             body.put_i64(czxid);

@@ -52,16 +52,16 @@ impl Proposals {
         config: &Config,
         machine: &Machine,
     ) -> Option<(u64, BatchBytes)> {
-        self.forget_settled(config, machine);
-        if self.batches.is_empty() || self.unsettled.bytes >= pending_bytes_max {
+        self.drop_completed(config, machine);
+        if self.batches.is_empty() || self.pending.bytes >= pending_bytes_max {
             return None;
         }
         self.batches.fill(sets);
         let mut batch = Vec::with_capacity(self.batches.next_bytes());
         self.finish_own(&mut batch, config, machine);
         let taken = (self.numbering.before + self.numbering.sequence, BatchBytes::from(batch));
-        self.unsettled.bytes += taken.1.len();
-        self.unsettled.batches.push_back(taken.clone());
+        self.pending.bytes += taken.1.len();
+        self.pending.batches.push_back(taken.clone());
 
         Some(taken)
     }
@@ -72,8 +72,8 @@ impl Proposals {
         config: &Config,
         machine: &Machine,
     ) -> &VecDeque<(u64, BatchBytes)> {
-        self.forget_settled(config, machine);
-        &self.unsettled.batches
+        self.drop_completed(config, machine);
+        &self.pending.batches
     }
 
     /// Whether writes of this node's clients are gathered or under way.
@@ -81,9 +81,9 @@ impl Proposals {
         !(self.batches.is_empty() && self.pending_batches(config, machine).is_empty())
     }
 
-    pub fn forget_settled(&mut self, config: &Config, machine: &Machine) {
-        let settled = self.batches_settled(config, machine);
-        let Self { unsettled: PendingBatches { batches, bytes }, .. } = self;
+    pub fn drop_completed(&mut self, config: &Config, machine: &Machine) {
+        let settled = self.last_completed_batch(config, machine);
+        let Self { pending: PendingBatches { batches, bytes }, .. } = self;
         while let Some((number, batch)) = batches.front()
             && *number <= settled
         {
@@ -93,7 +93,7 @@ impl Proposals {
     }
 
     /// Batches up to this number are applied or given up.
-    pub fn batches_settled(&self, config: &Config, machine: &Machine) -> u64 {
+    pub fn last_completed_batch(&self, config: &Config, machine: &Machine) -> u64 {
         let known = machine.progress(config.member);
         let is_own = (known.run, known.origin) == (self.numbering.run, config.origin);
         self.numbering.before + if is_own { known.sequence } else { 0 }
@@ -124,6 +124,6 @@ impl Proposals {
         self.numbering.before += self.numbering.sequence;
         (self.numbering.run, self.numbering.sequence) = (0, 0);
         // Later writes come from the same connections, and must not be applied without the lost ones.
-        self.batches.forget(sets, |_| {});
+        self.batches.discard(sets, |_| {});
     }
 }

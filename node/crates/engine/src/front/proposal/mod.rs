@@ -30,7 +30,7 @@ use queue::ProposalQueue;
 pub struct Proposals {
     batches: Batches,
     numbering: Numbering,
-    unsettled: PendingBatches,
+    pending: PendingBatches,
     queue: ProposalQueue,
     /// The leader's own requests for its next entry, such as session expiries.
     decisions: BatchBuilder,
@@ -53,7 +53,7 @@ impl Proposals {
         Self {
             batches: Batches::new(config.batch_bytes_max, config.sasl_enabled),
             numbering: Numbering::default(),
-            unsettled: PendingBatches::default(),
+            pending: PendingBatches::default(),
             queue: ProposalQueue::default(),
             decisions: BatchBuilder::default(),
             collecting: 0,
@@ -74,8 +74,8 @@ impl Proposals {
     /// Records that a connection has sent a write, to measure how promptly clients follow up.
     pub const fn note_write(&mut self, connection: &mut Connection, now_us: i64) {
         let pause_us = now_us - connection.metrics.last_response_us;
-        self.batches.clients.ask(
-            &mut connection.answered_in,
+        self.batches.clients.note_write(
+            &mut connection.response_round,
             pause_us,
             connection.metrics.latency.last,
         );
@@ -83,7 +83,7 @@ impl Proposals {
 
     /// Records that a connection has received the response to a write.
     pub const fn note_write_response(&mut self, connection: &mut Connection) {
-        self.batches.clients.answer(&mut connection.answered_in);
+        self.batches.clients.note_response(&mut connection.response_round);
     }
 
     pub const fn has_prompt_clients(&self) -> bool {
@@ -97,7 +97,7 @@ impl Proposals {
 
     /// Returns the size of this node's writes that are not applied yet.
     pub const fn bytes(&self) -> usize {
-        self.batches.bytes() + self.unsettled.bytes
+        self.batches.bytes() + self.pending.bytes
     }
 
     pub const fn is_leading(&self) -> bool {
@@ -105,7 +105,7 @@ impl Proposals {
     }
 
     /// Starts or ends leadership. Every member, including the new leader, resubmits its unsettled batches.
-    pub fn lead(&mut self, leading: bool, config: &Config, machine: &Machine) {
+    pub fn set_leader(&mut self, leading: bool, config: &Config, machine: &Machine) {
         if !leading {
             // The next leader makes its own decisions.
             self.discard_decisions();
@@ -163,7 +163,7 @@ impl Proposals {
     pub fn reject_writes(&mut self, reason: &str, sets: &mut AuthSets) -> BTreeMap<u64, usize> {
         self.rejection = Some(reason.into());
         let mut discarded = BTreeMap::new();
-        self.batches.forget(sets, |conn| *discarded.entry(conn).or_default() += 1);
+        self.batches.discard(sets, |conn| *discarded.entry(conn).or_default() += 1);
         self.discard_decisions();
         discarded
     }

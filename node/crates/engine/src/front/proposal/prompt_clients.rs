@@ -23,7 +23,7 @@ pub struct PromptClients {
     /// Changes with each batch that leaves. Never 0.
     round: u32,
     /// Connections whose writes were answered in this round.
-    answered: usize,
+    responded: usize,
     /// How many of them have asked for another write since.
     returned: usize,
     /// How many writes came promptly of late, of `ALL`.
@@ -32,31 +32,31 @@ pub struct PromptClients {
 
 impl PromptClients {
     pub const fn new() -> Self {
-        Self { round: 1, answered: 0, returned: 0, prompt: 0 }
+        Self { round: 1, responded: 0, returned: 0, prompt: 0 }
     }
 
-    /// A connection is answered a write. `answered_in` is the connection's own, and 0 at first.
-    pub const fn answer(&mut self, answered_in: &mut u32) {
-        if *answered_in != self.round {
-            *answered_in = self.round;
-            self.answered += 1;
+    /// A connection is answered a write. `response_round` is the connection's own, and 0 at first.
+    pub const fn note_response(&mut self, response_round: &mut u32) {
+        if *response_round != self.round {
+            *response_round = self.round;
+            self.responded += 1;
         }
     }
 
     /// A connection asks for a write, so long after its last answer, which had taken `latency_us`. Where answers take
     /// long, processors are busy: then clients that do not think come back later, too.
-    pub const fn ask(&mut self, answered_in: &mut u32, pause_us: i64, latency_us: i64) {
+    pub const fn note_write(&mut self, response_round: &mut u32, pause_us: i64, latency_us: i64) {
         let prompt = if pause_us <= PROMPT_US || pause_us <= latency_us { ALL } else { 0 };
         self.prompt += (prompt - self.prompt) >> WEIGHT_BITS;
-        if *answered_in == self.round {
-            *answered_in = 0;
+        if *response_round == self.round {
+            *response_round = 0;
             self.returned += 1;
         }
     }
 
-    pub const fn batch_left(&mut self) {
+    pub const fn next_round(&mut self) {
         self.round = if self.round == u32::MAX { 1 } else { self.round + 1 };
-        (self.answered, self.returned) = (0, 0);
+        (self.responded, self.returned) = (0, 0);
     }
 
     /// Three of four writes come promptly.
@@ -66,7 +66,7 @@ impl PromptClients {
 
     /// Seven of eight have come back. The last ones may be doing something else.
     pub const fn have_returned(&self) -> bool {
-        self.returned * 8 >= self.answered * 7
+        self.returned * 8 >= self.responded * 7
     }
 }
 
@@ -80,12 +80,12 @@ mod tests {
         let mut connections = vec![0; count];
         for _ in 0..rounds {
             for connection in &mut connections {
-                clients.answer(connection);
+                clients.note_response(connection);
             }
             for connection in &mut connections {
-                clients.ask(connection, pause_us, 0);
+                clients.note_write(connection, pause_us, 0);
             }
-            clients.batch_left();
+            clients.next_round();
         }
         (clients, connections)
     }
@@ -95,23 +95,23 @@ mod tests {
         let (mut clients, mut connections) = after(20, 16, 100);
         assert!(clients.are_prompt() && clients.have_returned());
         for connection in &mut connections {
-            clients.answer(connection);
-            clients.answer(connection); // two writes under way count once
+            clients.note_response(connection);
+            clients.note_response(connection); // two writes under way count once
         }
         for (came, connection) in connections.iter_mut().enumerate() {
             assert_eq!(clients.have_returned(), came >= 14, "{came}");
-            clients.ask(connection, 100, 0);
+            clients.note_write(connection, 100, 0);
         }
     }
 
     #[test]
     fn others_do_not_stand_for_those_who_were_answered() {
         let (mut clients, mut connections) = after(20, 2, 100);
-        clients.answer(&mut connections[0]);
-        clients.ask(&mut connections[1], 100, 0);
+        clients.note_response(&mut connections[0]);
+        clients.note_write(&mut connections[1], 100, 0);
         assert!(!clients.have_returned());
-        clients.batch_left();
-        clients.ask(&mut connections[0], 100, 0); // too late to count
+        clients.next_round();
+        clients.note_write(&mut connections[0], 100, 0); // too late to count
         assert_eq!(clients.returned, 0);
     }
 
@@ -122,11 +122,11 @@ mod tests {
         let (mut clients, mut connections) = after(200, 4, PROMPT_US);
         assert!(clients.are_prompt());
         for _ in 0..40 {
-            clients.ask(&mut connections[0], PROMPT_US + 1, 0);
+            clients.note_write(&mut connections[0], PROMPT_US + 1, 0);
         }
         assert!(!clients.are_prompt());
         for _ in 0..200 {
-            clients.ask(&mut connections[0], 2 * PROMPT_US, 2 * PROMPT_US);
+            clients.note_write(&mut connections[0], 2 * PROMPT_US, 2 * PROMPT_US);
         }
         assert!(clients.are_prompt());
     }

@@ -15,7 +15,7 @@ use crate::machine::Machine;
 
 /// Why a follower's batch is not taken. No sound member sends such a batch, so its link should end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum BatchRefused {
+pub enum BatchError {
     Malformed,
     /// A batch before this one is missing.
     Gap,
@@ -81,15 +81,15 @@ impl Proposals {
         number: u64,
         bytes: &[u8],
         is_prompt: bool,
-    ) -> Result<(), BatchRefused> {
+    ) -> Result<(), BatchError> {
         let queue = &mut self.queue;
         let expected = queue.expected.entry(member).or_insert(number);
         if number != *expected {
-            return if number < *expected { Ok(()) } else { Err(BatchRefused::Gap) };
+            return if number < *expected { Ok(()) } else { Err(BatchError::Gap) };
         }
         // Sequence 0 marks what a leader has decided: no follower may send that.
         if !Batch::check(bytes).is_ok_and(|id| id.sequence != 0) {
-            return Err(BatchRefused::Malformed);
+            return Err(BatchError::Malformed);
         }
         *expected = number.saturating_add(1);
         queue.awaited.retain(|&awaited| awaited != member);
@@ -171,8 +171,8 @@ impl Proposals {
     }
 
     /// There is something for the log, and no prompt client is missing in it. A leader also misses those of followers.
-    pub fn wants_whole_batch(&self, config: &Config) -> bool {
-        let own_have_returned = !self.batches.is_empty() && self.batches.is_whole();
+    pub fn wants_complete_batch(&self, config: &Config) -> bool {
+        let own_have_returned = !self.batches.is_empty() && self.batches.is_complete();
         let is_back = |&member: &u32| member == config.member && own_have_returned;
         self.wants_batch()
             && if self.leading {

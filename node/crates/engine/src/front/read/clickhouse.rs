@@ -8,9 +8,9 @@
 //! The znodes below `/keeper` are not in the tree. No list of the root names them, and whoever creates znodes of the
 //! same names still reads these: what they say has to be true of this node.
 
-use super::Scene;
+use super::ReadContext;
 use crate::front::config::Config;
-use crate::front::limits::HELD_FRAMES_MIN;
+use crate::front::limits::BUDGET_FRAMES_MIN;
 use crate::jute::{Malformed, Reader, Writer};
 use crate::machine::{Listing, Query, ReadRequest, put_stat, read_header};
 use crate::ops;
@@ -26,27 +26,27 @@ const ZONE: &str = "availability_zone";
 const VERSION: &[u8] = b"2";
 
 /// What clients may ask for, by ClickHouse's numbers, and its name there.
-const FLAGS: [(&str, When); 15] = [
-    ("filtered_list", When::Always),
-    ("multi_read", When::Always),
-    ("check_not_exists", When::Always),
-    ("create_if_not_exists", When::Always),
-    ("remove_recursive", When::Always),
-    ("multi_watches", When::Always),
-    ("check_stat", When::Always),
-    ("persistent_watches", When::Always),
-    ("create_with_stats", When::Always),
-    ("try_remove", When::Always),
-    ("list_with_stat_and_data", When::Always),
-    ("get_children_recursive", When::Always),
-    ("create_ttl", When::Ttl),
-    ("max_request_size", When::Always),
-    ("create_container", When::Always),
+const FLAGS: [(&str, Availability); 15] = [
+    ("filtered_list", Availability::Always),
+    ("multi_read", Availability::Always),
+    ("check_not_exists", Availability::Always),
+    ("create_if_not_exists", Availability::Always),
+    ("remove_recursive", Availability::Always),
+    ("multi_watches", Availability::Always),
+    ("check_stat", Availability::Always),
+    ("persistent_watches", Availability::Always),
+    ("create_with_stats", Availability::Always),
+    ("try_remove", Availability::Always),
+    ("list_with_stat_and_data", Availability::Always),
+    ("get_children_recursive", Availability::Always),
+    ("create_ttl", Availability::Ttl),
+    ("max_request_size", Availability::Always),
+    ("create_container", Availability::Always),
 ];
 
 /// What a feature depends on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum When {
+enum Availability {
     Always,
     /// The configuration may switch it off.
     Ttl,
@@ -57,8 +57,8 @@ pub fn features(config: &Config) -> impl Iterator<Item = (&'static str, bool)> {
     let ttl = config.ttl_enabled;
     FLAGS.iter().map(move |&(name, when)| {
         let is_served = match when {
-            When::Always => true,
-            When::Ttl => ttl,
+            Availability::Always => true,
+            Availability::Ttl => ttl,
         };
         (name, is_served)
     })
@@ -107,12 +107,12 @@ pub fn has_extension(body: &[u8]) -> Result<bool, Malformed> {
 impl Config {
     /// Returns the length of the longest frame that a ClickHouse client may send. It is at least `frame_bytes_max`.
     pub const fn clickhouse_frame_bytes_max(&self) -> usize {
-        let bytes = self.held_bytes_max / HELD_FRAMES_MIN;
+        let bytes = self.memory_bytes_max / BUDGET_FRAMES_MIN;
         if bytes < i32::MAX as usize { bytes } else { i32::MAX as usize }
     }
 }
 
-impl Scene<'_> {
+impl ReadContext<'_> {
     /// Answers a read of one of the znodes that are not in the tree. Returns false for any other.
     pub fn read_keeper_znode(&mut self, request: ReadRequest<'_>) -> bool {
         let Some(below) = request.path.strip_prefix(ROOT) else { return false };
@@ -133,7 +133,7 @@ impl Scene<'_> {
         match request.query {
             Query::Exists => {}
             Query::Data => {
-                *self.speaks_clickhouse |= matches!(below, "/feature_flags" | "/api_version");
+                *self.is_clickhouse_client |= matches!(below, "/feature_flags" | "/api_version");
                 out.put_buf(Some(&data));
             }
             Query::Children(_) => {

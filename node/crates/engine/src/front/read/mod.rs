@@ -32,14 +32,14 @@ pub struct Header {
 }
 
 /// What a local operation may look at and change.
-pub struct Scene<'a> {
+pub struct ReadContext<'a> {
     pub machine: &'a Machine,
     pub watches: &'a mut Watches,
     pub config: &'a Config,
     pub viewer: Viewer<'a>,
     pub conn: u64,
     pub turn: Turn,
-    pub speaks_clickhouse: &'a mut bool,
+    pub is_clickhouse_client: &'a mut bool,
     pub out: &'a mut Vec<u8>,
 }
 
@@ -64,32 +64,32 @@ impl ReadExecutor<'_> {
         turn: Turn,
     ) -> Result<(), ErrorCode> {
         let mut out = core::mem::take(&mut self.connection.out);
-        let outcome = self.in_scene(None, turn, &mut out, |scene| {
-            scene.begin(op, &mut Reader::new(body), task)?;
-            scene.resume(task, body)
+        let outcome = self.with_context(None, turn, &mut out, |context| {
+            context.begin(op, &mut Reader::new(body), task)?;
+            context.resume(task, body)
         });
         self.connection.out = out;
         outcome
     }
 
     /// Runs part of a local request. Fails with `THROTTLED_OP` if it could not set a watch.
-    fn in_scene(
+    fn with_context(
         &mut self,
 
         version: Option<Version>,
         turn: Turn,
         out: &mut Vec<u8>,
-        run: impl FnOnce(&mut Scene<'_>) -> Result<(), ErrorCode>,
+        run: impl FnOnce(&mut ReadContext<'_>) -> Result<(), ErrorCode>,
     ) -> Result<(), ErrorCode> {
         let rejected = self.watches.rejected();
-        let outcome = run(&mut Scene {
+        let outcome = run(&mut ReadContext {
             machine: self.machine,
             watches: self.watches,
             config: self.config,
             viewer: Viewer { auth: self.auth, session: self.connection.session, version },
             conn: self.connection.id,
             turn,
-            speaks_clickhouse: &mut self.connection.speaks_clickhouse,
+            is_clickhouse_client: &mut self.connection.is_clickhouse_client,
             out,
         });
         if self.watches.rejected() == rejected {
@@ -100,7 +100,7 @@ impl ReadExecutor<'_> {
     }
 }
 
-impl Scene<'_> {
+impl ReadContext<'_> {
     /// Starts a request. Work that its length does not bound is left in `task`.
     fn begin(&mut self, op: i32, body: &mut Reader<'_>, task: &mut Task) -> Result<(), ErrorCode> {
         self.machine.meter().charge(REQUEST_STEPS);
@@ -112,7 +112,7 @@ impl Scene<'_> {
                 Ok(())
             }
             ops::SET_WATCHES | ops::SET_WATCHES2 => self.begin_set_watches(op, body.rest(), task),
-            ops::CHECK_WATCHES | ops::REMOVE_WATCHES => self.ask_or_remove(op, body),
+            ops::CHECK_WATCHES | ops::REMOVE_WATCHES => self.check_or_remove_watches(op, body),
             ops::ADD_WATCH => self.add_watch(body),
             ops::SYNC => {
                 self.out.put_buf(body.buf()?);
@@ -131,7 +131,7 @@ impl Scene<'_> {
     }
 
     /// checkWatches and removeWatches: path, type of watch.
-    fn ask_or_remove(&mut self, op: i32, body: &mut Reader<'_>) -> Result<(), ErrorCode> {
+    fn check_or_remove_watches(&mut self, op: i32, body: &mut Reader<'_>) -> Result<(), ErrorCode> {
         let path = body.string()?;
         let kinds = match body.i32()? {
             1 => CHILD,

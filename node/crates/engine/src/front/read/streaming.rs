@@ -35,7 +35,7 @@ impl ReadExecutor<'_> {
     ) -> Result<(), ErrorCode> {
         let final_bytes = read.response.len() - read.task.revisable_bytes();
         let buffered_bytes_max =
-            (self.config.held_bytes_max / BUFFERED_SHARE).min(self.config.unsent_bytes_max / 2);
+            (self.config.memory_bytes_max / BUFFERED_SHARE).min(self.config.unsent_bytes_max / 2);
         let is_large = read.response.len() > buffered_bytes_max
             || (read.response.len() > OUTPUT_BYTES_MAX && is_congested);
         match read.delivery {
@@ -78,7 +78,9 @@ impl ReadExecutor<'_> {
         }
         let SuspendedRead { header, body, task, version, response, .. } = read;
         let turn = self.machine.turn(0);
-        self.in_scene(*version, turn, response, |scene| scene.repeat(header.op, body, task))?;
+        self.with_context(*version, turn, response, |context| {
+            context.repeat(header.op, body, task)
+        })?;
         patch_i32(&mut read.response, 0, length);
         read.before.append(&mut read.response);
         read.delivery = Delivery::Streaming { remaining_bytes: discarded_bytes };

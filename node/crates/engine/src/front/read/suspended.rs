@@ -51,7 +51,7 @@ impl SuspendedRead {
     /// Continues the read for one turn.
     pub fn resume(&mut self, executor: &mut ReadExecutor<'_>, turn: Turn) -> Result<(), ErrorCode> {
         let Self { task, body, response, version, .. } = self;
-        executor.in_scene(*version, turn, response, |scene| scene.resume(task, body))
+        executor.with_context(*version, turn, response, |context| context.resume(task, body))
     }
 
     /// Records the outcome of a turn, and unpins the version if the read no longer needs it.

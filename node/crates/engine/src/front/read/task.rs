@@ -6,7 +6,7 @@
 
 use std::collections::VecDeque;
 
-use super::Scene;
+use super::ReadContext;
 use super::clickhouse::{has_extension, is_extension_in_multi_read};
 use crate::error::ErrorCode;
 use crate::front::connection::output::{end_reply, put_event};
@@ -138,7 +138,7 @@ pub const fn is_set_watches(op: i32) -> bool {
     matches!(op, ops::SET_WATCHES | ops::SET_WATCHES2)
 }
 
-impl Scene<'_> {
+impl ReadContext<'_> {
     /// Starts a single read, and leaves in `task` what does not fit into this turn.
     pub fn begin_single(
         &mut self,
@@ -162,12 +162,12 @@ impl Scene<'_> {
     }
 
     pub fn begin_multi(&mut self, body: &[u8], task: &mut Task) {
-        if !*self.speaks_clickhouse {
+        if !*self.is_clickhouse_client {
             self.machine.meter().charge_copy(body.len());
-            *self.speaks_clickhouse = has_extension(body) == Ok(true);
+            *self.is_clickhouse_client = has_extension(body) == Ok(true);
         }
         task.since = self.machine.last_zxid();
-        task.is_clickhouse = *self.speaks_clickhouse;
+        task.is_clickhouse = *self.is_clickhouse_client;
         task.work = Some(Work::Multi { offset: 0, current: None });
     }
 

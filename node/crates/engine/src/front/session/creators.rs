@@ -21,7 +21,7 @@ impl SessionCreators {
     /// Records the sessions that a request has created or ended. `auth` identifies its client.
     pub fn record(&mut self, auth: &[AuthId], effects: &Effects, config: &Config) {
         if let Some(opened) = &effects.session_opened
-            && let Some(ip) = auth.iter().find(|who| &*who.scheme == "ip")
+            && let Some(ip) = auth.iter().find(|identity| &*identity.scheme == "ip")
         {
             let address = config.hash_address(&ip.id);
             self.addresses.insert(opened.session, address);

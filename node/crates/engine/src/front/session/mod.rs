@@ -62,7 +62,7 @@ impl Sessions {
 
     /// Restarts the timeout of every session.
     pub const fn extend_all(&mut self) {
-        self.tracker.grant_all();
+        self.tracker.extend_all();
     }
 
     /// Allocates the ID of a read-only session.

@@ -14,7 +14,7 @@ use super::Sessions;
 use crate::front::config::Config;
 use crate::front::connection::{Connection, Connections, State};
 use crate::front::limits::{
-    ARRIVING_MAX, REPORT_SESSIONS_MAX, REPORTS_IN_FLIGHT_MAX, TOUCHES_IN_FLIGHT_MAX,
+    REPORT_SESSIONS_MAX, REPORTS_IN_FLIGHT_MAX, TOUCHES_IN_FLIGHT_MAX, UNATTACHED_TOUCHES_MAX,
 };
 use crate::jute::{Malformed, Reader, Writer};
 use crate::machine::Machine;
@@ -76,7 +76,7 @@ impl Sessions {
 
     /// Queues activity of a session that has no open connection here for the next report.
     pub fn report_unattached(&mut self, session: i64, active_us: i64, leading: bool) {
-        if !leading && session != 0 && self.touches.unattached.len() < ARRIVING_MAX {
+        if !leading && session != 0 && self.touches.unattached.len() < UNATTACHED_TOUCHES_MAX {
             self.touches.unattached.push((session, active_us));
         }
     }
@@ -136,7 +136,7 @@ impl Sessions {
         for record in records {
             let mut reader = Reader::new(record);
             let (session, age_ms, timeout_ms) = (reader.i64()?, reader.u32()?, reader.i32()?);
-            self.tracker.heard(session, i64::from(age_ms) * 1000);
+            self.tracker.record_remote_touch(session, i64::from(age_ms) * 1000);
             if !self.may_renew(session, timeout_ms, machine) {
                 grant.put_i64(session);
             }

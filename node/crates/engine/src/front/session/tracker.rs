@@ -27,8 +27,8 @@ struct Entry {
 }
 
 impl Entry {
-    fn deadline_us(&self, touched_us: i64, granted_us: i64) -> i64 {
-        let former_lease_us = self.opened_us.max(granted_us) + self.former_lifetime_us;
+    fn deadline_us(&self, touched_us: i64, extended_us: i64) -> i64 {
+        let former_lease_us = self.opened_us.max(extended_us) + self.former_lifetime_us;
         former_lease_us.max(touched_us + self.lifetime_us)
     }
 }
@@ -40,7 +40,7 @@ pub struct SessionTracker {
     /// The monotonic clock and the session clock at the last tick.
     last_tick_us: Option<(i64, i64)>,
     /// Every session counts as heard of at this time.
-    granted_us: i64,
+    extended_us: i64,
     sessions: KeyedMap<i64, Entry>,
     wheel: BTreeMap<i64, Vec<i64>>,
 }
@@ -50,7 +50,7 @@ impl SessionTracker {
         Self {
             now_us: 0,
             last_tick_us: None,
-            granted_us: 0,
+            extended_us: 0,
             sessions: KeyedMap::with_hasher(hash),
             wheel: BTreeMap::new(),
         }
@@ -116,15 +116,15 @@ impl SessionTracker {
     }
 
     /// Another node heard of it this long ago.
-    pub fn heard(&mut self, session: i64, age_us: i64) {
+    pub fn record_remote_touch(&mut self, session: i64, age_us: i64) {
         if let Some(entry) = self.sessions.get_mut(&session) {
             entry.touched_us = entry.touched_us.max(self.now_us.saturating_sub(age_us));
         }
     }
 
     /// Gives every session its full time from now.
-    pub const fn grant_all(&mut self) {
-        self.granted_us = self.now_us;
+    pub const fn extend_all(&mut self) {
+        self.extended_us = self.now_us;
     }
 
     /// The session has a connection here, which knows from now on when it was heard of.
@@ -199,9 +199,9 @@ impl SessionTracker {
                 if entry.bucket != key {
                     continue;
                 }
-                let by_conn_us = entry.conn.and_then(&touched).unwrap_or(self.granted_us);
-                entry.touched_us = entry.touched_us.max(by_conn_us).max(self.granted_us);
-                let mut deadline = entry.deadline_us(entry.touched_us, self.granted_us);
+                let by_conn_us = entry.conn.and_then(&touched).unwrap_or(self.extended_us);
+                entry.touched_us = entry.touched_us.max(by_conn_us).max(self.extended_us);
+                let mut deadline = entry.deadline_us(entry.touched_us, self.extended_us);
                 if deadline <= self.now_us {
                     out.push(session);
                     deleted += znodes(session);
@@ -216,9 +216,9 @@ impl SessionTracker {
     /// Microseconds until a session expires if nothing is heard of it.
     pub fn left_us(&self, session: i64, touched: impl Fn(u64) -> Option<i64>) -> Option<i64> {
         let entry = self.sessions.get(&session)?;
-        let by_conn_us = entry.conn.and_then(touched).unwrap_or(self.granted_us);
-        let touched_us = entry.touched_us.max(by_conn_us).max(self.granted_us);
-        Some((entry.deadline_us(touched_us, self.granted_us) - self.now_us).max(0))
+        let by_conn_us = entry.conn.and_then(touched).unwrap_or(self.extended_us);
+        let touched_us = entry.touched_us.max(by_conn_us).max(self.extended_us);
+        Some((entry.deadline_us(touched_us, self.extended_us) - self.now_us).max(0))
     }
 }
 
@@ -284,8 +284,8 @@ mod tests {
         clock.open(7, 1000);
         clock.attach(7, 1);
         for step in 1..=30 {
-            let heard = Some(step * 100_000);
-            assert_eq!(tick(&mut clock, 1_000_000 + step * 100_000, heard), []);
+            let record_remote_touch = Some(step * 100_000);
+            assert_eq!(tick(&mut clock, 1_000_000 + step * 100_000, record_remote_touch), []);
         }
         clock.disconnect(7, 2);
         assert_eq!(clock.conn(7), Some(1), "another connection's end is none of its business");
@@ -312,10 +312,10 @@ mod tests {
         let mut clock = clock();
         clock.open(7, 1000);
         clock.advance(1_400_000);
-        clock.heard(7, 100_000);
-        clock.heard(7, 300_000);
-        clock.heard(7, i64::MAX);
-        clock.heard(8, 0);
+        clock.record_remote_touch(7, 100_000);
+        clock.record_remote_touch(7, 300_000);
+        clock.record_remote_touch(7, i64::MAX);
+        clock.record_remote_touch(8, 0);
         assert_eq!(clock.left_us(7, |_| None), Some(900_000));
         assert_eq!(clock.len(), 1);
     }
@@ -329,7 +329,7 @@ mod tests {
         clock.attach(8, 1);
         clock.advance(1_500_000);
         clock.advance(2_000_000);
-        clock.grant_all();
+        clock.extend_all();
         assert_eq!(clock.left_us(7, |_| None), Some(1_000_000));
         assert_eq!(clock.left_us(8, |_| Some(0)), Some(2_000_000));
         assert_eq!(tick(&mut clock, 2_500_000, Some(0)), []);

@@ -49,7 +49,7 @@ fn writes_are_told_with_who_and_what() {
     let mut node = audited();
     let client = node.client();
     node.feed(client.conn, &auth("digest", b"bob:secret"));
-    let who = "user=127.0.0.1,bob ip=127.0.0.1 operation";
+    let identity = "user=127.0.0.1,bob ip=127.0.0.1 operation";
     let open = (31, "world", "anyone");
     let digest = (3, "digest", "bob:hash=");
     for (frame, expected) in [
@@ -72,7 +72,7 @@ fn writes_are_told_with_who_and_what() {
     ] {
         node.ask(client, &frame);
         let level = if expected.ends_with("success") { "INFO" } else { "ERROR" };
-        assert_eq!(lines(&mut node, client), [format!("{level} {who}={expected}")]);
+        assert_eq!(lines(&mut node, client), [format!("{level} {identity}={expected}")]);
     }
     node.ask(client, &get(11, "/a"));
     assert_eq!(lines(&mut node, client), [""; 0]);
@@ -83,16 +83,19 @@ fn writes_are_told_with_who_and_what() {
 fn multi_is_told_by_its_changes() {
     let mut node = audited();
     let client = node.client();
-    let who = "user=127.0.0.1 ip=127.0.0.1 operation";
+    let identity = "user=127.0.0.1 ip=127.0.0.1 operation";
     node.ask(client, &multi(1, &[create(0, "/a", b""), set(0, "/a", b"1"), delete(0, "/a")]));
     let expected = [
         "create znode=/a znode_type=persistent result=success",
         "setData znode=/a result=success",
         "delete znode=/a result=success",
     ];
-    assert_eq!(lines(&mut node, client), expected.map(|line| format!("INFO {who}={line}")));
+    assert_eq!(lines(&mut node, client), expected.map(|line| format!("INFO {identity}={line}")));
     node.ask(client, &multi(2, &[create(0, "/a", b""), delete(0, "/none")]));
-    assert_eq!(lines(&mut node, client), [format!("ERROR {who}=multiOperation result=failure")]);
+    assert_eq!(
+        lines(&mut node, client),
+        [format!("ERROR {identity}=multiOperation result=failure")]
+    );
 }
 
 /// Nobody asked for these: the node itself is the user.
@@ -105,8 +108,8 @@ fn ephemeral_znodes_are_told_when_their_session_ends() {
     }
     node.front.take_audit_lines();
     node.ask(closing, &request(2, ops::CLOSE_SESSION, b""));
-    let who = "INFO user=keeper operation";
-    let told = |path| format!("{who}={DELETED_AT_END} znode={path} result=success");
+    let identity = "INFO user=keeper operation";
+    let told = |path| format!("{identity}={DELETED_AT_END} znode={path} result=success");
     assert_eq!(lines(&mut node, closing), [told("/closed")]);
     node.tick(120);
     node.commit();

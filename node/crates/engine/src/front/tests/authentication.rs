@@ -14,7 +14,7 @@ fn requiring(schemes: &[&str]) -> Node {
 #[test]
 fn owner_is_known_by_the_algorithm_that_made_the_acl() {
     for (name, expected) in [("SHA-256", OK), ("SHA1", ErrorCode::NO_AUTH.0)] {
-        let digest_algorithm = DigestAlgorithm::named(name);
+        let digest_algorithm = DigestAlgorithm::from_name(name);
         let mut node = Node::with(Config { digest_algorithm, ..config() });
         let owner = node.client();
         node.ask(owner, &create_with(1, "/secret", b"", 0, (31, "digest", ROGER_SHA256)));
@@ -30,8 +30,8 @@ fn stranger_gets_nothing_where_a_scheme_is_required() {
     for frame in [get(1, "/"), create(1, "/a", b""), request(1, ops::CLOSE_SESSION, &[])] {
         let client = node.client();
         let answers = node.feed(client.conn, &[frame, get(2, "/")].concat());
-        let refused = ErrorCode::SESSION_CLOSED_REQUIRE_SASL_AUTH.0;
-        assert_eq!(answers, [Reply { xid: 1, zxid: 0, error: refused, body: Vec::new() }]);
+        let rejected = ErrorCode::SESSION_CLOSED_REQUIRE_SASL_AUTH.0;
+        assert_eq!(answers, [Reply { xid: 1, zxid: 0, error: rejected, body: Vec::new() }]);
         assert_eq!(node.actions(), [(client.conn, Action::Close)]);
         assert_eq!(node.commit_raw(), BTreeMap::new());
     }
@@ -46,14 +46,14 @@ fn any_required_scheme_lets_a_client_in() {
     assert_eq!(node.ask(client, &auth("digest", b"a:b")).error, OK);
     assert_eq!(node.ask(client, &create(1, "/a", b"")).error, OK);
     let conn = node.front.connect("10.0.0.1", node.now_us);
-    node.front.certify(conn, "CN=a", false);
+    node.front.set_certificate(conn, "CN=a", false);
     let certified = node.greet(conn);
     assert_eq!(node.ask(certified, &get(1, "/a")).error, OK);
     let mut node = requiring(&["x509"]);
     let client = node.client();
     assert_eq!(node.ask(client, &auth("digest", b"a:b")).error, OK);
-    let refused = ErrorCode::SESSION_CLOSED_REQUIRE_SASL_AUTH.0;
-    assert_eq!(node.ask(client, &get(1, "/")).error, refused);
+    let rejected = ErrorCode::SESSION_CLOSED_REQUIRE_SASL_AUTH.0;
+    assert_eq!(node.ask(client, &get(1, "/")).error, rejected);
 }
 
 /// By its address list a client may come to an ensemble that it does not look for. No answer sends it on to the next.

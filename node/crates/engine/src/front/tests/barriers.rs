@@ -123,10 +123,10 @@ fn waiting_reads_are_bounded() {
     assert_eq!(node.front.connections.outstanding(), 4);
     let answers = node.commit().remove(&client.conn).unwrap_or_default();
     assert_eq!(
-        answers.iter().map(|answer| answer.xid).collect::<Vec<_>>(),
+        answers.iter().map(|response| response.xid).collect::<Vec<_>>(),
         (1..=9).collect::<Vec<_>>()
     );
-    assert_eq!(node.actions(), [(client.conn, Action::ReadAgain)]);
+    assert_eq!(node.actions(), [(client.conn, Action::ResumeReading)]);
 }
 
 /// A connection that went away while it waited is nobody's business any more.

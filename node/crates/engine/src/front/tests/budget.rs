@@ -1,20 +1,20 @@
 //! The limits on watches and queued requests, and what else is charged. See also `fairness.rs`.
 
 use super::super::SocketReport;
-use super::super::limits::{SHARE_OF_REQUESTS, SHARE_OF_WATCHES};
+use super::super::limits::{REQUEST_SHARE, WATCH_SHARE};
 use super::*;
 
-const HELD_BYTES_MAX: usize = 80_000;
+const MEMORY_BYTES_MAX: usize = 80_000;
 const THROTTLED: i32 = ErrorCode::THROTTLED_OP.0;
 
 fn small() -> Node {
-    Node::with(Config { frame_bytes_max: 5000, held_bytes_max: HELD_BYTES_MAX, ..config() })
+    Node::with(Config { frame_bytes_max: 5000, memory_bytes_max: MEMORY_BYTES_MAX, ..config() })
 }
 
 impl Node {
     /// Watches, responses, input, requests.
-    pub(super) fn held(&mut self) -> [usize; 4] {
-        self.front.settle();
+    pub(super) fn usage(&mut self) -> [usize; 4] {
+        self.front.enforce_budget();
         let (front, usage) = (&self.front, self.front.budget.usage());
         [
             front.watches.bytes(),
@@ -78,7 +78,7 @@ fn watch_hog_is_rejected_and_others_are_served() {
     for client in [hog, other, returning] {
         node.front.disconnect(client.conn);
     }
-    assert_eq!(node.held(), [0; 4]);
+    assert_eq!(node.usage(), [0; 4]);
 }
 
 /// Clients ignore the response to setWatches, so a rejection has to close the connection.
@@ -107,7 +107,7 @@ fn watch_hog_gains_nothing_from_many_connections() {
     assert_eq!(node.watch(other, 40), 40);
     let closed = node.obey();
     assert!(!closed.is_empty() && closed.iter().all(|(conn, _)| *conn != other.conn));
-    assert!(node.held()[0] <= HELD_BYTES_MAX / SHARE_OF_WATCHES);
+    assert!(node.usage()[0] <= MEMORY_BYTES_MAX / WATCH_SHARE);
 }
 
 #[test]
@@ -128,11 +128,11 @@ fn closing_connection_is_evicted_for_its_socket_buffers() {
     let client = node.client();
     node.ask(client, &request(1, ops::CLOSE_SESSION, &[]));
     assert_eq!(node.actions(), [(client.conn, Action::Close)]);
-    let (unsent_bytes, tls_bytes) = (HELD_BYTES_MAX / 2, HELD_BYTES_MAX / 2);
+    let (unsent_bytes, tls_bytes) = (MEMORY_BYTES_MAX / 2, MEMORY_BYTES_MAX / 2);
     let report = SocketReport { unsent_bytes, tls_bytes, ..SocketReport::default() };
     node.front.report_socket(client.conn, report, node.now_us);
     assert_eq!(node.obey(), [(client.conn, Action::Abort)]);
-    assert_eq!(node.front.admission().held_bytes(), 0);
+    assert_eq!(node.front.admission().used_bytes(), 0);
 }
 
 #[test]
@@ -141,7 +141,8 @@ fn input_may_be_split_anywhere_and_leaves_no_buffer() {
     let client = node.client();
     let stream = [ping(), get(1, &"/a".repeat(100)), get(2, "/")].concat();
     let expected = node.feed(client.conn, &stream);
-    let capacity = |node: &Node| node.front.connections.get(client.conn).map(|c| c.held.capacity());
+    let capacity =
+        |node: &Node| node.front.connections.get(client.conn).map(|c| c.input.capacity());
     for size in 1..stream.len() {
         let answers: Vec<_> =
             stream.chunks(size).flat_map(|part| node.feed(client.conn, part)).collect();
@@ -162,8 +163,8 @@ fn requests_wait_for_the_log_within_their_share() {
         node.feed(client.conn, &create(1, &path, &[7; 4200]));
         node.feed(client.conn, &get(2, &path));
     }
-    let [_, _, input, requests] = node.held();
-    assert!(requests <= HELD_BYTES_MAX / SHARE_OF_REQUESTS + 4600, "{requests}");
+    let [_, _, input, requests] = node.usage();
+    assert!(requests <= MEMORY_BYTES_MAX / REQUEST_SHARE + 4600, "{requests}");
     assert!(input > 2 * 4200, "{input}");
     assert_eq!(node.feed(light.conn, &[ping(), delete(1, "/a")].concat()).len(), 1);
     assert!(
@@ -171,10 +172,10 @@ fn requests_wait_for_the_log_within_their_share() {
             .iter()
             .all(|&(conn, action)| conn != light.conn && action == Action::StopReading)
     );
-    let mut answered = 0;
+    let mut responded = 0;
     while let Some(payload) = node.front.take_entry(1) {
-        answered += node.apply(&payload).values().map(|bytes| replies(bytes).len()).sum::<usize>();
+        responded += node.apply(&payload).values().map(|bytes| replies(bytes).len()).sum::<usize>();
     }
-    assert_eq!((answered, node.held()), (2 * clients.len() + 1, [0; 4]));
-    assert!(node.actions().iter().all(|(_, action)| *action == Action::ReadAgain));
+    assert_eq!((responded, node.usage()), (2 * clients.len() + 1, [0; 4]));
+    assert!(node.actions().iter().all(|(_, action)| *action == Action::ResumeReading));
 }

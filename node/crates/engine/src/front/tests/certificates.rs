@@ -6,7 +6,7 @@ const SUBJECT: &str = "CN=reader,O=Example";
 
 fn certified(node: &mut Node, is_super: bool) -> Client {
     let conn = node.front.connect("10.0.0.1", node.now_us);
-    node.front.certify(conn, SUBJECT, is_super);
+    node.front.set_certificate(conn, SUBJECT, is_super);
     node.greet(conn)
 }
 
@@ -29,8 +29,8 @@ fn subject_stays_beside_other_identities() {
     let mut node = Node::new();
     let client = certified(&mut node, false);
     assert_eq!(node.ask(client, &auth("digest", b"a:b")).error, OK);
-    let who = node.ask(client, &request(2, ops::WHO_AM_I, &[])).body;
-    assert_eq!(Reader::new(&who).i32(), Ok(3));
+    let identity = node.ask(client, &request(2, ops::WHO_AM_I, &[])).body;
+    assert_eq!(Reader::new(&identity).i32(), Ok(3));
     assert_eq!(node.ask(client, &create_with(3, "/own", b"", 0, (31, "auth", ""))).error, OK);
     let other = certified(&mut node, false);
     assert_eq!(node.ask(other, &get(1, "/own")).error, OK);
@@ -53,7 +53,7 @@ fn super_subject_passes_every_acl() {
 fn subject_without_end_is_refused() {
     let mut node = Node::new();
     let conn = node.front.connect("10.0.0.1", node.now_us);
-    node.front.certify(conn, &"CN=x,".repeat(1_000), false);
+    node.front.set_certificate(conn, &"CN=x,".repeat(1_000), false);
     assert_eq!(node.actions(), [(conn, Action::Close)]);
     assert_eq!(node.feed_raw(conn, &connect_request(0, [0; 16], 10_000)), []);
     assert_eq!(node.commit_raw(), BTreeMap::new());
@@ -67,6 +67,6 @@ fn skipping_acls_holds_for_certificates() {
     node.ask(client, &create_with(1, "/closed", b"", 0, (31, "digest", "a:b")));
     node.ask(client, &auth("digest", b"x:y"));
     assert_eq!(node.ask(client, &get(2, "/closed")).error, OK);
-    let who = node.ask(client, &request(3, ops::WHO_AM_I, &[])).body;
-    assert_eq!(Reader::new(&who).i32(), Ok(3));
+    let identity = node.ask(client, &request(3, ops::WHO_AM_I, &[])).body;
+    assert_eq!(Reader::new(&identity).i32(), Ok(3));
 }

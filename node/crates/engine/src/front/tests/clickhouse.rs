@@ -120,7 +120,7 @@ fn extensions_are_served_without_reading_the_flags() {
 fn only_clickhouse_clients_may_exceed_the_frame_limit() {
     const WRITE_BYTES_MAX: usize = 100_000;
     let mut bench =
-        Bench::new(Config { frame_bytes_max: 5000, held_bytes_max: 1 << 20, ..config() });
+        Bench::new(Config { frame_bytes_max: 5000, memory_bytes_max: 1 << 20, ..config() });
     bench.node.front.allow_large_writes(WRITE_BYTES_MAX);
     let too_large = ErrorCode::BAD_ARGUMENTS.0;
     let repeated = |op, bytes: usize| {
@@ -181,8 +181,8 @@ fn clickhouse_protocols_are_refused_in_words_that_clients_know() {
         let conn = node.front.connect("127.0.0.1", node.now_us);
         let mut frame = version_of(version, added);
         frame.extend(connect_request(0, [0; 16], 10_000).split_off(8));
-        let answer = node.feed_raw(conn, &frame);
-        assert_eq!(connect_response(&answer), (0, 0, [0; 16]));
+        let response = node.feed_raw(conn, &frame);
+        assert_eq!(connect_response(&response), (0, 0, [0; 16]));
         assert_eq!(node.actions(), [(conn, Action::Close)]);
     }
 }

@@ -50,26 +50,26 @@ fn run(seed: u64, steps: usize, chaos: bool) -> World {
 /// but by a move of his session, everybody is answered once and in order.
 #[test]
 fn changes_of_leaders_cost_no_connection() {
-    let mut answered = 0;
+    let mut responded = 0;
     for seed in 1..=40 {
         let world = run(seed, 1500, false);
         assert_eq!(world.cut_off, world.moved, "seed {seed}");
-        answered += world.answered;
+        responded += world.responded;
     }
-    assert!(answered > 10_000, "{answered}");
+    assert!(responded > 10_000, "{responded}");
 }
 
 /// Also when batches are lost for good, snapshots are installed and nodes begin anew: who waited in
 /// vain is cut off, nothing is applied twice or out of order, and all nodes are alike.
 #[test]
 fn losses_are_noticed_and_harm_nobody_else() {
-    let (mut answered, mut given_up) = (0, 0);
+    let (mut responded, mut given_up) = (0, 0);
     for seed in 1001..=1040 {
         let world = run(seed, 1500, true);
-        answered += world.answered;
+        responded += world.responded;
         given_up += world.given_up;
     }
-    assert!(answered > 5_000 && given_up > 30, "{answered} {given_up}");
+    assert!(responded > 5_000 && given_up > 30, "{responded} {given_up}");
 }
 
 /// The same history gives the same snapshot on every node, whatever else it went through.

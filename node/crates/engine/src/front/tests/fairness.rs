@@ -31,7 +31,7 @@ struct World {
 impl World {
     fn new() -> Self {
         let mut node =
-            Node::with(Config { frame_bytes_max: 2 * BIG, held_bytes_max: BUDGET, ..config() });
+            Node::with(Config { frame_bytes_max: 2 * BIG, memory_bytes_max: BUDGET, ..config() });
         let client = node.client();
         node.ask(client, &create(0, "/big", &vec![7; BIG]));
         Self { node, sockets: BTreeMap::new(), rounds_per_commit: 1, rounds_per_tick: 10 }
@@ -86,7 +86,7 @@ impl World {
     fn deliver(&mut self, mut first: Option<(u64, Vec<u8>)>) {
         let front = &mut self.node.front;
         let buffers = |front: &Front| {
-            front.connections.iter().map(|c| c.out.len() + c.held.capacity()).sum::<usize>()
+            front.connections.iter().map(|c| c.out.len() + c.input.capacity()).sum::<usize>()
         };
         assert!(buffers(front) <= BUDGET);
         while let Some((conn, bytes)) = first.take().or_else(|| front.take_reply()) {
@@ -127,7 +127,7 @@ fn clients_that_read_get_backpressure_and_stay_connected() {
         world.run(15);
         world.assert_served(&conns, count);
         assert!(world.node.front.metrics.memory_waits > 0);
-        assert_eq!(world.node.held(), [0; 4]);
+        assert_eq!(world.node.usage(), [0; 4]);
     }
 }
 

@@ -23,7 +23,7 @@ fn gets(xids: core::ops::RangeInclusive<i32>) -> Vec<u8> {
 }
 
 fn xids(answers: &[Reply]) -> Vec<i32> {
-    answers.iter().map(|answer| answer.xid).collect()
+    answers.iter().map(|response| response.xid).collect()
 }
 
 /// Feeds nothing for as long as the engine asks for it; the answers, and how often that was.
@@ -68,7 +68,7 @@ fn reads_behind_a_write_come_in_portions() {
     answers.extend(more);
     assert_eq!(feeds, 4);
     assert_eq!(xids(&answers), (1..=20).chain([PING_XID]).collect::<Vec<_>>());
-    assert!(answers[1..20].iter().all(|answer| data_of(answer) == big(8)));
+    assert!(answers[1..20].iter().all(|response| data_of(response) == big(8)));
     assert_eq!(outline(&node.feed(client.conn, &ping())), [(PING_XID, OK)]);
 }
 
@@ -172,7 +172,7 @@ fn paused_connection_may_end() {
                 assert_eq!(node.front.drain(10), 1, "it has something to get yet");
                 let mut answers = 0;
                 while node.front.connections.get(client.conn).map(|c| c.state)
-                    == Some(State::Leaving)
+                    == Some(State::Closing)
                 {
                     answers += node.feed(client.conn, &[]).len();
                 }
@@ -203,7 +203,7 @@ fn connection_without_a_part_in_it_is_read_while_the_log_is_slow() {
     let first = node.front.take_entry(1).unwrap_or_default();
     assert_eq!(node.apply(&first).keys().copied().collect::<Vec<_>>(), [early.conn]);
     assert!(node.front.connections.outstanding() >= 3);
-    assert_eq!(node.actions(), [(early.conn, Action::ReadAgain)], "its own is answered");
+    assert_eq!(node.actions(), [(early.conn, Action::ResumeReading)], "its own is answered");
 }
 
 /// A session does not end because its connection was not read while the log was slow.
@@ -217,7 +217,7 @@ fn slow_log_ends_no_session_of_those_who_wait_for_it() {
     node.tick(300);
     assert!(!node.front.wants_batch(), "30 s, three times its timeout");
     node.apply(&batch);
-    assert_eq!(node.actions(), [(client.conn, Action::ReadAgain)]);
+    assert_eq!(node.actions(), [(client.conn, Action::ResumeReading)]);
     node.tick(90);
     assert!(!node.front.wants_batch(), "it has its whole time from there");
     node.tick(20);
@@ -307,7 +307,7 @@ fn bytes_of_waiting_reads_are_bounded() {
     let queued = node.front.connections.get(client.conn).map_or(0, |c| c.queued_bytes);
     assert!((QUEUED_BYTES_MAX..QUEUED_BYTES_MAX + long.len()).contains(&queued));
     assert_eq!(drain(&mut node, client.conn).len(), 31);
-    assert_eq!(node.actions().last(), Some(&(client.conn, Action::ReadAgain)));
+    assert_eq!(node.actions().last(), Some(&(client.conn, Action::ResumeReading)));
     assert_eq!(node.front.connections.get(client.conn).map(|c| c.queued_bytes), Some(0));
 }
 
@@ -341,5 +341,5 @@ fn empty_entry_lets_a_stopped_connection_be_read() {
     node.front.complete_barrier(token, node.index + 1);
     assert_eq!(replies(&node.apply(&[])[&client.conn]).len(), 2);
     assert_eq!(node.commit()[&client.conn].len(), 1);
-    assert_eq!(node.actions(), [(client.conn, Action::ReadAgain)]);
+    assert_eq!(node.actions(), [(client.conn, Action::ResumeReading)]);
 }

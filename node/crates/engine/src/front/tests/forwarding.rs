@@ -38,7 +38,7 @@ fn each_node_answers_its_own_clients() {
         let written = node.apply(&entry);
         assert_eq!(written.len(), 1);
         assert_eq!(outline(&replies(&written[&conn])), [(1, OK)]);
-        assert_eq!(node.front.batches_settled(), 2);
+        assert_eq!(node.front.last_completed_batch(), 2);
     }
     assert_eq!(leader.front.machine().digest(), follower.front.machine().digest());
     assert_eq!(outline(&follower.feed(far.conn, &get(2, "/near"))), [(2, OK)]);
@@ -126,20 +126,24 @@ fn lost_batch_cuts_off_who_waits() {
     follower.feed(clients[1].conn, &create(1, "/other", b""));
     let behind = batch_of(&mut follower);
     follower.feed(clients[2].conn, &create(1, "/gathered", b""));
-    let settled = follower.front.batches_settled();
+    let settled = follower.front.last_completed_batch();
     let entry = entry_of(&mut leader, &[&behind]);
     leader.apply(&entry);
     assert_eq!(follower.apply(&entry), BTreeMap::new());
     let cut = [0, 1, 2].map(|at| (clients[at].conn, Action::Abort));
     assert_eq!(follower.actions(), cut);
     assert!(!follower.front.wants_batch() && follower.front.connections.outstanding() == 0);
-    assert_eq!(follower.front.batches_settled(), settled + 2, "there is no use in sending them");
+    assert_eq!(
+        follower.front.last_completed_batch(),
+        settled + 2,
+        "there is no use in sending them"
+    );
     follower.feed(clients[3].conn, &create(1, "/later", b""));
     let later = batch_of(&mut follower);
     let entry = entry_of(&mut leader, &[&later]);
     leader.apply(&entry);
     assert_eq!(outline(&replies(&follower.apply(&entry)[&clients[3].conn])), [(1, OK)]);
-    assert_eq!(follower.front.batches_settled(), settled + 3);
+    assert_eq!(follower.front.last_completed_batch(), settled + 3);
     for path in ["/lost", "/behind", "/other", "/gathered"] {
         assert_eq!(leader.front.machine().zxids(path), None, "{path}");
     }
@@ -166,7 +170,7 @@ fn later_process_of_a_member_supersedes_the_former() {
     assert_eq!(old.apply(&entry), BTreeMap::new());
     assert_eq!(old.actions(), [(client.conn, Action::Abort)]);
     assert_eq!(leader.front.machine().zxids("/old"), None);
-    assert_eq!(new.front.batches_settled(), 1);
+    assert_eq!(new.front.last_completed_batch(), 1);
 }
 
 pub fn copy_state(from: &mut Node, to: &mut Node) {
@@ -197,13 +201,13 @@ fn installed_snapshot_settles_batches() {
     let second = batch_of(&mut follower);
     let entry = entry_of(&mut leader, &[&first]);
     leader.apply(&entry);
-    let settled = follower.front.batches_settled();
+    let settled = follower.front.last_completed_batch();
     copy_state(&mut leader, &mut follower);
-    assert_eq!(follower.front.batches_settled(), settled + 1);
+    assert_eq!(follower.front.last_completed_batch(), settled + 1);
     assert_eq!(follower.actions(), [(client.conn, Action::Abort)]);
     let entry = entry_of(&mut leader, &[&first, &second]);
     assert_eq!((leader.apply(&entry), follower.apply(&entry)), (BTreeMap::new(), BTreeMap::new()));
-    assert_eq!(follower.front.batches_settled(), settled + 2);
+    assert_eq!(follower.front.last_completed_batch(), settled + 2);
     assert!(leader.front.machine().zxids("/4").is_some());
     assert_eq!(leader.front.machine().digest(), follower.front.machine().digest());
 }
@@ -219,11 +223,11 @@ fn decisions_are_in_no_batch() {
     leader.tick(102);
     assert!(leader.front.wants_batch());
     assert_eq!(leader.front.next_batch(usize::MAX), None);
-    leader.front.lead(false, leader.now_us);
+    leader.front.set_leader(false, leader.now_us);
     assert!(!leader.front.wants_batch());
     leader.tick(300);
     assert!(!leader.front.wants_batch(), "a follower decides nothing");
-    leader.front.lead(true, leader.now_us);
+    leader.front.set_leader(true, leader.now_us);
     leader.tick(99);
     assert!(!leader.front.wants_batch(), "the session has its full time");
     leader.tick(5);

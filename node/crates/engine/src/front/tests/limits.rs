@@ -17,7 +17,7 @@ fn own_outstanding_bound_stops_reading() {
     node.feed(other.conn, &create(1, "/b", b""));
     assert_eq!(node.actions(), [], "the other one is read on");
     node.commit();
-    assert_eq!(node.actions(), [(client.conn, Action::ReadAgain)]);
+    assert_eq!(node.actions(), [(client.conn, Action::ResumeReading)]);
 }
 
 /// However much comes in one read, no more than the bound is outstanding; the rest waits as bytes,
@@ -37,8 +37,8 @@ fn input_over_the_bound_is_kept_back() {
         assert!(node.front.connections.outstanding() <= 4);
         answers.extend(replies(&node.apply(&payload)[&client.conn]));
     }
-    assert_eq!(node.actions(), [(client.conn, Action::ReadAgain)]);
-    let xids: Vec<i32> = answers.iter().map(|answer| answer.xid).collect();
+    assert_eq!(node.actions(), [(client.conn, Action::ResumeReading)]);
+    let xids: Vec<i32> = answers.iter().map(|response| response.xid).collect();
     assert_eq!(xids, (1..=100).chain([PING_XID]).collect::<Vec<_>>());
     assert!(answers[..100].chunks(2).all(|pair| pair[0].zxid == pair[1].zxid));
     assert_eq!(node.front.connections.outstanding(), 0);
@@ -56,7 +56,7 @@ fn common_outstanding_bound_stops_whoever_adds() {
     let stopped = clients.map(|client| (client.conn, Action::StopReading));
     assert_eq!(node.actions(), [stopped[1], stopped[0]]);
     node.commit();
-    let released = clients.map(|client| (client.conn, Action::ReadAgain));
+    let released = clients.map(|client| (client.conn, Action::ResumeReading));
     assert_eq!(node.actions(), [released[1], released[0]]);
     assert_eq!(node.front.connections.outstanding(), 0);
 }
@@ -75,7 +75,7 @@ fn gathered_bytes_are_bounded() {
     assert!(sent as usize <= (BATCHES_WAITING_MAX + 1) * 10);
     let payload = node.front.take_entry(1).unwrap_or_default();
     assert!(payload.len() < 12_000);
-    assert_eq!(node.actions(), [(client.conn, Action::ReadAgain)]);
+    assert_eq!(node.actions(), [(client.conn, Action::ResumeReading)]);
     node.apply(&payload);
     let answers = node.commit().remove(&client.conn).unwrap_or_default();
     assert!(answers.len() as i32 <= sent);
@@ -109,7 +109,7 @@ fn bytes_ahead_of_the_session_are_bounded() {
     assert_eq!(node.actions(), [(conn, Action::StopReading)]);
     let written = node.commit_raw().remove(&conn).unwrap_or_default();
     assert_eq!(written.len(), 41 + pings.len() / 12 * 20);
-    assert_eq!(node.actions(), [(conn, Action::ReadAgain)]);
+    assert_eq!(node.actions(), [(conn, Action::ResumeReading)]);
 }
 
 /// Requests whose answers are many go on in portions, as the answers are taken, and none is lost.
@@ -130,7 +130,7 @@ fn many_answers_come_in_portions() {
     }
     assert_eq!(rounds, 6);
     assert_eq!(node.front.connections.stopped().len(), 0);
-    let xids: Vec<i32> = answers.iter().map(|answer| answer.xid).collect();
+    let xids: Vec<i32> = answers.iter().map(|response| response.xid).collect();
     assert_eq!(xids, (1..=20).chain([PING_XID]).collect::<Vec<_>>());
     assert_eq!(node.feed(client.conn, &ping()).len(), 1);
 }
@@ -147,18 +147,18 @@ fn refusal_answers_in_order() {
     node.front.reject_writes("full");
     node.feed(client.conn, &request(5, ops::CLOSE_SESSION, &[]));
     assert_eq!(node.written(), BTreeMap::new());
-    let refused = ErrorCode::SYSTEM_ERROR.0;
+    let rejected = ErrorCode::SYSTEM_ERROR.0;
     let answers = replies(&node.apply(&taken)[&client.conn]);
     let expected = [
         (1, OK),
-        (2, refused),
+        (2, rejected),
         (PING_XID, OK),
-        (3, refused),
+        (3, rejected),
         (4, ErrorCode::NO_NODE.0),
-        (5, refused),
+        (5, rejected),
     ];
     assert_eq!(outline(&answers), expected);
-    assert_eq!(outline(&node.feed(client.conn, &create(6, "/d", b""))), [(6, refused)]);
+    assert_eq!(outline(&node.feed(client.conn, &create(6, "/d", b""))), [(6, rejected)]);
     assert_eq!(node.actions(), []);
     node.front.reject_writes("");
     assert_eq!(node.ask(client, &create(7, "/d", b"")).error, OK);

@@ -94,7 +94,7 @@ fn later_writes_of_the_connection_do_not_wait_for_its_reads() {
 #[test]
 fn full_history_finishes_the_read_before_more_is_deleted() {
     let (mut bench, other) =
-        with_tree(Config { held_bytes_max: 12 << 20, apply_steps_max: 1000, ..config() });
+        with_tree(Config { memory_bytes_max: 12 << 20, apply_steps_max: 1000, ..config() });
     let (read, reader) = (list(&bench), bench.client);
     let expected = replies(&bench.run(read.0, &read.1));
     start(&mut bench, &read);
@@ -107,7 +107,7 @@ fn full_history_finishes_the_read_before_more_is_deleted() {
 #[test]
 fn read_that_delays_writes_for_too_long_is_aborted() {
     let (mut bench, other) =
-        with_tree(Config { held_bytes_max: 12 << 20, apply_steps_max: 1000, ..config() });
+        with_tree(Config { memory_bytes_max: 12 << 20, apply_steps_max: 1000, ..config() });
     bench.fill_children("/wide", 2000, Arguments::at(""));
     let empty_list =
         bench.body(ops::FILTERED_LIST, Arguments { flags: 2, ..Arguments::at("/wide") });
@@ -121,7 +121,7 @@ fn read_that_delays_writes_for_too_long_is_aborted() {
 #[test]
 fn readers_share_the_time_for_which_writes_wait() {
     let (mut bench, other) =
-        with_tree(Config { held_bytes_max: 12 << 20, apply_steps_max: 1000, ..config() });
+        with_tree(Config { memory_bytes_max: 12 << 20, apply_steps_max: 1000, ..config() });
     bench.fill_children("/wide", 2000, Arguments::at(""));
     let empty_list =
         bench.body(ops::FILTERED_LIST, Arguments { flags: 2, ..Arguments::at("/wide") });

@@ -17,17 +17,17 @@ mod forwarding;
 mod import;
 mod lease;
 mod limits;
-mod logins;
 mod long_reads;
 mod ordering;
 mod proposals;
 mod read_only;
 mod reconfig;
 mod robustness;
+mod sasl;
 mod sessions;
 mod streaming;
 mod touches;
-mod watching;
+mod watches;
 
 use std::collections::BTreeMap;
 
@@ -52,7 +52,7 @@ fn config() -> Config {
         connection_outstanding_max: 1000,
         outstanding_max: 10_000,
         unsent_bytes_max: 64 << 20,
-        held_bytes_max: 512 << 20,
+        memory_bytes_max: 512 << 20,
         digest_algorithm: Some(DigestAlgorithm::Sha1),
         super_digest: String::new(),
         superuser_token: None,
@@ -82,8 +82,8 @@ impl Front {
         )
     }
 
-    fn batches_settled(&self) -> u64 {
-        self.proposals.batches_settled(&self.config, &self.machine)
+    fn last_completed_batch(&self) -> u64 {
+        self.proposals.last_completed_batch(&self.config, &self.machine)
     }
 
     /// (session, timeout in ms, ms until it expires), of all.

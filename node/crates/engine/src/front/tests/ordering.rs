@@ -81,8 +81,11 @@ fn every_kind_of_request_waits_in_line() {
     assert_eq!(outline(&answers), expected);
     assert_eq!(answers[2].zxid, 0, "an auth packet is answered with zxid 0");
     assert_eq!(answers[6].body, text("/a"));
-    let who = String::from_utf8_lossy(&answers[3].body).into_owned();
-    assert!(who.contains("bob") && who.contains("127.0.0.1") && !who.contains("bob:"), "{who}");
+    let identity = String::from_utf8_lossy(&answers[3].body).into_owned();
+    assert!(
+        identity.contains("bob") && identity.contains("127.0.0.1") && !identity.contains("bob:"),
+        "{identity}"
+    );
 }
 
 /// A write that fails takes a zxid and its place like any other.
@@ -98,7 +101,7 @@ fn failed_write_is_answered_in_order() {
     let answers = node.commit().remove(&client.conn).unwrap_or_default();
     let no_node = ErrorCode::NO_NODE.0;
     assert_eq!(outline(&answers), [(1, no_node), (2, no_node), (3, OK)]);
-    let zxids: Vec<i64> = answers.iter().map(|answer| answer.zxid - before).collect();
+    let zxids: Vec<i64> = answers.iter().map(|response| response.zxid - before).collect();
     assert_eq!(zxids, [1, 1, 2]);
     assert!(answers[0].body.is_empty());
 }
@@ -114,9 +117,9 @@ fn every_operation_is_answered_once() {
             if matches!(op, ops::CLOSE_SESSION | ops::AUTH | ops::SASL | ops::PING) {
                 continue;
             }
-            let answer = node.ask(client, &request(op, op, body));
-            assert_eq!(answer.xid, op);
-            assert!(answer.error == OK || answer.body.is_empty());
+            let response = node.ask(client, &request(op, op, body));
+            assert_eq!(response.xid, op);
+            assert!(response.error == OK || response.body.is_empty());
         }
         assert_eq!(node.actions(), []);
     }
@@ -188,8 +191,8 @@ fn without_ttl_znodes_their_modes_are_refused() {
         (ops::CREATE, 9, None, bad),
         (ops::CREATE, 0, None, OK),
     ] {
-        let answer = node.ask(client, &request(1, op, &create_body("/t", flags, ttl_ms)));
-        assert_eq!(answer.error, expected, "{op} {flags}");
+        let response = node.ask(client, &request(1, op, &create_body("/t", flags, ttl_ms)));
+        assert_eq!(response.error, expected, "{op} {flags}");
     }
     let cut = node.ask(client, &request(1, ops::CREATE_TTL, &[]));
     assert_eq!(cut.error, ErrorCode::MARSHALLING_ERROR.0);
@@ -210,16 +213,16 @@ fn without_ttl_znodes_a_multi_tells_which_operation_failed() {
         (vec![gone.clone(), ttl(5)], vec![no_node, not_tried]),
         (vec![ttl(9)], vec![ErrorCode::BAD_ARGUMENTS.0]),
     ] {
-        let answer = node.ask(client, &request(1, ops::MULTI, &multi_body(&operations)));
-        assert_eq!((answer.error, errors(&answer)), (OK, expected));
+        let response = node.ask(client, &request(1, ops::MULTI, &multi_body(&operations)));
+        assert_eq!((response.error, errors(&response)), (OK, expected));
     }
     assert_eq!(node.ask(client, &get(2, "/a")).error, no_node);
     // Its mode is a plain one: in a multi that is a plain create.
-    let answer = node.ask(client, &request(1, ops::MULTI, &multi_body(&[ttl(0)])));
-    assert_eq!(answer.error, OK);
+    let response = node.ask(client, &request(1, ops::MULTI, &multi_body(&[ttl(0)])));
+    assert_eq!(response.error, OK);
     assert_eq!(node.ask(client, &get(2, "/t")).error, OK);
-    let answer = node.ask(client, &request(1, ops::MULTI_WITHOUT_TTL, &multi_body(&[gone])));
-    assert_eq!(answer.error, unimplemented, "it is not for clients");
+    let response = node.ask(client, &request(1, ops::MULTI_WITHOUT_TTL, &multi_body(&[gone])));
+    assert_eq!(response.error, unimplemented, "it is not for clients");
 }
 
 fn delete_body(path: &str) -> Vec<u8> {
@@ -243,8 +246,8 @@ fn multi_body(operations: &[(i32, Vec<u8>)]) -> Vec<u8> {
 }
 
 /// The codes in the answer of a multi that failed.
-fn errors(answer: &Reply) -> Vec<i32> {
-    let mut body = Reader::new(&answer.body);
+fn errors(response: &Reply) -> Vec<i32> {
+    let mut body = Reader::new(&response.body);
     let mut found = Vec::new();
     while let (Ok(ops::ERROR), Ok(false), Ok(code)) = (body.i32(), body.bool(), body.i32()) {
         assert_eq!(body.i32(), Ok(code));

@@ -1,6 +1,6 @@
 //! A leader takes the batches of followers without a gap, never mixes links, and knows who is missing.
 
-use super::super::BatchRefused;
+use super::super::BatchError;
 use super::forwarding::{batch_of, client_of};
 use super::*;
 use crate::entry::Entry;
@@ -81,9 +81,9 @@ fn gap_within_a_link_is_noticed() {
     let mut three = Three::new(10_000);
     three.forward(2, 7, 0, false);
     let (second, third) = (three.batch(2, 0), three.batch(3, 0));
-    assert_eq!(three.leader().queue_batch(2, 9, &second, false), Err(BatchRefused::Gap));
-    assert_eq!(three.leader().queue_batch(3, 1, b"x", false), Err(BatchRefused::Malformed));
-    assert_eq!(three.leader().queue_batch(3, 2, &third, false), Err(BatchRefused::Gap));
+    assert_eq!(three.leader().queue_batch(2, 9, &second, false), Err(BatchError::Gap));
+    assert_eq!(three.leader().queue_batch(3, 1, b"x", false), Err(BatchError::Malformed));
+    assert_eq!(three.leader().queue_batch(3, 2, &third, false), Err(BatchError::Gap));
     assert_eq!(three.entry(), [(2, 2)]);
 }
 
@@ -106,7 +106,7 @@ fn entry_takes_what_fits_and_one_batch_at_least() {
         three.forward(2, number, bytes, true);
     }
     assert_eq!(three.entry(), [(2, 2), (2, 3)]);
-    assert!(three.leader().wants_whole_batch());
+    assert!(three.leader().wants_complete_batch());
     assert_eq!(three.entry(), [(2, 4)]);
     assert_eq!(three.entry(), []);
 }
@@ -116,10 +116,10 @@ fn entry_takes_what_fits_and_one_batch_at_least() {
 fn new_leader_proposes_its_own_unsettled_batches_first() {
     let mut three = Three::new(10_000);
     three.forward(2, 2, 0, false);
-    three.leader().lead(false, 1);
+    three.leader().set_leader(false, 1);
     assert!(!three.leader().wants_batch(), "a deposed leader forgets what has arrived");
     three.batch(1, 0);
-    three.leader().lead(true, 1);
+    three.leader().set_leader(true, 1);
     three.write(1, 0);
     assert_eq!(three.entry(), [(1, 2), (1, 3)]);
 }
@@ -132,9 +132,9 @@ fn entry_misses_members_whose_clients_ask_again_at_once() {
     three.forward(3, 2, 0, false);
     three.entry();
     three.write(1, 0);
-    assert!(three.leader().wants_prompt_batch() && !three.leader().wants_whole_batch());
+    assert!(three.leader().wants_prompt_batch() && !three.leader().wants_complete_batch());
     three.forward(2, 3, 0, true);
-    assert!(three.leader().wants_whole_batch());
+    assert!(three.leader().wants_complete_batch());
 }
 
 /// Those who write while an entry is under way do not stand for them.
@@ -142,16 +142,16 @@ fn entry_misses_members_whose_clients_ask_again_at_once() {
 fn leader_misses_its_own_clients_once_they_are_answered() {
     let mut three = Three::new(10_000);
     for _ in 0..200 {
-        three.leader().proposals.prompt_clients_mut().ask(&mut 0, 0, 0);
+        three.leader().proposals.prompt_clients_mut().note_write(&mut 0, 0, 0);
     }
     three.write(1, 0);
     three.entry();
     three.write(1, 0);
-    let mut answered_in = 0;
-    three.leader().proposals.prompt_clients_mut().answer(&mut answered_in);
-    assert!(three.leader().wants_prompt_batch() && !three.leader().wants_whole_batch());
-    three.leader().proposals.prompt_clients_mut().ask(&mut answered_in, 0, 0);
-    assert!(three.leader().wants_whole_batch());
+    let mut response_round = 0;
+    three.leader().proposals.prompt_clients_mut().note_response(&mut response_round);
+    assert!(three.leader().wants_prompt_batch() && !three.leader().wants_complete_batch());
+    three.leader().proposals.prompt_clients_mut().note_write(&mut response_round, 0, 0);
+    assert!(three.leader().wants_complete_batch());
 }
 
 #[test]

@@ -83,9 +83,9 @@ fn read_only_client_reads() {
     lose_leader(&mut node, 100);
     node.actions();
     let conn = node.front.connect("::1", 1);
-    let answer = node.feed_raw(conn, &hello(0, [0; 16], true));
-    let (timeout_ms, session, _) = connect_response(&answer);
-    assert_eq!((timeout_ms, session, answer.last()), (10_000, -1, Some(&1)));
+    let response = node.feed_raw(conn, &hello(0, [0; 16], true));
+    let (timeout_ms, session, _) = connect_response(&response);
+    assert_eq!((timeout_ms, session, response.last()), (10_000, -1, Some(&1)));
     let read = node.feed(conn, &get(1, "/a"));
     assert_eq!((outline(&read), data_of(&read[0])), (vec![(1, OK)], b"x".to_vec()));
     let multi = [0, 0, 0, 13, 0, 0xFF, 0xFF, 0xFF, 0xFF];
@@ -99,8 +99,8 @@ fn read_only_client_reads() {
     assert_eq!(node.actions(), [(conn, Action::Close)]);
     let again = node.front.connect("::1", 1);
     node.feed_raw(again, &hello(0, [0; 16], true));
-    let answer = node.commit_raw().remove(&again).unwrap_or_default();
-    assert_eq!((connect_response(&answer).1 > 0, answer.last()), (true, Some(&0)));
+    let response = node.commit_raw().remove(&again).unwrap_or_default();
+    assert_eq!((connect_response(&response).1 > 0, response.last()), (true, Some(&0)));
 }
 
 /// A session of the ensemble is shown to its own client only, and cannot be ended here.
@@ -111,13 +111,13 @@ fn known_session_is_served_read_only() {
     lose_leader(&mut node, 100);
     node.actions();
     let conn = node.front.connect("::1", 1);
-    let answer = node.feed_raw(conn, &hello(client.session, client.password, true));
-    assert_eq!(connect_response(&answer).1, client.session);
-    let refused = outline(&node.feed(conn, &request(1, ops::CLOSE_SESSION, &[])));
-    assert_eq!(refused, [(1, ErrorCode::NOT_READ_ONLY.0)]);
+    let response = node.feed_raw(conn, &hello(client.session, client.password, true));
+    assert_eq!(connect_response(&response).1, client.session);
+    let rejected = outline(&node.feed(conn, &request(1, ops::CLOSE_SESSION, &[])));
+    assert_eq!(rejected, [(1, ErrorCode::NOT_READ_ONLY.0)]);
     let thief = node.front.connect("::1", 1);
-    let answer = node.feed_raw(thief, &hello(client.session, [1; 16], true));
-    assert_eq!(connect_response(&answer), (0, 0, [0; 16]));
+    let response = node.feed_raw(thief, &hello(client.session, [1; 16], true));
+    assert_eq!(connect_response(&response), (0, 0, [0; 16]));
     let mut ahead = hello(client.session, client.password, true);
     ahead[8] = 1;
     let gone = node.front.connect("::1", 1);

@@ -113,8 +113,8 @@ fn change_of_the_config_is_told_to_those_who_may_read_it() {
     node.front.set_config(b"one");
     assert_eq!(node.ask(root, &auth("digest", b"super:test")).error, OK);
     for client in [stranger, root] {
-        let answer = node.ask(client, &read(1, ops::GET_DATA, "/zookeeper/config", true));
-        assert_eq!((answer.error, data_of(&answer)), (OK, b"one".to_vec()));
+        let response = node.ask(client, &read(1, ops::GET_DATA, "/zookeeper/config", true));
+        assert_eq!((response.error, data_of(&response)), (OK, b"one".to_vec()));
     }
     let mut body = text("/zookeeper/config");
     body.put_i32(1);

@@ -16,8 +16,8 @@ fn colliding_names_are_worth_nothing_elsewhere() {
     let chains = nodes.each_mut().map(|node| {
         let client = node.client();
         for (xid, name) in names.iter().enumerate() {
-            let answer = node.ask(client, &create(xid as i32, &format!("/{name}"), b""));
-            assert_eq!(answer.error, OK);
+            let response = node.ask(client, &create(xid as i32, &format!("/{name}"), b""));
+            assert_eq!(response.error, OK);
         }
         node.front.machine().longest_chain()
     });

@@ -4,9 +4,9 @@ use super::*;
 
 fn connect(node: &mut Node, request: &[u8]) -> (u64, Vec<u8>) {
     let conn = node.front.connect("10.0.0.7", node.now_us);
-    let mut answer = node.feed_raw(conn, request);
-    answer.extend(node.commit_raw().remove(&conn).unwrap_or_default());
-    (conn, answer)
+    let mut response = node.feed_raw(conn, request);
+    response.extend(node.commit_raw().remove(&conn).unwrap_or_default());
+    (conn, response)
 }
 
 /// The timeout a client asks for is kept within the configured bounds.
@@ -14,8 +14,8 @@ fn connect(node: &mut Node, request: &[u8]) -> (u64, Vec<u8>) {
 fn timeout_is_clamped() {
     let mut node = Node::new();
     for (asked, granted) in [(0, 2000), (-5, 2000), (10_000, 10_000), (i32::MAX, 40_000)] {
-        let (_, answer) = connect(&mut node, &connect_request(0, [0; 16], asked));
-        assert_eq!(connect_response(&answer).0, granted);
+        let (_, response) = connect(&mut node, &connect_request(0, [0; 16], asked));
+        assert_eq!(connect_response(&response).0, granted);
     }
 }
 
@@ -26,8 +26,8 @@ fn timeout_is_negotiated_at_every_connect() {
     let client = node.client();
     for (asked, granted) in [(5000, 5000), (1, 2000), (i32::MAX, 40_000)] {
         let request = connect_request(client.session, client.password, asked);
-        let (_, answer) = connect(&mut node, &request);
-        assert_eq!(connect_response(&answer), (granted, client.session, client.password));
+        let (_, response) = connect(&mut node, &request);
+        assert_eq!(connect_response(&response), (granted, client.session, client.password));
         let kept = node.front.machine.session(client.session).map(|view| view.timeout_ms);
         assert_eq!(kept, Some(granted));
     }
@@ -42,11 +42,11 @@ fn answer_has_the_form_of_the_request() {
     let short = framed(&long[4..long.len() - 1]);
     assert_eq!(short.len(), 4 + 44);
     assert_eq!(connect(&mut node, &short).1.len(), 4 + 36);
-    let mut refused = short;
-    refused[4 + 16 + 7] = 9;
-    let (conn, answer) = connect(&mut node, &refused);
-    assert_eq!(answer.len(), 4 + 36);
-    assert_eq!(connect_response(&answer), (0, 0, [0; 16]));
+    let mut rejected = short;
+    rejected[4 + 16 + 7] = 9;
+    let (conn, response) = connect(&mut node, &rejected);
+    assert_eq!(response.len(), 4 + 36);
+    assert_eq!(connect_response(&response), (0, 0, [0; 16]));
     assert_eq!(node.actions(), [(conn, Action::Close)]);
 }
 
@@ -58,8 +58,8 @@ fn wrong_password_is_an_expired_session() {
     let mut wrong = client.password;
     wrong[15] ^= 1;
     for (session, password) in [(client.session, wrong), (999, client.password)] {
-        let (conn, answer) = connect(&mut node, &connect_request(session, password, 5000));
-        assert_eq!(connect_response(&answer), (0, 0, [0; 16]));
+        let (conn, response) = connect(&mut node, &connect_request(session, password, 5000));
+        assert_eq!(connect_response(&response), (0, 0, [0; 16]));
         assert_eq!(node.actions(), [(conn, Action::Close)]);
     }
     assert_eq!(outline(&node.feed(client.conn, &ping())), [(PING_XID, OK)]);
@@ -78,15 +78,15 @@ fn client_from_the_future_begins_anew() {
     let client = node.client();
     let strange = Client { password: [3; 16], ..client };
     for (known, counted) in [(strange, 0), (client, 1)] {
-        let (conn, answer) = connect(&mut node, &ahead(known));
-        assert_eq!(connect_response(&answer), (0, 0, [0; 16]));
+        let (conn, response) = connect(&mut node, &ahead(known));
+        assert_eq!(connect_response(&response), (0, 0, [0; 16]));
         assert_eq!(node.actions().last(), Some(&(conn, Action::Close)));
         assert_eq!(node.front.metrics.clients_ahead, counted);
     }
     assert_eq!(outline(&node.feed(client.conn, &ping())), [(PING_XID, OK)], "it keeps what it has");
     let nobody = Client { session: 0, password: [0; 16], ..client };
-    let (_, answer) = connect(&mut node, &ahead(nobody));
-    assert_eq!(connect_response(&answer).0, 5000);
+    let (_, response) = connect(&mut node, &ahead(nobody));
+    assert_eq!(connect_response(&response).0, 5000);
 }
 
 /// A node that is a little behind serves such a client once it has caught up.
@@ -102,8 +102,8 @@ fn client_waits_for_what_it_has_seen() {
     assert_eq!(node.feed_raw(conn, &request), []);
     assert!(node.apply(&committed).contains_key(&writer.conn));
     assert_eq!(node.commit_raw(), BTreeMap::new(), "now it is known that all is here");
-    let answer = node.commit_raw().remove(&conn).unwrap_or_default();
-    assert_eq!(connect_response(&answer), (5000, client.session, client.password));
+    let response = node.commit_raw().remove(&conn).unwrap_or_default();
+    assert_eq!(connect_response(&response), (5000, client.session, client.password));
 }
 
 /// Nothing else is a beginning.
@@ -111,8 +111,8 @@ fn client_waits_for_what_it_has_seen() {
 fn first_frame_must_be_a_connect_request() {
     let mut node = Node::new();
     for frame in [ping(), framed(&[]), framed(&[0; 20]), framed(&[0; 27])] {
-        let (conn, answer) = connect(&mut node, &frame);
-        assert_eq!((answer.len(), node.actions()), (0, vec![(conn, Action::Close)]));
+        let (conn, response) = connect(&mut node, &frame);
+        assert_eq!((response.len(), node.actions()), (0, vec![(conn, Action::Close)]));
         assert_eq!(node.feed(conn, &ping()), [], "what comes after is not looked at");
     }
 }
@@ -121,8 +121,8 @@ fn first_frame_must_be_a_connect_request() {
 #[test]
 fn no_session_before_bootstrap() {
     let mut node = Node { front: Front::new(config()), index: 0, now_us: 1 };
-    let (conn, answer) = connect(&mut node, &connect_request(0, [0; 16], 5000));
-    assert_eq!(answer, []);
+    let (conn, response) = connect(&mut node, &connect_request(0, [0; 16], 5000));
+    assert_eq!(response, []);
     assert_eq!(node.actions(), [(conn, Action::Close)]);
 }
 
@@ -180,8 +180,8 @@ fn close_answers_and_closes() {
     assert_eq!(outline(&answers.remove(&watcher.conn).unwrap_or_default()), [(-1, OK)]);
     assert_eq!(node.actions(), [(client.conn, Action::Close)]);
     assert!(node.front.machine().session(client.session).is_none());
-    let (_, answer) = connect(&mut node, &connect_request(client.session, client.password, 5000));
-    assert_eq!(connect_response(&answer).0, 0);
+    let (_, response) = connect(&mut node, &connect_request(client.session, client.password, 5000));
+    assert_eq!(connect_response(&response).0, 0);
 }
 
 /// Sessions expire together, by one request; their connections are closed, others are not.
@@ -293,6 +293,6 @@ fn super_users_pass_every_acl() {
     assert_eq!(node.ask(client, &get(2, "/closed")).error, OK);
     assert_eq!(node.ask(client, &set(3, "/closed", b"1")).error, OK);
     node.ask(client, &auth("digest", b"x:y"));
-    let who = node.ask(client, &request(4, ops::WHO_AM_I, &[])).body;
-    assert_eq!(Reader::new(&who).i32(), Ok(2));
+    let identity = node.ask(client, &request(4, ops::WHO_AM_I, &[])).body;
+    assert_eq!(Reader::new(&identity).i32(), Ok(2));
 }

@@ -8,7 +8,7 @@ const BUDGET: usize = 4 << 20;
 
 /// The two limits are equal by default in a small container.
 fn small() -> Config {
-    Config { unsent_bytes_max: BUDGET, held_bytes_max: BUDGET, ..config() }
+    Config { unsent_bytes_max: BUDGET, memory_bytes_max: BUDGET, ..config() }
 }
 
 /// Returns a multiRead of every kind of sub-request, with errors and watches. Its response has about 16 MB.
@@ -85,7 +85,7 @@ fn client_that_stops_reading_a_stream_holds_little_memory() {
         let unsent = bench.node.feed_raw(conn, &[]).len();
         bench.node.front.charge_in_transit(conn, unsent);
     }
-    assert!((1 << 20..2 << 20).contains(&bench.node.front.admission().held_bytes()));
+    assert!((1 << 20..2 << 20).contains(&bench.node.front.admission().used_bytes()));
     bench.node.front.disconnect(conn);
     assert!(!bench.node.front.machine.store().is_pinned());
 }
@@ -126,7 +126,7 @@ fn response_that_cannot_be_streamed_fails_without_an_eviction() {
 fn concurrent_oversized_reads_take_turns_without_an_eviction() {
     const HELD_BYTES: usize = 16 << 20;
     for (clients, request_bytes) in [(8, HELD_BYTES / 4 - 100), (24, HELD_BYTES / 12)] {
-        let mut bench = Bench::new(Config { held_bytes_max: HELD_BYTES, ..config() });
+        let mut bench = Bench::new(Config { memory_bytes_max: HELD_BYTES, ..config() });
         let path = format!("/{}", "n".repeat(2000));
         bench.fill([path.clone()], Arguments { data: &[7; 3000], ..Arguments::at("") });
         let part = bench.part(ops::GET_DATA, &path);

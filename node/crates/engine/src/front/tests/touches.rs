@@ -8,7 +8,7 @@ pub struct Pair(pub [Node; 2]);
 impl Pair {
     pub fn new() -> Self {
         let mut pair = Self([1, 2].map(Node::member));
-        pair.0[1].front.lead(false, 0);
+        pair.0[1].front.set_leader(false, 0);
         pair.0.iter_mut().for_each(|node| node.front.require_leases(true, node.now_us));
         pair.tick(1, true);
         pair
@@ -112,8 +112,8 @@ fn new_leader_gives_everybody_the_full_time() {
     let mut pair = Pair::new();
     let clients = [pair.client(0, 0, [0; 16]), pair.client(1, 0, [0; 16])];
     pair.tick(90, true);
-    pair.0[0].front.lead(false, pair.0[0].now_us);
-    pair.0[1].front.lead(true, pair.0[1].now_us);
+    pair.0[0].front.set_leader(false, pair.0[0].now_us);
+    pair.0[1].front.set_leader(true, pair.0[1].now_us);
     pair.tick(99, true);
     assert_eq!(pair.commit(), [BTreeMap::new(), BTreeMap::new()]);
     assert_eq!(pair.sessions().len(), 2);
@@ -164,8 +164,8 @@ fn session_is_taken_up_at_a_node_that_is_behind() {
     follower.ask(client, &request(1, ops::CLOSE_SESSION, &[]));
     let late = follower.front.connect("::1", 1);
     assert_eq!(follower.feed_raw(late, &again), []);
-    let refused = follower.commit_raw().remove(&late).unwrap_or_default();
-    assert_eq!(connect_response(&refused), (0, 0, [0; 16]));
+    let rejected = follower.commit_raw().remove(&late).unwrap_or_default();
+    assert_eq!(connect_response(&rejected), (0, 0, [0; 16]));
     assert_eq!(follower.actions(), [(client.conn, Action::Close), (late, Action::Close)]);
 }
 

@@ -77,7 +77,7 @@ pub struct Watches {
     by_path: WatchIndex,
     by_conn: KeyedMap<u64, Watching>,
     /// Lost connections, with the paths they still have to be forgotten at.
-    leaving: Vec<(u64, BTreeSet<u32>)>,
+    disconnected: Vec<(u64, BTreeSet<u32>)>,
     /// The number of recursive watches by path length. Hashing every ancestor of a deep path would take quadratic time.
     recursive_lengths: BTreeMap<usize, usize>,
     data_table_count: usize,
@@ -89,9 +89,9 @@ pub struct Watches {
     bytes: usize,
     bytes_max: usize,
     /// Watches that there was no room for.
-    refused: u64,
+    rejected: u64,
     ledger: Ledger,
-    /// Connections that lost their watches to smaller consumers. `Front::settle` closes them, so their clients know.
+    /// Connections that lost their watches to smaller consumers. `Front::enforce_budget` closes them, so their clients know.
     evicted: Vec<u64>,
     /// The connections that the event being published is sent to.
     recipients: Vec<u64>,
@@ -106,7 +106,7 @@ impl Watches {
             hash,
             by_path: WatchIndex::new(),
             by_conn: KeyedMap::with_hasher(hash),
-            leaving: Vec::new(),
+            disconnected: Vec::new(),
             recursive_lengths: BTreeMap::new(),
             data_table_count: 0,
             child_table_count: 0,
@@ -114,7 +114,7 @@ impl Watches {
             data_paths: 0,
             bytes: 0,
             bytes_max,
-            refused: 0,
+            rejected: 0,
             ledger: Ledger::default(),
             evicted: Vec::new(),
             recipients: Vec::new(),
@@ -129,7 +129,7 @@ impl Watches {
 
     /// Returns the number of watches rejected for lack of memory so far.
     pub const fn rejected(&self) -> u64 {
-        self.refused
+        self.rejected
     }
 
     /// Returns a connection that lost its watches to smaller consumers and must be closed.
@@ -139,7 +139,7 @@ impl Watches {
 
     /// Adds kinds to what `conn` watches at `path`, or counts it as refused when there is no room for that.
     pub fn add(&mut self, conn: u64, path: &str, kinds: u8) {
-        if !self.leaving.is_empty() {
+        if !self.disconnected.is_empty() {
             self.sweep_some(WATCHES_SWEPT_PER_ADD);
         }
         let more = watch_bytes(path);
@@ -148,7 +148,7 @@ impl Watches {
             && self.kinds(conn, path) == 0
             && !self.make_space(conn, more, unreserved)
         {
-            self.refused += 1;
+            self.rejected += 1;
             return;
         }
         let number = self.intern(path);
@@ -180,7 +180,7 @@ impl Watches {
         // Watches of closed connections go first. Freeing as much as is added is enough.
         let target = unreserved.max(self.bytes);
         let has_space = loop {
-            while self.bytes + more > target && !self.leaving.is_empty() {
+            while self.bytes + more > target && !self.disconnected.is_empty() {
                 self.sweep_some(1);
             }
             if self.bytes + more <= target {
@@ -222,7 +222,7 @@ impl Watches {
         &mut self,
         event: EventKind,
         path: &str,
-        may_hear: impl Fn(u64) -> bool,
+        may_read: impl Fn(u64) -> bool,
         reached: &mut Vec<u64>,
     ) -> Meter {
         let work = Meter::default();
@@ -230,13 +230,13 @@ impl Watches {
         if self.by_path.is_empty() {
             return work;
         }
-        let (fired, used_up) = kinds_of(event);
+        let (fired, consumed) = kinds_of(event);
         if let Some(number) = self.find(path) {
             work.charge(self.paths[number as usize].watchers.len());
-            self.fire_at(number, (fired, used_up), &may_hear, reached);
+            self.fire_at(number, (fired, consumed), &may_read, reached);
         }
         if !self.recursive_lengths.is_empty() && event != EventKind::ChildrenChanged {
-            self.fire_at_ancestors(path, &may_hear, reached, &work);
+            self.fire_at_ancestors(path, &may_read, reached, &work);
         }
         work
     }
@@ -244,18 +244,18 @@ impl Watches {
     fn fire_at(
         &mut self,
         number: u32,
-        (fired, used_up): (u8, u8),
-        may_hear: &impl Fn(u64) -> bool,
+        (fired, consumed): (u8, u8),
+        may_read: &impl Fn(u64) -> bool,
         reached: &mut Vec<u64>,
     ) {
         let mut watchers = core::mem::take(&mut self.paths[number as usize].watchers);
         watchers.retain_mut(|watcher| {
-            if watcher.kinds & fired == 0 || !may_hear(watcher.conn) {
+            if watcher.kinds & fired == 0 || !may_read(watcher.conn) {
                 return true;
             }
             reached.push(watcher.conn);
             let before = watcher.kinds;
-            watcher.kinds &= !used_up;
+            watcher.kinds &= !consumed;
             self.count(watcher.conn, number, before, watcher.kinds);
             watcher.kinds != 0
         });
@@ -270,7 +270,7 @@ impl Watches {
     fn fire_at_ancestors(
         &self,
         path: &str,
-        may_hear: &impl Fn(u64) -> bool,
+        may_read: &impl Fn(u64) -> bool,
         reached: &mut Vec<u64>,
         work: &Meter,
     ) {
@@ -291,7 +291,7 @@ impl Watches {
                 work.charge(2 * watchers.len());
                 let recursive = watchers.iter().filter(|watcher| watcher.kinds & RECURSIVE != 0);
                 let conns = recursive.map(|watcher| watcher.conn);
-                reached.extend(conns.filter(|&conn| may_hear(conn)));
+                reached.extend(conns.filter(|&conn| may_read(conn)));
             }
         }
         if reached.len() > own {
@@ -306,7 +306,7 @@ impl Watches {
         self.ledger.set(conn, 0);
         if let Some(watching) = self.by_conn.remove(&conn) {
             self.data_conns -= usize::from(watching.in_data_table > 0);
-            self.leaving.push((conn, watching.paths));
+            self.disconnected.push((conn, watching.paths));
             self.sweep();
         }
     }
@@ -319,18 +319,18 @@ impl Watches {
     fn sweep_some(&mut self, count: usize) {
         let mut left = count;
         while left > 0 {
-            let Some((conn, numbers)) = self.leaving.last_mut() else { return };
+            let Some((conn, numbers)) = self.disconnected.last_mut() else { return };
             let conn = *conn;
             if let Some(number) = numbers.pop_first() {
                 left -= 1;
-                self.forget_path(conn, number);
+                self.remove_watcher(conn, number);
             } else {
-                self.leaving.pop();
+                self.disconnected.pop();
             }
         }
     }
 
-    fn forget_path(&mut self, conn: u64, number: u32) {
+    fn remove_watcher(&mut self, conn: u64, number: u32) {
         let entry = &mut self.paths[number as usize];
         if let Ok(at) = entry.watchers.binary_search_by_key(&conn, |watcher| watcher.conn) {
             let kinds = entry.watchers.remove(at).kinds;
@@ -448,7 +448,12 @@ impl Watches {
 
     /// Looks at up to `count` paths that `conn` watches, from a number on, or fewer that are long: those in
     /// the data table, and the number to go on from, if there are more.
-    pub fn some_of_conn(&self, conn: u64, from: u32, count: usize) -> (Vec<&str>, Option<u32>) {
+    pub fn paths_of_connection(
+        &self,
+        conn: u64,
+        from: u32,
+        count: usize,
+    ) -> (Vec<&str>, Option<u32>) {
         let (mut names, mut bytes) = (Vec::new(), 0);
         let Some(watching) = self.by_conn.get(&conn) else { return (names, None) };
         for (at, &number) in watching.paths.range(from..).enumerate() {

@@ -138,7 +138,7 @@ fn many_watches_are_forgotten_in_steps() {
     }
     watches.sweep();
     watches.sweep();
-    assert_eq!((watches.watch_count(), watches.leaving.len()), (many, 0));
+    assert_eq!((watches.watch_count(), watches.disconnected.len()), (many, 0));
     watches.disconnect(3);
     watches.disconnect(2);
     watches.sweep();
@@ -171,8 +171,8 @@ fn dumps_show_the_data_table() {
     watches.add(2, "/a", CHILD);
     watches.add(2, "/b", PERSISTENT);
     assert_eq!(watches.data_counts(), (2, 2, 3));
-    assert_eq!(watches.some_of_conn(1, 0, 9), (vec!["/b", "/a"], None));
-    assert_eq!(watches.some_of_conn(2, 0, 9), (vec!["/b"], None));
+    assert_eq!(watches.paths_of_connection(1, 0, 9), (vec!["/b", "/a"], None));
+    assert_eq!(watches.paths_of_connection(2, 0, 9), (vec!["/b"], None));
     assert_eq!(watches.watch_count(), 5);
     let by_path = (0..).map_while(|number| watches.at(number));
     let by_path: Vec<_> = by_path.map(|(path, conns)| (path, conns.collect::<Vec<_>>())).collect();
@@ -186,14 +186,14 @@ fn listing_goes_on_where_it_stopped() {
     for number in 0..10 {
         watches.add(1, &format!("/{number}"), if number % 2 == 0 { DATA } else { CHILD });
     }
-    assert_eq!(watches.some_of_conn(1, 0, 4), (vec!["/0", "/2"], Some(4)));
-    assert_eq!(watches.some_of_conn(1, 4, 4), (vec!["/4", "/6"], Some(8)));
-    assert_eq!(watches.some_of_conn(1, 8, 4), (vec!["/8"], None));
-    assert_eq!(watches.some_of_conn(2, 0, 4), (vec![], None));
+    assert_eq!(watches.paths_of_connection(1, 0, 4), (vec!["/0", "/2"], Some(4)));
+    assert_eq!(watches.paths_of_connection(1, 4, 4), (vec!["/4", "/6"], Some(8)));
+    assert_eq!(watches.paths_of_connection(1, 8, 4), (vec!["/8"], None));
+    assert_eq!(watches.paths_of_connection(2, 0, 4), (vec![], None));
     let long = format!("/{}", "l".repeat(LISTED_BYTES_PER_ROW));
     watches.add(1, &long, DATA);
     watches.add(1, "/z", DATA);
-    assert_eq!(watches.some_of_conn(1, 10, 4), (vec![&*long], Some(11)));
+    assert_eq!(watches.paths_of_connection(1, 10, 4), (vec![&*long], Some(11)));
 }
 
 proptest! {

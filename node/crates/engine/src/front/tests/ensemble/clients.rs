@@ -153,7 +153,7 @@ impl World {
                 write.1 = true;
                 self.told_zxid = self.told_zxid.max(reply.zxid);
             }
-            self.answered += 1;
+            self.responded += 1;
         }
     }
 

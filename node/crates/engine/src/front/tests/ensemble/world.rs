@@ -26,7 +26,7 @@ impl Numbers {
 
 pub struct World {
     pub nodes: [Node; NODES],
-    pub answered: usize,
+    pub responded: usize,
     pub cut_off: usize,
     pub moved: usize,
     pub given_up: u64,
@@ -58,7 +58,7 @@ impl World {
     pub fn new(seed: u64) -> Self {
         let mut world = Self {
             nodes: core::array::from_fn(|at| node(at, seed * 100 + at as u64)),
-            answered: 0,
+            responded: 0,
             cut_off: 0,
             moved: 0,
             given_up: 0,
@@ -74,7 +74,7 @@ impl World {
             next_path: 0,
             next_origin: seed * 100 + 10,
         };
-        (1..NODES).for_each(|at| world.nodes[at].front.lead(false, 0));
+        (1..NODES).for_each(|at| world.nodes[at].front.set_leader(false, 0));
         world
     }
 
@@ -122,9 +122,9 @@ impl World {
         self.proposed.clear();
         self.inbox.clear();
         self.sent = [0; NODES];
-        self.nodes[self.leader].front.lead(false, 1);
+        self.nodes[self.leader].front.set_leader(false, 1);
         self.leader = (self.leader + 1) % NODES;
-        self.nodes[self.leader].front.lead(true, 1);
+        self.nodes[self.leader].front.set_leader(true, 1);
         // The entry with which a leader begins.
         self.log.push(Vec::new());
     }
@@ -194,7 +194,7 @@ impl World {
         }
         self.nodes[at] = node(at, self.next_origin);
         self.next_origin += 1;
-        self.nodes[at].front.lead(at == self.leader, 1);
+        self.nodes[at].front.set_leader(at == self.leader, 1);
         (self.sent[at], self.lost[at]) = (0, 0);
         self.tokens[at].clear();
         self.copy_state((at + 1) % NODES, at);

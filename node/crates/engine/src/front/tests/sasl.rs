@@ -1,6 +1,6 @@
 //! Logins by SASL: tokens are handed out, and the id counts from the answer on.
 
-use super::super::LoginStep;
+use super::super::SaslStep;
 use super::super::limits::SASL_TOKEN_BYTES_MAX;
 use super::*;
 
@@ -14,12 +14,12 @@ fn sasl(xid: i32, token: &[u8]) -> Vec<u8> {
     request(xid, ops::SASL, &body)
 }
 
-fn token(answer: &Reply) -> Option<Vec<u8>> {
-    Reader::new(&answer.body).buf().unwrap_or_default().map(<[u8]>::to_vec)
+fn token(response: &Reply) -> Option<Vec<u8>> {
+    Reader::new(&response.body).buf().unwrap_or_default().map(<[u8]>::to_vec)
 }
 
-fn done(name: &str, is_super: bool) -> LoginStep {
-    LoginStep::Done { name: name.into(), is_super, token: Some(b"end".as_slice().into()) }
+fn done(name: &str, is_super: bool) -> SaslStep {
+    SaslStep::Done { name: name.into(), is_super, token: Some(b"end".as_slice().into()) }
 }
 
 /// What the client asks behind its token is asked as the one who has logged in.
@@ -29,7 +29,7 @@ fn requests_wait_for_the_login_before_them() {
     let client = node.client();
     let mine = create_with(2, "/mine", b"x", 0, (31, "auth", ""));
     assert_eq!(node.feed(client.conn, &[sasl(1, b"hello"), mine, get(3, "/mine")].concat()), []);
-    assert!(node.front.wants_logins() && !node.front.wants_batch());
+    assert!(node.front.wants_sasl_events() && !node.front.wants_batch());
     assert_eq!(node.front.take_sasl_token(client.conn), Some(b"hello"[..].into()));
     node.front.send_sasl_response(client.conn, done("bob", false), node.now_us);
     let answers = replies(&node.written()[&client.conn]);
@@ -51,7 +51,7 @@ fn login_of_several_steps_ends_with_the_last() {
     let client = node.client();
     for xid in 1..3 {
         assert_eq!(node.feed(client.conn, &sasl(xid, b"")), []);
-        let step = LoginStep::GoesOn(b"more".as_slice().into());
+        let step = SaslStep::Challenge(b"more".as_slice().into());
         node.front.send_sasl_response(client.conn, step, node.now_us);
         let answers = replies(&node.written()[&client.conn]);
         assert_eq!(token(&answers[0]), Some(b"more".to_vec()));
@@ -74,7 +74,7 @@ fn failed_login_ends_the_connection() {
             Node::with(Config { sasl_enabled: true, required_schemes: required, ..config() });
         let client = node.client();
         node.feed(client.conn, &[sasl(1, b"x"), get(2, "/")].concat());
-        node.front.send_sasl_response(client.conn, LoginStep::Failed, node.now_us);
+        node.front.send_sasl_response(client.conn, SaslStep::Failed, node.now_us);
         let answers = replies(&node.written()[&client.conn]);
         let body = (-1_i32).to_be_bytes().to_vec();
         assert_eq!(answers, [Reply { xid: 1, zxid: 0, error: error.0, body }]);
@@ -102,7 +102,7 @@ fn token_is_answered_where_nobody_can_log_in() {
     let answers = node.feed(client.conn, &[sasl(1, b"x"), get(2, "/")].concat());
     assert_eq!(outline(&answers), [(1, OK), (2, OK)]);
     assert_eq!((answers[0].zxid, token(&answers[0])), (0, None));
-    assert!(!node.front.wants_logins());
+    assert!(!node.front.wants_sasl_events());
     node.feed(client.conn, &request(3, ops::SASL, &(-1_i32).to_be_bytes()));
     assert_eq!(node.actions(), [(client.conn, Action::Close)]);
 }
@@ -141,10 +141,12 @@ fn anybody_may_name_an_id_of_sasl_where_it_is_known() {
 #[test]
 fn oversized_token_is_never_queued() {
     let mut node = Node::with(Config { sasl_enabled: true, frame_bytes_max: 1 << 20, ..config() });
-    let (fits, oversized) = (node.client().conn, node.client().conn);
-    node.feed(fits, &sasl(1, &vec![1; SASL_TOKEN_BYTES_MAX]));
+    let (is_within_size_limit, oversized) = (node.client().conn, node.client().conn);
+    node.feed(is_within_size_limit, &sasl(1, &vec![1; SASL_TOKEN_BYTES_MAX]));
     node.feed(oversized, &sasl(1, &vec![1; SASL_TOKEN_BYTES_MAX + 1]));
-    assert!(matches!(node.front.take_sasl_events()[..], [(id, Some(_))] if id == fits));
+    assert!(
+        matches!(node.front.take_sasl_events()[..], [(id, Some(_))] if id == is_within_size_limit)
+    );
     assert!(node.actions().contains(&(oversized, Action::Close)));
 }
 
@@ -156,12 +158,12 @@ fn closing_a_connection_frees_its_token() {
     for conn in [left, evicted] {
         node.feed(conn, &sasl(1, &vec![1; 50_000]));
     }
-    assert!(node.front.admission().held_bytes() >= 2 * 50_000, "waiting tokens are charged");
+    assert!(node.front.admission().used_bytes() >= 2 * 50_000, "waiting tokens are charged");
     node.front.take_sasl_events();
     node.front.disconnect(left);
-    node.front.end(evicted, Action::Abort, "evicted");
+    node.front.close(evicted, Action::Abort, "evicted");
     assert_eq!(node.front.take_sasl_events(), [(left, None), (evicted, None)]);
     assert_eq!([left, evicted].map(|conn| node.front.take_sasl_token(conn)), [None, None]);
     node.front.disconnect(evicted);
-    assert!(node.front.admission().held_bytes() < 50_000);
+    assert!(node.front.admission().used_bytes() < 50_000);
 }

@@ -71,7 +71,7 @@ fn queued_read_leaves_its_watch_in_its_place() {
     piped.extend(set(4, "/a", b"3"));
     node.feed(client.conn, &piped);
     let answers = node.commit().remove(&client.conn).unwrap_or_default();
-    let xids: Vec<i32> = answers.iter().map(|answer| answer.xid).collect();
+    let xids: Vec<i32> = answers.iter().map(|response| response.xid).collect();
     assert_eq!(xids, [1, 2, -1, 3, 4]);
     assert_eq!(event(&answers[2]), told(CHANGED, "/a"));
 }
@@ -138,8 +138,8 @@ fn lasting_watches_stay() {
     let (client, writer) = (node.client(), node.client());
     assert_eq!(node.ask(client, &add_watch(1, "/p", 0)).body, [0, 0, 0, 0]);
     assert_eq!(node.ask(client, &add_watch(2, "/p", 1)).error, OK);
-    let refused = node.ask(client, &add_watch(3, "/p", 7));
-    assert_eq!(refused.error, ErrorCode::MARSHALLING_ERROR.0);
+    let rejected = node.ask(client, &add_watch(3, "/p", 7));
+    assert_eq!(rejected.error, ErrorCode::MARSHALLING_ERROR.0);
     let frames = [create(1, "/p", b""), create(2, "/p/c", b""), set(3, "/p/c", b"")];
     node.feed(writer.conn, &frames.concat());
     node.feed(writer.conn, &delete(4, "/p/c"));
@@ -173,8 +173,8 @@ fn event_is_kept_from_those_who_may_not_read() {
     assert_eq!(event(&own[0]), told(CREATED, "/s"));
     assert_eq!(node.ask(stranger, &watch_op(2, ops::CHECK_WATCHES, "/s", 2)).error, OK);
     node.feed(owner.conn, &[delete(3, "/s"), create(4, "/s", b"")].concat());
-    let heard = node.commit().remove(&stranger.conn).unwrap_or_default();
-    assert_eq!(events(&heard), [told(CREATED, "/s")]);
+    let record_remote_touch = node.commit().remove(&stranger.conn).unwrap_or_default();
+    assert_eq!(events(&record_remote_touch), [told(CREATED, "/s")]);
     assert_eq!(node.front.watches.watch_count(), 0);
 }
 
@@ -272,8 +272,8 @@ fn watches_are_checked_and_removed_by_kind() {
     node.feed(client.conn, &add_watch(2, "/a", 1));
     let absent = ErrorCode::NO_WATCHER.0;
     for (kind, found) in [(1, absent), (2, OK), (3, OK), (4, absent), (5, OK), (6, -5)] {
-        let answer = node.ask(client, &watch_op(3, ops::CHECK_WATCHES, "/a", kind));
-        assert_eq!((kind, answer.error, answer.body.len()), (kind, found, 0));
+        let response = node.ask(client, &watch_op(3, ops::CHECK_WATCHES, "/a", kind));
+        assert_eq!((kind, response.error, response.body.len()), (kind, found, 0));
     }
     assert_eq!(node.ask(client, &watch_op(4, ops::REMOVE_WATCHES, "/a", 1)).error, absent);
     assert_eq!(node.ask(client, &watch_op(5, ops::REMOVE_WATCHES, "/a", 2)).error, OK);
