@@ -7,7 +7,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from tests.faults.ensemble.lab import EXIT_UNABLE
+from harness.faults.ensemble.testbed import EXIT_UNABLE
 
 NODE = Path(__file__).resolve().parents[2]
 DEADLINE_S = 200.0
@@ -19,7 +19,7 @@ def test_majority_that_forgets_is_found_by_the_judge(tmp_path: Path) -> None:
     """All is well afterwards, so only the history can tell."""
     done = subprocess.run(
         [
-            *(sys.executable, "-m", "tests.faults.ensemble", "--sabotage"),
+            *(sys.executable, "-m", "harness.faults.ensemble", "--sabotage"),
             *("--minutes", "0.01", "--rate", "600", "--directory", str(tmp_path)),
         ],
         cwd=NODE,

@@ -8,8 +8,8 @@ import shutil
 from pathlib import Path
 
 import pytest
-from tests.faults.kill import checker
-from tests.faults.kill.session import ConnectionLostError, SessionGoneError, WrongReplyError
+from harness.faults.kill import run as checker
+from harness.faults.kill.session import ConnectionLostError, SessionGoneError, WrongReplyError
 
 from harness.cluster import RaftKeeper
 

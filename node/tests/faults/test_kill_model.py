@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from tests.faults.kill.model import (
+from harness.faults.kill.model import (
     Create,
     Delete,
     Multi,

@@ -1,7 +1,7 @@
 """The fault suite's lease checker reports a response to an expired session, and nothing else."""
 
 import pytest
-from tests.faults.ensemble.lease_probe import LeaseChecker
+from harness.faults.ensemble.lease_probe import LeaseChecker
 
 
 @pytest.mark.parametrize(

@@ -1,6 +1,6 @@
 """The soak test distinguishes leaks from warm-up and from temporary peaks."""
 
-from tests.faults.soak import SAMPLES, Sample, find_leaks
+from harness.faults.soak import SAMPLES, Sample, find_leaks
 
 
 def test_steady_growth_is_a_leak() -> None:

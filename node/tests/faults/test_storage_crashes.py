@@ -6,8 +6,8 @@ import random
 from contextlib import suppress
 
 import pytest
-from tests.faults import installed_story
-from tests.faults.storage_story import (
+from tests.faults import snapshot_install_scenario
+from tests.faults.storage_scenario import (
     OPTIONS,
     Ledger,
     Life,
@@ -68,11 +68,11 @@ def test_a_life_with_installed_snapshots_has_them_in_it() -> None:
     files, ledger = FaultyFiles(), Ledger()
     seen: list[str] = []
     files.on_step = seen.append
-    life = installed_story.live(files, ledger)
+    life = snapshot_install_scenario.live(files, ledger)
     assert sum(step.endswith(".installed.snap.tmp") for step in seen if "rename" in step) == 2
-    assert life.core.commit_index == installed_story.LAST
-    assert life.state == installed_story.state_at(installed_story.LAST)
-    assert len(ledger.issued[installed_story.CUT_OFF[0]]) == 1
+    assert life.core.commit_index == snapshot_install_scenario.LAST
+    assert life.state == snapshot_install_scenario.state_at(snapshot_install_scenario.LAST)
+    assert len(ledger.issued[snapshot_install_scenario.CUT_OFF[0]]) == 1
     assert not life.recovered.last_index
 
 
@@ -80,21 +80,21 @@ def test_a_life_with_installed_snapshots_has_them_in_it() -> None:
 def test_a_crash_at_any_step_of_taking_snapshots_in_loses_nothing(survival: Survival) -> None:
     """Among them: the snapshot is durable, and the term that it is of is not yet."""
     files = FaultyFiles()
-    installed_story.live(files, Ledger())
+    snapshot_install_scenario.live(files, Ledger())
     for step in range(1, files.steps + 1):
         rng = random.Random(step)
         ledger = Ledger()
         files = FaultyFiles()
         files.crash_at = step
         with pytest.raises(Crashed):
-            installed_story.live(files, ledger, seed=1)
+            snapshot_install_scenario.live(files, ledger, seed=1)
         files = files.after_crash(survival, rng)
         files.crash_at = rng.randrange(1, 25)
         with suppress(Crashed):
-            installed_story.live(files, ledger, seed=step)
+            snapshot_install_scenario.live(files, ledger, seed=step)
         files = files.after_crash(rng.choice(list(Survival)), rng)
-        life = installed_story.live(files, ledger, seed=3)
-        assert life.state == installed_story.state_at(installed_story.LAST)
+        life = snapshot_install_scenario.live(files, ledger, seed=3)
+        assert life.state == snapshot_install_scenario.state_at(snapshot_install_scenario.LAST)
 
 
 def test_a_process_killed_before_its_fsync_does_not_count_on_it_later() -> None:

@@ -1,0 +1,86 @@
+"""Checks from the client's side that no member responds to a session that has expired.
+
+One probe per member owns an ephemeral znode, and keeps listing the znodes of all probes. It neither writes nor moves
+to another member, as the load's clients do: either would hide a missing lease.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Collection
+from contextlib import suppress
+
+from raftkeeper.client import wire
+
+from .recorder import ROOT
+from .workload import CLIENT_PORT, Nodes
+from harness.session import NotConnectedError, WireSession, now_us
+
+TIMEOUT_MS = 4_000
+"""The default minimum, so that sessions expire during the longer faults."""
+PAUSE_S = 0.1
+RESPONSE_DEADLINE_S = 15.0
+"""Longer than a member stays frozen, so that its first responses afterwards are checked."""
+
+
+class LeaseChecker:
+    """Once any client has seen a session's znode gone, no later request of that session may get a response."""
+
+    def __init__(self) -> None:
+        self.violations: dict[str, str] = {}
+        self.gone_us: dict[str, int] = {}
+        """When each znode was first seen to be gone."""
+        self._created_zxid: dict[str, int] = {}
+
+    def created(self, name: str, zxid: int) -> None:
+        self._created_zxid[name] = zxid
+
+    def listed(
+        self, owner: str, names: Collection[str], *, zxid: int, sent_us: int, received_us: int
+    ) -> None:
+        """Record a listing that the session with the znode `owner` received."""
+        for name, created_zxid in tuple(self._created_zxid.items()):
+            if created_zxid <= zxid and name not in names:
+                self.gone_us[name] = received_us
+                del self._created_zxid[name]
+        late_us = sent_us - self.gone_us.get(owner, sent_us)
+        if late_us > 0:
+            self.violations[owner] = (
+                f"the owner of {owner} got a response to a request sent {late_us // 1000} ms after its session expired"
+            )
+
+
+async def probe(checker: LeaseChecker, slot: int, nodes: Nodes) -> None:
+    """Hold one session after another at the member in `slot`, until cancelled."""
+    while True:
+        await asyncio.sleep(PAUSE_S)
+        if host := dict(nodes()).get(slot):
+            session = WireSession(0, TIMEOUT_MS)
+            try:
+                with suppress(NotConnectedError):
+                    await session.connect(slot, host, CLIENT_PORT)
+                    await _hold(checker, session)
+            finally:
+                session.drop()
+
+
+async def _hold(checker: LeaseChecker, session: WireSession) -> None:
+    name = f"probe-{session.node}-{session.id:x}"
+    body = wire.create_body(f"{ROOT}/{name}", b"", wire.EPHEMERAL)
+    checker.created(name, (await _call(session, wire.CREATE, body)).zxid)
+    while True:
+        sent_us = now_us()
+        reply = await _call(session, wire.GET_CHILDREN, wire.read_body(ROOT))
+        names = wire.parse_names(reply.body)
+        checker.listed(name, names, zxid=reply.zxid, sent_us=sent_us, received_us=now_us())
+        await asyncio.sleep(PAUSE_S)
+
+
+async def _call(session: WireSession, op: int, body: bytes) -> wire.Response:
+    replies: list[wire.Response | None] = []
+    session.send(lambda xid: wire.request_frame(xid, op, body), replies.append)
+    await session.settled(RESPONSE_DEADLINE_S)
+    (reply,) = replies
+    if reply is None or reply.error:
+        raise NotConnectedError("the request failed")
+    return reply
