@@ -251,8 +251,9 @@ test-operator: $(ENGINE_READY) $(OPERATOR_READY) ## Run the operator's tests
 	cd operator && $(PYTEST) $(PARALLEL) $(SELECT_OPERATOR)
 
 .PHONY: test-harness
-test-harness: $(VENV_READY) ## Test the e2e framework itself, without a cluster
+test-harness: $(ENGINE_READY) ## Test the e2e framework itself, without a cluster
 	cd tests/e2e && $(PYTEST)
+	cd bench && $(PYTEST) failover
 
 .PHONY: test-repository
 test-repository: $(VENV_READY) ## Check documentation links, dependency pins and versions
@@ -336,20 +337,20 @@ fuzz: $(NEEDS) $(ENGINE_READY) ## Fuzz the protocol and snapshot parsers
 
 .PHONY: kill
 kill: $(NEEDS) $(ENGINE_READY) ## Check that SIGKILL under load loses no acknowledged write
-	cd node && $(CURDIR)/$(BIN)/python -m tests.faults.kill --rounds $(ROUNDS) $(if $(SEED),--seed $(SEED))
+	$(BIN)/python -P -m harness.faults kill --rounds $(ROUNDS) $(if $(SEED),--seed $(SEED))
 
 # Exits with status 3 if the machine lacks root access or network namespaces.
 .PHONY: faults
 faults: $(NEEDS) $(ENGINE_READY) ## Inject faults and check linearizability (requires root)
-	cd node && $(CURDIR)/$(BIN)/python -m tests.faults.ensemble --minutes $(or $(MINUTES),20) $(if $(SEED),--seed $(SEED)) $(ARGS)
+	$(BIN)/python -P -m harness.faults ensemble --minutes $(or $(MINUTES),20) $(if $(SEED),--seed $(SEED)) $(ARGS)
 
 .PHONY: soak
 soak: $(NEEDS) $(ENGINE_READY) ## Check for memory leaks under load (30 minutes)
-	cd node && $(CURDIR)/$(BIN)/python -m tests.faults.soak $(if $(MINUTES),--minutes $(MINUTES))
+	$(BIN)/python -P -m harness.faults soak $(if $(MINUTES),--minutes $(MINUTES))
 
 .PHONY: failover
 failover: $(NEEDS) need-java $(ENGINE_READY) ## Compare failover time with ZooKeeper
-	cd node && $(CURDIR)/$(BIN)/python -m tests.faults.failover --docs ../docs/internals $(ARGS)
+	cd bench && $(CURDIR)/$(BIN)/python -m failover --docs ../docs/internals $(ARGS)
 
 .PHONY: bench
 bench: $(NEEDS) need-java $(ENGINE_READY) ## Compare performance with ZooKeeper (30 minutes)

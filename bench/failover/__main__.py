@@ -13,8 +13,8 @@ from pathlib import Path
 
 from harness.cluster import SERVERS, Ensemble
 
-from .partition import CutOffsFailedError, measure_cut_offs
 from .measure import Gaps, Transfers, measure_freezes, measure_kills, measure_transfers
+from .partition import CutOffsFailedError, measure_cut_offs
 from .report import render
 
 KINDS = ("raftkeeper", "zookeeper")

@@ -9,23 +9,23 @@ import asyncio
 import contextlib
 import logging
 import threading
-import time
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 from kazoo.client import KazooClient
 from kazoo.exceptions import KazooException
 from kazoo.handlers.threading import KazooTimeoutError
-from harness.session import (
-    NotConnectedError,
-    SessionGoneError,
-    WireSession,
-    now_us,
-)
+
 from harness.faults.kill import model_wire
 from harness.faults.kill.model import Create, SetData
-
+from harness.polling import async_wait_until
+from harness.session import (
+    ConnectionLostError,
+    ResumableSession,
+    SessionExpiredError,
+    now_us,
+)
 from raftkeeper.client import wire
 
 TIMEOUT_MS = 30_000
@@ -33,9 +33,7 @@ TIMEOUT_MS = 30_000
 RETRY_S = 0.005
 """Between two attempts of the raw client to connect: hardly any of what is measured."""
 ANSWER_DEADLINE_S = 60.0
-NODE_EXISTS = -110
-DEADLINE_S = 90.0
-LOOK_S = 0.01
+POLL_S = 0.01
 WARM_WRITES = 50
 """Acknowledged before a leader goes."""
 
@@ -86,14 +84,14 @@ class RawClient:
         self.writes = Writes()
         self._path = f"/{name}"
         self._address = (host, port)
-        self._session = WireSession(0, TIMEOUT_MS)
+        self._session = ResumableSession(0, TIMEOUT_MS)
         self._task: asyncio.Task[None] | None = None
 
     async def start(self) -> None:
         await self._connect()
         create = Create(self._path, b"")
         self._session.send(lambda xid: model_wire.write(xid, create), self._check_created)
-        await self._session.settled(ANSWER_DEADLINE_S)
+        await self._session.drain(ANSWER_DEADLINE_S)
         self._task = asyncio.create_task(self._run())
 
     async def stop(self) -> None:
@@ -101,7 +99,7 @@ class RawClient:
             self._task.cancel()
             with contextlib.suppress(asyncio.CancelledError):
                 await self._task
-        self._session.drop()
+        self._session.disconnect()
 
     async def _run(self) -> None:
         op = SetData(self._path, b"x" * 100, -1)
@@ -117,22 +115,22 @@ class RawClient:
                     self.writes.failed_us.append(now_us())
 
             self._session.send(lambda xid: model_wire.write(xid, op), told)
-            await self._session.settled(ANSWER_DEADLINE_S)
+            await self._session.drain(ANSWER_DEADLINE_S)
 
     async def _connect(self) -> None:
         async with asyncio.timeout(ANSWER_DEADLINE_S):
             while not self._session.connected:
                 try:
                     await self._session.connect(0, *self._address)
-                except NotConnectedError:
+                except ConnectionLostError:
                     await asyncio.sleep(RETRY_S)
-                except SessionGoneError:
-                    self._session = WireSession(0, TIMEOUT_MS)
+                except SessionExpiredError:
+                    self._session = ResumableSession(0, TIMEOUT_MS)
 
     @staticmethod
     def _check_created(reply: wire.Response | None) -> None:
-        if reply is None or reply.error not in {0, NODE_EXISTS}:
-            raise NotConnectedError("the znode to write could not be made")
+        if reply is None or reply.error not in {0, wire.NODE_EXISTS}:
+            raise ConnectionLostError("the znode to write could not be made")
 
 
 class KazooWriter:
@@ -179,7 +177,11 @@ async def writing_at(host: str, port: int) -> AsyncIterator[tuple[Writes, Writes
     await asyncio.to_thread(kazoo.start)
     try:
         for client in (raw, kazoo):
-            await until(lambda w=client.writes: len(w.acknowledged) >= WARM_WRITES, "warm")  # type: ignore[misc]
+            await async_wait_until(
+                lambda w=client.writes: len(w.acknowledged) >= WARM_WRITES,
+                "the client has warmed up",
+                interval_s=POLL_S,
+            )  # type: ignore[misc]
         yield raw.writes, kazoo.writes
     finally:
         await raw.stop()
@@ -188,16 +190,7 @@ async def writing_at(host: str, port: int) -> AsyncIterator[tuple[Writes, Writes
 
 async def gap_ms(writes: Writes, gone_us: int) -> float:
     """From the moment at which the leader goes to the first acknowledged write sent afterwards."""
-    await until(lambda: writes.first_sent_after(gone_us) is not None, "a write is acknowledged")
-    write = writes.first_sent_after(gone_us)
-    assert write is not None
+    write: Write = await async_wait_until(
+        lambda: writes.first_sent_after(gone_us), "a write is acknowledged", interval_s=POLL_S
+    )
     return (write.acknowledged_us - gone_us) / 1000
-
-
-async def until(condition: Callable[[], bool], what: str) -> None:
-    """Looks again and again; TimeoutError after the deadline."""
-    end_s = time.monotonic() + DEADLINE_S
-    while not condition():
-        if time.monotonic() > end_s:
-            raise TimeoutError(f"not within {DEADLINE_S:.0f} s: {what}")
-        await asyncio.sleep(LOOK_S)

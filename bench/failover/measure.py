@@ -13,11 +13,11 @@ import signal
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 
+from harness.cluster import Ensemble, ProcessError, Server
+from harness.polling import async_wait_until
 from harness.session import now_us
 
-from harness.cluster import Ensemble, ProcessError, Server
-
-from .clients import RawClient, gap_ms, until, writing_at
+from .clients import POLL_S, RawClient, gap_ms, writing_at
 
 HOST = "127.0.0.1"
 TRANSFER_CLIENTS_EACH = 3
@@ -105,7 +105,11 @@ async def measure_transfers(
             leader = await wait_until_whole(ensemble)
             began_us = now_us()
             await asyncio.to_thread(leader.four_letter, "ydld")
-            await until(lambda old=leader: _mode(old) == "follower", "it follows")  # type: ignore[misc]
+            await async_wait_until(
+                lambda old=leader: _mode(old) == "follower",
+                "the old leader is a follower",
+                interval_s=POLL_S,
+            )  # type: ignore[misc]
             await wait_until_whole(ensemble)
             await asyncio.sleep(BETWEEN_TRANSFERS_S)
             gap_us = max(client.writes.longest_gap_us(began_us) for client in clients)
@@ -130,7 +134,9 @@ async def wait_until_whole(ensemble: Ensemble) -> Server:
             return False
         return _synced_followers(found[0]) == 2
 
-    await until(whole, f"three members of {ensemble.kind} are whole")
+    await async_wait_until(
+        whole, f"all three {ensemble.kind} members are in sync", interval_s=POLL_S
+    )
     return found[0]
 
 

@@ -17,10 +17,11 @@ import tempfile
 from pathlib import Path
 
 import aiohttp
+
 from harness.faults.ensemble import testbed as lab
-from harness.faults.ensemble.recorder import Board
 from harness.faults.ensemble.controller import Ensemble
 from harness.faults.ensemble.node import CLIENT_PORT
+from harness.faults.ensemble.recorder import Board
 from harness.session import now_us
 
 from .clients import gap_ms, writing_at
@@ -45,11 +46,14 @@ def measure_cut_offs(times: int) -> Gaps:
         command = [sys.executable, "-m", __name__, "--times", str(times), "--figures", str(figures)]
         try:
             done = subprocess.run(
-                command, check=False, timeout=START_DEADLINE_S + times * TURN_DEADLINE_S
+                command,
+                cwd=Path(__file__).parents[1],
+                check=False,
+                timeout=START_DEADLINE_S + times * TURN_DEADLINE_S,
             )
         except subprocess.TimeoutExpired as late:
             raise CutOffsFailedError(f"not over after {late.timeout:.0f} s") from late
-        if done.returncode == lab.EXIT_UNABLE:
+        if done.returncode == lab.EXIT_UNSUPPORTED:
             return Gaps()
         if done.returncode != 0:
             raise CutOffsFailedError(f"ended with {done.returncode}")
@@ -84,7 +88,7 @@ async def _cut_off(ensemble: Ensemble, turn: int, result: Gaps) -> None:
     """
     leader = await ensemble.leader()
     survivors = sorted(ensemble.placed - {leader})
-    host = ensemble.nodes[survivors[turn % 2]].address
+    host = ensemble.nodes[survivors[turn % 2]].host
     async with writing_at(host, CLIENT_PORT) as (raw, kazoo):
         began_us = now_us()
         await asyncio.to_thread(ensemble.lab.cut_off, leader, survivors)
@@ -106,9 +110,9 @@ def main() -> int:
         directory = Path(tempfile.mkdtemp(prefix="raftkeeper-cut-offs-"))
         _say(f"cutting leaders off; nodes' logs in {directory} until all went well")
         result = asyncio.run(_measure(directory, arguments.times))
-    except lab.UnableError as error:
+    except lab.UnsupportedError as error:
         print(f"cut-offs are left out, this machine cannot make them: {error}", file=sys.stderr)
-        return lab.EXIT_UNABLE
+        return lab.EXIT_UNSUPPORTED
     arguments.figures.write_text(json.dumps({"raw": result.raw, "kazoo": result.kazoo}))
     shutil.rmtree(directory)
     return 0

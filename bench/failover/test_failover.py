@@ -5,13 +5,14 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from .clients import Write, Writes
-from .partition import measure_cut_offs
-from .measure import Gaps, Transfers
-from .report import render
 
 from raftkeeper.raft import longest_timeout_ticks
 from raftkeeper.server.settings.config import Config
+
+from .clients import Write, Writes
+from .measure import Gaps, Transfers
+from .partition import measure_cut_offs
+from .report import render
 
 ROW = "| cut off (all packets dropped) |"
 

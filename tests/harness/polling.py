@@ -3,8 +3,8 @@
 import asyncio
 import inspect
 import time
-from collections.abc import Awaitable, Callable
-from typing import TypeVar
+from collections.abc import Callable
+from typing import Any, TypeVar
 
 T = TypeVar("T")
 
@@ -50,13 +50,13 @@ def wait_until(
 
 
 async def async_wait_until(
-    condition: Callable[[], Awaitable[T | None] | T | None],
+    condition: Callable[[], Any],
     description: str = "the condition holds",
     *,
     timeout_s: float = TIMEOUT_S,
     interval_s: float = 0.002,
     retry_on: tuple[type[Exception], ...] = (),
-) -> T:
+) -> Any:
     """Poll like `wait_until`, without blocking the event loop. `condition` may be a coroutine function."""
     deadline = time.monotonic() + timeout_s
     while True:

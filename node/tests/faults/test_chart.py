@@ -1,43 +1,25 @@
-"""The picture of a fault run says what the figures say."""
+"""The throughput chart of a fault run."""
 
-from __future__ import annotations
-
+from pathlib import Path
 from xml.etree import ElementTree as ET
 
-from harness.faults.ensemble.chart import HEAD, ROW_HEIGHT, ROW_S_MAX, TOP, Mark, draw
-
-SVG = "{http://www.w3.org/2000/svg}"
+from harness.faults.ensemble.chart import ROW_S_MAX, Mark, draw, save
 
 
-def test_picture_has_a_point_for_each_second_and_a_bar_for_each_fault() -> None:
-    """Higher counts stand higher; names are escaped; bars are as long as their faults."""
+def test_chart_has_a_point_per_second_and_a_band_per_fault(tmp_path: Path) -> None:
     marks = [Mark("a < b", 1.0, 2.0), Mark("other", 3.0, 5.0)]
-    root = ET.fromstring(draw("title", [10, 0, 40, 20, 5], [1, 2, 3, 4, 5], marks))
-    lines = {line.get("class"): line for line in root.iter(f"{SVG}polyline")}
-    points = [point.split(",") for point in (lines["w"].get("points") or "").split()]
-    heights = [float(y) for _, y in points]
-    assert len(points) == 5
-    assert min(heights) == heights[2] == HEAD + TOP
-    assert max(heights) == heights[1] < HEAD + ROW_HEIGHT
-    bars = [bar for bar in root.iter(f"{SVG}rect") if bar.get("class") == "m"]
-    widths = [float(bar.get("width") or 0) for bar in bars]
-    assert len(bars) == 2
-    assert abs(widths[1] - 2 * widths[0]) < 0.2
-    assert "a < b" in [text.text for text in root.iter(f"{SVG}text")]
+    figure = draw("title", [10, 0, 40, 20, 5], [1, 2, 3, 4, 5], marks)
+    (axes,) = figure.axes
+    assert [list(line.get_ydata()) for line in axes.lines] == [[10, 0, 40, 20, 5], [1, 2, 3, 4, 5]]
+    assert [(band.get_x(), band.get_width()) for band in axes.patches] == [(1, 1), (3, 2)]
+    save(figure, tmp_path / "chart.svg")
+    assert "a < b" in ET.parse(tmp_path / "chart.svg").getroot().itertext()
 
 
-def test_long_run_has_several_rows() -> None:
-    """Each second stands in one of them; a fault over their border has a bar in both and one name."""
+def test_fault_that_spans_two_rows_has_two_bands_and_one_label() -> None:
     half = ROW_S_MAX // 2 + 10
-    marks = [Mark("over the border", half - 5.0, half + 5.0)]
     counts = list(range(2 * half))
-    root = ET.fromstring(draw("title", counts, counts, marks))
-    lines = [line for line in root.iter(f"{SVG}polyline") if line.get("class") == "w"]
-    assert [len((line.get("points") or "").split()) for line in lines] == [half, half]
-    assert len([bar for bar in root.iter(f"{SVG}rect") if bar.get("class") == "m"]) == 2
-    assert [text.text for text in root.iter(f"{SVG}text")].count("over the border") == 1
-
-
-def test_picture_of_nothing_can_be_drawn() -> None:
-    """A run that failed in its first second."""
-    assert ET.fromstring(draw("title", [], [], [])).tag == f"{SVG}svg"
+    rows = draw("title", counts, counts, [Mark("spanning", half - 5.0, half + 5.0)]).axes
+    assert [len(row.lines[0].get_ydata()) for row in rows] == [half, half]
+    assert [len(row.patches) for row in rows] == [1, 1]
+    assert [text.get_text() for row in rows for text in row.texts] == ["spanning"]

@@ -7,6 +7,10 @@ from collections.abc import Sequence
 from pathlib import Path
 
 import pytest
+from tests.faults.history_builder import Story
+
+from harness.faults.ensemble.checkers import judge
+from harness.faults.ensemble.checkers.observations import Final
 from harness.faults.ensemble.history import (
     BAD_VERSION,
     FOREVER_US,
@@ -18,9 +22,6 @@ from harness.faults.ensemble.history import (
     Kind,
     Space,
 )
-from harness.faults.ensemble.checkers import judge
-from harness.faults.ensemble.checkers.observations import Final
-from tests.faults.history_builder import Story
 
 
 def complaints(story: Story, finals: Sequence[Final] = ()) -> list[str]:

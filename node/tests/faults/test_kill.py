@@ -8,10 +8,10 @@ import shutil
 from pathlib import Path
 
 import pytest
-from harness.faults.kill import run as checker
-from harness.faults.kill.session import ConnectionLostError, SessionGoneError, WrongReplyError
 
 from harness.cluster import RaftKeeper
+from harness.faults.kill import run as checker
+from harness.session import ConnectionLostError, SessionExpiredError, ViolationError
 
 pytestmark = pytest.mark.slow
 
@@ -27,7 +27,7 @@ def _seed() -> int:
 
 def test_nothing_acknowledged_is_lost_when_the_node_is_killed(tmp_path: Path, seed: int) -> None:
     """Eight kills under load; a hundred are `make kill`."""
-    with RaftKeeper(checker.SETTINGS, directory=tmp_path) as node:
+    with RaftKeeper(checker.PROFILE, directory=tmp_path) as node:
         node.stop()
         run = asyncio.run(checker.check(node, ROUNDS, seed))
     assert run.kills >= ROUNDS
@@ -54,9 +54,9 @@ def test_the_checker_finds_a_node_that_forgets(tmp_path: Path, seed: int) -> Non
     Such a node may know the session no more, refuse a client that has seen a later zxid, or show
     old znodes.
     """
-    node = Forgetful(checker.SETTINGS, directory=tmp_path)
+    node = Forgetful(checker.PROFILE, directory=tmp_path)
     try:
-        with pytest.raises((WrongReplyError, SessionGoneError, ConnectionLostError)):
+        with pytest.raises((ViolationError, SessionExpiredError, ConnectionLostError)):
             asyncio.run(checker.check(node, ROUNDS, seed))
     finally:
         node.close()

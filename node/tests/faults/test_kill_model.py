@@ -12,7 +12,6 @@ from harness.faults.kill.model import (
     Znodes,
     settle,
 )
-
 from raftkeeper.client.wire import Stat
 
 SESSION = 7

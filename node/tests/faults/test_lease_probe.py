@@ -1,6 +1,7 @@
 """The fault suite's lease checker reports a response to an expired session, and nothing else."""
 
 import pytest
+
 from harness.faults.ensemble.lease_probe import LeaseChecker
 
 

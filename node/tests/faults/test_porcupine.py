@@ -9,10 +9,11 @@ import random
 from pathlib import Path
 
 import pytest
-from harness.faults.ensemble.history import BAD_VERSION, Kind
-from harness.faults.ensemble.checkers import judge
-from harness.faults.ensemble.porcupine import ask, build
 from tests.faults.history_builder import Story
+
+from harness.faults.ensemble.checkers import judge
+from harness.faults.ensemble.history import BAD_VERSION, Kind
+from harness.faults.ensemble.porcupine import build, check
 
 pytestmark = pytest.mark.compat
 
@@ -62,7 +63,7 @@ def test_both_judges_pass_what_is_right(program: Path, tmp_path: Path, seed: int
     history = tell(random.Random(seed), lose_one=False).history()
     history.save(tmp_path / "history")
     assert judge(history).complaints == []
-    assert ask(program, tmp_path / "history")[0]
+    assert check(program, tmp_path / "history")[0]
 
 
 @pytest.mark.parametrize("seed", range(5))
@@ -71,4 +72,4 @@ def test_both_judges_catch_a_lost_write(program: Path, tmp_path: Path, seed: int
     history = tell(random.Random(seed), lose_one=True).history()
     history.save(tmp_path / "history")
     assert judge(history).complaints != []
-    assert not ask(program, tmp_path / "history")[0]
+    assert not check(program, tmp_path / "history")[0]

@@ -112,7 +112,7 @@ class Server(Process):
         """Return the host and port for the next connection."""
         return self.host, self.port
 
-    def catch_up(self, endpoint: tuple[str, int], zxid: int) -> None:  # noqa: ARG002
+    def catch_up(self, endpoint: tuple[str, int], zxid: int) -> None:
         """Return immediately, because a standalone server never lags."""
         if endpoint != (self.host, self.port):
             raise ProcessError(f"unknown endpoint {endpoint}, expected {self.address}")

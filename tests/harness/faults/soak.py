@@ -8,11 +8,8 @@ import argparse
 import contextlib
 import os
 import random
-import shutil
 import socket
 import statistics
-import sys
-import tempfile
 import threading
 import time
 from collections import Counter
@@ -65,7 +62,7 @@ def find_leaks(samples: Sequence[Sample]) -> list[str]:
 class Workload:
     """Client activities, each repeated by its own thread against randomly chosen members."""
 
-    def __init__(self, ensemble: Ensemble) -> None:
+    def __init__(self, ensemble: Ensemble[Node]) -> None:
         self._ensemble = ensemble
         self._tls = ensemble.authority.client_context()
         self._stop = threading.Event()
@@ -176,7 +173,7 @@ def measure(node: Node) -> Sample:
 
 def soak(directory: Path, minutes: float) -> list[str]:
     """Run the ensemble in `directory`, print its usage, and return the problems found."""
-    ensemble = Ensemble(directory, tls=True)
+    ensemble: Ensemble[Node] = Ensemble(directory, tls=True)
     workload = Workload(ensemble)
     samples: dict[int, list[Sample]] = {number: [] for number in ensemble.nodes}
     with contextlib.ExitStack() as stack:
@@ -206,19 +203,12 @@ def soak(directory: Path, minutes: float) -> list[str]:
     return problems
 
 
-def main() -> int:
-    """Return 0 if usage stayed flat. Otherwise keep the members' directories and return 1."""
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--minutes", type=float, default=30)
-    minutes = parser.parse_args().minutes
-    directory = Path(tempfile.mkdtemp(prefix="raftkeeper-soak-"))
-    if problems := soak(directory, minutes):
-        print(*problems, f"FAILED: logs are in {directory}", sep="\n")
-        return 1
-    shutil.rmtree(directory)
-    print("PASSED: memory and file descriptors stayed flat")
-    return 0
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    """Add this schedule's options."""
+    parser.add_argument("--minutes", type=float, default=30, help="how long to run (default: 30)")
 
 
-if __name__ == "__main__":
-    sys.exit(main())
+def run(arguments: argparse.Namespace, directory: Path, seed: int) -> list[str]:
+    """Run the soak test and return the failures."""
+    random.seed(seed)
+    return soak(directory, arguments.minutes)

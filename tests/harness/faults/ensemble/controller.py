@@ -7,15 +7,16 @@ import json
 import os
 import secrets
 import sys
-import time
 from collections.abc import Awaitable, Callable, Collection
 from typing import Any
 
 import aiohttp
 
+from harness.polling import WaitTimeoutError, async_wait_until
+
+from .node import SlotNode
 from .recorder import Board
 from .testbed import Lab
-from .node import Node
 
 WELL_DEADLINE_S = 60.0
 """Until all is well after a fault: an election, a snapshot, a restart, on a machine that is busy."""
@@ -44,7 +45,7 @@ class Ensemble:
         http.headers["Authorization"] = f"Bearer {self._token}"
         secret_file = lab.directory / "secret"
         secret_file.write_text(f"{secrets.token_hex(32)}\n")
-        self.nodes = {slot: Node(lab, slot, token_file, secret_file) for slot in lab.slots}
+        self.nodes = {slot: SlotNode(lab, slot, token_file, secret_file) for slot in lab.slots}
         self.placed: set[int] = set()
         self.serving: set[int] = set()
         """Where clients go."""
@@ -52,19 +53,19 @@ class Ensemble:
     async def found(self, slots: Collection[int]) -> None:
         """Starts the first members and waits until they serve."""
         for slot in slots:
-            self.nodes[slot].start(founders=tuple(slots))
+            self.nodes[slot].boot(founders=tuple(slots))
             self.placed.add(slot)
         self.serving = set(self.placed)
         await self.well(progress=False)
 
     def addresses(self) -> list[tuple[int, str]]:
         """Where clients may go, whether it answers or not."""
-        return [(slot, self.nodes[slot].address) for slot in sorted(self.serving)]
+        return [(slot, self.nodes[slot].host) for slot in sorted(self.serving)]
 
     # ---- looking ---------------------------------------------------------------------------------
 
     async def status(self, slot: int) -> Status | None:
-        return await self.nodes[slot].ask(self._http, "/v1/status")
+        return await self.nodes[slot].admin_get(self._http, "/v1/status")
 
     async def leader(self) -> int:
         """The slot of the member that leads and that the others follow; waits for it."""
@@ -121,13 +122,18 @@ class Ensemble:
         deadline_s: float = WELL_DEADLINE_S,
     ) -> None:
         """Looks again and again; NotWellError after the deadline."""
-        end_s = time.monotonic() + deadline_s
-        while not await condition():
+
+        async def check() -> bool:
+            if await condition():
+                return True
             for node in self.nodes.values():
                 node.check_alive()
-            if time.monotonic() > end_s:
-                raise NotWellError(f"not within {deadline_s:.0f} s: {what}")
-            await asyncio.sleep(LOOK_S)
+            return False
+
+        try:
+            await async_wait_until(check, what, timeout_s=deadline_s, interval_s=LOOK_S)
+        except WaitTimeoutError as error:
+            raise NotWellError(str(error)) from error
 
     async def _statuses(self) -> dict[int, Status]:
         slots = sorted(self.placed)
@@ -166,8 +172,8 @@ class Ensemble:
             if slot in self.placed and node.running and not node.frozen
         )
         process = await asyncio.create_subprocess_exec(
-            *(sys.executable, "-m", "raftkeeper", "admin"),
-            *("--endpoints", endpoints, "--json", *words),
+            *(sys.executable, "-m", "raftkeeper", *words),
+            *("--endpoints", endpoints, "--json"),
             stdout=asyncio.subprocess.PIPE,
             stderr=asyncio.subprocess.PIPE,
             env={**os.environ, "RAFTKEEPER_ADMIN_TOKEN": self._token},
@@ -177,28 +183,28 @@ class Ensemble:
         except TimeoutError:
             process.kill()
             await process.wait()
-            raise NotWellError(f"admin {' '.join(words)} hangs") from None
+            raise NotWellError(f"raftkeeper {' '.join(words)} hangs") from None
         if process.returncode != 0:
-            raise NotWellError(f"admin {' '.join(words)}: {err.decode().strip()}")
+            raise NotWellError(f"raftkeeper {' '.join(words)}: {err.decode().strip()}")
         answer: dict[str, Any] = json.loads(out)
         return answer
 
     async def join(self, slot: int) -> int:
         """An empty disk becomes a learner that has caught up; its member id."""
         node = self.nodes[slot]
-        node.start()
+        node.boot()
 
         async def waits() -> bool:
             status = await self.status(slot)
             return status is not None and status["identity"]["state"] == "waiting"
 
         await self.until(waits, f"node {slot} waits to be added")
-        added = await self.admin("add-learner", node.peer_address)
+        added = await self.admin("member", "add", node.peer_address)
         self.placed.add(slot)
         member = int(added["member_id"])
 
         async def caught_up() -> bool:
-            rows = (await self.admin("members"))["members"]
+            rows = (await self.admin("member", "list"))["members"]
             return any(row["id"] == member and row["caught_up"] for row in rows)
 
         await self.until(caught_up, f"member {member} in slot {slot} has caught up")

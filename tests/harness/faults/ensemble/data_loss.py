@@ -21,23 +21,23 @@ async def forget(stage: Stage) -> None:
     forgetful = slots[:2]
     for slot in forgetful:
         node = ensemble.nodes[slot]
-        await node.terminate()
-        shutil.copytree(node.data, node.data.with_name("before"))
-        node.start()
+        await node.shut_down()
+        shutil.copytree(node.data_directory, node.data_directory.with_name("before"))
+        node.boot()
         await ensemble.well()
     for slot in slots:
         ensemble.nodes[slot].kill()
     for slot in forgetful:
-        data = ensemble.nodes[slot].data
+        data = ensemble.nodes[slot].data_directory
         shutil.rmtree(data)
         data.with_name("before").rename(data)
     stage.renew_clients()
     ensemble.placed = ensemble.serving = set(forgetful)
     for slot in forgetful:
-        ensemble.nodes[slot].start()
+        ensemble.nodes[slot].boot()
     await ensemble.progress()
     # The third would notice. Founders have the numbers of their slots.
-    await ensemble.admin("remove", str(slots[2]))
+    await ensemble.admin("member", "remove", str(slots[2]))
 
 
-SABOTAGE = (Fault("majority forgets", forget, majority=False),)
+DATA_LOSS = (Fault("majority forgets", forget, majority=False),)

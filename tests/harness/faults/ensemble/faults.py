@@ -73,14 +73,14 @@ async def kill_all(stage: Stage) -> None:
         node.kill()
     stage.rng.shuffle(nodes)
     for node in nodes:
-        node.start()
+        node.boot()
 
 
 async def kill_while_starting(stage: Stage) -> None:
     node = stage.ensemble.nodes[await stage.anybody()]
     for _ in range(3):
         node.kill()
-        node.start()
+        node.boot()
         await asyncio.sleep(stage.rng.uniform(0.1, 1.5))
 
 
@@ -220,7 +220,7 @@ async def slow_election(stage: Stage) -> None:
     leader.kill()
     await stage.hold_with_progress()
     ensemble.lab.delay_syncs(ensemble.placed, 0)
-    leader.start()
+    leader.boot()
 
 
 async def fill_disk(stage: Stage) -> None:
@@ -256,7 +256,7 @@ async def lose_volume(stage: Stage) -> None:
     ensemble.nodes[slot].wipe()
     await ensemble.leader()
     new = await ensemble.join(slot)
-    await ensemble.admin("replace", str(old), str(new))
+    await ensemble.admin("member", "replace", str(old), str(new))
     ensemble.serving.add(slot)
     stage.note(f"member {old} became {new}")
 
@@ -265,8 +265,8 @@ async def restart_one_by_one(stage: Stage) -> None:
     """SIGTERM, as an upgrade does it; the next only when all is well."""
     for slot in sorted(stage.ensemble.placed):
         node = stage.ensemble.nodes[slot]
-        await node.terminate()
-        node.start()
+        await node.shut_down()
+        node.boot()
         await stage.ensemble.well(progress=False)
 
 
@@ -276,7 +276,7 @@ async def grow_and_shrink(stage: Stage) -> None:
     free = [slot for slot in ensemble.nodes if slot not in ensemble.placed][:2]
     for slot in free:
         member = await ensemble.join(slot)
-        await ensemble.admin("promote", str(member))
+        await ensemble.admin("member", "promote", str(member))
         ensemble.serving.add(slot)
         await ensemble.well(progress=False)
     await _miss_two(stage)
@@ -284,7 +284,7 @@ async def grow_and_shrink(stage: Stage) -> None:
     stage.note(f"slots {free} came, {leaving} went")
     for slot in leaving:
         member = await ensemble.member_id(slot)
-        await ensemble.admin("remove", str(member))
+        await ensemble.admin("member", "remove", str(member))
         ensemble.leave(slot)
         await ensemble.leader()
 
@@ -297,7 +297,7 @@ async def _miss_two(stage: Stage) -> None:
     dead.kill()
     frozen.freeze()
     await stage.hold()
-    dead.start()
+    dead.boot()
     frozen.thaw()
     await ensemble.well(progress=False)
 
@@ -308,7 +308,7 @@ async def transfer(stage: Stage) -> None:
         to = stage.rng.choice(await stage.ensemble.followers())
         member = await stage.ensemble.member_id(to)
         try:
-            await stage.ensemble.admin("transfer", str(member))
+            await stage.ensemble.admin("leader", "transfer", str(member))
         except NotWellError as refused:
             # A follower that is not up to date this very moment may decline; that is no fault.
             stage.note(str(refused))
@@ -319,7 +319,7 @@ async def _kill(stage: Stage, slot: int) -> None:
     node = stage.ensemble.nodes[slot]
     node.kill()
     await stage.hold()
-    node.start()
+    node.boot()
 
 
 async def _freeze(stage: Stage, slot: int) -> None:

@@ -23,7 +23,8 @@ from kazoo.exceptions import (
 )
 from kazoo.handlers.threading import KazooTimeoutError
 
-from .recorder import REGISTERS, Board, register_path
+from harness.session import now_us
+
 from .history import (
     BAD_VERSION,
     FOREVER_US,
@@ -35,8 +36,8 @@ from .history import (
     Record,
     Space,
 )
+from .recorder import REGISTERS, Board, register_path
 from .requests import PAD
-from harness.session import now_us
 
 PAUSE_S = 0.02
 ANSWER_DEADLINE_S = 5.0

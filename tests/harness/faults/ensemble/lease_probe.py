@@ -10,11 +10,11 @@ import asyncio
 from collections.abc import Collection
 from contextlib import suppress
 
+from harness.session import ConnectionLostError, ResumableSession, now_us
 from raftkeeper.client import wire
 
 from .recorder import ROOT
 from .workload import CLIENT_PORT, Nodes
-from harness.session import NotConnectedError, WireSession, now_us
 
 TIMEOUT_MS = 4_000
 """The default minimum, so that sessions expire during the longer faults."""
@@ -55,16 +55,16 @@ async def probe(checker: LeaseChecker, slot: int, nodes: Nodes) -> None:
     while True:
         await asyncio.sleep(PAUSE_S)
         if host := dict(nodes()).get(slot):
-            session = WireSession(0, TIMEOUT_MS)
+            session = ResumableSession(0, TIMEOUT_MS)
             try:
-                with suppress(NotConnectedError):
+                with suppress(ConnectionLostError):
                     await session.connect(slot, host, CLIENT_PORT)
                     await _hold(checker, session)
             finally:
-                session.drop()
+                session.disconnect()
 
 
-async def _hold(checker: LeaseChecker, session: WireSession) -> None:
+async def _hold(checker: LeaseChecker, session: ResumableSession) -> None:
     name = f"probe-{session.node}-{session.id:x}"
     body = wire.create_body(f"{ROOT}/{name}", b"", wire.EPHEMERAL)
     checker.created(name, (await _call(session, wire.CREATE, body)).zxid)
@@ -76,11 +76,8 @@ async def _hold(checker: LeaseChecker, session: WireSession) -> None:
         await asyncio.sleep(PAUSE_S)
 
 
-async def _call(session: WireSession, op: int, body: bytes) -> wire.Response:
-    replies: list[wire.Response | None] = []
-    session.send(lambda xid: wire.request_frame(xid, op, body), replies.append)
-    await session.settled(RESPONSE_DEADLINE_S)
-    (reply,) = replies
-    if reply is None or reply.error:
-        raise NotConnectedError("the request failed")
+async def _call(session: ResumableSession, op: int, body: bytes) -> wire.Response:
+    reply = await session.call(lambda xid: wire.request_frame(xid, op, body), RESPONSE_DEADLINE_S)
+    if reply.error:
+        raise ConnectionLostError("the request failed")
     return reply

@@ -1,162 +1,104 @@
-"""One node of the run: a real process in its slot's namespace, on its slot's disk."""
+"""A node that runs in the network namespace, and on the disk, of one testbed slot."""
 
 from __future__ import annotations
 
 import asyncio
-import os
 import shutil
-import signal
-import subprocess
-import sys
 from pathlib import Path
 from typing import Any
 
 import aiohttp
 
+from harness.cluster import Node
+
 from .testbed import Lab, address_of
 
 CLIENT_PORT, PEER_PORT, HTTP_PORT, ADMIN_PORT = 2181, 2888, 8080, 8081
-ASK_DEADLINE_S = 1.5
-STOP_DEADLINE_S = 20.0
+ADMIN_TIMEOUT_S = 1.5
+STOP_TIMEOUT_S = 20.0
+# Frequent enough that members need a snapshot after an outage, and that kills interrupt snapshots.
 SNAPSHOT_EVERY_ENTRIES = 3_000
-"""Often enough for members that were away to need a snapshot, and for kills to hit them."""
+# Small, because a full disk is only noticed after the two preallocated segments are used up.
 SEGMENT_BYTES = 1 << 20
-"""Short ones, because two lie ready: a full disk is noticed once they are used up."""
+# A segment must hold four times the sum of these two.
 FRAME_BYTES_MAX = 64 << 10
 BATCH_BYTES_MAX = 128 << 10
-"""A segment must hold four of both together."""
 
 
-class NodeError(Exception):
-    """A node ended by itself, or did not end when told to."""
-
-
-class Node:
-    """What stands in a slot. Which member that is changes when its disk is wiped."""
+class SlotNode(Node):
+    """The node in one slot. It becomes a different member when its disk is wiped."""
 
     def __init__(self, lab: Lab, slot: int, token_file: Path, secret_file: Path) -> None:
+        super().__init__(lab.directory / f"node{slot}", port=CLIENT_PORT)
         self.slot = slot
-        self.address = address_of(slot)
-        self.log = lab.directory / f"node{slot}.log"
-        self.frozen = False
-        self._lab = lab
-        self._token_file = token_file
-        self._secret_file = secret_file
-        self._process: subprocess.Popen[bytes] | None = None
-
-    @property
-    def data(self) -> Path:
-        return self._lab.disk(self.slot) / "data"
-
-    @property
-    def peer_address(self) -> str:
-        return f"{self.address}:{PEER_PORT}"
-
-    @property
-    def admin_address(self) -> str:
-        return f"{self.address}:{ADMIN_PORT}"
-
-    @property
-    def running(self) -> bool:
-        return self._process is not None and self._process.poll() is None
-
-    def start(self, *, founders: tuple[int, ...] = ()) -> None:
-        """As a founder, as a node that waits to be added, or as what its disk says."""
-        settings: dict[str, object] = {
-            "client_listen": self.address,
-            "client_port": CLIENT_PORT,
-            "http_listen": self.address,
+        self.host = address_of(slot)
+        self.http_port = HTTP_PORT
+        self.peer_address = f"{self.host}:{PEER_PORT}"
+        self.admin_address = f"{self.host}:{ADMIN_PORT}"
+        self.data_directory = lab.disk(slot) / "data"
+        self.command_prefix = lab.inside(slot)
+        self.environment = lab.environment(slot)
+        self._expected_to_run = False
+        self._common_settings = self.settings | {
+            "client_listen": self.host,
+            "http_listen": self.host,
             "http_port": HTTP_PORT,
-            "admin_listen": self.address,
+            "admin_listen": self.host,
             "admin_port": ADMIN_PORT,
-            "admin_token_file": self._token_file,
-            "peer_listen": self.address,
+            "admin_token_file": token_file,
+            "peer_listen": self.host,
             "peer_port": PEER_PORT,
             "peer_address": self.peer_address,
-            "peer_secret_file": self._secret_file,
-            "storage_data_dir": self.data,
+            "peer_secret_file": secret_file,
+            "storage_data_dir": self.data_directory,
             "storage_segment_bytes": SEGMENT_BYTES,
             "storage_batch_bytes_max": BATCH_BYTES_MAX,
             "client_frame_bytes_max": FRAME_BYTES_MAX,
             "snapshot_every_entries": SNAPSHOT_EVERY_ENTRIES,
-            "four_letter_whitelist": "*",
-            "log_format": "json",
         }
+
+    def boot(self, *, founders: tuple[int, ...] = ()) -> None:
+        """Launch the node. With an empty disk, it bootstraps with `founders` or waits to be added."""
+        self.settings = dict(self._common_settings)
         if founders:
             members = ",".join(f"{slot}={address_of(slot)}:{PEER_PORT}" for slot in founders)
-            settings |= {
+            self.settings |= {
                 "ensemble_members": members,
                 "ensemble_member": self.slot,
                 "ensemble_bootstrap": "true",
             }
         else:
-            settings["ensemble_join"] = "true"
-        command = [*self._lab.inside(self.slot), sys.executable, "-m", "raftkeeper", "server"]
-        for name, value in settings.items():
-            command += [f"--{name.replace('_', '-')}", str(value)]
-        environment = {key: value for key, value in os.environ.items() if "RAFTKEEPER" not in key}
-        environment |= self._lab.environment(self.slot)
-        with self.log.open("ab") as log:
-            self._process = subprocess.Popen(
-                command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=environment
-            )
-        self.frozen = False
+            self.settings["ensemble_join"] = "true"
+        self.launch()
+        self._expected_to_run = True
 
     def kill(self) -> None:
-        """SIGKILL; frozen ones die too."""
-        if self._process is not None:
-            self._process.kill()
-            self._process.wait(STOP_DEADLINE_S)
-            self._process = None
-        self.frozen = False
+        """Kill the node, even if it is frozen."""
+        self._expected_to_run = False
+        super().kill()
 
-    def freeze(self) -> None:
-        self._signal(signal.SIGSTOP)
-        self.frozen = True
-
-    def thaw(self) -> None:
-        self._signal(signal.SIGCONT)
-        self.frozen = False
-
-    async def terminate(self) -> None:
-        """SIGTERM; it must end by itself and say that all went well."""
-        self._signal(signal.SIGTERM)
-        process = self._process
-        assert process is not None
-        try:
-            code = await asyncio.to_thread(process.wait, STOP_DEADLINE_S)
-        except subprocess.TimeoutExpired as late:
-            raise NodeError(f"node {self.slot} did not end within {STOP_DEADLINE_S} s") from late
-        self._process = None
-        if code != 0:
-            raise NodeError(f"node {self.slot} ended with {code} after SIGTERM")
+    async def shut_down(self) -> None:
+        """Send SIGTERM. Raises ProcessError unless the node exits with code 0 in time."""
+        self._expected_to_run = False
+        if code := await asyncio.to_thread(self.terminate, STOP_TIMEOUT_S):
+            raise self.error(f"exited with code {code} after SIGTERM")
 
     def wipe(self) -> None:
-        """An empty disk, as after the loss of a volume."""
-        shutil.rmtree(self.data, ignore_errors=True)
+        """Delete the data directory, as if the volume had been lost."""
+        shutil.rmtree(self.data_directory, ignore_errors=True)
 
     def check_alive(self) -> None:
-        """NodeError when it ended and nobody told it to."""
-        if self._process is not None and not self.running:
-            tail = "\n".join(self.log.read_text(errors="replace").splitlines()[-5:])
-            raise NodeError(
-                f"node {self.slot} ended by itself ({self._process.returncode}):\n{tail}"
-            )
+        """Raise ProcessError if the node exited unexpectedly."""
+        if self._expected_to_run and not self.running:
+            raise self.error(f"exited unexpectedly with code {self.process.returncode}")
 
-    async def ask(self, http: aiohttp.ClientSession, path: str) -> dict[str, Any] | None:
-        """A page of its admin API; None when there is no answer in time."""
+    async def admin_get(self, http: aiohttp.ClientSession, path: str) -> dict[str, Any] | None:
+        """Fetch a path from the admin API. Returns None on an error or a timeout."""
         if not self.running or self.frozen:
             return None
-        timeout = aiohttp.ClientTimeout(total=ASK_DEADLINE_S)
+        timeout = aiohttp.ClientTimeout(total=ADMIN_TIMEOUT_S)
         try:
             async with http.get(f"http://{self.admin_address}{path}", timeout=timeout) as response:
-                if response.status != 200:
-                    return None
-                answer: dict[str, Any] = await response.json()
-                return answer
+                return dict(await response.json()) if response.status == 200 else None
         except (aiohttp.ClientError, TimeoutError):
             return None
-
-    def _signal(self, which: signal.Signals) -> None:
-        assert self._process is not None
-        self._process.send_signal(which)

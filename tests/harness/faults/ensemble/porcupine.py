@@ -17,7 +17,7 @@ JUDGE_DEADLINE_S = 400.0
 LINEARIZABLE, NOT_LINEARIZABLE = 0, 1
 
 
-class NoSecondJudgeError(Exception):
+class InconclusiveError(Exception):
     """It cannot be built here, or came to no decision."""
 
 
@@ -25,7 +25,7 @@ def build(folder: Path) -> Path:
     """The program, compiled into the folder. The module is fetched by Go's own means."""
     go = shutil.which("go")
     if go is None:
-        raise NoSecondJudgeError("go is missing; `apt-get install golang` or go.dev brings it")
+        raise InconclusiveError("go is missing; `apt-get install golang` or go.dev brings it")
     program = folder / "second-judge"
     done = subprocess.run(
         [go, "build", "-o", str(program), "."],
@@ -36,11 +36,11 @@ def build(folder: Path) -> Path:
         check=False,
     )
     if done.returncode != 0:
-        raise NoSecondJudgeError(f"go build: {done.stderr.strip()}")
+        raise InconclusiveError(f"go build: {done.stderr.strip()}")
     return program
 
 
-def ask(program: Path, history: Path) -> tuple[bool, str]:
+def check(program: Path, history: Path) -> tuple[bool, str]:
     """Whether the registers are linearizable, and what it says."""
     done = subprocess.run(
         [str(program), str(history)],
@@ -50,5 +50,5 @@ def ask(program: Path, history: Path) -> tuple[bool, str]:
         check=False,
     )
     if done.returncode not in {LINEARIZABLE, NOT_LINEARIZABLE}:
-        raise NoSecondJudgeError(f"no decision: {done.stdout}{done.stderr}".strip())
+        raise InconclusiveError(f"no decision: {done.stdout}{done.stderr}".strip())
     return done.returncode == LINEARIZABLE, done.stdout.strip()

@@ -7,8 +7,9 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from itertools import count
 
-from .history import History, Record
 from harness.session import now_us
+
+from .history import History, Record
 
 ROOT = "/faults"
 REGISTERS = 24

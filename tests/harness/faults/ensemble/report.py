@@ -7,7 +7,7 @@ from collections import defaultdict
 from collections.abc import Iterator
 from pathlib import Path
 
-from .chart import Mark, draw
+from .chart import Mark, draw, save
 from .recorder import Board
 from .run import Happened, Outcome
 
@@ -28,12 +28,16 @@ def summary(outcome: Outcome) -> str:
         f"{board.reconnects:,} connections, {_lost(board)},"
         f" digests agree at {outcome.digests or '(not compared)'}"
     )
-    lines = [done, sessions]
-    lines += [f"WRONG: {wrong}" for wrong in outcome.wrong]
-    lines += [f"WRONG: {complaint}" for complaint in verdict.complaints]
+    return f"{done}\n{sessions}"
+
+
+def failures(outcome: Outcome) -> list[str]:
+    """Return the failures seen during the run, followed by the violations found in its history."""
+    verdict = outcome.verdict
+    lines = [*outcome.wrong, *verdict.complaints]
     if verdict.found > len(verdict.complaints):
-        lines.append(f"WRONG: … and {verdict.found - len(verdict.complaints):,} more")
-    return "\n".join(lines)
+        lines.append(f"{verdict.found - len(verdict.complaints):,} more violations")
+    return lines
 
 
 def _lost(board: Board) -> str:
@@ -46,11 +50,11 @@ def _lost(board: Board) -> str:
 
 def write_docs(outcome: Outcome, docs: Path, date: str) -> None:
     """The picture, and the part of the page that is about this run."""
-    marks = [Mark(one.name, one.began_s, one.well_s) for one in outcome.happened]
+    marks = [Mark(one.name, one.began_s, one.recovered_s) for one in outcome.happened]
     seconds = outcome.board.seconds[: outcome.board.load_ended_s]
     title = f"Three nodes, {outcome.minutes:g} minutes of faults, seed {outcome.seed}"
     picture = draw(title, [s.writes for s in seconds], [s.reads for s in seconds], marks)
-    (docs / "availability.svg").write_text(picture)
+    save(picture, docs / "availability.svg")
     page = docs / "faults.md"
     text = page.read_text()
     before, rest = text.split(BEGIN)
@@ -78,7 +82,7 @@ def _section(outcome: Outcome, date: str) -> Iterator[str]:
         groups[one.name].append(one)
     for name, group in sorted(groups.items()):
         gaps = [one.gap_s for one in group]
-        waits = [one.well_s - one.ended_s for one in group]
+        waits = [one.recovered_s - one.ended_s for one in group]
         yield f"| {name} | {len(group)} | {_spread(gaps)} | {_spread(waits)} |"
     for wrong in (*outcome.wrong, *verdict.complaints):
         yield f"- {wrong}"

@@ -6,12 +6,11 @@ from collections.abc import Callable
 
 from harness.faults.kill import model_wire
 from harness.faults.kill.model import Create, Delete, Multi, SetData
-
+from harness.session import ResumableSession, now_us
 from raftkeeper.client import wire
 
-from .recorder import PARENT, QUEUE, Board, ephemeral_path, latch_path, register_path
 from .history import FOREVER_US, NONE, OK, SYSTEM_ERROR, UNANSWERED, Kind, Record, Space
-from harness.session import WireSession, now_us
+from .recorder import PARENT, QUEUE, Board, ephemeral_path, latch_path, register_path
 
 FOLDER = NONE
 """The number of a space's folder."""
@@ -26,7 +25,7 @@ Told = Callable[["wire.Response | None", int], None]
 class Requests:
     """The operations of one session."""
 
-    def __init__(self, board: Board, session: WireSession) -> None:
+    def __init__(self, board: Board, session: ResumableSession) -> None:
         self._board = board
         self._session = session
         self.versions: dict[int, int] = {}

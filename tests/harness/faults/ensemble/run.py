@@ -15,20 +15,20 @@ from pathlib import Path
 
 import aiohttp
 
+from harness.cluster import ProcessError
+from harness.session import ConnectionLostError, ResumableSession, SessionExpiredError, now_us
 from raftkeeper.client import wire
 
-from .recorder import EPHEMERALS, LATCHES, QUEUE, REGISTERS, Board
+from .checkers import DataFault, judge
+from .checkers.observations import Final
 from .controller import Ensemble, NotWellError
 from .faults import FAULTS, Fault, Stage
-from .checkers import DataFault, judge
 from .kazoo_workload import KazooLoad
-from .testbed import Lab
 from .lease_probe import LeaseChecker, probe
-from .workload import CLIENT_PORT, STALL_S, TIMEOUT_MS, Client, lay_out
-from .node import NodeError
+from .recorder import EPHEMERALS, LATCHES, QUEUE, REGISTERS, Board
 from .requests import Requests
-from .checkers.observations import Final
-from harness.session import NotConnectedError, SessionGoneError, WireSession, now_us
+from .testbed import Lab
+from .workload import CLIENT_PORT, STALL_S, TIMEOUT_MS, Client, lay_out
 
 FOUNDERS = (1, 2, 3)
 SLOTS = (1, 2, 3, 4, 5)
@@ -50,7 +50,7 @@ class Happened:
     name: str
     began_s: float
     ended_s: float
-    well_s: float
+    recovered_s: float
     gap_s: float
     """The longest time without an acknowledged write, from its beginning until all was well."""
     notes: list[str] = field(default_factory=list)
@@ -98,7 +98,7 @@ class Run:
         self._clients: list[Client] = []
         self._wrong: list[str] = []
 
-    async def go(self) -> Outcome:
+    async def execute(self) -> Outcome:
         """The whole run. The nodes' data stays when something went wrong while it lasted."""
         # Millions of small values live to the end: looking through them all would stall the load.
         gc.disable()
@@ -136,7 +136,7 @@ class Run:
         probes = [asyncio.create_task(probe(leases, slot, ensemble.addresses)) for slot in SLOTS]
         try:
             await self._break(ensemble, loads + probes)
-        except (NotWellError, NodeError) as error:
+        except (NotWellError, ProcessError) as error:
             self._wrong.append(str(error))
             self._say(f"WRONG: {error}")
         for task in probes:
@@ -154,7 +154,7 @@ class Run:
             return [], ""
         try:
             return await self._finish(ensemble)
-        except (NotWellError, NodeError) as error:
+        except (NotWellError, ProcessError) as error:
             self._wrong.append(f"in the end: {error}")
             return [], ""
 
@@ -211,7 +211,7 @@ class Run:
         self.happened.append(one)
         self._say(
             f"{began_s:7.1f} s  {': '.join((fault.name, *notes))}. {ended_s - began_s:.1f} s, well"
-            f" {one.well_s - ended_s:.1f} s later; longest gap {one.gap_s:.2f} s;"
+            f" {one.recovered_s - ended_s:.1f} s later; longest gap {one.gap_s:.2f} s;"
             f" {board.acknowledged_writes:,} writes"
         )
         if fault.majority and one.gap_s > OUTAGE_MAX_S:
@@ -253,19 +253,19 @@ class Run:
             if not client.session.connected:
                 await client.connect_somewhere()
             client.requests.get_register(0)
-            await client.session.settled(STALL_S)
+            await client.session.drain(STALL_S)
 
-    async def _is_gone(self, ensemble: Ensemble, session: WireSession) -> bool:
+    async def _is_gone(self, ensemble: Ensemble, session: ResumableSession) -> bool:
         slot, host = self._rng.choice(ensemble.addresses())
         try:
             await session.connect(slot, host, CLIENT_PORT)
-        except SessionGoneError:
+        except SessionExpiredError:
             Requests(self.board, session).expired()
             return True
-        except NotConnectedError:
+        except ConnectionLostError:
             return False
         # It lives on, which a late deadline allows: it must not be kept alive by asking.
-        session.drop()
+        session.disconnect()
         due_us = now_us() + TIMEOUT_MS * 1000 * 3 // 2
         while now_us() < due_us:
             await self._keep_alive()
@@ -274,7 +274,7 @@ class Run:
 
     async def _read_all(self, slot: int, host: str) -> Final:
         await self._keep_alive()
-        session = WireSession(self.board.next_session(), TIMEOUT_MS)
+        session = ResumableSession(self.board.next_session(), TIMEOUT_MS)
         await session.connect(slot, host, CLIENT_PORT)
         requests = Requests(self.board, session)
         for number in range(REGISTERS):
@@ -294,10 +294,10 @@ class Run:
 
         list_names(QUEUE)
         list_names(EPHEMERALS)
-        if not await session.settled(LISTING_DEADLINE_S) or len(found) != 2:
+        if not await session.drain(LISTING_DEADLINE_S) or len(found) != 2:
             raise NotWellError(f"node {slot} cannot be read in the end")
         # The session is left to expire: closing it would be a write between two nodes' readings.
-        session.drop()
+        session.disconnect()
         return Final(slot, found[QUEUE], found[EPHEMERALS])
 
     async def _compare_digests(self, ensemble: Ensemble) -> str:

@@ -19,7 +19,7 @@ SUBNET = "10.93.7"
 RUNNER_ADDRESS = f"{SUBNET}.254"
 INSIDE = "RAFTKEEPER_FAULTS_INSIDE"
 """Set in the environment of the run that is inside its namespaces."""
-EXIT_UNABLE = 3
+EXIT_UNSUPPORTED = 3
 """This machine cannot run it; nothing is said about the nodes."""
 DISK_BYTES = 512 << 20
 """Of a node: a sparse image, filled up when the disk is to be full."""
@@ -35,7 +35,7 @@ TOOLS = {
 }
 
 
-class UnableError(Exception):
+class UnsupportedError(Exception):
     """What is missing on this machine, and what brings it."""
 
 
@@ -51,10 +51,10 @@ def enter() -> None:
 
 def _check_able() -> None:
     if os.geteuid() != 0:
-        raise UnableError("it needs root, for network namespaces and file systems: use sudo")
+        raise UnsupportedError("it needs root, for network namespaces and file systems: use sudo")
     missing = {package for tool, package in TOOLS.items() if shutil.which(tool) is None}
     if missing:
-        raise UnableError(f"apt-get install {' '.join(sorted(missing))}")
+        raise UnsupportedError(f"apt-get install {' '.join(sorted(missing))}")
     trial = subprocess.run(
         ["unshare", "--net", "--mount", "--pid", "--fork", "--mount-proc", "ip", "link"],
         capture_output=True,
@@ -63,7 +63,7 @@ def _check_able() -> None:
         check=False,
     )
     if trial.returncode != 0:
-        raise UnableError(f"the kernel gives no namespaces: {trial.stderr.strip()}")
+        raise UnsupportedError(f"the kernel gives no namespaces: {trial.stderr.strip()}")
 
 
 def run(*command: str, said: str = "") -> str:
@@ -79,7 +79,7 @@ def run(*command: str, said: str = "") -> str:
         check=False,
     )
     if done.returncode != 0:
-        raise UnableError(f"{' '.join(command)}: {done.stderr.strip()}")
+        raise UnsupportedError(f"{' '.join(command)}: {done.stderr.strip()}")
     return done.stdout
 
 

@@ -12,9 +12,10 @@ from collections.abc import Callable, Sequence
 
 from harness.faults.kill import model_wire
 from harness.faults.kill.model import Create
-
+from harness.session import ConnectionLostError, ResumableSession, SessionExpiredError, now_us
 from raftkeeper.client import wire
 
+from .history import NONE, Kind, Record, Space
 from .recorder import (
     EPHEMERALS,
     LATCHES,
@@ -27,9 +28,7 @@ from .recorder import (
     LostSession,
     register_path,
 )
-from .history import NONE, Kind, Record, Space
 from .requests import PAD, Requests
-from harness.session import NotConnectedError, SessionGoneError, WireSession, now_us
 
 CLIENT_PORT = 2181
 TIMEOUT_MS = 10_000
@@ -62,8 +61,8 @@ class Client:
         self._rng = rng
         self._rate = rate
         self._stopping = False
-        self.abandoned: list[tuple[Abandoned, WireSession]] = []
-        self.session: WireSession
+        self.abandoned: list[tuple[Abandoned, ResumableSession]] = []
+        self.session: ResumableSession
         self.requests: Requests
         self.renew()
 
@@ -80,7 +79,7 @@ class Client:
             leaves = self._rng.random()
             if leaves < CLOSE_SHARE:
                 self.requests.close()
-            await self.session.settled(STALL_S)
+            await self.session.drain(STALL_S)
             if self.requests.closed:
                 self.renew()
             elif leaves > 1 - ABANDON_SHARE:
@@ -102,9 +101,9 @@ class Client:
         slot, host = self._rng.choice(nodes)
         try:
             await self.session.connect(slot, host, CLIENT_PORT)
-        except NotConnectedError:
+        except ConnectionLostError:
             return False
-        except SessionGoneError:
+        except SessionExpiredError:
             self._note_lost()
             self.requests.expired()
             self.renew()
@@ -122,13 +121,13 @@ class Client:
     def renew(self) -> None:
         """A new session; the one before is left to itself."""
         if hasattr(self, "session"):
-            self.session.drop()
-        self.session = WireSession(self._board.next_session(), TIMEOUT_MS)
+            self.session.disconnect()
+        self.session = ResumableSession(self._board.next_session(), TIMEOUT_MS)
         self.requests = Requests(self._board, self.session)
 
     def _abandon(self) -> None:
         session = self.session
-        session.drop()
+        session.disconnect()
         self.abandoned.append((Abandoned(session.number, session.id, session.timeout_ms), session))
         self.renew()
 
@@ -166,7 +165,7 @@ class Client:
 async def lay_out(board: Board, address: Address) -> None:
     """Makes the folders and the registers, in an ensemble that has none of them."""
     slot, host = address
-    session = WireSession(board.next_session(), TIMEOUT_MS)
+    session = ResumableSession(board.next_session(), TIMEOUT_MS)
     await session.connect(slot, host, CLIENT_PORT)
     refused: list[int] = []
 
@@ -179,14 +178,14 @@ async def lay_out(board: Board, address: Address) -> None:
         session.send(lambda xid, op=op: model_wire.write(xid, op), told)  # type: ignore[misc]
     for number in range(REGISTERS):
         _lay_register(board, session, number, told)
-    if not await session.settled(STALL_S) or refused:
+    if not await session.drain(STALL_S) or refused:
         raise LoadError(f"the folders could not be made: {refused}")
-    session.drop()
+    session.disconnect()
 
 
 def _lay_register(
     board: Board,
-    session: WireSession,
+    session: ResumableSession,
     number: int,
     told: Callable[[wire.Response | None], None],
 ) -> None:

@@ -16,14 +16,15 @@ import time
 from dataclasses import dataclass, field
 
 from harness.cluster import ProcessError, RaftKeeper, Server, ServerProfile
+from harness.polling import WaitTimeoutError, async_wait_until
+from harness.session import RESPONSE_TIMEOUT_S, ResumableSession, ViolationError
 
 from .ended_sessions import Departures
-from .session import ConnectionLostError, Session, WrongReplyError
 from .torn_write import tear_tail
 from .watcher import Watcher
 from .writer import ROOT, Tally, Writer
 
-SETTINGS = ServerProfile(
+PROFILE = ServerProfile(
     min_session_timeout_ms=1_000,
     environment={
         "RAFTKEEPER__SNAPSHOT__EVERY_ENTRIES": "200",
@@ -65,7 +66,7 @@ class Run:
     rng: random.Random
     tally: Tally = field(default_factory=Tally)
     writers: list[Writer] = field(default_factory=list)
-    sessions: list[Session] = field(default_factory=list)
+    sessions: list[ResumableSession] = field(default_factory=list)
     departures: Departures = field(default_factory=Departures)
     watcher: Watcher = field(default_factory=Watcher)
     kills: int = 0
@@ -82,38 +83,43 @@ class Run:
 
     async def round(self) -> None:
         """Load, kill, restart, check."""
-        auditor = self._session("auditor", SESSION_TIMEOUT_MS)
-        await auditor.connect()
+        auditor = self._session(SESSION_TIMEOUT_MS)
+        await self._connect(auditor)
         await self.watcher.watch(auditor, ROOT)
         await self._let_some_leave(auditor)
         await self._load_and_kill()
-        with contextlib.suppress(ConnectionLostError):
-            await auditor.wait_closed()
+        await auditor.wait_closed()
         if self.rng.random() < START_KILL_SHARE:
             await self._kill_while_starting()
         if isinstance(self.peer, RaftKeeper) and self.rng.random() < TORN_SHARE:
             self.torn += tear_tail(self.peer.data_directory, self.rng)
         await self._start()
         await asyncio.gather(
-            *(writer.attach_and_settle(self._session(writer.name)) for writer in self.writers)
+            *(writer.attach_and_settle(self._session(), self._connect) for writer in self.writers)
         )
         await self._check_departures()
 
     async def quiet(self) -> None:
         """Waits until every abandoned session has expired."""
-        end_s = _now_s() + EXPIRY_DEADLINE_S
-        while self.departures.waiting:
-            if _now_s() > end_s:
-                raise WrongReplyError(f"{self.departures.waiting} abandoned sessions do not expire")
-            await asyncio.sleep(EXPIRY_LOOK_S)
-            # A request of each session that lives on: it must not expire meanwhile.
-            await asyncio.gather(*(writer.session.ping() for writer in self.writers))
+
+        async def all_expired() -> bool:
+            await asyncio.gather(*(writer.keep_alive() for writer in self.writers))
             await self._check_departures()
+            return not self.departures.waiting
+
+        try:
+            await async_wait_until(
+                all_expired, timeout_s=EXPIRY_DEADLINE_S, interval_s=EXPIRY_LOOK_S
+            )
+        except WaitTimeoutError as error:
+            raise ViolationError(
+                f"{self.departures.waiting} abandoned sessions did not expire"
+            ) from error
 
     async def end(self) -> None:
         """Closes every socket there was, those of a round that failed in its middle too."""
         for session in self.sessions:
-            await session.drop()
+            session.disconnect()
 
     async def _load_and_kill(self) -> None:
         writes = []
@@ -141,7 +147,7 @@ class Run:
         await asyncio.to_thread(self.peer.start)
         self.slowest_start_s = max(self.slowest_start_s, time.monotonic() - started_s)
 
-    async def _let_some_leave(self, auditor: Session) -> None:
+    async def _let_some_leave(self, auditor: ResumableSession) -> None:
         for writer in self.writers:
             if self.rng.random() >= LEAVE_SHARE:
                 continue
@@ -150,20 +156,23 @@ class Run:
                 self.departures.closed(writer.session, writer.ephemerals)
             else:
                 paths = writer.ephemeral_paths()
-                await writer.session.drop()
+                writer.session.disconnect()
                 self.departures.abandoned(writer.session, writer.ephemerals, paths)
             writer.forget_session()
             await self._open(writer)
         await self.departures.check(auditor, _now_s())
 
     async def _open(self, writer: Writer) -> None:
-        session = self._session(writer.name)
-        await session.connect()
+        session = self._session()
+        await self._connect(session)
         await writer.open(session)
 
-    def _session(self, name: str, timeout_ms: int | None = None) -> Session:
+    async def _connect(self, session: ResumableSession) -> None:
+        await session.connect(0, self.peer.host, self.peer.port, RESPONSE_TIMEOUT_S)
+
+    def _session(self, timeout_ms: int | None = None) -> ResumableSession:
         timeout_ms = timeout_ms or self.rng.choice((SESSION_TIMEOUT_MS, SHORT_TIMEOUT_MS))
-        session = Session(name, self.peer.port, timeout_ms)
+        session = ResumableSession(len(self.sessions), timeout_ms, check_zxids=True)
         self.sessions.append(session)
         return session
 

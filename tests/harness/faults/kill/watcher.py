@@ -6,9 +6,8 @@ the time it was away are not its business.
 
 from __future__ import annotations
 
+from harness.session import ResumableSession, ViolationError
 from raftkeeper.client import wire
-
-from .session import Session, WrongReplyError
 
 CREATED, DELETED, DATA_CHANGED = 1, 2, 3
 
@@ -21,24 +20,24 @@ class Watcher:
         self._there: dict[str, bool] = {}
         self._zxid = 0
 
-    async def watch(self, session: Session, path: str) -> None:
+    async def watch(self, session: ResumableSession, path: str) -> None:
         """Begins anew on a connected session, with a recursive watch."""
         self._there.clear()
         self._zxid = 0
         session.on_event = self._on_event
-        reply = await session.ask(lambda xid: wire.add_watch_frame(xid, path))
+        reply = await session.call(lambda xid: wire.add_watch_frame(xid, path))
         if reply.error != 0:
-            raise WrongReplyError(f"the watch of {path} was answered with error {reply.error}")
+            raise ViolationError(f"the watch of {path} was answered with error {reply.error}")
 
     def _on_event(self, reply: wire.Response) -> None:
         kind, path = wire.parse_event(reply.body)
         self.events += 1
         if reply.zxid < self._zxid:
-            raise WrongReplyError(f"event of {path} at {reply.zxid:#x} after {self._zxid:#x}")
+            raise ViolationError(f"event of {path} at {reply.zxid:#x} after {self._zxid:#x}")
         self._zxid = reply.zxid
         there = self._there.get(path)
         if there is not None and (kind == CREATED) is there:
-            raise WrongReplyError(
+            raise ViolationError(
                 f"event {kind} of {path}, which was {'there' if there else 'gone'}"
             )
         self._there[path] = kind != DELETED

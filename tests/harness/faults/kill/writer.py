@@ -8,13 +8,20 @@ from __future__ import annotations
 
 import random
 from collections import deque
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field, replace
+from functools import partial
 
+from harness.session import (
+    RESPONSE_TIMEOUT_S,
+    ResumableSession,
+    SessionExpiredError,
+    ViolationError,
+)
 from raftkeeper.client import wire
 
 from . import model_wire
 from .model import Create, Delete, Multi, Observed, Op, SetData, Settled, Znodes, settle
-from .session import ConnectionLostError, Session, SessionGoneError, WrongReplyError
 
 ROOT = "/kill"
 ZNODES_MAX = 60
@@ -40,7 +47,7 @@ class Writer:
 
     def __init__(self, name: str, rng: random.Random, tally: Tally) -> None:
         self.name = name
-        self.session: Session
+        self.session: ResumableSession
         self.home = f"{ROOT}/{name}"
         self.ephemerals = ""
         self.acknowledged = Znodes(session=0)
@@ -54,7 +61,7 @@ class Writer:
         self._written = 0
         self._highest_zxid = 0
 
-    async def open(self, session: Session) -> None:
+    async def open(self, session: ResumableSession) -> None:
         """Takes a connected session as the writer's own, and makes the directories."""
         self.session = session
         self._closing = self._close_acknowledged = False
@@ -64,12 +71,12 @@ class Writer:
             znodes.session = session.id
         directories = (ROOT, self.home, f"{self.home}/data", f"{self.home}/seq", self.ephemerals)
         creates = [Create(path, b"") for path in directories]
-        replies = await session.ask_all(
-            [lambda xid, op=create: model_wire.write(xid, op) for create in creates]
+        replies = await session.call_all(
+            [partial(model_wire.write, op=create) for create in creates]
         )
         for create, reply in zip(creates, replies, strict=True):
             if reply.error not in {0, wire.NODE_EXISTS}:
-                raise WrongReplyError(f"{create.path}: error {reply.error}")
+                raise ViolationError(f"{create.path}: error {reply.error}")
 
     async def write_until_lost(self, close_after: int | None = None) -> None:
         """Writes with changing depth until the connection breaks and the last reply is read.
@@ -77,27 +84,27 @@ class Writer:
         With `close_after`, the session is closed behind that many writes, amid the pipeline.
         """
         end = None if close_after is None else self._written + close_after
-        try:
-            while end is None or self._written < end:
-                depth = self._rng.choice((1, 4, 16, 64))
-                for _ in range(depth - self.session.outstanding):
-                    self._send(self._next_op())
-                await self.session.wait_until(lambda d=depth: self.session.outstanding < d)
-            self._closing = True
-            self.session.send(
-                lambda xid: wire.request_frame(xid, wire.CLOSE_SESSION), self._on_close
-            )
-            await self.session.wait_closed()
-        except (ConnectionLostError, TimeoutError):
-            await self.session.wait_closed()
+        while end is None or self._written < end:
+            depth = self._rng.choice((1, 4, 16, 64))
+            for _ in range(depth - self.session.outstanding):
+                self._send(self._next_op())
+            if not await self.session.drain(RESPONSE_TIMEOUT_S, outstanding_max=depth - 1):
+                return
+        self._closing = True
+        self.session.send(lambda xid: wire.request_frame(xid, wire.CLOSE_SESSION), self._on_close)
+        await self.session.wait_closed()
+
+    async def keep_alive(self) -> None:
+        """Send a request, so that the session does not expire."""
+        await self.session.call(lambda xid: wire.read_request_frame(xid, wire.GET_CHILDREN, "/"))
 
     async def observe(self) -> Observed:
         """Reads all the writer's znodes as the server shows them now."""
         parents = (f"{self.home}/data", f"{self.home}/seq", self.ephemerals)
-        ask = self.session.ask_all
+        ask = self.session.call_all
         listed = await ask(
             [
-                lambda xid, p=path: wire.read_request_frame(xid, wire.GET_CHILDREN, p)
+                partial(wire.read_request_frame, operation=wire.GET_CHILDREN, path=path)
                 for path in parents
             ]
         )
@@ -108,7 +115,7 @@ class Writer:
         ]
         replies = await ask(
             [
-                lambda xid, p=path: wire.read_request_frame(xid, wire.GET_DATA, p)
+                partial(wire.read_request_frame, operation=wire.GET_DATA, path=path)
                 for path in (*paths, f"{self.home}/seq")
             ]
         )
@@ -121,22 +128,24 @@ class Writer:
         created = (sequential.cversion + sequential.children) // 2
         return Observed(dict(zip(paths, found, strict=True)), created)
 
-    async def attach_and_settle(self, fresh: Session) -> None:
+    async def attach_and_settle(
+        self, fresh: ResumableSession, connect: Callable[[ResumableSession], Awaitable[None]]
+    ) -> None:
         """After a crash: takes the session up again, and compares the znodes with the memory of them.
 
         `fresh` takes the place of a session that the writer itself had closed.
         """
         try:
-            await self.session.connect()
-        except SessionGoneError:
+            await connect(self.session)
+        except SessionExpiredError:
             if not self._closing:
                 raise
-            await fresh.connect()
+            await connect(fresh)
             self._settle_closed(await self._observe_by(fresh))
             await self.open(fresh)
             return
         if self._close_acknowledged:
-            raise WrongReplyError(f"{self.name}: the session lives although its close was answered")
+            raise ViolationError(f"{self.name}: the session lives although its close was answered")
         self._closing = False
         observed = await self.observe()
         self._adopt(settle(self.acknowledged, self._unanswered, observed), observed)
@@ -148,14 +157,12 @@ class Writer:
         self.acknowledged.drop_ephemerals()
         difference = self.acknowledged.difference(observed)
         if difference is not None:
-            raise WrongReplyError(f"{self.name} after its session was closed: {difference}")
+            raise ViolationError(f"{self.name} after its session was closed: {difference}")
         self._adopt(Settled(self.acknowledged, len(self._unanswered)), observed)
 
     def _adopt(self, settled: Settled | str, observed: Observed) -> None:
         if not isinstance(settled, Settled):
-            raise WrongReplyError(
-                f"{self.name} after {len(self._unanswered)} unanswered: {settled}"
-            )
+            raise ViolationError(f"{self.name} after {len(self._unanswered)} unanswered: {settled}")
         self._check_zxids(observed)
         self._tally.unanswered_applied += settled.unanswered_applied
         self._tally.unanswered_lost += len(self._unanswered) - settled.unanswered_applied
@@ -165,13 +172,15 @@ class Writer:
             self.acknowledged.by_path[path] = replace(self.acknowledged.by_path[path], stat=stat)
         self._expected = self.acknowledged.copy()
 
-    async def _observe_by(self, session: Session) -> Observed:
+    async def _observe_by(self, session: ResumableSession) -> Observed:
         self.session = session
         return await self.observe()
 
-    def _on_close(self, reply: wire.Response) -> None:
+    def _on_close(self, reply: wire.Response | None) -> None:
+        if reply is None:
+            return
         if reply.error != 0:
-            raise WrongReplyError(f"{self.name}: error {reply.error} to close")
+            raise ViolationError(f"{self.name}: error {reply.error} to close")
         self._close_acknowledged = True
 
     def forget_session(self) -> None:
@@ -189,19 +198,21 @@ class Writer:
             known = self.acknowledged.by_path.get(path)
             new = known is None or known.stat is None or known.stat.mzxid != stat.mzxid
             if new and stat.mzxid <= self._highest_zxid:
-                raise WrongReplyError(f"{path}: {stat} is older than an acknowledged write")
+                raise ViolationError(f"{path}: {stat} is older than an acknowledged write")
 
     def _send(self, op: Op) -> None:
         self._expected.apply(op)
         self._unanswered.append(op)
         self.session.send(lambda xid: model_wire.write(xid, op), self._on_reply)
 
-    def _on_reply(self, reply: wire.Response) -> None:
+    def _on_reply(self, reply: wire.Response | None) -> None:
+        if reply is None:
+            return
         op = self._unanswered[0]
         if reply.error != 0:
-            raise WrongReplyError(f"{self.name}: error {reply.error} to {op}")
+            raise ViolationError(f"{self.name}: error {reply.error} to {op}")
         if reply.zxid <= self._highest_zxid or reply.zxid in self._tally.zxids:
-            raise WrongReplyError(f"{self.name}: zxid {reply.zxid:#x} of {op} was given before")
+            raise ViolationError(f"{self.name}: zxid {reply.zxid:#x} of {op} was given before")
         made = model_wire.parse_write(op, reply.body)
         self._check_made(op, made, reply.zxid)
         self._unanswered.popleft()
@@ -214,9 +225,9 @@ class Writer:
         parts = op.parts if isinstance(op, Multi) else (op,)
         for part, one in zip(parts, made, strict=True):
             if one.path != part.path:
-                raise WrongReplyError(f"{self.name}: {one.path} was made where {part.path} was due")
+                raise ViolationError(f"{self.name}: {one.path} was made where {part.path} was due")
             if one.stat is not None and one.stat.mzxid != zxid:
-                raise WrongReplyError(f"{self.name}: {one} in a reply with zxid {zxid:#x}")
+                raise ViolationError(f"{self.name}: {one} in a reply with zxid {zxid:#x}")
 
     def _next_op(self) -> Op:
         """A request that succeeds on `_expected`."""
@@ -262,5 +273,5 @@ class Writer:
 
 def _body(reply: wire.Response, path: str) -> bytes:
     if reply.error != 0:
-        raise WrongReplyError(f"reading {path}: error {reply.error}")
+        raise ViolationError(f"reading {path}: error {reply.error}")
     return reply.body

@@ -12,10 +12,10 @@ from dataclasses import dataclass, field
 
 from ..history import History, Space
 from .latches import judge_latches
+from .observations import Final, Sightings, sight
 from .order import judge_order
 from .registers import judge_registers
 from .sessions import judge_ephemerals, judge_queue
-from .observations import Final, Sightings, sight
 
 SHOWN_MAX = 20
 """Complaints that are kept: the first ones tell the story."""

@@ -1,0 +1,76 @@
+"""Inject network, disk and process faults into three to five nodes, and check the history. Needs root."""
+
+from __future__ import annotations
+
+import argparse
+import asyncio
+import logging
+import time
+from functools import partial
+from pathlib import Path
+
+from . import porcupine, report
+from .data_loss import DATA_LOSS
+from .faults import FAULTS, Fault
+from .run import Run
+
+# High enough that requests are always in flight, and low enough for five nodes on two CPUs.
+RATE = 1_500.0
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    """Add this schedule's options."""
+    add = parser.add_argument
+    add("--minutes", type=float, default=20.0, help="how long to inject faults (default: 20)")
+    add(
+        "--only",
+        action="append",
+        choices=[fault.name for fault in FAULTS],
+        metavar="FAULT",
+        help="inject only this fault; may be repeated",
+    )
+    add("--rate", type=float, default=RATE, help="client operations per second")
+    add("--docs", type=Path, help="update faults.md and availability.svg in this directory")
+    add("--porcupine", action="store_true", help="also check the history with Porcupine (needs Go)")
+    add(
+        "--inject-data-loss",
+        action="store_true",
+        help="test the checkers: make a majority lose acknowledged writes, so that the run fails",
+    )
+    add("--history", type=Path, help="save the history to this file")
+
+
+def run(arguments: argparse.Namespace, directory: Path, seed: int) -> list[str]:
+    """Run the faults, print a summary, and return the failures."""
+    # asyncio warns about every write to a broken connection, and those are expected here.
+    logging.getLogger("asyncio").setLevel(logging.ERROR)
+    faults: tuple[Fault, ...] = DATA_LOSS if arguments.inject_data_loss else FAULTS
+    if arguments.only:
+        faults = tuple(fault for fault in FAULTS if fault.name in arguments.only)
+    log = partial(print, flush=True)
+    outcome = asyncio.run(
+        Run(directory, seed, arguments.minutes, arguments.rate, log, faults=faults).execute()
+    )
+    log(report.summary(outcome))
+    if arguments.docs:
+        report.write_docs(outcome, arguments.docs, time.strftime("%Y-%m-%d", time.gmtime()))
+    failures = report.failures(outcome)
+    history = directory / "history.bin"
+    if failures or arguments.porcupine:
+        outcome.board.history.save(history)
+    if arguments.history:
+        outcome.board.history.save(arguments.history)
+    if arguments.porcupine:
+        failures += _check_with_porcupine(directory, history)
+    return failures
+
+
+def _check_with_porcupine(directory: Path, history: Path) -> list[str]:
+    """Return Porcupine's failure, if any. An inconclusive check is not a failure."""
+    try:
+        linearizable, output = porcupine.check(porcupine.build(directory), history)
+    except porcupine.InconclusiveError as error:
+        print(f"Porcupine was inconclusive: {error}")
+        return []
+    print(output)
+    return [] if linearizable else ["Porcupine reports that the history is not linearizable"]
