@@ -253,7 +253,7 @@ test-operator: $(ENGINE_READY) $(OPERATOR_READY) ## Run the operator's tests
 .PHONY: test-harness
 test-harness: $(ENGINE_READY) ## Test the e2e framework itself, without a cluster
 	cd tests/e2e && $(PYTEST)
-	cd bench && $(PYTEST) failover
+	cd bench && $(PYTEST) failover/test_failover.py
 
 .PHONY: test-repository
 test-repository: $(VENV_READY) ## Check documentation links, dependency pins and versions

@@ -51,7 +51,9 @@ class Departures:
         """Looks at the ephemerals of every departed session. `now_s`: before the look was asked."""
         replies = await auditor.call_all(
             [
-                partial(wire.read_request_frame, operation=wire.GET_CHILDREN, path=departure.directory)
+                partial(
+                    wire.read_request_frame, operation=wire.GET_CHILDREN, path=departure.directory
+                )
                 for departure in self.all
             ]
         )
