@@ -362,14 +362,14 @@ compat: $(NEEDS) need-java $(ENGINE_READY) ## Test against real clients and appl
 
 # Uses kind if Docker and kind work, and otherwise a local cluster, which requires root.
 .PHONY: e2e
-e2e: $(NEEDS) $(VENV_READY) ## Run the main end-to-end tests on Kubernetes
-	PYTHONPATH=tests $(BIN)/python -P -m e2e check
-	cd tests/e2e && KEEP='$(KEEP)' $(PYTEST) --durations=0 $(if $(K),-k '$(K)',-m ci) stories
+e2e: $(NEEDS) $(ENGINE_READY) ## Run the main end-to-end tests on Kubernetes
+	$(BIN)/python -P -m e2e check
+	cd tests/e2e && KEEP='$(KEEP)' $(PYTEST) --durations=0 $(if $(K),-k '$(K)',-m ci) test_*.py
 
 .PHONY: e2e-full
-e2e-full: $(NEEDS) $(VENV_READY) ## Run all end-to-end tests (one hour)
-	PYTHONPATH=tests $(BIN)/python -P -m e2e check
-	cd tests/e2e && KEEP='$(KEEP)' $(PYTEST) --durations=0 stories
+e2e-full: $(NEEDS) $(ENGINE_READY) ## Run all end-to-end tests (one hour)
+	$(BIN)/python -P -m e2e check
+	cd tests/e2e && KEEP='$(KEEP)' $(PYTEST) --durations=0 test_*.py
 
 ##@ Maintenance
 

@@ -1,16 +1,17 @@
-"""`python -m e2e …`, from the folder `tests`: a cluster to develop on, and everything that `make e2e` does.
+"""Manage the end-to-end test cluster.
 
-check         say what this machine lacks
-prepare       build all programs and images that a run needs; nothing is started
-up            bring the cluster up, or say that it is
-down          stop it and remove what it made
-status        what runs
-load FILE…    give images, as archives of `docker save`, to every node
-stop-zone Z   cut the power of a zone; start-zone Z brings it back
-images        build the images of node and operator and load them
-operator      install the operator from this checkout's charts, or anew
-life          record apply, scale and upgrade under load, and draw docs/internals/life.svg
-operator-cost measure the operator with one and with fifty clusters, for docs/internals/operator-cost.md
+check         report missing prerequisites
+prepare       build the programs and images without starting anything
+up            start the cluster
+down          stop the cluster and remove its state
+status        show what is running
+load FILE…    load `docker save` archives onto every node
+stop-zone Z   simulate a power failure in a zone
+start-zone Z  start a stopped zone
+images        build and load the node and operator images
+operator      install or upgrade the operator from this checkout
+life          record a scale-up and an upgrade, and draw docs/internals/life.svg
+operator-cost measure the operator's resource usage for docs/internals/operator-cost.md
 """
 
 import argparse
@@ -18,15 +19,14 @@ import sys
 from pathlib import Path
 
 from e2e import provider
-from e2e.deadline import NotInTime
-from e2e.home import say
+from e2e.home import progress
 from e2e.shell import CommandFailed, MissingTool
+from harness.polling import WaitTimeoutError
 
 EXIT_MISSING = 3
 
 
 def main() -> int:
-    """The exit code."""
     parser = argparse.ArgumentParser(
         prog="python -m e2e", description=__doc__, formatter_class=argparse.RawTextHelpFormatter
     )
@@ -39,7 +39,13 @@ def main() -> int:
     arguments = parser.parse_args()
     try:
         _do(provider.choose(), arguments.command, arguments.values)
-    except (CommandFailed, MissingTool, NotInTime, provider.Unsupported, ValueError) as error:
+    except (
+        CommandFailed,
+        MissingTool,
+        WaitTimeoutError,
+        provider.Unsupported,
+        ValueError,
+    ) as error:
         print(f"e2e: {error}", file=sys.stderr)
         return EXIT_MISSING if isinstance(error, MissingTool) else 1
     return 0
@@ -55,7 +61,7 @@ def _do(cluster: provider.Provider, command: str, values: list[str]) -> None:
         images.build()
     elif command == "up":
         if not cluster.up():
-            say(f"was up already; export KUBECONFIG={cluster.kubeconfig}")
+            progress(f"already running; export KUBECONFIG={cluster.kubeconfig}")
     elif command == "down":
         cluster.down()
     elif command == "status":

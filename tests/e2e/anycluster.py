@@ -1,7 +1,6 @@
-"""The provider `kubeconfig`: an existing cluster, which KUBECONFIG names.
+"""The `kubeconfig` provider, which uses the existing cluster in KUBECONFIG.
 
-Its nodes belong to somebody else, so none is stopped, and no image is loaded onto them. RAFTKEEPER_E2E_REGISTRY
-says from where they pull the images.
+It cannot stop nodes or load images. The nodes pull the images from RAFTKEEPER_E2E_REGISTRY.
 """
 
 import os
@@ -9,24 +8,26 @@ from pathlib import Path
 
 from e2e.images import REGISTRY
 from e2e.provider import Unsupported
-from e2e.shell import MissingTool, need, run
+from e2e.shell import MissingTool, require, run
 
 ZONE_LABEL = "topology.kubernetes.io/zone"
 
 
-class FoundCluster:
+class ExistingCluster:
     """An existing cluster."""
 
     name = "kubeconfig"
 
     def __init__(self) -> None:
-        need(["kubectl", "helm"], ["kubectl", "helm"])
+        require(["kubectl", "helm"], ["kubectl", "helm"])
 
     @property
     def kubeconfig(self) -> Path:
         named = os.environ.get("KUBECONFIG", "")
         if not named or not Path(named).is_file():
-            raise MissingTool("the provider `kubeconfig` needs KUBECONFIG to name one file")
+            raise MissingTool(
+                "the kubeconfig provider requires KUBECONFIG to be the path of one file"
+            )
         return Path(named)
 
     @property
@@ -39,7 +40,7 @@ class FoundCluster:
 
     @property
     def enforces_policies(self) -> bool:
-        """RAFTKEEPER_E2E_POLICIES=1 says that it does. The tests cannot find it out."""
+        """Set with RAFTKEEPER_E2E_POLICIES=1, because it cannot be detected."""
         return os.environ.get("RAFTKEEPER_E2E_POLICIES", "") == "1"
 
     @property
@@ -49,52 +50,55 @@ class FoundCluster:
 
     @property
     def zones(self) -> list[str]:
-        words = ["get", "nodes", "-o", f"jsonpath={{.items[*].metadata.labels.{_escaped()}}}"]
-        zones = sorted(set(self._kubectl(*words).split()))
+        args = ["get", "nodes", "-o", f"jsonpath={{.items[*].metadata.labels.{_escaped()}}}"]
+        zones = sorted(set(self._kubectl(*args).split()))
         if len(zones) < 3:
-            raise Unsupported(f"the stories need nodes in three zones ({ZONE_LABEL}): {zones}")
+            raise Unsupported(
+                f"the tests need nodes in three zones ({ZONE_LABEL}), but found {zones}"
+            )
         return zones
 
     def check(self) -> None:
-        """Whether KUBECONFIG names a cluster, and it is known where the images are."""
+        """Check that the cluster is reachable and that a registry is configured."""
         if not REGISTRY:
             raise MissingTool(
-                "the provider `kubeconfig` needs RAFTKEEPER_E2E_REGISTRY: push raftkeeper:dev, "
-                "raftkeeper:next and raftkeeper-operator:dev there (tests/e2e/README.md), or set it to "
-                "localhost where they are on all nodes already"
+                "the kubeconfig provider requires RAFTKEEPER_E2E_REGISTRY. Push "
+                "raftkeeper:dev, raftkeeper:next and raftkeeper-operator:dev to it (see "
+                "tests/e2e/README.md), or set it to localhost if the images are already on "
+                "every node"
             )
         self._kubectl("version")
 
     def prepare(self) -> None:
-        """There is nothing to build, because the cluster exists."""
+        """Do nothing, because the cluster already exists."""
 
     def up(self) -> bool:
-        """Checks that the cluster answers."""
+        """Check that the cluster is reachable."""
         self._kubectl("version")
         return False
 
     def down(self) -> None:
-        """The cluster keeps running."""
+        """Leave the cluster running."""
 
     def load_image(self, archive: Path) -> None:
         raise Unsupported(
-            f"{archive.name} cannot be put on nodes that are not ours: push it where they pull from"
+            f"cannot load {archive.name} onto an external cluster: push it to the registry instead"
         )
 
     def stop_zone(self, zone: str) -> None:
-        raise Unsupported(f"{zone} is not ours to stop")
+        raise Unsupported(f"cannot stop {zone} in an external cluster")
 
     def start_zone(self, zone: str) -> None:
-        raise Unsupported(f"{zone} is not ours to start")
+        raise Unsupported(f"cannot start {zone} in an external cluster")
 
     def collect_logs(self, target: Path) -> None:
-        """The logs of this cluster's own machinery cannot be read."""
+        """Do nothing, because an external cluster's component logs are not accessible."""
 
     def status(self) -> str:
         return self._kubectl("get", "nodes", "-L", ZONE_LABEL)
 
-    def _kubectl(self, *words: str) -> str:
-        return run(*self.kubectl, f"--kubeconfig={self.kubeconfig}", *words)
+    def _kubectl(self, *args: str) -> str:
+        return run(*self.kubectl, f"--kubeconfig={self.kubeconfig}", *args)
 
 
 def _escaped() -> str:

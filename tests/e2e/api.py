@@ -1,7 +1,6 @@
-"""A small client of the Kubernetes API: JSON over HTTP, and each call has a deadline.
+"""A minimal Kubernetes API client that works with plain JSON objects.
 
-The tests send many small requests, and one kubectl for each of them would need too much CPU. This file knows
-the paths of resources, and nothing about their meaning.
+The tests send many small requests, and starting kubectl for each would use too much CPU.
 """
 
 import http.client
@@ -19,17 +18,17 @@ from urllib.parse import urlencode, urlsplit
 
 from e2e.shell import CommandFailed
 
-# The API server answers in milliseconds, and on a busy machine in seconds.
+# The API server can take seconds to respond on a busy machine.
 TIMEOUT_S = 30.0
 PROXY_START_TIMEOUT_S = 30
 MERGE = "application/merge-patch+json"
 JSON = "application/json"
-# An unknown field is an error, as with kubectl.
-STRICTLY = {"fieldValidation": "Strict"}
+# Reject unknown fields, as kubectl does.
+STRICT_VALIDATION = {"fieldValidation": "Strict"}
 
 Object = dict[str, Any]
 
-# kind → where its objects are found. Only what the tests use.
+# The API prefix of each resource type that the tests use, and whether it is namespaced.
 PATHS = {
     "nodes": ("/api/v1", False),
     "namespaces": ("/api/v1", False),
@@ -57,7 +56,7 @@ PATHS = {
 
 
 class ApiError(Exception):
-    """The API server refused the request."""
+    """The API server rejected a request."""
 
     def __init__(self, status: int, reason: str, message: str) -> None:
         super().__init__(f"{status} {reason}: {message}")
@@ -67,34 +66,34 @@ class ApiError(Exception):
 
 
 def path_of(kind: str, namespace: str | None = None, name: str | None = None) -> str:
-    """The path of a kind, of one namespace's objects of this kind, or of one object."""
+    """Return the API path of a collection or of one object."""
     base, namespaced = PATHS[kind]
     if namespace is not None and not namespaced:
-        raise ValueError(f"{kind} belong to no namespace")
+        raise ValueError(f"{kind} are not namespaced")
     path = base + (f"/namespaces/{namespace}" if namespace is not None else "") + f"/{kind}"
     return path if name is None else f"{path}/{name}"
 
 
 class Api:
-    """One API server. Several threads can use it, and each has its own connection."""
+    """A thread-safe API client with one connection per thread."""
 
     def __init__(self, url: str, context: ssl.SSLContext | None = None) -> None:
         self._url = urlsplit(url)
         self._context = context
-        self._of_thread = threading.local()
+        self._local = threading.local()
 
     def close(self) -> None:
-        """Closes the connection of this thread."""
-        kept: http.client.HTTPConnection | None = getattr(self._of_thread, "connection", None)
-        self._of_thread.connection = None
-        if kept is not None:
-            kept.close()
+        """Close the calling thread's connection."""
+        existing: http.client.HTTPConnection | None = getattr(self._local, "connection", None)
+        self._local.connection = None
+        if existing is not None:
+            existing.close()
 
     def get(self, kind: str, namespace: str | None, name: str) -> Object:
         return self.call("GET", path_of(kind, namespace, name))
 
     def find(self, kind: str, namespace: str | None, name: str) -> Object | None:
-        """The object, or None when there is none."""
+        """Return the object, or None if it does not exist."""
         try:
             return self.get(kind, namespace, name)
         except ApiError as error:
@@ -103,25 +102,25 @@ class Api:
             raise
 
     def list(self, kind: str, namespace: str | None = None, selector: str = "") -> list[Object]:
-        """All objects of a kind. `selector` selects them by labels."""
+        """List objects, optionally filtered by a label selector."""
         query = {"labelSelector": selector} if selector else {}
         items: list[Object] = self.call("GET", path_of(kind, namespace), query=query)["items"]
         return items
 
     def create(self, kind: str, namespace: str | None, body: Object) -> Object:
-        return self.call("POST", path_of(kind, namespace), body, query=STRICTLY)
+        return self.call("POST", path_of(kind, namespace), body, query=STRICT_VALIDATION)
 
     def patch(
         self, kind: str, namespace: str | None, name: str, body: Object, part: str = ""
     ) -> Object:
-        """Applies a merge patch. `part` is a subresource."""
+        """Apply a merge patch to an object or to its subresource `part`."""
         path = path_of(kind, namespace, name) + (f"/{part}" if part else "")
-        return self.call("PATCH", path, body, query=STRICTLY, content=MERGE)
+        return self.call("PATCH", path, body, query=STRICT_VALIDATION, content=MERGE)
 
     def delete(
         self, kind: str, namespace: str | None, name: str, *, grace_s: int | None = None
     ) -> None:
-        """Requests the deletion. It is no error if the object is gone already."""
+        """Request the deletion of an object, ignoring one that does not exist."""
         query = {} if grace_s is None else {"gracePeriodSeconds": str(grace_s)}
         try:
             self.call("DELETE", path_of(kind, namespace, name), query=query)
@@ -130,7 +129,7 @@ class Api:
                 raise
 
     def watch(self, kind: str, version: str, *, seconds: int) -> Iterator[Object]:
-        """Events of all objects of a kind after `version`. Ends after the given time."""
+        """Yield the watch events after resource version `version` for the given number of seconds."""
         query = {"watch": "1", "resourceVersion": version, "timeoutSeconds": str(seconds)}
         connection = self._connect(seconds + TIMEOUT_S)
         try:
@@ -145,12 +144,12 @@ class Api:
             connection.close()
 
     def text(self, path: str, query: dict[str, str] | None = None) -> str:
-        """An answer that is not JSON, such as logs or health."""
-        return self._answer("GET", path, None, query or {}, JSON).decode(errors="replace")
+        """Return a non-JSON response, such as a log."""
+        return self._request("GET", path, None, query or {}, JSON).decode(errors="replace")
 
     def post_text(self, path: str, body: str) -> str:
-        """Sends text to a program behind the API server's proxy, and returns its answer."""
-        return self._answer("POST", path, body, {}, "text/plain").decode(errors="replace")
+        """Post text through the API server's proxy and return the response."""
+        return self._request("POST", path, body, {}, "text/plain").decode(errors="replace")
 
     def call(
         self,
@@ -161,11 +160,11 @@ class Api:
         query: dict[str, str] | None = None,
         content: str = JSON,
     ) -> Object:
-        """Sends and receives JSON. ApiError when the request is refused."""
-        answer: Object = json.loads(self._answer(method, path, body, query or {}, content))
-        return answer
+        """Send a JSON request and return the response. Raise ApiError if it is rejected."""
+        result: Object = json.loads(self._request(method, path, body, query or {}, content))
+        return result
 
-    def _answer(
+    def _request(
         self, method: str, path: str, body: Object | str | None, query: dict[str, str], content: str
     ) -> bytes:
         target = f"{path}?{urlencode(query)}" if query else path
@@ -175,24 +174,24 @@ class Api:
             try:
                 connection.request(method, target, data, {"Content-Type": content})
                 response = connection.getresponse()
-                said = response.read()
+                payload = response.read()
             except (http.client.HTTPException, OSError):
-                self._of_thread.connection = None
+                self._local.connection = None
                 connection.close()
-                # The server may have closed an idle connection, so the request is tried once more.
+                # The server may have closed an idle connection, so retry once.
                 if fresh or attempt == 2:
                     raise
                 continue
             if response.status >= 300:
-                _fail(response.status, said)
-            return said
+                _fail(response.status, payload)
+            return payload
         raise AssertionError("the second attempt returns or raises")
 
     def _connection(self) -> tuple[http.client.HTTPConnection, bool]:
-        kept: http.client.HTTPConnection | None = getattr(self._of_thread, "connection", None)
-        if kept is not None:
-            return kept, False
-        self._of_thread.connection = fresh = self._connect(TIMEOUT_S)
+        existing: http.client.HTTPConnection | None = getattr(self._local, "connection", None)
+        if existing is not None:
+            return existing, False
+        self._local.connection = fresh = self._connect(TIMEOUT_S)
         return fresh, True
 
     def _connect(self, timeout_s: float) -> http.client.HTTPConnection:
@@ -202,20 +201,17 @@ class Api:
         return http.client.HTTPSConnection(host, port, timeout=timeout_s, context=self._context)
 
 
-def _fail(status: int, said: bytes) -> None:
+def _fail(status: int, payload: bytes) -> None:
     try:
-        answer = json.loads(said)
+        result = json.loads(payload)
     except ValueError:
-        answer = {"reason": "", "message": said[:1000].decode(errors="replace")}
-    raise ApiError(status, answer.get("reason", ""), answer.get("message", ""))
+        result = {"reason": "", "message": payload[:1000].decode(errors="replace")}
+    raise ApiError(status, result.get("reason", ""), result.get("message", ""))
 
 
 @contextmanager
 def api_of(kubectl: list[str], kubeconfig: Path) -> Iterator[Api]:
-    """The API for the user of this kubeconfig, while the context lasts.
-
-    It uses `kubectl proxy` on the loopback address, because that works with every kubeconfig.
-    """
+    """Yield a client that connects through `kubectl proxy`, which supports any kubeconfig."""
     process = subprocess.Popen(
         [*kubectl, f"--kubeconfig={kubeconfig}", "proxy", "--port=0"],
         stdin=subprocess.DEVNULL,
@@ -229,7 +225,7 @@ def api_of(kubectl: list[str], kubeconfig: Path) -> Iterator[Api]:
         line = process.stdout.readline() if ready else ""
         found = re.search(r"127\.0\.0\.1:(\d+)", line)
         if found is None:
-            raise CommandFailed(f"kubectl proxy did not start: {line.strip() or 'no answer'}")
+            raise CommandFailed(f"kubectl proxy did not start: {line.strip() or 'no output'}")
         with closing(Api(f"http://127.0.0.1:{found[1]}")) as api:
             yield api
     finally:

@@ -1,7 +1,6 @@
-"""Writes a container image of a few files as an archive, without a container engine.
+"""Writes container images in the `docker save` format, without a container engine.
 
-This is for images with a single program, such as pause and CoreDNS. The format is that of `docker save`, which
-every engine and containerd can import.
+This suits images that contain a single program, such as pause and CoreDNS.
 """
 
 import hashlib
@@ -17,13 +16,13 @@ SEARCH_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 def write(
     target: Path, name: str, files: Mapping[str, Path], command: Sequence[str], user: str = "0"
 ) -> None:
-    """Writes an image `name` that contains `files` (path inside, path here) and runs `command`."""
+    """Write an image that runs `command`. `files` maps paths in the image to local files."""
     write_layers(target, name, [layer_of(target, files)], command, user)
 
 
-def layer_of(beside: Path, files: Mapping[str, Path]) -> Path:
-    """A layer with these files. They belong to root, and everybody can read them."""
-    layer = beside.with_suffix(".layer")
+def layer_of(archive: Path, files: Mapping[str, Path]) -> Path:
+    """Write a layer of root-owned, world-readable files next to `archive`, and return its path."""
+    layer = archive.with_suffix(".layer")
     with tarfile.open(layer, mode="w") as tar:
         for inside, source in sorted(files.items()):
             entry = tarfile.TarInfo(inside.lstrip("/"))
@@ -36,9 +35,7 @@ def layer_of(beside: Path, files: Mapping[str, Path]) -> Path:
 def write_layers(
     target: Path, name: str, layers: Sequence[Path], command: Sequence[str], user: str = "0"
 ) -> None:
-    """Writes an image `name` from complete layers, the lowest first. A file `.layer` beside the target is
-    removed.
-    """
+    """Write an image from layers, lowest first, and delete the temporary layer from `layer_of`."""
     config = {
         "architecture": "amd64",
         "os": "linux",
@@ -58,13 +55,14 @@ def write_layers(
 
 
 def renamed(source: Path, target: Path, name: str) -> None:
-    """The same image under another name. The upgrade tests use it as the next version."""
-    with tarfile.open(source) as given, tarfile.open(target, mode="w") as tar:
-        for entry in given:
-            # Newer engines also write an index with the name. Without it the manifest counts.
+    """Copy an image under a new name. The upgrade tests use the copy as the next version."""
+    with tarfile.open(source) as original, tarfile.open(target, mode="w") as tar:
+        for entry in original:
+            # Newer engines also record the name in an OCI index. Drop it so that the manifest is
+            # used.
             if entry.name in {"index.json", "repositories", "oci-layout"}:
                 continue
-            content = given.extractfile(entry)
+            content = original.extractfile(entry)
             if entry.name == "manifest.json" and content is not None:
                 manifest = json.load(content)
                 manifest[0]["RepoTags"] = [name]

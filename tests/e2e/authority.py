@@ -1,6 +1,6 @@
-"""A certificate authority for tests, made with openssl: for the local cluster, and for clients in stories.
+"""A certificate authority for the local cluster and for TLS clients, based on openssl.
 
-Its keys are plain files in a folder, so it must not be used for anything else.
+Kubernetes needs specific subjects and key files. The keys are stored unencrypted.
 """
 
 from collections.abc import Sequence
@@ -9,7 +9,6 @@ from pathlib import Path
 
 from e2e.shell import run
 
-# A test cluster exists for some days at most.
 DAYS = "365"
 
 
@@ -22,41 +21,39 @@ class Issued:
 
 
 class Authority:
-    """The certificates that it issues are stored in its folder."""
+    """A CA that stores its key and the certificates it issues in one directory."""
 
-    def __init__(self, folder: Path) -> None:
-        self._folder = folder
-        self.certificate = folder / "ca.crt"
+    def __init__(self, directory: Path) -> None:
+        self._directory = directory
+        self.certificate = directory / "ca.crt"
 
     def create(self, subject: str) -> None:
-        """Creates the CA's key and certificate."""
-        self._folder.mkdir(parents=True, exist_ok=True, mode=0o700)
-        make_key(self._folder / "ca.key")
+        """Create the CA's key and certificate."""
+        self._directory.mkdir(parents=True, exist_ok=True, mode=0o700)
+        make_key(self._directory / "ca.key")
         run(
             *["openssl", "req", "-x509", "-new", "-sha256", "-days", DAYS, "-subj", subject],
-            *["-key", self._folder / "ca.key", "-out", self.certificate],
+            *["-key", self._directory / "ca.key", "-out", self.certificate],
         )
 
     def issue(self, name: str, subject: str, alternatives: Sequence[str] = ()) -> Issued:
-        """Issues a certificate for servers and clients. `alternatives` are in the form of openssl: `DNS:…`,
-        `IP:…`.
-        """
-        issued = Issued(self._folder / f"{name}.crt", self._folder / f"{name}.key")
-        request = self._folder / f"{name}.csr"
+        """Issue a client and server certificate. `alternatives` are SANs such as `DNS:…` or `IP:…`."""
+        issued = Issued(self._directory / f"{name}.crt", self._directory / f"{name}.key")
+        request = self._directory / f"{name}.csr"
         make_key(issued.key)
         run("openssl", "req", "-new", "-key", issued.key, "-subj", subject, "-out", request)
         lines = ["extendedKeyUsage=clientAuth,serverAuth"]
         lines += [f"subjectAltName={','.join(alternatives)}"] if alternatives else []
-        extensions = self._folder / f"{name}.extensions"
+        extensions = self._directory / f"{name}.extensions"
         extensions.write_text("\n".join(lines) + "\n")
         run(
             *["openssl", "x509", "-req", "-sha256", "-days", DAYS, "-in", request],
-            *["-CA", self.certificate, "-CAkey", self._folder / "ca.key", "-CAcreateserial"],
+            *["-CA", self.certificate, "-CAkey", self._directory / "ca.key", "-CAcreateserial"],
             *["-extfile", extensions, "-out", issued.certificate],
         )
         return issued
 
 
 def make_key(path: Path) -> None:
-    """A key without a certificate, for tokens and for requests."""
+    """Generate a P-256 private key."""
     run("openssl", "ecparam", "-name", "prime256v1", "-genkey", "-noout", "-out", path)

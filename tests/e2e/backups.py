@@ -1,4 +1,4 @@
-"""Requests backups as a user does, waits for them, and reads the size of an ensemble."""
+"""Helpers for creating RaftKeeperBackups and comparing the data of ensembles."""
 
 from e2e.api import Object
 from e2e.ensemble import Ensemble
@@ -7,8 +7,8 @@ BACKUPS = "raftkeeperbackups"
 BACKUP_TIMEOUT_S = 180
 
 
-def figures_of(ensemble: Ensemble) -> dict[str, float]:
-    """The number of znodes and the size of their data, from the metrics of the leader."""
+def data_size_of(ensemble: Ensemble) -> dict[str, float]:
+    """Return the leader's znode count and data size."""
     path = f"/api/v1/namespaces/{ensemble.namespace}/pods/{ensemble.leader()}:8080/proxy/metrics"
     wanted = ("znode_count", "approximate_data_size")
     lines = (line.split() for line in ensemble.api.text(path).splitlines())
@@ -16,7 +16,6 @@ def figures_of(ensemble: Ensemble) -> dict[str, float]:
 
 
 def make_backup(ensemble: Ensemble, name: str, destination: Object) -> None:
-    """Creates a RaftKeeperBackup."""
     body = {
         **kind_of(),
         "metadata": {"name": name},
@@ -26,7 +25,7 @@ def make_backup(ensemble: Ensemble, name: str, destination: Object) -> None:
 
 
 def wait_for_backup(ensemble: Ensemble, name: str) -> Object:
-    """Its status, when the backup has ended, successfully or not."""
+    """Wait for a backup to succeed or fail, and return its status."""
 
     def ended() -> Object | None:
         found = ensemble.api.get(BACKUPS, ensemble.namespace, name)
@@ -34,9 +33,9 @@ def wait_for_backup(ensemble: Ensemble, name: str) -> Object:
         assert status.get("phase") in {"Succeeded", "Failed"}, f"backup {name}: {status}"
         return status
 
-    return ensemble.wait(f"backup {name} has ended", ended, timeout_s=BACKUP_TIMEOUT_S)
+    return ensemble.wait(f"backup {name} to finish", ended, timeout_s=BACKUP_TIMEOUT_S)
 
 
 def kind_of(suffix: str = "") -> Object:
-    """API version and kind of a RaftKeeperBackup. With `Schedule` it is a RaftKeeperBackupSchedule."""
+    """Return the apiVersion and kind of a RaftKeeperBackup, with `suffix` appended to the kind."""
     return {"apiVersion": "raftkeeper.io/v1", "kind": f"RaftKeeperBackup{suffix}"}

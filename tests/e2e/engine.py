@@ -1,6 +1,6 @@
-"""A Docker engine that builds images: that of the machine, or one that runs only during the build.
+"""Provides a Docker engine for image builds, starting a temporary one if none is running.
 
-The second one changes nothing on the machine: it has no bridge, no firewall rules, and its own data folder.
+The temporary engine has its own data directory and creates no bridge or firewall rules.
 """
 
 import fcntl
@@ -10,49 +10,49 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from e2e.deadline import wait_for
-from e2e.home import home, say
-from e2e.shell import MissingTool, need, run, search_path, succeeds
+from e2e.home import home, progress
+from e2e.shell import MissingTool, require, run, search_path, succeeds
+from harness.polling import wait_until
 
 START_TIMEOUT_S = 60
 STOP_TIMEOUT_S = 30
-# A build mostly copies files. If it takes minutes, it is waiting for a network.
+# A build mostly copies files, so one that takes this long is waiting for the network.
 BUILD_TIMEOUT_S = 900
 
 
 class Engine:
-    """How to call the engine."""
+    """Runs docker commands against one engine."""
 
     def __init__(self, address: str | None) -> None:
         self._environment = {} if address is None else {"DOCKER_HOST": address}
-        # Our Dockerfile also works with an engine without BuildKit.
+        # The Dockerfile does not require BuildKit.
         if not succeeds("docker", "buildx", "version"):
             self._environment["DOCKER_BUILDKIT"] = "0"
 
-    def call(self, *words: str | Path, timeout_s: float = BUILD_TIMEOUT_S) -> str:
-        return run("docker", *words, timeout_s=timeout_s, environment=self._environment)
+    def call(self, *args: str | Path, timeout_s: float = BUILD_TIMEOUT_S) -> str:
+        return run("docker", *args, timeout_s=timeout_s, environment=self._environment)
 
 
 @contextmanager
 def engine() -> Iterator[Engine]:
-    """Gives the engine. If it was started for this, it is stopped at the end."""
+    """Yield a Docker engine. A temporary one is stopped on exit."""
     if succeeds("docker", "info", timeout_s=20):
         yield Engine(None)
         return
     if os.geteuid() != 0:
-        raise MissingTool("no Docker engine answers, and only root can start one for the build")
-    need(["docker", "dockerd", "containerd", "runc"], ["docker.io"])
-    folder = home() / "engine"
-    folder.mkdir(exist_ok=True)
-    address = f"unix://{folder}/socket"
-    with (folder / "lock").open("w") as lock, (folder / "log").open("wb") as log:
-        # Two engines cannot use the same data folder, so the second build waits.
+        raise MissingTool("no Docker engine is running, and starting a temporary one requires root")
+    require(["docker", "dockerd", "containerd", "runc"], ["docker.io"])
+    directory = home() / "engine"
+    directory.mkdir(exist_ok=True)
+    address = f"unix://{directory}/socket"
+    with (directory / "lock").open("w") as lock, (directory / "log").open("wb") as log:
+        # Two engines cannot share a data directory, so concurrent builds wait here.
         fcntl.flock(lock, fcntl.LOCK_EX)
-        say("starting a Docker engine for the build")
+        progress("starting a Docker engine for the build")
         process = subprocess.Popen(
             [
-                *["dockerd", f"--data-root={folder}/data", f"--exec-root={folder}/run"],
-                *[f"--pidfile={folder}/pid", f"--host={address}", "--bridge=none"],
+                *["dockerd", f"--data-root={directory}/data", f"--exec-root={directory}/run"],
+                *[f"--pidfile={directory}/pid", f"--host={address}", "--bridge=none"],
                 *["--iptables=false", "--ip6tables=false", "--ip-forward=false"],
             ],
             stdin=subprocess.DEVNULL,
@@ -62,10 +62,12 @@ def engine() -> Iterator[Engine]:
             env={**os.environ, "PATH": search_path()},
         )
         try:
-            wait_for(
-                f"the Docker engine answers; see {folder}/log",
+            wait_until(
                 lambda: succeeds("docker", "--host", address, "info", timeout_s=20),
+                f"the Docker engine to start (see {directory}/log)",
                 timeout_s=START_TIMEOUT_S,
+                interval_s=0.25,
+                retry_on=(AssertionError,),
             )
             yield Engine(address)
         finally:

@@ -1,26 +1,28 @@
-"""Applies, reads and awaits a RaftKeeperCluster as a user does, from its status and its pods only."""
+"""Manages a RaftKeeperCluster as a user would, observing only its status and its pods."""
 
 import threading
 from collections.abc import Callable
 from contextlib import closing
 from dataclasses import dataclass
-from typing import Any, Self
+from typing import Any, Self, TypeVar
 
 from e2e.api import Api, ApiError, Object
-from e2e.deadline import Found, wait_for
+from harness.polling import wait_until
+
+Found = TypeVar("Found")
 
 CLIENT_PORT = 2181
 CLUSTER_LABEL = "raftkeeper.io/cluster"
 KIND = "raftkeeperclusters"
-# The creation of three members takes some seconds, and a minute on two busy cores.
+# Starting three members can take a minute on two busy CPUs.
 READY_TIMEOUT_S = 180
-# For one more member or one restarted pod, with all the waiting of the operator.
+# Timeout for adding or restarting one member, including the operator's delays.
 STEP_TIMEOUT_S = 180
-VIGIL_STEP_S = 0.3
-# Small and quick values, so that tests do not have to wait.
+WATCH_INTERVAL_S = 0.3
+# Small resource requests and short delays, to keep the tests fast.
 DEFAULTS: Object = {
     "replicas": 3,
-    # Five members need this on three nodes.
+    # Allows five members on three nodes.
     "placement": {"nodeAntiAffinity": "Preferred"},
     "storage": {"data": {"size": "1Gi"}},
     "resources": {"requests": {"cpu": "20m", "memory": "64Mi"}},
@@ -30,7 +32,7 @@ DEFAULTS: Object = {
 
 @dataclass(frozen=True, slots=True)
 class Member:
-    """One line of status.members."""
+    """An entry of status.members."""
 
     id: int
     pod: str
@@ -49,7 +51,7 @@ class Ensemble:
         self.image = image
 
     def apply(self, **spec: Any) -> None:
-        """Creates the cluster. DEFAULTS has the fields that are not given."""
+        """Create the cluster, taking omitted fields from DEFAULTS."""
         repository, _, tag = self.image.rpartition(":")
         image = {"repository": repository, "tag": tag}
         body = {
@@ -61,24 +63,27 @@ class Ensemble:
         self.api.create(KIND, self.namespace, body)
 
     def change(self, **spec: Any) -> None:
-        """Applies a merge patch to the spec."""
+        """Apply a merge patch to the spec."""
         self.api.patch(KIND, self.namespace, self.name, {"spec": spec})
 
     def annotate(self, **annotations: str | None) -> None:
-        """Sets the annotation raftkeeper.io/NAME. None removes it."""
+        """Set raftkeeper.io/NAME annotations. A value of None removes the annotation."""
         named = {f"raftkeeper.io/{key.replace('_', '-')}": v for key, v in annotations.items()}
         body = {"metadata": {"annotations": named}}
         self.api.patch(KIND, self.namespace, self.name, body)
 
     def scale(self, replicas: int) -> None:
-        """Uses the scale subresource, as kubectl and autoscalers do."""
+        """Scale through the scale subresource, as kubectl and autoscalers do."""
         body = {"spec": {"replicas": replicas}}
         self.api.patch(KIND, self.namespace, self.name, body, part="scale")
 
     def delete(self) -> None:
-        """Returns when the cluster is gone, with its finalizer."""
+        """Delete the cluster and wait for its finalizer to complete."""
         self.api.delete(KIND, self.namespace, self.name)
-        self.wait("it is gone", lambda: self.api.find(KIND, self.namespace, self.name) is None)
+        self.wait(
+            "the cluster to be deleted",
+            lambda: self.api.find(KIND, self.namespace, self.name) is None,
+        )
 
     def status(self) -> Object:
         found: Object = self.api.get(KIND, self.namespace, self.name).get("status", {})
@@ -94,13 +99,13 @@ class Ensemble:
         return [member for member in self.members() if member.role in {"leader", "follower"}]
 
     def leader(self) -> str:
-        """The pod of the leader. AssertionError when there is none."""
+        """Return the leader's pod name. Raise AssertionError if there is no leader."""
         pod = (self.status().get("leader") or {}).get("pod")
         assert pod, "there is no leader"
         return str(pod)
 
     def condition(self, kind: str) -> Object:
-        """`status`, `reason` and `message` of a condition. AssertionError when it does not exist yet."""
+        """Return a status condition. Raise AssertionError if it is not set yet."""
         for item in self.status().get("conditions", []):
             if item["type"] == kind:
                 found: Object = item
@@ -108,21 +113,21 @@ class Ensemble:
         raise AssertionError(f"there is no condition {kind} yet")
 
     def pods(self) -> list[Object]:
-        """The members' pods by name, without those that are being deleted."""
+        """Return the member pods that are not terminating, sorted by name."""
         pods = self.api.list("pods", self.namespace, f"{CLUSTER_LABEL}={self.name}")
         mine = [pod for pod in pods if "deletionTimestamp" not in pod["metadata"]]
         members = [pod for pod in mine if owner_kind(pod) == "StatefulSet"]
         return sorted(members, key=name_of)
 
     def claims(self) -> dict[str, str]:
-        """Name and UID of the members' volume claims."""
+        """Return the UIDs of the members' volume claims by name."""
         claims = self.api.list(
             "persistentvolumeclaims", self.namespace, f"{CLUSTER_LABEL}={self.name}"
         )
         return {name_of(claim): claim["metadata"]["uid"] for claim in claims}
 
     def addresses(self, port: int = CLIENT_PORT) -> list[str]:
-        """The address of each pod for clients."""
+        """Return the client address of each pod."""
         return [f"{pod['status']['podIP']}:{port}" for pod in self.pods()]
 
     @property
@@ -133,27 +138,31 @@ class Ensemble:
     def wait(
         self, what: str, check: Callable[[], Found | None], timeout_s: float = STEP_TIMEOUT_S
     ) -> Found:
-        """Waits for a condition. If it takes too long, the error contains the operator's plan."""
+        """Wait for a condition. The timeout error includes the cluster's status."""
         try:
-            return wait_for(f"{self.name}: {what}", check, timeout_s=timeout_s, step_s=0.5)
+            return wait_until(
+                check,
+                f"{self.name}: {what}",
+                timeout_s=timeout_s,
+                interval_s=0.5,
+                retry_on=(AssertionError,),
+            )
         except AssertionError as error:
             found = self.api.find(KIND, self.namespace, self.name) or {}
             status = found.get("status", {})
-            said = {key: status.get(key) for key in ("phase", "ready", "plan", "members")}
-            raise AssertionError(f"{error}\nthe operator says: {said}") from error
+            summary = {key: status.get(key) for key in ("phase", "ready", "plan", "members")}
+            raise AssertionError(f"{error}\nstatus: {summary}") from error
 
     def wait_settled(self, replicas: int, timeout_s: float = READY_TIMEOUT_S) -> None:
-        """Waits until there are so many healthy voters, all pods are ready with the wanted revision, and
-        nothing is left to do.
-        """
-        self.wait(f"{replicas} voters, settled", lambda: self.check_settled(replicas), timeout_s)
+        """Wait until `replicas` voters are healthy and up to date, and the operator is idle."""
+        self.wait(f"{replicas} healthy voters", lambda: self.check_settled(replicas), timeout_s)
 
     def check_settled(self, replicas: int) -> bool:
-        """AssertionError that says what is missing."""
+        """Return True if the cluster has converged, or raise an AssertionError that explains why not."""
         cluster = self.api.get(KIND, self.namespace, self.name)
         status = cluster.get("status", {})
-        seen, asked = status.get("observedGeneration", 0), cluster["metadata"]["generation"]
-        assert seen == asked, f"generation {seen} of {asked} is seen"
+        seen, current = status.get("observedGeneration", 0), cluster["metadata"]["generation"]
+        assert seen == current, f"observed generation is {seen}, expected {current}"
         members = self.members()
         healthy = [m for m in self.voters() if m.state == "Healthy"]
         assert len(healthy) == len(members) == replicas, f"members: {members}"
@@ -162,7 +171,7 @@ class Ensemble:
         assert len(ready) == len(pods) == replicas, f"Ready: {ready} of {len(pods)} pods"
         self.leader()
         plan = status.get("plan") or {}
-        assert not plan.get("action"), f"the plan: {plan}"
+        assert not plan.get("action"), f"pending action: {plan}"
         for kind in ("Ready", "SizeAligned", "Upgraded"):
             condition = self.condition(kind)
             assert condition["status"] == "True", f"{kind}: {condition.get('reason')}"
@@ -170,9 +179,9 @@ class Ensemble:
 
 
 class AvailabilityWatch:
-    """Counts all the time how many pods of an ensemble are missing, while the context lasts.
+    """Records the largest set of pods that are unavailable at the same time.
 
-    A pod that is added by a scale-up counts only after it has been ready once.
+    A pod that is added by a scale-up is counted only after it has been ready once.
     """
 
     def __init__(self, ensemble: Ensemble) -> None:
@@ -180,8 +189,8 @@ class AvailabilityWatch:
         self._stop = threading.Event()
         self._thread = threading.Thread(target=self._watch, daemon=True)
         self._been_ready: set[str] = set()
-        self.most_away: list[str] = []
-        self.looks = 0
+        self.most_unavailable: list[str] = []
+        self.samples = 0
 
     def __enter__(self) -> Self:
         self._thread.start()
@@ -190,24 +199,24 @@ class AvailabilityWatch:
     def __exit__(self, *_: object) -> None:
         self._stop.set()
         self._thread.join()
-        assert self.looks > 0, "nobody has looked"
+        assert self.samples > 0, "the watch took no samples"
 
     def _watch(self) -> None:
         with closing(self._ensemble.api):
-            while not self._stop.wait(VIGIL_STEP_S):
-                self._look()
+            while not self._stop.wait(WATCH_INTERVAL_S):
+                self._sample()
 
-    def _look(self) -> None:
+    def _sample(self) -> None:
         try:
             pods = self._ensemble.pods()
         except (ApiError, OSError):
-            return  # the API server was restarted, and the next look follows soon
-        self.looks += 1
+            return  # the API server is restarting
+        self.samples += 1
         ready = {name_of(pod) for pod in pods if is_ready(pod)}
         self._been_ready |= ready
-        away = sorted(self._been_ready - ready)
-        if len(away) > len(self.most_away):
-            self.most_away = away
+        unavailable = sorted(self._been_ready - ready)
+        if len(unavailable) > len(self.most_unavailable):
+            self.most_unavailable = unavailable
 
 
 def name_of(item: Object) -> str:
@@ -215,7 +224,7 @@ def name_of(item: Object) -> str:
 
 
 def owner_kind(item: Object) -> str:
-    """The kind of the object's owner, such as `StatefulSet` or `Job`; '' for none."""
+    """Return the kind of the object's owner, or '' if it has none."""
     owners = item["metadata"].get("ownerReferences") or [{"kind": ""}]
     return str(owners[0]["kind"])
 

@@ -1,6 +1,4 @@
-"""Writes the objects and logs of some namespaces into files, so that a failure can be examined later. Also
-prints a short summary of the pods, for people who have only the output of the run.
-"""
+"""Collects Kubernetes objects and logs for debugging a failed test."""
 
 import json
 from collections.abc import Iterator
@@ -14,31 +12,31 @@ KINDS = (
     *("statefulsets", "deployments", "services", "configmaps", "persistentvolumeclaims"),
     *("poddisruptionbudgets", "leases", "jobs", "events"),
 )
-# The reason is usually at the end of a log. Longer parts would hide the other containers.
-LOG_LINES_TOLD = 15
-EVENTS_TOLD = 15
+# The cause is usually at the end of a log, and more lines would bury the other containers.
+SUMMARY_LOG_LINES = 15
+SUMMARY_EVENTS = 15
 
 
 def collect(api: Api, namespaces: list[str], target: Path) -> None:
-    """Writes a file for each kind, and one for the log of each container. Secrets are left out."""
+    """Write one file per resource type and container log. Secrets are omitted."""
     target.mkdir(parents=True, exist_ok=True)
     for kind in ("nodes", "persistentvolumes"):
         _write_kind(api, kind, None, target / f"{kind}.json")
     for namespace in namespaces:
-        folder = target / namespace
-        folder.mkdir(exist_ok=True)
+        directory = target / namespace
+        directory.mkdir(exist_ok=True)
         for kind in KINDS:
-            _write_kind(api, kind, namespace, folder / f"{kind}.json")
+            _write_kind(api, kind, namespace, directory / f"{kind}.json")
         try:
             pods = api.list("pods", namespace)
         except (ApiError, OSError):
             continue
         for pod in pods:
-            _write_logs(api, namespace, name_of(pod), folder)
+            _write_logs(api, namespace, name_of(pod), directory)
 
 
 def outline(api: Api, namespaces: list[str]) -> Iterator[str]:
-    """One line for each pod, the end of the logs of pods that are not ready, and the last warnings."""
+    """Yield a summary: pod states, the log tails of unready pods, and recent warnings."""
     for namespace in namespaces:
         try:
             pods, events = api.list("pods", namespace), api.list("events", namespace)
@@ -50,33 +48,33 @@ def outline(api: Api, namespaces: list[str]) -> Iterator[str]:
             if not is_ready(pod):
                 yield from _log_end(api, namespace, name_of(pod))
         warnings = [event for event in events if event.get("type") == "Warning"]
-        for event in sorted(warnings, key=_last_seen)[-EVENTS_TOLD:]:
+        for event in sorted(warnings, key=_last_seen)[-SUMMARY_EVENTS:]:
             about = event["involvedObject"].get("name", "")
             yield f"{namespace}: {event.get('reason')} {about}: {event.get('message')}"
 
 
 def _state_of(pod: Object) -> str:
-    """`Running on node2, not Ready; raftkeeper: waiting CrashLoopBackOff, restarted 3 times`."""
+    """Describe a pod's phase, node, readiness and container states in one line."""
     status = pod.get("status", {})
     ready = "Ready" if is_ready(pod) else "not Ready"
-    said = [f"{status.get('phase')} on {pod['spec'].get('nodeName', 'no node')}, {ready}"]
+    output = [f"{status.get('phase')} on {pod['spec'].get('nodeName', 'no node')}, {ready}"]
     for item in status.get("containerStatuses", []):
         [(state, detail)] = item.get("state", {}).items() or [("unknown", {})]
         why = detail.get("reason") or detail.get("exitCode", "")
-        said.append(f"{item['name']}: {state} {why}, restarted {item['restartCount']} times")
+        output.append(f"{item['name']}: {state} {why}, restarted {item['restartCount']} times")
     unmet = [c for c in status.get("conditions", []) if c["type"] == "PodScheduled"]
-    said += [c["message"] for c in unmet if c["status"] != "True" and "message" in c]
-    return "; ".join(said)
+    output += [c["message"] for c in unmet if c["status"] != "True" and "message" in c]
+    return "; ".join(output)
 
 
 def _log_end(api: Api, namespace: str, pod: str) -> Iterator[str]:
     for previous in ("true", "false"):
-        query = {"previous": previous, "tailLines": str(LOG_LINES_TOLD)}
+        query = {"previous": previous, "tailLines": str(SUMMARY_LOG_LINES)}
         try:
-            said = api.text(f"{path_of('pods', namespace, pod)}/log", query)
+            output = api.text(f"{path_of('pods', namespace, pod)}/log", query)
         except (ApiError, OSError):
             continue
-        yield from (f"    {line}" for line in said.splitlines())
+        yield from (f"    {line}" for line in output.splitlines())
 
 
 def _last_seen(event: Object) -> str:
@@ -90,13 +88,13 @@ def _write_kind(api: Api, kind: str, namespace: str | None, path: Path) -> None:
         path.write_text(str(error))
 
 
-def _write_logs(api: Api, namespace: str, pod: str, folder: Path) -> None:
-    """Writes the logs of the container's current run and of the one before."""
+def _write_logs(api: Api, namespace: str, pod: str, directory: Path) -> None:
+    """Write the logs of a pod's current and previous container."""
     for previous in ("true", "false"):
         suffix = ".before.log" if previous == "true" else ".log"
         query = {"previous": previous, "timestamps": "true"}
         try:
-            said = api.text(f"{path_of('pods', namespace, pod)}/log", query)
+            output = api.text(f"{path_of('pods', namespace, pod)}/log", query)
         except (ApiError, OSError):
-            continue  # there was no earlier run, or the container has not started yet
-        (folder / f"{pod}{suffix}").write_text(said)
+            continue  # the container has not started or has not restarted
+        (directory / f"{pod}{suffix}").write_text(output)

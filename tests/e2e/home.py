@@ -1,7 +1,6 @@
-"""Where the tests keep files for the next run: built programs, base images, and the state of the local cluster.
+"""The cache of programs, base images and local cluster state, kept outside the checkout.
 
-They are all in one folder outside the checkout. The name of a built file depends on what it was built from, so
-that an old file is never used for a new version.
+Cached files are named by a hash of their inputs, so stale ones are never reused.
 """
 
 import hashlib
@@ -13,20 +12,20 @@ REPOSITORY = Path(__file__).resolve().parents[2]
 
 
 def home() -> Path:
-    """The folder; it is created if it does not exist. RAFTKEEPER_E2E_HOME gives another place."""
+    """Return the cache directory, creating it if necessary. RAFTKEEPER_E2E_HOME overrides it."""
     named = os.environ.get("RAFTKEEPER_E2E_HOME")
-    folder = Path(named) if named else Path.home() / ".cache" / "raftkeeper" / "e2e"
-    folder.mkdir(parents=True, exist_ok=True)
-    return folder.resolve()
+    directory = Path(named) if named else Path.home() / ".cache" / "raftkeeper" / "e2e"
+    directory.mkdir(parents=True, exist_ok=True)
+    return directory.resolve()
 
 
-def built_once(folder: str, name: str, inputs: bytes, build: Callable[[Path], None]) -> Path:
-    """The file `name` made from `inputs`. It is built now, or was built by an earlier run.
+def built_once(directory: str, name: str, inputs: bytes, build: Callable[[Path], None]) -> Path:
+    """Return the cached artifact for `inputs`, building it first if necessary.
 
-    `build` writes to another path first. So a build that was interrupted leaves no incomplete file.
+    `build` writes to a temporary path, so an interrupted build leaves no partial artifact.
     """
     key = hashlib.sha256(inputs).hexdigest()[:12]
-    path = home() / folder / f"{name}-{key}"
+    path = home() / directory / f"{name}-{key}"
     if path.exists():
         return path
     path.parent.mkdir(parents=True, exist_ok=True)
@@ -36,6 +35,6 @@ def built_once(folder: str, name: str, inputs: bytes, build: Callable[[Path], No
     return path
 
 
-def say(message: str) -> None:
-    """Prints one line about the progress."""
+def progress(message: str) -> None:
+    """Print a progress message."""
     print(f"e2e: {message}", flush=True)

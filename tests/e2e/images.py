@@ -1,6 +1,6 @@
-"""Builds the images of node and operator from the Dockerfile, as archives that a cluster can load.
+"""Builds the node and operator images as archives that a cluster can load.
 
-If no registry can be reached, the base image is made from Debian's packages.
+Without a registry, the base image is built from Debian packages.
 """
 
 import hashlib
@@ -9,41 +9,41 @@ from pathlib import Path
 
 from e2e import archive, debian
 from e2e.engine import Engine, engine
-from e2e.home import REPOSITORY, home, say
-from e2e.provider import Provider
+from e2e.home import REPOSITORY, home, progress
+from e2e.provider import Provider, choose_name
 from e2e.shell import run
 
 REGISTRY = os.environ.get("RAFTKEEPER_E2E_REGISTRY", "").rstrip("/")
-"""The registry with the three images; '' if the images are built here and loaded onto the nodes."""
-OWN = "localhost"
-NODE_IMAGE = f"{REGISTRY or OWN}/raftkeeper:dev"
-NEXT_NODE_IMAGE = f"{REGISTRY or OWN}/raftkeeper:next"
-OPERATOR_IMAGE = f"{REGISTRY or OWN}/raftkeeper-operator:dev"
+"""The registry that holds the images, or '' if they are built locally and loaded onto the nodes."""
+LOCAL_REGISTRY = "localhost"
+NODE_IMAGE = f"{REGISTRY or LOCAL_REGISTRY}/raftkeeper:dev"
+NEXT_NODE_IMAGE = f"{REGISTRY or LOCAL_REGISTRY}/raftkeeper:next"
+OPERATOR_IMAGE = f"{REGISTRY or LOCAL_REGISTRY}/raftkeeper-operator:dev"
 TARGETS = {"node": NODE_IMAGE, "operator": OPERATOR_IMAGE}
 
 DEFAULT_BASE = "python:3.11-slim-bookworm"
-OWN_BASE = "localhost/raftkeeper-base:bookworm"
+LOCAL_BASE = "localhost/raftkeeper-base:bookworm"
 # The packages that the official base image has, and those that the Dockerfile needs.
 BASE_PACKAGES = ("python3", "python3-venv", "ca-certificates", "tini")
 WHEELS_TIMEOUT_S = 1200
 
 
 def provide(provider: Provider) -> None:
-    """Makes the images of node and operator available on every node: they are built and loaded, or pulled."""
+    """Build and load the node and operator images, unless a registry provides them."""
     if not REGISTRY:
         for made in build():
             provider.load_image(made)
 
 
 def provide_next(provider: Provider) -> None:
-    """The same for the image that the stories upgrade to."""
+    """Build and load the image that the upgrade tests use, unless a registry provides it."""
     if not REGISTRY:
         node, _ = build()
         provider.load_image(next_version(node))
 
 
 def build() -> list[Path]:
-    """Builds both archives, but only if their content has changed."""
+    """Return the archives of both images, rebuilding them if their inputs have changed."""
     run("make", "wheels", cwd=REPOSITORY, timeout_s=WHEELS_TIMEOUT_S)
     key = _key()
     archives = {target: home() / "images" / f"{target}-{key}.tar" for target in TARGETS}
@@ -53,12 +53,12 @@ def build() -> list[Path]:
         base = _base(docker)
         for target, path in archives.items():
             _build_one(docker, base, target, path)
-    _forget_old(set(archives.values()))
+    _delete_stale_archives(set(archives.values()))
     return list(archives.values())
 
 
 def next_version(node_archive: Path) -> Path:
-    """The node's image under the name NEXT_NODE_IMAGE, for upgrades."""
+    """Return a copy of the node's image named NEXT_NODE_IMAGE."""
     target = node_archive.with_name(node_archive.name.replace("node-", "next-"))
     if not target.exists():
         unfinished = target.with_suffix(".unfinished")
@@ -68,36 +68,36 @@ def next_version(node_archive: Path) -> Path:
 
 
 def _build_one(docker: Engine, base: str, target: str, path: Path) -> None:
-    say(f"building the image {TARGETS[target]}")
+    progress(f"building the image {TARGETS[target]}")
     path.parent.mkdir(parents=True, exist_ok=True)
-    words = ["build", "--target", target, "--tag", TARGETS[target], "--build-arg", f"BASE={base}"]
-    if base == OWN_BASE:
-        words += ["--network", "none"]  # so that the build cannot download anything
-    docker.call(*words, REPOSITORY)
+    args = ["build", "--target", target, "--tag", TARGETS[target], "--build-arg", f"BASE={base}"]
+    if base == LOCAL_BASE:
+        args += ["--network", "none"]  # so that the build cannot download anything
+    docker.call(*args, REPOSITORY)
     unfinished = path.with_suffix(".unfinished")
     docker.call("save", "--output", unfinished, TARGETS[target])
     unfinished.rename(path)
 
 
 def _base(docker: Engine) -> str:
-    """The base image: the given one, or the default one if it can be pulled, or our own."""
+    """Return the configured base image, an available one, or one built from Debian packages."""
     named = os.environ.get("RAFTKEEPER_E2E_BASE")
     if named:
         return named
     known = docker.call("images", "--format", "{{.Repository}}:{{.Tag}}").split()
-    for image in (OWN_BASE, DEFAULT_BASE):
+    for image in (LOCAL_BASE, DEFAULT_BASE):
         if image in known:
             return image
-    # The local provider is made for machines without a registry, so it does not try one.
-    if os.environ.get("RAFTKEEPER_E2E_PROVIDER", "local") != "local":
+    # The local provider is meant for machines that cannot reach a registry.
+    if choose_name() != "local":
         return DEFAULT_BASE
     packed = debian.root("base", BASE_PACKAGES)
-    docker.call("import", packed, OWN_BASE)
-    return OWN_BASE
+    docker.call("import", packed, LOCAL_BASE)
+    return LOCAL_BASE
 
 
 def _key() -> str:
-    """A digest of everything in the images: the Dockerfile and the wheels."""
+    """Return a digest of the image inputs: the Dockerfile, the wheels and the base image name."""
     digest = hashlib.sha256()
     wheels = sorted((REPOSITORY / "dist" / "wheels").rglob("*.whl"))
     for path in [REPOSITORY / "Dockerfile", *wheels]:
@@ -107,8 +107,8 @@ def _key() -> str:
     return digest.hexdigest()[:12]
 
 
-def _forget_old(kept: set[Path]) -> None:
-    """Deletes archives of older versions of the source. Each has some hundred megabytes."""
+def _delete_stale_archives(kept: set[Path]) -> None:
+    """Delete the archives of earlier builds, which take hundreds of megabytes each."""
     for target in (*TARGETS, "next"):
         for path in (home() / "images").glob(f"{target}-*.tar"):
             if path not in kept:

@@ -1,11 +1,11 @@
-"""The provider `kind`: Kubernetes in containers, on a machine that has Docker, kind, kubectl and helm."""
+"""The `kind` provider. It requires Docker, kind, kubectl and Helm."""
 
 import json
 from pathlib import Path
 
-from e2e.deadline import wait_for
-from e2e.home import home, say
-from e2e.shell import MissingTool, need, run
+from e2e.home import home, progress
+from e2e.shell import MissingTool, require, run
+from harness.polling import wait_until
 
 CLUSTER = "raftkeeper-e2e"
 ZONES = ("zone-1", "zone-2", "zone-3")
@@ -27,9 +27,9 @@ class KindCluster:
             "https://kind.sigs.k8s.io, https://helm.sh and https://kubernetes.io/docs/tasks/tools"
         )
         try:
-            need(["docker", "kind", "kubectl", "helm"], [])
+            require(["docker", "kind", "kubectl", "helm"], [])
         except MissingTool as error:
-            raise MissingTool(f"the provider `kind`: {error}; see {missing}") from error
+            raise MissingTool(f"kind provider: {error}; see {missing}") from error
 
     @property
     def kubeconfig(self) -> Path:
@@ -48,10 +48,10 @@ class KindCluster:
         return list(ZONES)
 
     def check(self) -> None:
-        """The constructor has already looked for the programs."""
+        """Do nothing, because the constructor checks the prerequisites."""
 
     def prepare(self) -> None:
-        """There is nothing to build. Kind downloads what it needs when the cluster starts."""
+        """Do nothing, because kind downloads its node image when the cluster starts."""
 
     def up(self) -> bool:
         if CLUSTER in run("kind", "get", "clusters").split():
@@ -67,7 +67,7 @@ class KindCluster:
         }
         path = home() / "kind.json"
         path.write_text(json.dumps(config))
-        say("asking kind for a cluster")
+        progress("creating a kind cluster")
         run(
             *["kind", "create", "cluster", "--name", CLUSTER, "--config", path],
             *["--kubeconfig", self.kubeconfig, "--wait", f"{READY_TIMEOUT_S}s"],
@@ -86,14 +86,20 @@ class KindCluster:
 
     def start_zone(self, zone: str) -> None:
         run("docker", "start", _container(zone))
-        words = [*self.kubectl, f"--kubeconfig={self.kubeconfig}", "get", "nodes"]
-        words += ["-l", f"topology.kubernetes.io/zone={zone}", "-o", "json"]
+        args = [*self.kubectl, f"--kubeconfig={self.kubeconfig}", "get", "nodes"]
+        args += ["-l", f"topology.kubernetes.io/zone={zone}", "-o", "json"]
 
         def is_ready() -> bool:
-            conditions = json.loads(run(*words))["items"][0]["status"]["conditions"]
+            conditions = json.loads(run(*args))["items"][0]["status"]["conditions"]
             return any(one["type"] == "Ready" and one["status"] == "True" for one in conditions)
 
-        wait_for(f"the node of {zone} is Ready", is_ready, timeout_s=READY_TIMEOUT_S, step_s=1)
+        wait_until(
+            is_ready,
+            f"the node in {zone} to be ready",
+            timeout_s=READY_TIMEOUT_S,
+            interval_s=1,
+            retry_on=(AssertionError,),
+        )
 
     def collect_logs(self, target: Path) -> None:
         run("kind", "export", "logs", target, "--name", CLUSTER, timeout_s=LOAD_TIMEOUT_S)
@@ -104,6 +110,6 @@ class KindCluster:
 
 
 def _container(zone: str) -> str:
-    """The name of a worker's container. Kind numbers them, but the first one has no number."""
+    """Return the container name of a zone's worker. Kind omits the number of the first one."""
     number = ZONES.index(zone) + 1
     return f"{CLUSTER}-worker" + (str(number) if number > 1 else "")

@@ -1,24 +1,22 @@
-"""What the tests need from a cluster, and how a provider is chosen.
-
-The stories know only this interface. A provider must know neither the stories nor the operator.
-"""
+"""The interface between the tests and a Kubernetes cluster, and provider selection."""
 
 import os
+import shutil
 from pathlib import Path
 from typing import Protocol
 
-from e2e.shell import MissingTool
+from e2e.shell import MissingTool, succeeds
 
 CHOICE = "RAFTKEEPER_E2E_PROVIDER"
 NAMES = ("local", "kind", "kubeconfig")
 
 
 class Unsupported(Exception):
-    """The provider cannot do this. A story that needs it is skipped, with this text as the reason."""
+    """The provider does not support an operation. Tests that need it are skipped."""
 
 
 class Provider(Protocol):
-    """A Kubernetes with at least three zones. It is started for the tests, or exists already."""
+    """A Kubernetes cluster with at least three zones."""
 
     @property
     def name(self) -> str: ...
@@ -29,7 +27,7 @@ class Provider(Protocol):
 
     @property
     def kubectl(self) -> list[str]:
-        """The command for kubectl, in a version that fits the cluster."""
+        """A kubectl command that is compatible with the cluster's version."""
 
     @property
     def helm(self) -> list[str]:
@@ -41,46 +39,52 @@ class Provider(Protocol):
 
     @property
     def enforces_policies(self) -> bool:
-        """Whether a NetworkPolicy has an effect."""
+        """Whether NetworkPolicies are enforced."""
 
     @property
     def zones(self) -> list[str]:
         """The values of topology.kubernetes.io/zone."""
 
     def check(self) -> None:
-        """MissingTool when this machine lacks something. The message says how to install it."""
+        """Raise MissingTool, with installation instructions, if a prerequisite is missing."""
 
     def prepare(self) -> None:
-        """Builds everything that `up` needs. Nothing is started."""
+        """Build everything that `up` needs, without starting it."""
 
     def up(self) -> bool:
-        """Returns whether the cluster was started now. A cluster that was already running keeps running after
-        the tests.
-        """
+        """Start the cluster. Return False if it was already running."""
 
     def down(self) -> None:
-        """Stops and removes everything that `up` has created. It does no harm when there is nothing."""
+        """Remove everything that `up` created. Idempotent."""
 
     def load_image(self, archive: Path) -> None:
-        """Loads an archive of `docker save` onto every node."""
+        """Load a `docker save` archive onto every node."""
 
     def stop_zone(self, zone: str) -> None:
-        """Stops a zone without any notice, like a power cut. Unsupported if the nodes belong to somebody else."""
+        """Simulate a power failure in a zone. Raise Unsupported for external clusters."""
 
     def start_zone(self, zone: str) -> None:
-        """Starts the zone again, and returns when its nodes are Ready."""
+        """Start a stopped zone and wait until its nodes are ready."""
 
     def collect_logs(self, target: Path) -> None:
-        """Writes the logs of the cluster's own machinery, to examine a failure."""
+        """Write the logs of the cluster's components to `target`."""
 
     def status(self) -> str:
-        """A text for people."""
+        """Return a human-readable status."""
+
+
+def choose_name() -> str:
+    """Return RAFTKEEPER_E2E_PROVIDER, or else `kind` if it is usable and `local` if it is not."""
+    if name := os.environ.get(CHOICE):
+        return name
+    installed = all(map(shutil.which, ("docker", "kind", "kubectl", "helm")))
+    return "kind" if installed and succeeds("docker", "info", timeout_s=20) else "local"
 
 
 def choose() -> Provider:
-    """The provider that RAFTKEEPER_E2E_PROVIDER names; `local` is the default."""
-    name = os.environ.get(CHOICE, "local")
-    # Imported here, because each provider needs other programs and packages.
+    """Return the provider that `choose_name` selects."""
+    name = choose_name()
+    # Import lazily, because the providers import this module.
     if name == "local":
         from e2e.local.cluster import LocalCluster
 
@@ -90,7 +94,7 @@ def choose() -> Provider:
 
         return KindCluster()
     if name == "kubeconfig":
-        from e2e.anycluster import FoundCluster
+        from e2e.anycluster import ExistingCluster
 
-        return FoundCluster()
-    raise MissingTool(f"{CHOICE}={name!r}: there are {', '.join(NAMES)}")
+        return ExistingCluster()
+    raise MissingTool(f"unknown provider {name!r} in {CHOICE}: expected one of {', '.join(NAMES)}")

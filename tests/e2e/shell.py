@@ -1,7 +1,4 @@
-"""Runs programs. Each has a deadline, and if it fails, the error contains its output.
-
-Programs that keep running are started by `local/processes.py`.
-"""
+"""Runs commands with a timeout and includes their output in errors."""
 
 import os
 import shutil
@@ -9,16 +6,16 @@ import subprocess
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-# So many characters of a failed program's output are shown. The reason is usually at the end.
-SAID_CHARACTERS_MAX = 4000
+# How much of the end of a failed command's output is shown.
+OUTPUT_CHARACTERS_MAX = 4000
 
 
 class CommandFailed(Exception):
-    """A program ended with an error, or took too long."""
+    """A command exited with an error or timed out."""
 
 
 class MissingTool(Exception):
-    """A program is not installed. The message says how to install it."""
+    """A prerequisite is missing. The message explains how to install it."""
 
 
 def run(
@@ -26,13 +23,13 @@ def run(
     timeout_s: float = 60,
     environment: Mapping[str, str] | None = None,
     cwd: Path | None = None,
-    given: str | None = None,
+    stdin: str | None = None,
 ) -> str:
-    """The output of the program. CommandFailed, with the output, when it fails."""
-    words = [str(word) for word in command]
+    """Run a command and return its standard output. Raise CommandFailed if it fails."""
+    args = [str(word) for word in command]
     try:
         done = subprocess.run(
-            words,
+            args,
             check=False,
             capture_output=True,
             text=True,
@@ -40,21 +37,21 @@ def run(
             timeout=timeout_s,
             env={**os.environ, **(environment or {})},
             cwd=cwd,
-            input=given,
-            stdin=subprocess.DEVNULL if given is None else None,
+            input=stdin,
+            stdin=subprocess.DEVNULL if stdin is None else None,
         )
     except FileNotFoundError as error:
-        raise MissingTool(f"{words[0]} is not installed") from error
+        raise MissingTool(f"{args[0]} is not installed") from error
     except subprocess.TimeoutExpired as error:
-        raise CommandFailed(f"{_shown(words)} did not end within {timeout_s:g} s") from error
+        raise CommandFailed(f"{_shown(args)} timed out after {timeout_s:g} s") from error
     if done.returncode != 0:
-        said = (done.stderr + done.stdout)[-SAID_CHARACTERS_MAX:].strip()
-        raise CommandFailed(f"{_shown(words)} ended with {done.returncode}: {said}")
+        output = (done.stderr + done.stdout)[-OUTPUT_CHARACTERS_MAX:].strip()
+        raise CommandFailed(f"{_shown(args)} exited with status {done.returncode}: {output}")
     return done.stdout
 
 
 def succeeds(*command: object, timeout_s: float = 60) -> bool:
-    """Whether the program ends with 0. This is for checks only."""
+    """Return whether a command exits with status 0."""
     try:
         run(*command, timeout_s=timeout_s)
     except CommandFailed:
@@ -62,21 +59,21 @@ def succeeds(*command: object, timeout_s: float = 60) -> bool:
     return True
 
 
-def need(programs: Sequence[str], packages: Sequence[str]) -> None:
-    """MissingTool, with the command that installs them, when one of the programs is missing."""
+def require(programs: Sequence[str], packages: Sequence[str]) -> None:
+    """Raise MissingTool if a program is missing, suggesting `packages` to install."""
     missing = [name for name in programs if shutil.which(name, path=search_path()) is None]
     if missing:
         raise MissingTool(
-            f"{', '.join(missing)} missing; this brings them: "
-            f"apt-get install -y --no-install-recommends {' '.join(packages)}"
+            f"{', '.join(missing)} not found. Install with: apt-get install -y "
+            f"--no-install-recommends {' '.join(packages)}"
         )
 
 
 def search_path() -> str:
-    """PATH, with the folders of system programs, which may be missing for a normal user."""
+    """Return PATH plus the sbin directories, which unprivileged users may lack."""
     return os.environ.get("PATH", "") + ":/usr/sbin:/sbin"
 
 
-def _shown(words: Sequence[str]) -> str:
-    shown = " ".join(words)
+def _shown(args: Sequence[str]) -> str:
+    shown = " ".join(args)
     return shown if len(shown) <= 300 else shown[:297] + "..."

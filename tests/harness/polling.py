@@ -74,4 +74,4 @@ async def async_wait_until(
 
 def _timeout(description: str, timeout_s: float, last_error: Exception | None) -> WaitTimeoutError:
     detail = f": {last_error}" if last_error else ""
-    return WaitTimeoutError(f"timed out after {timeout_s:g} s waiting until {description}{detail}")
+    return WaitTimeoutError(f"timed out after {timeout_s:g} s waiting for: {description}{detail}")

@@ -1,7 +1,7 @@
-"""Clients that write all the time, in a pod beside the cluster. The test talks to them through the API server.
+"""A continuous write load that runs in a pod and is controlled through the API server's proxy.
 
-`wire.py`, `writer.py` and `main.py` are the program in the pod. A ConfigMap brings them there, and they run on
-the Python of the node's image. So this works with every provider.
+`client.py`, `writer.py` and `main.py` are mounted from a ConfigMap and run in the node's image, so
+the load works with every provider.
 """
 
 from dataclasses import dataclass
@@ -9,22 +9,22 @@ from pathlib import Path
 from typing import Any
 
 from e2e.api import Api, ApiError, Object
-from e2e.deadline import wait_for
+from harness.polling import wait_until
 
 HERE = Path(__file__).resolve().parent
-PROGRAM = ("wire.py", "writer.py", "main.py")
+PROGRAM = ("client.py", "writer.py", "main.py")
 PORT = 8000
 # The client port with TLS.
 TLS_PORT = 2281
 CLIENTS = 4
 START_TIMEOUT_S = 90
-# The pod gives each member 120 s. Reading all writes of a story takes half a minute.
+# The pod allows 120 s per member, and reading all writes back takes about 30 s.
 FINISH_TIMEOUT_S = 300
 
 
 @dataclass(frozen=True, slots=True)
 class Report:
-    """What the clients have observed until now."""
+    """The load's counters at one point in time."""
 
     counts: dict[str, Any]
 
@@ -37,13 +37,21 @@ class Report:
         return int(self.counts["gap_max_ms"])
 
     def __str__(self) -> str:
-        shown = ("acknowledged", "seconds", "reconnects", "unknown", "landed", "refused", "expired")
+        shown = (
+            "acknowledged",
+            "seconds",
+            "reconnects",
+            "unknown",
+            "applied",
+            "refused",
+            "expired",
+        )
         text = ", ".join(f"{name} {self.counts[name]}" for name in shown)
         return f"{text}, longest gap {self.gap_max_ms} ms"
 
 
 class Load:
-    """The clients of one story."""
+    """The client pod of one test."""
 
     def __init__(self, api: Api, namespace: str, name: str = "load") -> None:
         self._api = api
@@ -53,66 +61,84 @@ class Load:
     def start(
         self, host: str, image: str, *, rate: float = 80, avoid_zone: str = "", secret: str = ""
     ) -> None:
-        """Starts the clients, and returns when each of them has had an answer.
+        """Start the clients and wait until each has completed a write.
 
-        `secret` has the clients' certificate and key, and the CA of the members. Without it there is no TLS.
+        `secret` enables TLS. It names a Secret with the client certificate and the members' CA.
         """
         files = {name: (HERE / name).read_text() for name in PROGRAM}
         config = {"metadata": {"name": self._name}, "data": files}
         self._api.create("configmaps", self._namespace, config)
-        words = ["--host", host, "--rate", str(rate), "--clients", str(CLIENTS)]
-        words += ["--name", self._name]
-        pod = self._pod(image, words, avoid_zone)
+        args = ["--host", host, "--rate", str(rate), "--clients", str(CLIENTS)]
+        args += ["--name", self._name]
+        pod = self._pod(image, args, avoid_zone)
         if secret:
             _add_tls(pod, secret)
         self._api.create("pods", self._namespace, pod)
 
-        def all_write() -> bool:
+        def all_writing() -> bool:
             return bool(self.report().counts["writing"] == CLIENTS)
 
-        wait_for("all clients of the load write", all_write, timeout_s=START_TIMEOUT_S)
+        wait_until(
+            all_writing,
+            "every client to complete a write",
+            timeout_s=START_TIMEOUT_S,
+            interval_s=0.25,
+            retry_on=(AssertionError,),
+        )
 
     def report(self) -> Report:
-        """AssertionError while the pod does not answer."""
+        """Return the current counters. Raise AssertionError if the pod is unreachable."""
         try:
             return Report(self._api.call("GET", f"{self._path()}/report"))
         except (ApiError, OSError) as error:
-            raise AssertionError(f"the load does not answer: {error}") from error
+            raise AssertionError(f"the load pod is unreachable: {error}") from error
 
-    def goes_on(self, *, writes: int = 5 * CLIENTS, timeout_s: float = 30) -> None:
-        """Returns when this many more writes have been acknowledged."""
+    def wait_for_progress(self, *, writes: int = 5 * CLIENTS, timeout_s: float = 30) -> None:
+        """Wait until `writes` more writes have been acknowledged."""
         before = self.report().acknowledged
 
         def more() -> bool:
             return self.report().acknowledged >= before + writes
 
-        wait_for("the load's writes are acknowledged", more, timeout_s=timeout_s)
+        wait_until(
+            more,
+            "more writes to be acknowledged",
+            timeout_s=timeout_s,
+            interval_s=0.25,
+            retry_on=(AssertionError,),
+        )
 
     def finish(self, members: list[str]) -> Report:
-        """Stops the clients, and checks at each of these addresses that no acknowledged write is missing."""
+        """Stop the clients and verify every acknowledged write on each of the `members` addresses."""
         before = self.report()
         try:
             path, query = f"{self._path()}/finish", {"at": ",".join(members)}
             self._api.call("POST", path, query=query)
         except (ApiError, OSError) as error:
-            raise AssertionError(f"the load cannot be ended: {error}; before: {before}") from error
+            raise AssertionError(f"cannot stop the load: {error}; last report: {before}") from error
 
         def finished() -> Report | None:
             report = self.report()
             return report if report.counts["finished"] else None
 
-        report = wait_for("the load has checked its writes", finished, timeout_s=FINISH_TIMEOUT_S)
+        report = wait_until(
+            finished,
+            "the load to verify its writes",
+            timeout_s=FINISH_TIMEOUT_S,
+            interval_s=0.25,
+            retry_on=(AssertionError,),
+        )
         assert report.counts["verified_at"] == members
         assert report.counts["missing_count"] == 0, f"{report.counts['missing']}; {report}"
         assert report.counts["error_count"] == 0, f"{report.counts['errors']}; {report}"
         assert report.counts["errors"] == [], f"{report.counts['errors']}; {report}"
-        assert report.acknowledged > 0, "nothing was written, so nothing was shown"
+        assert report.acknowledged > 0, "no write was acknowledged"
         return report
 
     def _path(self) -> str:
         return f"/api/v1/namespaces/{self._namespace}/pods/{self._name}:{PORT}/proxy"
 
-    def _pod(self, image: str, words: list[str], avoid_zone: str) -> Object:
+    def _pod(self, image: str, args: list[str], avoid_zone: str) -> Object:
         expression = {
             "key": "topology.kubernetes.io/zone",
             "operator": "NotIn",
@@ -136,7 +162,7 @@ class Load:
                         "name": "load",
                         "image": image,
                         "imagePullPolicy": "IfNotPresent",
-                        "command": ["python", "-m", "load.main", *words],
+                        "command": ["python", "-m", "load.main", *args],
                         "env": [{"name": "PYTHONPATH", "value": "/program"}],
                         "volumeMounts": [{"name": "program", "mountPath": "/program/load"}],
                         "resources": {"requests": {"cpu": "10m", "memory": "32Mi"}},
@@ -153,7 +179,7 @@ class Load:
 
 
 def _add_tls(pod: Object, secret: str) -> None:
-    """Lets the clients use TLS with the files of a Secret."""
+    """Mount a TLS Secret and make the clients use it."""
     container = pod["spec"]["containers"][0]
     container["command"] += ["--port", str(TLS_PORT), "--tls", "/tls"]
     container["volumeMounts"].append({"name": "tls", "mountPath": "/tls"})

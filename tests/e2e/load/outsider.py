@@ -1,11 +1,11 @@
-"""A pod that tries to connect to ports without permission; `probe.py` is its program."""
+"""Runs `probe.py` in a pod, to check which ports an unauthorized client can reach."""
 
 import json
 from pathlib import Path
 
 from e2e.api import Api, Object, path_of
-from e2e.deadline import wait_for
 from e2e.images import NODE_IMAGE
+from harness.polling import wait_until
 
 PROGRAM = Path(__file__).resolve().parent / "probe.py"
 PROBE_TIMEOUT_S = 90
@@ -14,7 +14,7 @@ PROBE_TIMEOUT_S = 90
 def outcomes(
     api: Api, namespace: str, name: str, labels: dict[str, str], targets: list[str]
 ) -> dict[str, str]:
-    """The result for each target, from a pod with these labels."""
+    """Return the probe's result for each target, from a pod with these labels."""
     api.create("pods", namespace, _pod(name, labels, targets))
 
     def ended() -> bool:
@@ -22,12 +22,18 @@ def outcomes(
         assert phase in {"Succeeded", "Failed"}, f"the pod {name} is {phase}"
         return True
 
-    wait_for(f"the pod {name} has tried all ports", ended, timeout_s=PROBE_TIMEOUT_S)
-    said = api.text(f"{path_of('pods', namespace, name)}/log")
+    wait_until(
+        ended,
+        f"pod {name} to finish",
+        timeout_s=PROBE_TIMEOUT_S,
+        interval_s=0.25,
+        retry_on=(AssertionError,),
+    )
+    output = api.text(f"{path_of('pods', namespace, name)}/log")
     try:
-        found: dict[str, str] = json.loads(said)
+        found: dict[str, str] = json.loads(output)
     except ValueError as error:
-        raise AssertionError(f"the pod {name} says {said!r}") from error
+        raise AssertionError(f"unexpected output from pod {name}: {output!r}") from error
     return found
 
 

@@ -1,19 +1,17 @@
-"""Tries to connect to ports without permission, and prints the results. It runs in a pod, so it imports only
-the standard library.
+"""Probes ports from inside a pod and prints a JSON object with the results.
 
-`plain:HOST:PORT` sends a ZooKeeper greeting. `tls:HOST:PORT` does the same over TLS, without a client
-certificate, and accepts any server. The output is one line of JSON: target and answered, refused or
-unreachable.
+`plain:HOST:PORT` sends a ZooKeeper connect request. `tls:HOST:PORT` does so over TLS, without a
+client certificate. Each result is `accepted`, `refused` or `unreachable`.
 """
 
 import json
 import socket
 import ssl
-import struct
 import sys
 
+from raftkeeper.client.wire import connect_frame
+
 TIMEOUT_S = 4.0
-GREETING = struct.pack(">iiqiq", 45, 0, 0, 10_000, 0) + struct.pack(">i", 16) + b"\0" * 16 + b"\0"
 
 
 def main() -> None:
@@ -21,7 +19,7 @@ def main() -> None:
 
 
 def probe(target: str) -> str:
-    """`unreachable` means that there was no answer at all, not even a refusal."""
+    """Probe one target. `unreachable` means that the connection attempt timed out."""
     how, host, port = target.split(":")
     try:
         connection = socket.create_connection((host, int(port)), TIMEOUT_S)
@@ -35,8 +33,8 @@ def probe(target: str) -> str:
                 context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
                 context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
                 connection = context.wrap_socket(connection)
-            connection.sendall(GREETING)
-            return "answered" if connection.recv(4) else "refused"
+            connection.sendall(connect_frame(10_000))
+            return "accepted" if connection.recv(4) else "refused"
         except OSError:
             return "refused"
 

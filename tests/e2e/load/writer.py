@@ -1,8 +1,7 @@
-"""A client that writes all the time and remembers every acknowledged write.
+"""A client that writes continuously and records every acknowledged write.
 
-Each write creates a znode, so that the test can look for it at the end. If a write had no answer, the client
-checks on the next connection, after a `sync`, whether it was carried out. From then on the result must not
-change.
+Each write creates a znode that the test can verify later. When a write gets no response, the client
+reconnects, syncs, and checks whether it was applied. That outcome must never change afterwards.
 """
 
 import asyncio
@@ -10,14 +9,16 @@ import time
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 
-from .wire import NODE_EXISTS, OK, Client, Expired, Unknown
+from raftkeeper.client.wire import NODE_EXISTS, OK
 
-FOLDER = "/load"
-# After this many writes the client also changes one znode, whose value counts up.
+from .client import Client, Expired, Unknown
+
+ROOT_PATH = "/load"
+# Every fifth write also updates a register znode with an increasing value.
 SET_EVERY = 5
 RECONNECT_PAUSE_S = 0.05
 RECONNECT_PAUSE_MAX_S = 0.5
-# Only the first errors are kept. All are counted.
+# Limit on the stored error messages. All errors are still counted.
 ERRORS_KEPT_MAX = 20
 
 
@@ -28,12 +29,12 @@ class Record:
     acknowledged: set[str] = field(default_factory=set)
     sent: int = 0
     unknown: int = 0
-    """Writes without an answer. Their results were found out later."""
-    landed: int = 0
-    """Writes without an answer that had been carried out."""
+    """Writes that got no response and were resolved later."""
+    applied: int = 0
+    """Writes that got no response but had been applied."""
     reconnects: int = 0
     refused: int = 0
-    """Attempts to connect that no server accepted."""
+    """Failed connection attempts."""
     expired: int = 0
     errors: list[str] = field(default_factory=list)
     error_count: int = 0
@@ -48,23 +49,23 @@ class Record:
 
 
 class Writer:
-    """Writes into its own folder until it is stopped."""
+    """Creates children of its own parent znode until it is stopped."""
 
     def __init__(self, client: Client, name: str, pause_s: float) -> None:
-        self.folder = f"{FOLDER}/{name}"
-        self.register = f"{FOLDER}/{name}-register"
+        self.directory = f"{ROOT_PATH}/{name}"
+        self.register = f"{ROOT_PATH}/{name}-register"
         self.record = Record()
         self.stopping = False
         self._client = client
         self._pause_s = pause_s
-        self._last_answer = 0.0
+        self._last_response = 0.0
 
     async def run(self) -> None:
-        """Writes until `stopping` is set, and then ends the session."""
+        """Write until `stopping` is set, then close the session."""
         await self._connect()
-        for path in (FOLDER, self.folder, self.register):
+        for path in (ROOT_PATH, self.directory, self.register):
             await self._prepare(path)
-        self._last_answer = time.monotonic()
+        self._last_response = time.monotonic()
         while not self.stopping:
             started = time.monotonic()
             await self._write_one()
@@ -76,19 +77,19 @@ class Writer:
         number = self.record.sent
         if number % SET_EVERY == 0:
             self.record.last_set_sent = number
-            await self._until_answered(
+            await self._retry_until_done(
                 lambda: self._client.set_data(self.register, str(number).encode())
             )
             self.record.last_set = number
         name = f"n{number:07d}"
-        path = f"{self.folder}/{name}"
+        path = f"{self.directory}/{name}"
         while True:
             try:
                 code = await self._client.create(path, name.encode())
             except Unknown:
                 self.record.unknown += 1
-                if await self._settle(path):
-                    self.record.landed += 1
+                if await self._resolve(path):
+                    self.record.applied += 1
                     break
                 if self.stopping:
                     return
@@ -96,15 +97,15 @@ class Writer:
             if code == OK:
                 break
             if code == NODE_EXISTS:
-                self.record.error(f"{path} is there, though a synced read had said that it is not")
+                self.record.error(f"{path} exists, although a read after sync did not find it")
                 return
             self.record.error(f"create {path}: {code}")
             return
         self.record.acknowledged.add(name)
-        self._note_answer()
+        self._record_response()
 
-    async def _settle(self, path: str) -> bool:
-        """Whether a write without an answer was carried out."""
+    async def _resolve(self, path: str) -> bool:
+        """Return whether a write that got no response was applied."""
         while True:
             try:
                 await self._connect()
@@ -112,10 +113,10 @@ class Writer:
             except Unknown:
                 continue
 
-    async def _until_answered(self, ask: Callable[[], Awaitable[int]]) -> None:
+    async def _retry_until_done(self, request: Callable[[], Awaitable[int]]) -> None:
         while True:
             try:
-                code = await ask()
+                code = await request()
             except Unknown:
                 await self._connect()
                 continue
@@ -148,9 +149,9 @@ class Writer:
                 await asyncio.sleep(pause)
                 pause = min(pause * 2, RECONNECT_PAUSE_MAX_S)
 
-    def _note_answer(self) -> None:
+    def _record_response(self) -> None:
         now = time.monotonic()
-        gap = round((now - self._last_answer) * 1000)
+        gap = round((now - self._last_response) * 1000)
         if gap > self.record.gap_max_ms:
             self.record.gap_max_ms = gap
-        self._last_answer = now
+        self._last_response = now

@@ -1,6 +1,5 @@
-"""The provider `local`: three nodes in three zones on this machine, without a registry.
+"""The `local` provider: a three-zone Kubernetes cluster on this machine that needs no registry.
 
-Each node has its own containerd, kubelet, control group and pod network. One control plane serves all of them.
-Everything that this package starts, mounts or adds to the machine is recorded or has a special name, and `down`
-removes it. It must not change anything else.
+Each node has its own containerd, kubelet, cgroup and pod network. Every process, mount and firewall
+rule is recorded or has a reserved name, so that `down` removes exactly those.
 """

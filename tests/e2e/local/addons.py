@@ -1,18 +1,18 @@
-"""What runs in the local cluster beside the tests' pods: cluster DNS and the storage class."""
+"""Add-ons of the local cluster: CoreDNS and the storage class."""
 
 from pathlib import Path
 
 from e2e import archive
 from e2e.api import Object
 from e2e.home import built_once
-from e2e.local.binaries import COREDNS, PAUSE, binary
+from e2e.local import binaries
 from e2e.local.layout import DNS_SERVICE_ADDRESS, PROVISIONER, STORAGE_CLASS
 from e2e.local.node import PAUSE_IMAGE
 
 COREDNS_IMAGE = "localhost/coredns:e2e"
 
-# Only names in the cluster are resolved, because images contain everything else that a test needs. There is
-# no cache, so that a pod with a new address is found at once.
+# Resolve only cluster names, because the tests need no others. Caching is off so that new pod
+# addresses take effect immediately.
 COREFILE = """cluster.local:53 in-addr.arpa:53 {
     errors
     health
@@ -31,8 +31,8 @@ COREFILE = """cluster.local:53 in-addr.arpa:53 {
 
 
 def images() -> list[Path]:
-    """Archives of the images that every node needs."""
-    pause, coredns = binary(PAUSE), binary(COREDNS)
+    """Return the archives of the images that every node needs."""
+    pause, coredns = binaries.pause(), binaries.binary("coredns")
 
     def write_pause(target: Path) -> None:
         archive.write(target, PAUSE_IMAGE, {"/pause": pause}, ["/pause"], user="65535")
@@ -47,7 +47,7 @@ def images() -> list[Path]:
 
 
 def manifests() -> list[Object]:
-    """All objects, for `kubectl apply`."""
+    """Return the add-on objects for `kubectl apply`."""
     return [_storage_class(), *_dns_account(), _dns_config(), _dns_service(), _dns_pods()]
 
 
@@ -124,7 +124,7 @@ def _dns_service() -> Object:
 
 
 def _dns_pods() -> Object:
-    """One pod on each node, so that names can be resolved while a zone is down."""
+    """Return a DaemonSet, so that DNS keeps working while a zone is down."""
     labels = {"k8s-app": "kube-dns"}
     container = {
         "name": "coredns",

@@ -1,4 +1,4 @@
-"""The CA of the local cluster, a certificate for each of its parts, and the kubeconfigs that use them."""
+"""The local cluster's CA, component certificates and kubeconfigs."""
 
 import json
 
@@ -23,13 +23,13 @@ USERS = {
 
 
 def make() -> None:
-    """Creates all of them, unless they exist."""
-    folder = certificates()
-    if (folder / "complete").exists():
+    """Create the certificates and kubeconfigs unless they exist."""
+    directory = certificates()
+    if (directory / "complete").exists():
         return
-    authority = Authority(folder)
+    authority = Authority(directory)
     authority.create("/CN=local")
-    make_key(folder / "service-account.key")
+    make_key(directory / "service-account.key")
     names = ["kubernetes", "kubernetes.default", "kubernetes.default.svc", "localhost"]
     names.append("kubernetes.default.svc.cluster.local")
     addresses = [CONTROL_PLANE_ADDRESS, API_SERVICE_ADDRESS, "127.0.0.1"]
@@ -39,11 +39,11 @@ def make() -> None:
     for user, subject in USERS.items():
         authority.issue(user, subject)
         _write_kubeconfig(user)
-    (folder / "complete").touch()
+    (directory / "complete").touch()
 
 
 def _write_kubeconfig(user: str) -> None:
-    folder = certificates()
+    directory = certificates()
     content = {
         "apiVersion": "v1",
         "kind": "Config",
@@ -53,7 +53,7 @@ def _write_kubeconfig(user: str) -> None:
                 "name": "raftkeeper-e2e",
                 "cluster": {
                     "server": server_url(),
-                    "certificate-authority": str(folder / "ca.crt"),
+                    "certificate-authority": str(directory / "ca.crt"),
                 },
             }
         ],
@@ -61,8 +61,8 @@ def _write_kubeconfig(user: str) -> None:
             {
                 "name": user,
                 "user": {
-                    "client-certificate": str(folder / f"{user}.crt"),
-                    "client-key": str(folder / f"{user}.key"),
+                    "client-certificate": str(directory / f"{user}.crt"),
+                    "client-key": str(directory / f"{user}.key"),
                 },
             }
         ],

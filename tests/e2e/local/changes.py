@@ -1,6 +1,6 @@
-"""Tells daemons that an object of some kinds has changed.
+"""Wakes a controller when Kubernetes objects change.
 
-The daemon then reads everything again, so it does no harm if a change is reported twice or late.
+Controllers are level-triggered, so duplicate or late notifications are harmless.
 """
 
 import threading
@@ -9,13 +9,13 @@ from collections.abc import Sequence
 
 from e2e.api import Api, ApiError, path_of
 
-# A watch without events is started again after this time, so a lost event does no lasting harm.
+# The resync interval, which bounds the effect of a lost event.
 WATCH_S = 20
 RETRY_S = 1.0
 
 
 class Changes:
-    """Changes of all objects of these kinds, in all namespaces."""
+    """Watches resource types in all namespaces."""
 
     def __init__(self, api: Api, kinds: Sequence[str]) -> None:
         self._api = api
@@ -27,11 +27,11 @@ class Changes:
             threading.Thread(target=self._watch, args=(kind,), daemon=True).start()
 
     def clear(self) -> None:
-        """From now on only new changes count."""
+        """Discard the pending notification."""
         self._changed.clear()
 
     def wait(self) -> None:
-        """Returns at a change, or after the longest time between two steps."""
+        """Wait for a change or for the resync interval."""
         self._changed.wait(WATCH_S)
 
     def _watch(self, kind: str) -> None:

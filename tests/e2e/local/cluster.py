@@ -1,4 +1,4 @@
-"""The provider `local` as a whole: start, stop, images, zones. `provider.py` describes the methods."""
+"""The lifecycle of the local cluster. `provider.py` documents the methods."""
 
 import fcntl
 import functools
@@ -12,13 +12,13 @@ from contextlib import closing, contextmanager
 from pathlib import Path
 
 from e2e.api import Api, ApiError
-from e2e.deadline import wait_for
-from e2e.home import REPOSITORY, home, say
+from e2e.home import REPOSITORY, home, progress
 from e2e.local import addons, binaries, certificates, control_plane, network, node
 from e2e.local.layout import CGROUPS, NODES, STORAGE_CLASS, Node, kubeconfig, logs, state
 from e2e.local.processes import Processes
 from e2e.local.provisioner import api as local_api
-from e2e.shell import CommandFailed, MissingTool, need, run
+from e2e.shell import CommandFailed, MissingTool, require, run
+from harness.polling import wait_until
 
 PROGRAMS = (
     "containerd",
@@ -56,73 +56,69 @@ class LocalCluster:
 
     @property
     def kubectl(self) -> list[str]:
-        return binaries.kubernetes("kubectl")
+        return [str(binaries.binary("kubectl"))]
 
     @property
     def helm(self) -> list[str]:
-        return [str(binaries.binary(binaries.HELM))]
+        return [str(binaries.binary("helm"))]
 
     @property
     def zones(self) -> list[str]:
         return [item.zone for item in NODES]
 
     def check(self) -> None:
-        """Checks everything that `up` and the building of images need."""
         _check_machine()
-        binaries.check_go()
-        need(["docker", "dockerd", "debootstrap"], ["docker.io", "debootstrap"])
+        binaries.check()
+        require(["docker", "dockerd", "debootstrap"], ["docker.io", "debootstrap"])
 
     def prepare(self) -> None:
-        """Builds Kubernetes and its parts, unless this was done for these versions."""
-        for program in binaries.ALL:
-            binaries.binary(program)
         addons.images()
 
     def up(self) -> bool:
-        """Whether it was started now. False when it was already running."""
         _check_machine()
-        with self._alone():
+        with self._exclusive():
             if self._is_up():
                 return False
-            self._clear()
+            self._clean_up()
             shutil.rmtree(logs(), ignore_errors=True)
             self._start()
             return True
 
     def down(self) -> None:
-        """Stops and removes everything. The logs stay until the next `up`."""
-        with self._alone():
-            self._clear()
+        """Stop and remove everything except the logs, which are kept until the next `up`."""
+        with self._exclusive():
+            self._clean_up()
 
     def load_image(self, archive: Path) -> None:
-        """Loads an image archive onto every node."""
         self._on_all_nodes(lambda item: _import(item, archive))
 
     def stop_zone(self, zone: str) -> None:
-        """Cuts the power of the zone's node."""
-        node.cut_power(_node_of(zone), self._processes)
+        node.power_off(_node_of(zone), self._processes)
 
     def start_zone(self, zone: str) -> None:
-        """Starts the node again, and returns when it is Ready."""
         item = _node_of(zone)
         node.start_containerd(item, self._processes)
         network.reconnect(item)
         node.start_kubelet(item, self._processes)
         with closing(local_api()) as api:
-            wait_for(f"{item.name} is Ready", lambda: _is_ready(api, item), timeout_s=90)
+            wait_until(
+                lambda: _is_ready(api, item),
+                f"{item.name} to be ready",
+                timeout_s=90,
+                interval_s=0.25,
+                retry_on=(AssertionError,),
+            )
 
     def address_of_zone(self, zone: str) -> str:
-        """The network of the zone's pods."""
+        """Return the pod CIDR of a zone."""
         return _node_of(zone).pod_network
 
     def collect_logs(self, target: Path) -> None:
-        """Copies the logs of the daemons."""
         target.mkdir(parents=True, exist_ok=True)
         for path in logs().glob("*.log"):
             shutil.copy(path, target / path.name)
 
     def status(self) -> str:
-        """For people."""
         lines = [
             f"{name:24} {'running' if self._processes.is_running(name) else 'not running'}"
             for name in self._processes.names()
@@ -142,11 +138,8 @@ class LocalCluster:
             return False
 
     def _start(self) -> None:
-        images = (
-            addons.images()
-        )  # built before anything is started, because the first build takes minutes
-        binaries.kubernetes("kubelet")
-        say("starting three nodes and a control plane")
+        images = addons.images()  # build first, because this can take minutes
+        progress("starting three nodes and a control plane")
         state().mkdir(parents=True, exist_ok=True)
         certificates.make()
         network.up()
@@ -162,7 +155,7 @@ class LocalCluster:
             self._start_on(api, start_node)
 
     def _start_on(self, api: Api, start_node: Callable[[Node], None]) -> None:
-        self._wait("the API server is ready", lambda: _answers(api), API_TIMEOUT_S)
+        self._wait("the API server to be ready", lambda: _api_is_ready(api), API_TIMEOUT_S)
         control_plane.start(self._processes, control_plane.CONTROLLERS)
         self._on_all_nodes(start_node)
         for daemon in ("provisioner", "policies"):
@@ -181,33 +174,35 @@ class LocalCluster:
                 "-f",
                 "-",
             ],
-            given=json.dumps(objects),
+            stdin=json.dumps(objects),
         )
         for item in NODES:
             is_ready = functools.partial(_is_ready, api, item)
-            self._wait(f"{item.name} is Ready", is_ready, READY_TIMEOUT_S)
-        self._wait("cluster DNS answers", lambda: _dns_is_ready(api), READY_TIMEOUT_S)
+            self._wait(f"{item.name} to be ready", is_ready, READY_TIMEOUT_S)
+        self._wait("cluster DNS to be ready", lambda: _dns_is_ready(api), READY_TIMEOUT_S)
         _link_tools()
-        say(f"up; export KUBECONFIG={self.kubeconfig} PATH={home() / 'bin'}:$PATH")
+        progress(f"up; export KUBECONFIG={self.kubeconfig} PATH={home() / 'bin'}:$PATH")
 
     def _wait(self, what: str, check: Callable[[], bool], timeout_s: float) -> None:
-        """Waits for a condition, but gives up at once if a daemon has ended."""
+        """Wait for a condition, but fail immediately if a daemon exits."""
 
         def check_alive() -> bool:
             for name in self._processes.names():
                 if not self._processes.is_running(name):
-                    raise CommandFailed(f"{name} has ended; see {logs() / name}.log")
+                    raise CommandFailed(f"{name} exited; see {logs() / name}.log")
             return check()
 
-        wait_for(what, check_alive, timeout_s=timeout_s)
+        wait_until(
+            check_alive, what, timeout_s=timeout_s, interval_s=0.25, retry_on=(AssertionError,)
+        )
 
-    def _clear(self) -> None:
-        """Removes everything that a run has left, complete or not. It does no harm when there is nothing."""
+    def _clean_up(self) -> None:
+        """Remove everything left by a complete or interrupted run. Idempotent."""
         for name in reversed(self._processes.names()):
-            self._processes.stop(name, at_once=True)  # they have nothing to save
+            self._processes.stop(name, force=True)  # their state is discarded
         network.down()
         for item in NODES:
-            node.end_node_processes(item)
+            node.kill_node_processes(item)
             node.remove(item)
         _remove_empty_cgroups()
         kept = logs()
@@ -233,8 +228,8 @@ class LocalCluster:
             raise failures[0]
 
     @contextmanager
-    def _alone(self) -> Iterator[None]:
-        """Only one process at a time may start or stop the cluster. Others wait."""
+    def _exclusive(self) -> Iterator[None]:
+        """Serialize starting and stopping the cluster across processes."""
         state().mkdir(parents=True, exist_ok=True)
         with (state() / "up-or-down.lock").open("w") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
@@ -242,33 +237,33 @@ class LocalCluster:
 
 
 def _check_machine() -> None:
-    """If this machine cannot run the cluster, the error says why before anything is started."""
+    """Raise MissingTool if this machine cannot run the local cluster."""
     if os.geteuid() != 0:
         raise MissingTool(
-            "the provider `local` mounts, routes and starts containers, so it needs root; "
-            "as a plain user take RAFTKEEPER_E2E_PROVIDER=kind, or KUBECONFIG with `kubeconfig`"
+            "the local provider requires root. Install Docker and kind, or set "
+            "RAFTKEEPER_E2E_PROVIDER=kubeconfig to use an existing cluster"
         )
     if not (CGROUPS / "pids" / "cgroup.procs").exists():
         raise MissingTool(
-            "the provider `local` knows cgroup v1 only, and this machine has v2; "
-            "take RAFTKEEPER_E2E_PROVIDER=kind, or KUBECONFIG with `kubeconfig`"
+            "the local provider requires cgroup v1, but this machine uses v2. Install Docker "
+            "and kind, or set RAFTKEEPER_E2E_PROVIDER=kubeconfig to use an existing cluster"
         )
-    need(PROGRAMS, PACKAGES)
+    require(PROGRAMS, PACKAGES)
     if not Path("/usr/lib/cni/ptp").exists():
         raise MissingTool(
-            "the CNI plugins are missing: apt-get install containernetworking-plugins"
+            "CNI plugins not found. Install them with: apt-get install containernetworking-plugins"
         )
 
 
 def _link_tools() -> None:
-    """Links kubectl, helm and ctr of the cluster's versions by their usual names, for people."""
-    folder = home() / "bin"
-    folder.mkdir(exist_ok=True)
-    for name, program in (("kubectl", binaries.KUBERNETES), ("helm", binaries.HELM)):
-        link = folder / f"{name}.unfinished"
+    """Create symlinks to the cluster's kubectl and helm for interactive use."""
+    directory = home() / "bin"
+    directory.mkdir(exist_ok=True)
+    for name in ("kubectl", "helm"):
+        link = directory / f"{name}.unfinished"
         link.unlink(missing_ok=True)
-        link.symlink_to(binaries.binary(program))
-        link.rename(folder / name)
+        link.symlink_to(binaries.binary(name))
+        link.rename(directory / name)
 
 
 def _import(item: Node, archive: Path) -> None:
@@ -279,10 +274,10 @@ def _node_of(zone: str) -> Node:
     for item in NODES:
         if item.zone == zone:
             return item
-    raise ValueError(f"there is no zone {zone}")
+    raise ValueError(f"unknown zone {zone}")
 
 
-def _answers(api: Api) -> bool:
+def _api_is_ready(api: Api) -> bool:
     try:
         return api.text("/readyz") == "ok"
     except (ApiError, OSError):

@@ -1,11 +1,8 @@
-"""etcd, API server, controller manager, scheduler and kube-proxy of the local cluster: their flags.
-
-This file decides with which flags and in which order they start. `processes.py` runs them.
-"""
+"""The command lines and start order of the local cluster's control plane and kube-proxy."""
 
 import json
 
-from e2e.local.binaries import ETCD, binary, kubernetes
+from e2e.local.binaries import binary
 from e2e.local.layout import (
     API_PORT,
     CONTROL_PLANE_ADDRESS,
@@ -19,18 +16,18 @@ from e2e.local.layout import (
 )
 from e2e.local.processes import Processes
 
-# A node without a sign of life for this long is NotReady. The default is 50 s, which is too long for tests.
+# Time without a heartbeat until a node is NotReady. The default of 50 s is too slow for tests.
 NODE_GRACE = "16s"
 NODE_CHECK = "2s"
 ETCD_URL = f"http://{CONTROL_PLANE_ADDRESS}:{ETCD_PORT}"
 
-# The controllers end if the API server has not created its default roles yet, so they start after it.
+# The controllers exit unless the API server has created its default roles, so they start later.
 SERVER = ("etcd", "apiserver")
 CONTROLLERS = ("controller-manager", "scheduler", "proxy")
 
 
 def start(processes: Processes, names: tuple[str, ...]) -> None:
-    """Starts them in this order."""
+    """Start the named components in order."""
     commands = _commands()
     for name in names:
         processes.start(name, commands[name])
@@ -40,19 +37,19 @@ def _commands() -> dict[str, list[str]]:
     pki = certificates()
     return {
         "etcd": [
-            str(binary(ETCD)),
+            str(binary("etcd")),
             f"--data-dir={state() / 'etcd'}",
             f"--listen-client-urls={ETCD_URL}",
             f"--advertise-client-urls={ETCD_URL}",
             f"--listen-peer-urls=http://{CONTROL_PLANE_ADDRESS}:{ETCD_PEER_PORT}",
             f"--initial-advertise-peer-urls=http://{CONTROL_PLANE_ADDRESS}:{ETCD_PEER_PORT}",
             f"--initial-cluster=default=http://{CONTROL_PLANE_ADDRESS}:{ETCD_PEER_PORT}",
-            # A test cluster may lose its state in a crash of the machine, so etcd does not wait for the disk.
+            # A test cluster does not need to survive a machine crash.
             "--unsafe-no-fsync",
             "--log-level=warn",
         ],
         "apiserver": [
-            *kubernetes("kube-apiserver"),
+            str(binary("kube-apiserver")),
             f"--etcd-servers={ETCD_URL}",
             f"--bind-address={CONTROL_PLANE_ADDRESS}",
             f"--advertise-address={CONTROL_PLANE_ADDRESS}",
@@ -72,7 +69,7 @@ def _commands() -> dict[str, list[str]]:
             f"--service-account-signing-key-file={pki / 'service-account.key'}",
         ],
         "controller-manager": [
-            *kubernetes("kube-controller-manager"),
+            str(binary("kube-controller-manager")),
             *_client("controller-manager"),
             f"--bind-address={CONTROL_PLANE_ADDRESS}",
             f"--service-account-private-key-file={pki / 'service-account.key'}",
@@ -87,12 +84,12 @@ def _commands() -> dict[str, list[str]]:
             f"--node-monitor-period={NODE_CHECK}",
         ],
         "scheduler": [
-            *kubernetes("kube-scheduler"),
+            str(binary("kube-scheduler")),
             *_client("scheduler"),
             f"--bind-address={CONTROL_PLANE_ADDRESS}",
             "--leader-elect=false",
         ],
-        "proxy": [*kubernetes("kube-proxy"), f"--config={_write_proxy_config()}"],
+        "proxy": [str(binary("kube-proxy")), f"--config={_write_proxy_config()}"],
     }
 
 
@@ -106,7 +103,7 @@ def _client(user: str) -> list[str]:
 
 
 def _write_proxy_config() -> str:
-    """One kube-proxy serves all nodes, because they share the machine's network."""
+    """Write the configuration of the single kube-proxy, which all nodes share with the host network."""
     content = {
         "apiVersion": "kubeproxy.config.k8s.io/v1alpha1",
         "kind": "KubeProxyConfiguration",
@@ -116,7 +113,7 @@ def _write_proxy_config() -> str:
         "hostnameOverride": "node1",
         "healthzBindAddress": f"{CONTROL_PLANE_ADDRESS}:10256",
         "metricsBindAddress": f"{CONTROL_PLANE_ADDRESS}:10249",
-        # The size of the machine's connection table must not be changed.
+        # Leave the host's conntrack limits unchanged.
         "conntrack": {"maxPerCore": 0, "min": 0},
     }
     path = state() / "proxy.json"

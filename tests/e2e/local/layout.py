@@ -1,4 +1,4 @@
-"""Names, addresses and folders of the local cluster. There are only values here."""
+"""Names, addresses and paths of the local cluster."""
 
 from dataclasses import dataclass
 from pathlib import Path
@@ -6,13 +6,12 @@ from pathlib import Path
 from e2e.home import home
 
 NODE_NUMBERS = (1, 2, 3)
-# Addresses of this machine's loopback device. Each node has its own, so that every
-# kubelet can use the usual port, and /etc/hosts does not have to change.
+# Each node has its own loopback address, so that every kubelet can use the default port.
 CONTROL_PLANE_ADDRESS = "10.245.0.100"
 API_PORT = 6443
 ETCD_PORT = 2379
 ETCD_PEER_PORT = 2380
-# Pods of node N have addresses 10.244.N.0/24; the machine itself reaches them too.
+# Pods on node N get addresses in 10.244.N.0/24, which the host can also reach.
 POD_NETWORK = "10.244.0.0/16"
 SERVICE_NETWORK = "10.96.0.0/16"
 API_SERVICE_ADDRESS = "10.96.0.1"
@@ -45,26 +44,26 @@ class Node:
         return f"10.244.{self.number}.0/24"
 
     @property
-    def folder(self) -> Path:
+    def directory(self) -> Path:
         return state() / self.name
 
     @property
     def socket(self) -> Path:
         """The socket of its containerd."""
-        return self.folder / "containerd.sock"
+        return self.directory / "containerd.sock"
 
     @property
     def volumes(self) -> Path:
-        return self.folder / "volumes"
+        return self.directory / "volumes"
 
     @property
     def pods_cgroup(self) -> str:
-        """The control group of its pods, relative to the root of each hierarchy."""
+        """The cgroup of the node's pods, relative to the root of each hierarchy."""
         return f"/raftkeeper-e2e/{self.name}"
 
     @property
     def daemons_cgroup(self) -> Path:
-        """The control group of its daemons. It exists in only one hierarchy, to find them by their ids."""
+        """The cgroup of the node's daemons. It only tracks PIDs, so one hierarchy is enough."""
         return CGROUPS / "pids" / "raftkeeper-e2e" / f"{self.name}-daemons"
 
 
@@ -72,7 +71,7 @@ NODES = tuple(Node(number) for number in NODE_NUMBERS)
 
 
 def state() -> Path:
-    """The folder with everything of the running cluster."""
+    """Return the state directory of the running cluster."""
     return home() / "local"
 
 

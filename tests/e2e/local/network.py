@@ -1,7 +1,7 @@
-"""Addresses, routes and firewall rules of the local cluster, and how a node is cut off.
+"""Addresses, routes and firewall rules of the local cluster, including network partitions.
 
-Each pod has its own link to the machine (the CNI plugin `ptp`). So everything between two pods goes through the
-machine's FORWARD chain, also within a node. Our rules are in separate chains.
+Each pod has a point-to-point link to the host (the `ptp` CNI plugin), so all traffic between pods
+passes the host's FORWARD chain. Our rules are in dedicated chains.
 """
 
 import json
@@ -18,15 +18,15 @@ from e2e.local.layout import (
 from e2e.shell import CommandFailed, run, succeeds
 
 CHAIN = "RAFTKEEPER-E2E"
-# This chain decides about packets between pods. `policies.py` fills it.
+# Filters traffic between pods. `policies.py` maintains its rules.
 POLICY_CHAIN = f"{CHAIN}-POLICY"
-# The names of kube-proxy's chains begin like this. There must be no second Kubernetes on the machine.
+# The prefix of kube-proxy's chains. This assumes that no other Kubernetes runs on the host.
 PROXY_CHAINS = ("KUBE-",)
 FORWARDING = Path("/proc/sys/net/ipv4/ip_forward")
 
 
 def up() -> None:
-    """Adds the nodes' addresses to the machine, and allows connections between pods and to the outside."""
+    """Add the node addresses to the host and enable forwarding for the pod network."""
     for address in _addresses():
         run("ip", "address", "replace", f"{address}/32", "dev", "lo")
     remembered = state() / "ip_forward.before"
@@ -48,8 +48,8 @@ def up() -> None:
         _write_cni(node)
 
 
-def cut_off(node: Node) -> None:
-    """Drops all packets to and from the node's pods, except within the node, without any notice."""
+def partition(node: Node) -> None:
+    """Silently drop all traffic between the node's pods and everything else."""
     for rule in _cut_rules(node):
         for chain in ("INPUT", "OUTPUT", "FORWARD"):
             if not succeeds("iptables", "-w", "-C", f"{CHAIN}-{chain}", *rule):
@@ -57,7 +57,7 @@ def cut_off(node: Node) -> None:
 
 
 def reconnect(node: Node) -> None:
-    """Undoes `cut_off`."""
+    """Undo `partition`."""
     for rule in _cut_rules(node):
         for chain in ("INPUT", "OUTPUT", "FORWARD"):
             while succeeds("iptables", "-w", "-D", f"{CHAIN}-{chain}", *rule):
@@ -65,7 +65,7 @@ def reconnect(node: Node) -> None:
 
 
 def down() -> None:
-    """Removes everything that `up` and kube-proxy have added."""
+    """Remove everything that `up` and kube-proxy added."""
     for parent in ("FORWARD", "INPUT", "OUTPUT"):
         _unhook("filter", parent)
     if succeeds("iptables", "-w", "-F", POLICY_CHAIN):
@@ -97,7 +97,7 @@ def _cut_rules(node: Node) -> list[list[str]]:
 
 
 def _hook(table: str, parent: str) -> None:
-    """Adds our own chain as the first one in `parent`."""
+    """Create our chain and insert it at the top of `parent`."""
     chain = f"{CHAIN}-{parent}"
     if not succeeds("iptables", "-w", "-t", table, "-n", "-L", chain):
         run("iptables", "-w", "-t", table, "-N", chain)
@@ -119,23 +119,21 @@ def _ensure(table: str, chain: str, rule: list[str]) -> None:
 
 
 def _remove_pod_links() -> None:
-    """Removes links of pods that no longer exist. When their address is used again, an old route would lead to
-    the wrong place, and the new pod would never be Ready.
-    """
+    """Delete the links of former pods. Their stale routes would break new pods with the same IP."""
     inside = ip_network(POD_NETWORK)
     for line in run("ip", "-o", "-4", "route", "show").splitlines():
-        words = line.split()
+        args = line.split()
         try:
-            ours = ip_address(words[0]) in inside
+            ours = ip_address(args[0]) in inside
         except ValueError:
             continue  # a network, or `default`
-        if ours and "dev" in words:
-            # It may have disappeared with its last process.
-            succeeds("ip", "link", "delete", words[words.index("dev") + 1])
+        if ours and "dev" in args:
+            # The link may already have disappeared with its network namespace.
+            succeeds("ip", "link", "delete", args[args.index("dev") + 1])
 
 
 def _remove_proxy_chains(table: str) -> None:
-    """Removes all chains of kube-proxy. Its own `--cleanup` leaves some."""
+    """Remove kube-proxy's chains. Its own `--cleanup` leaves some behind."""
     try:
         lines = run("iptables", "-w", "-t", table, "-S").splitlines()
     except CommandFailed:
@@ -148,11 +146,11 @@ def _remove_proxy_chains(table: str) -> None:
     if not chains:
         return
     for line in lines:
-        words = line.split()
-        jumps_in = any(chain in words[2:] for chain in chains)
-        if words[0] == "-A" and words[1] not in chains and jumps_in:
+        args = line.split()
+        jumps_in = any(chain in args[2:] for chain in chains)
+        if args[0] == "-A" and args[1] not in chains and jumps_in:
             rule = line.replace("-A ", "-D ", 1)
-            # The comments are quoted as in a shell, so the line is split like a shell command.
+            # iptables prints comments with shell quoting, so let a shell parse the rule.
             run("sh", "-c", f"iptables -w -t {table} {rule}")
     for chain in chains:
         run("iptables", "-w", "-t", table, "-F", chain)
@@ -171,12 +169,12 @@ def _write_cni(node: Node) -> None:
                     "type": "host-local",
                     "ranges": [[{"subnet": node.pod_network}]],
                     "routes": [{"dst": "0.0.0.0/0"}],
-                    "dataDir": str(node.folder / "addresses"),
+                    "dataDir": str(node.directory / "addresses"),
                 },
             },
             {"type": "portmap", "capabilities": {"portMappings": True}},
         ],
     }
-    folder = node.folder / "cni"
-    folder.mkdir(parents=True, exist_ok=True)
-    (folder / "10-pods.conflist").write_text(json.dumps(content, indent=1))
+    directory = node.directory / "cni"
+    directory.mkdir(parents=True, exist_ok=True)
+    (directory / "10-pods.conflist").write_text(json.dumps(content, indent=1))

@@ -1,14 +1,11 @@
-"""One node of the local cluster: its containerd, its kubelet, its control groups, and how its power is cut.
-
-`cut_power` must not let any process end in order, because a real zone would not do that either.
-"""
+"""One node of the local cluster: its containerd, kubelet and cgroups."""
 
 import json
 import time
 from pathlib import Path
 
 from e2e.local import network
-from e2e.local.binaries import kubernetes
+from e2e.local.binaries import binary
 from e2e.local.layout import (
     CGROUPS,
     DNS_SERVICE_ADDRESS,
@@ -16,7 +13,7 @@ from e2e.local.layout import (
     certificates,
     kubeconfig,
 )
-from e2e.local.processes import Processes, end_group
+from e2e.local.processes import Processes, kill_cgroup
 from e2e.shell import CommandFailed, run
 
 PAUSE_IMAGE = "localhost/pause:1"
@@ -26,19 +23,19 @@ SOCKET_PATH_MAX = 100
 
 
 def start(node: Node, processes: Processes) -> None:
-    """Starts containerd and kubelet. The node joins the cluster when it can."""
+    """Start containerd and the kubelet without waiting for the node to register."""
     start_containerd(node, processes)
     start_kubelet(node, processes)
 
 
 def start_containerd(node: Node, processes: Processes) -> None:
-    """Returns when containerd answers. Images can be loaded before the kubelet runs."""
+    """Start containerd and wait until it responds, so that images can be loaded."""
     if len(str(node.socket)) > SOCKET_PATH_MAX:
         raise ValueError(
-            f"{node.socket} is too long for a socket; set RAFTKEEPER_E2E_HOME to a shorter folder"
+            f"{node.socket} is too long for a socket; set RAFTKEEPER_E2E_HOME to a shorter path"
         )
     _make_cgroups(node)
-    config = node.folder / "containerd.toml"
+    config = node.directory / "containerd.toml"
     config.write_text(_containerd_config(node))
     processes.start(
         f"{node.name}-containerd",
@@ -57,18 +54,18 @@ def start_containerd(node: Node, processes: Processes) -> None:
 
 
 def start_kubelet(node: Node, processes: Processes) -> None:
-    """Starts the kubelet. Its containerd must run."""
-    config = node.folder / "kubelet.json"
+    """Start the kubelet. The node's containerd must be running."""
+    config = node.directory / "kubelet.json"
     config.write_text(json.dumps(_kubelet_config(node), indent=1))
     node.volumes.mkdir(parents=True, exist_ok=True)
     processes.start(
         f"{node.name}-kubelet",
         [
-            *kubernetes("kubelet"),
+            str(binary("kubelet")),
             f"--config={config}",
             f"--kubeconfig={kubeconfig(node.name)}",
-            f"--root-dir={node.folder / 'kubelet'}",
-            f"--cert-dir={node.folder / 'kubelet-pki'}",
+            f"--root-dir={node.directory / 'kubelet'}",
+            f"--cert-dir={node.directory / 'kubelet-pki'}",
             f"--hostname-override={node.name}",
             f"--node-ip={node.address}",
             f"--node-labels=topology.kubernetes.io/zone={node.zone}",
@@ -77,45 +74,45 @@ def start_kubelet(node: Node, processes: Processes) -> None:
     )
 
 
-def cut_power(node: Node, processes: Processes) -> None:
-    """The node disappears without any notice: packets are dropped, and processes are killed."""
-    network.cut_off(node)
+def power_off(node: Node, processes: Processes) -> None:
+    """Simulate a power failure: drop the node's traffic and kill its processes with SIGKILL."""
+    network.partition(node)
     for daemon in ("kubelet", "containerd"):
-        processes.stop(f"{node.name}-{daemon}", at_once=True)
-    end_node_processes(node)
+        processes.stop(f"{node.name}-{daemon}", force=True)
+    kill_node_processes(node)
 
 
-def end_node_processes(node: Node) -> None:
-    """Kills the processes of the containers, and those that supervise them."""
-    end_group(node.daemons_cgroup)
-    end_group(CGROUPS / "pids" / node.pods_cgroup.lstrip("/"))
+def kill_node_processes(node: Node) -> None:
+    """Kill the node's containers and their shims."""
+    kill_cgroup(node.daemons_cgroup)
+    kill_cgroup(CGROUPS / "pids" / node.pods_cgroup.lstrip("/"))
 
 
 def remove(node: Node) -> None:
-    """Unmounts everything that containers and volumes have mounted, and removes the control groups."""
+    """Unmount the node's container and volume mounts, and remove its cgroups."""
     mounts = [
-        words[1].replace("\\040", " ")
-        for words in map(str.split, Path("/proc/mounts").read_text().splitlines())
-        if Path(words[1]).is_relative_to(node.folder)
+        args[1].replace("\\040", " ")
+        for args in map(str.split, Path("/proc/mounts").read_text().splitlines())
+        if Path(args[1]).is_relative_to(node.directory)
     ]
     for mount in sorted(mounts, key=len, reverse=True):
         run("umount", "--lazy", mount)
-    for namespace in (node.folder / "addresses").glob("*/10.*"):
+    for namespace in (node.directory / "addresses").glob("*/10.*"):
         namespace.unlink()
-    # If cgroup v2 is mounted beside v1, the container runtime creates groups there too.
+    # In hybrid cgroup mode, the container runtime also creates v2 groups.
     names = [*hierarchies(), "unified"]
     groups = [CGROUPS / hierarchy / node.pods_cgroup.lstrip("/") for hierarchy in names]
     for group in [*groups, node.daemons_cgroup]:
         _remove_group(group)
 
 
-def ctr(node: Node, *words: str | Path, timeout_s: float = 60) -> str:
-    """The client of containerd, in the namespace that Kubernetes uses."""
-    return run("ctr", "-a", node.socket, "-n", "k8s.io", *words, timeout_s=timeout_s)
+def ctr(node: Node, *args: str | Path, timeout_s: float = 60) -> str:
+    """Run ctr in the containerd namespace that Kubernetes uses."""
+    return run("ctr", "-a", node.socket, "-n", "k8s.io", *args, timeout_s=timeout_s)
 
 
 def hierarchies() -> list[str]:
-    """The cgroup v1 hierarchies of this machine."""
+    """Return the names of the host's cgroup v1 hierarchies."""
     return sorted(
         path.name
         for path in CGROUPS.iterdir()
@@ -130,10 +127,10 @@ def _make_cgroups(node: Node) -> None:
         group.mkdir(parents=True, exist_ok=True)
         if hierarchy != "cpuset":
             continue
-        # No process can enter a new group of cpuset before it has processors and memory nodes.
-        for folder in (group.parent, group):
+        # A new cpuset group accepts no process until it has CPUs and memory nodes.
+        for directory in (group.parent, group):
             for name in ("cpuset.cpus", "cpuset.mems"):
-                (folder / name).write_text((folder.parent / name).read_text())
+                (directory / name).write_text((directory.parent / name).read_text())
     node.daemons_cgroup.mkdir(parents=True, exist_ok=True)
 
 
@@ -160,24 +157,24 @@ def _kubelet_config(node: Node) -> dict[str, object]:
         "containerRuntimeEndpoint": f"unix://{node.socket}",
         "cgroupDriver": "cgroupfs",
         "cgroupRoot": node.pods_cgroup,
-        # The machine's control groups are not ours, so the kubelet must not check them.
+        # The kubelet does not own the host's cgroups and must not enforce limits on them.
         "enforceNodeAllocatable": [],
         "failCgroupV1": False,
         "failSwapOn": False,
         "clusterDomain": "cluster.local",
         "clusterDNS": [DNS_SERVICE_ADDRESS],
-        "podLogsDir": str(node.folder / "pod-logs"),
-        "volumePluginDir": str(node.folder / "volume-plugins"),
+        "podLogsDir": str(node.directory / "pod-logs"),
+        "volumePluginDir": str(node.directory / "volume-plugins"),
         "staticPodPath": "",
         "nodeStatusUpdateFrequency": "4s",
         "nodeLeaseDurationSeconds": 12,
-        # The machine's disk has other users, so a full disk must not cause evictions.
+        # The disk is shared with other programs, so high usage must not cause evictions.
         "imageGCHighThresholdPercent": 100,
         "evictionHard": {"memory.available": "100Mi", "nodefs.available": "1%"},
         "serializeImagePulls": False,
         "registerWithTaints": [],
         "maxPods": 110,
-        # Containers are restarted at once, because the stories kill many of them.
+        # Restart containers without backoff, because the tests kill them often.
         "featureGates": {"KubeletCrashLoopBackOffMax": True},
         "crashLoopBackOff": {"maxContainerRestartPeriod": "1s"},
         "syncFrequency": "10s",
@@ -185,19 +182,21 @@ def _kubelet_config(node: Node) -> dict[str, object]:
 
 
 def _containerd_config(node: Node) -> str:
-    """`restrict_oom_score_adj`: without CAP_SYS_RESOURCE no score can be lowered, and every sandbox
-    would end at once with "can't get final child's PID from pipe: EOF".
+    """Return containerd's configuration.
+
+    `restrict_oom_score_adj` is required without CAP_SYS_RESOURCE. Otherwise every sandbox fails
+    with "can't get final child's PID from pipe: EOF".
     """
     return f"""version = 2
-root = "{node.folder}/containerd"
-state = "{node.folder}/containerd-state"
+root = "{node.directory}/containerd"
+state = "{node.directory}/containerd-state"
 disabled_plugins = ["io.containerd.snapshotter.v1.btrfs", "io.containerd.snapshotter.v1.zfs",
   "io.containerd.snapshotter.v1.devmapper", "io.containerd.snapshotter.v1.aufs",
   "io.containerd.tracing.processor.v1.otlp"]
 [grpc]
   address = "{node.socket}"
 [plugins."io.containerd.internal.v1.opt"]
-  path = "{node.folder}/containerd-opt"
+  path = "{node.directory}/containerd-opt"
 [plugins."io.containerd.grpc.v1.cri"]
   sandbox_image = "{PAUSE_IMAGE}"
   restrict_oom_score_adj = true
@@ -207,7 +206,7 @@ disabled_plugins = ["io.containerd.snapshotter.v1.btrfs", "io.containerd.snapsho
   stream_server_port = "0"
 [plugins."io.containerd.grpc.v1.cri".cni]
   bin_dir = "/usr/lib/cni"
-  conf_dir = "{node.folder}/cni"
+  conf_dir = "{node.directory}/cni"
 [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc]
   runtime_type = "io.containerd.runc.v2"
 [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc.options]

@@ -1,9 +1,8 @@
-"""Enforces NetworkPolicies in the local cluster: who can connect to which pod.
+"""A minimal NetworkPolicy controller for the local cluster, based on iptables.
 
-It runs as a daemon beside the control plane (`python -m e2e.local.policies`). All packets between pods pass one
-chain of this machine's firewall, and this program fills a chain before it. It supports what our policies use:
-ingress, labels, address blocks, and ports by number. Any other rule allows nobody, and is named in the log.
-Packets from the machine itself (probes, the API server's proxy) are not checked.
+It supports what the operator's policies use: ingress rules with label selectors, IP blocks and
+numeric ports. Unsupported rules are logged and allow nothing. Traffic from the host, such as
+probes, is not filtered.
 """
 
 import json
@@ -23,26 +22,26 @@ ANYWHERE = "0.0.0.0/0"
 
 @dataclass(frozen=True, slots=True)
 class Pod:
-    """What a policy can know about a pod."""
+    """The attributes of a pod that a policy can select."""
 
     namespace: str
     labels: dict[str, str]
     address: str
 
 
-class Unknown(Exception):
-    """A policy contains something that is not supported here."""
+class UnsupportedRuleError(Exception):
+    """A policy uses a feature that this controller does not support."""
 
 
 class Policies:
-    """Keeps the chain as the policies require."""
+    """Reconciles the iptables chain with the cluster's NetworkPolicies."""
 
     def __init__(self, api: Api) -> None:
         self._api = api
         self._written: list[str] | None = None
 
     def run(self) -> None:
-        """Runs until it gets a signal."""
+        """Reconcile on every change until the process is terminated."""
         changes = Changes(self._api, KINDS)
         changes.start()
         while True:
@@ -50,13 +49,13 @@ class Policies:
             try:
                 self.step()
             except (ApiError, OSError, CommandFailed) as error:
-                _say("trouble", error=str(error))
+                _log("reconcile_failed", error=str(error))
                 time.sleep(RETRY_S)
                 continue
             changes.wait()
 
     def step(self) -> None:
-        """Does everything that is due now."""
+        """Reconcile once."""
         policies = self._api.list("networkpolicies")
         pods = list(map(pod_of, self._api.list("pods"))) if policies else []
         namespaces = {
@@ -66,18 +65,18 @@ class Policies:
         rules = rules_of(policies, [pod for pod in pods if pod.address], namespaces)
         if rules == self._written:
             return
-        # All rules change in one step, so no packet sees only half of them.
+        # iptables-restore replaces the chain atomically.
         lines = ["*filter", f":{POLICY_CHAIN} - [0:0]"]
         lines += [f"-A {POLICY_CHAIN} {rule}" for rule in rules]
-        run("iptables-restore", "-w", "--noflush", given="\n".join([*lines, "COMMIT", ""]))
+        run("iptables-restore", "-w", "--noflush", stdin="\n".join([*lines, "COMMIT", ""]))
         self._written = rules
-        _say("written", rules=len(rules), policies=len(policies))
+        _log("written", rules=len(rules), policies=len(policies))
 
 
 def rules_of(
     policies: list[Object], pods: list[Pod], namespaces: dict[str, dict[str, str]]
 ) -> list[str]:
-    """The rules of the chain: open connections are accepted, then each allowed way, and the rest is dropped."""
+    """Return the chain's rules: accept established and allowed traffic, then drop the rest."""
     allowed: list[str] = []
     closed: list[str] = []
     for policy in policies:
@@ -93,8 +92,8 @@ def rules_of(
                 try:
                     sources = list(_sources(rule, namespace, pods, namespaces))
                     ports = [_port(port) for port in rule.get("ports", [])] or [""]
-                except Unknown as error:
-                    _say("unknown", policy=f"{namespace}/{name}", what=str(error))
+                except UnsupportedRuleError as error:
+                    _log("unknown", policy=f"{namespace}/{name}", what=str(error))
                     continue
                 allowed += [
                     f"-s {source} -d {target.address} {port}-j RETURN"
@@ -107,18 +106,18 @@ def rules_of(
 
 
 def matches(selector: Object, labels: dict[str, str]) -> bool:
-    """Unknown for anything other than matchLabels."""
+    """Return whether `labels` match a selector. Only matchLabels is supported."""
     if set(selector) - {"matchLabels"}:
-        raise Unknown(f"selector {selector}")
+        raise UnsupportedRuleError(f"selector {selector}")
     return all(labels.get(key) == value for key, value in selector.get("matchLabels", {}).items())
 
 
 def pod_of(item: Object) -> Pod:
-    """The pod without an address, if it has none of its own."""
+    """Convert an API object. Host-network and terminated pods get an empty address."""
     status = item.get("status", {})
-    over = item["spec"].get("hostNetwork") or status.get("phase") in {"Succeeded", "Failed"}
+    has_no_ip = item["spec"].get("hostNetwork") or status.get("phase") in {"Succeeded", "Failed"}
     meta = item["metadata"]
-    address = "" if over else status.get("podIP", "")
+    address = "" if has_no_ip else status.get("podIP", "")
     return Pod(meta["namespace"], meta.get("labels", {}), address)
 
 
@@ -128,14 +127,14 @@ def _sources(
     for peer in rule.get("from", []):
         if "ipBlock" in peer:
             if "except" in peer["ipBlock"]:
-                raise Unknown("ipBlock.except")
+                raise UnsupportedRuleError("ipBlock.except")
             yield peer["ipBlock"]["cidr"]
             continue
         for pod in pods:
-            near = pod.namespace == namespace
+            in_namespace = pod.namespace == namespace
             if "namespaceSelector" in peer:
-                near = matches(peer["namespaceSelector"], namespaces.get(pod.namespace, {}))
-            if near and matches(peer.get("podSelector", {}), pod.labels):
+                in_namespace = matches(peer["namespaceSelector"], namespaces.get(pod.namespace, {}))
+            if in_namespace and matches(peer.get("podSelector", {}), pod.labels):
                 yield f"{pod.address}/32"
     if not rule.get("from"):
         yield ANYWHERE
@@ -143,11 +142,11 @@ def _sources(
 
 def _port(port: Object) -> str:
     if not isinstance(port.get("port"), int) or "endPort" in port:
-        raise Unknown(f"port {port}")
+        raise UnsupportedRuleError(f"port {port}")
     return f"-p {port.get('protocol', 'TCP').lower()} --dport {port['port']} "
 
 
-def _say(event: str, **facts: object) -> None:
+def _log(event: str, **facts: object) -> None:
     print(json.dumps({"event": event, **facts}), flush=True)
 
 

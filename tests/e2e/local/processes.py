@@ -1,7 +1,6 @@
-"""Daemons of the local cluster: they are started in the background, recorded, and stopped by their process id.
+"""Starts the local cluster's daemons in the background and stops them by PID.
 
-The record also has the start time of the process. So if the kernel has given the id to another process, that
-one never gets a signal. Processes are never searched or stopped by name.
+Each PID is recorded with the process's start time, so a reused PID is never signaled.
 """
 
 import json
@@ -12,15 +11,15 @@ import subprocess
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-# After SIGTERM a daemon saves its data. If this takes longer, the daemon is killed.
+# Grace period between SIGTERM and SIGKILL.
 STOP_TIMEOUT_S = 10.0
-# The shell enters the group (if there is one) before it starts the daemon, so that all children belong to it.
-# Then the daemon belongs to process 1, because it must keep running when its starter ends.
+# The shell joins the cgroup first, so that the daemon's children inherit it. It then exits, which
+# reparents the daemon to init.
 START = '[ -z "$0" ] || echo $$ > "$0"; "$@" >&2 & echo $!'
 
 
 class Processes:
-    """The daemons whose records are in one folder."""
+    """A set of daemons whose PID files are in one directory."""
 
     def __init__(self, records: Path, logs: Path) -> None:
         self._records = records
@@ -34,7 +33,7 @@ class Processes:
         environment: Mapping[str, str] | None = None,
         cgroup: Path | None = None,
     ) -> None:
-        """Starts the daemon, unless it runs. Its output goes to `<name>.log`, and it starts in `cgroup`."""
+        """Start a daemon in `cgroup` unless it is running. Its output goes to `<name>.log`."""
         if self.is_running(name):
             return
         self._records.mkdir(parents=True, exist_ok=True)
@@ -57,18 +56,17 @@ class Processes:
         unfinished.rename(self._records / f"{name}.json")
 
     def names(self) -> list[str]:
-        """The daemons that were started and not stopped, even if they do not run any more."""
+        """Return the daemons that were started and not stopped, including those that have exited."""
         return sorted(path.stem for path in self._records.glob("*.json"))
 
     def is_running(self, name: str) -> bool:
-        """Whether the recorded process itself still runs."""
         return self._pid(name) is not None
 
-    def stop(self, name: str, *, at_once: bool = False) -> None:
-        """Sends SIGTERM, and SIGKILL if that takes too long. Returns when the process is gone."""
+    def stop(self, name: str, *, force: bool = False) -> None:
+        """Stop a daemon with SIGTERM, then SIGKILL, and wait for it to exit."""
         pid = self._pid(name)
         if pid is not None:
-            end(pid, at_once=at_once)
+            end(pid, force=force)
         (self._records / f"{name}.json").unlink(missing_ok=True)
 
     def _pid(self, name: str) -> int | None:
@@ -80,14 +78,14 @@ class Processes:
         return pid if _start_time(pid) == record["started"] is not None else None
 
 
-def end(pid: int, *, at_once: bool = False) -> None:
-    """Ends one process and waits until it is gone."""
+def end(pid: int, *, force: bool = False) -> None:
+    """Terminate a process and wait for it to exit."""
     try:
         handle = os.pidfd_open(pid)
     except ProcessLookupError:
         return
     try:
-        signals = [signal.SIGKILL] if at_once else [signal.SIGTERM, signal.SIGKILL]
+        signals = [signal.SIGKILL] if force else [signal.SIGTERM, signal.SIGKILL]
         for number in signals:
             try:
                 signal.pidfd_send_signal(handle, number)
@@ -99,11 +97,10 @@ def end(pid: int, *, at_once: bool = False) -> None:
         os.close(handle)
 
 
-def end_group(cgroup: Path) -> None:
-    """Kills every process below a control group, like a power cut."""
-    for _ in range(
-        20
-    ):  # a process may fork while the list is read, so repeat until the list is empty
+def kill_cgroup(cgroup: Path) -> None:
+    """Kill every process in a cgroup and its descendants."""
+    # A process may fork while the list is being read, so repeat until it is empty.
+    for _ in range(20):
         pids = [
             int(line)
             for path in cgroup.rglob("cgroup.procs")
@@ -113,19 +110,19 @@ def end_group(cgroup: Path) -> None:
         if not pids:
             return
         for pid in pids:
-            end(pid, at_once=True)
-    raise RuntimeError(f"processes below {cgroup} do not end: {pids}")
+            end(pid, force=True)
+    raise RuntimeError(f"processes in {cgroup} did not exit: {pids}")
 
 
 def _lines(path: Path) -> list[str]:
     try:
         return path.read_text().split()
-    except OSError:  # the group was removed in the meantime
+    except OSError:  # the cgroup was removed concurrently
         return []
 
 
 def _start_time(pid: int) -> str | None:
-    """Field 22 of /proc/<pid>/stat. None when there is no such process, or it has already ended."""
+    """Return the process's start time from /proc, or None if it has exited."""
     try:
         fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
     except OSError:

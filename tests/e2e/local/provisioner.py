@@ -1,8 +1,7 @@
-"""Volumes of the local cluster: a folder on the node for each claim, which is created and deleted with it.
+"""A volume provisioner for the local cluster that backs each claim with a directory.
 
-It runs as a daemon beside the control plane (`python -m e2e.local.provisioner`). It waits until the scheduler
-has chosen a node, like cloud disks that belong to a zone. The size of a volume is not enforced, so an expansion
-is always granted at once.
+Like a zonal cloud disk, a volume is created only after the scheduler has chosen a node. Sizes are
+not enforced, so expansion succeeds immediately.
 """
 
 import json
@@ -21,14 +20,14 @@ KINDS = ("persistentvolumeclaims", "persistentvolumes")
 
 
 class Provisioner:
-    """Compares claims and volumes with folders when one of them changes."""
+    """Reconciles volume claims with persistent volumes and their directories."""
 
     def __init__(self, api: Api) -> None:
         self._api = api
         self._nodes = {node.name: node for node in NODES}
 
     def run(self) -> None:
-        """Runs until it gets a signal."""
+        """Reconcile on every change until the process is terminated."""
         changes = Changes(self._api, KINDS)
         changes.start()
         while True:
@@ -36,13 +35,13 @@ class Provisioner:
             try:
                 self.step()
             except (ApiError, OSError) as error:
-                _say("trouble", error=str(error))
+                _log("reconcile_failed", error=str(error))
                 time.sleep(RETRY_S)
                 continue
             changes.wait()
 
     def step(self) -> None:
-        """Does everything that is due now."""
+        """Reconcile once."""
         volumes = {item["metadata"]["name"]: item for item in self._api.list("persistentvolumes")}
         for claim in self._api.list("persistentvolumeclaims"):
             if claim["spec"].get("storageClassName") and _is_ours(claim):
@@ -62,9 +61,9 @@ class Provisioner:
             self._grow(claim, volume)
 
     def _make(self, name: str, claim: Object, node: Node) -> None:
-        folder = node.volumes / name
-        folder.mkdir(parents=True, exist_ok=True)
-        folder.chmod(0o770)
+        directory = node.volumes / name
+        directory.mkdir(parents=True, exist_ok=True)
+        directory.chmod(0o770)
         body = {
             "metadata": {"name": name, "annotations": {PROVISIONED_BY: PROVISIONER}},
             "spec": {
@@ -72,7 +71,7 @@ class Provisioner:
                 "accessModes": claim["spec"]["accessModes"],
                 "persistentVolumeReclaimPolicy": "Delete",
                 "storageClassName": claim["spec"]["storageClassName"],
-                "local": {"path": str(folder)},
+                "local": {"path": str(directory)},
                 "nodeAffinity": {"required": {"nodeSelectorTerms": [_on(node)]}},
                 "claimRef": {
                     "apiVersion": "v1",
@@ -88,7 +87,7 @@ class Provisioner:
         except ApiError as error:
             if error.status != 409:
                 raise
-        _say("made", volume=name, claim=claim["metadata"]["name"], node=node.name)
+        _log("made", volume=name, claim=claim["metadata"]["name"], node=node.name)
 
     def _grow(self, claim: Object, volume: Object) -> None:
         wanted = claim["spec"]["resources"]["requests"]["storage"]
@@ -96,7 +95,7 @@ class Provisioner:
         if bytes_of(volume["spec"]["capacity"]["storage"]) < bytes_of(wanted):
             body = {"spec": {"capacity": {"storage": wanted}}}
             self._api.patch("persistentvolumes", None, name, body)
-            _say("grown", volume=name, to=wanted)
+            _log("grown", volume=name, to=wanted)
         has = claim.get("status", {}).get("capacity", {}).get("storage")
         if has is not None and bytes_of(has) < bytes_of(wanted):
             self._api.patch(
@@ -111,15 +110,15 @@ class Provisioner:
         if volume["spec"]["persistentVolumeReclaimPolicy"] != "Delete":
             return
         name = volume["metadata"]["name"]
-        # The path follows from the name. A path in an object of the API is not trusted.
+        # Derive the path from the name instead of trusting the one in the API object.
         for node in NODES:
             shutil.rmtree(node.volumes / name, ignore_errors=True)
         self._api.delete("persistentvolumes", None, name)
-        _say("removed", volume=name)
+        _log("removed", volume=name)
 
 
 def bytes_of(quantity: str) -> int:
-    """The number of bytes of a Kubernetes quantity, such as `1Gi`, `500M` or `1024`."""
+    """Convert a Kubernetes quantity such as `1Gi`, `500M` or `1024` to bytes."""
     for power, letter in enumerate("KMGTPE", 1):
         if quantity.endswith(f"{letter}i"):
             return int(float(quantity[:-2]) * 1024**power)
@@ -138,15 +137,15 @@ def _is_ours(claim: Object) -> bool:
     return bool(annotations.get("volume.kubernetes.io/storage-provisioner") == PROVISIONER)
 
 
-def _say(event: str, **facts: str) -> None:
+def _log(event: str, **facts: str) -> None:
     print(json.dumps({"event": event, **facts}), flush=True)
 
 
 def api(user: str = "admin") -> Api:
-    """The API of the local cluster, for one of its users."""
-    folder: Path = certificates()
-    context = ssl.create_default_context(cafile=str(folder / "ca.crt"))
-    context.load_cert_chain(folder / f"{user}.crt", folder / f"{user}.key")
+    """Return a client for the local cluster, authenticated as `user`."""
+    directory: Path = certificates()
+    context = ssl.create_default_context(cafile=str(directory / "ca.crt"))
+    context.load_cert_chain(directory / f"{user}.crt", directory / f"{user}.key")
     return Api(server_url(), context)
 
 

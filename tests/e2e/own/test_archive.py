@@ -1,4 +1,4 @@
-"""Image archives: a container engine can read them."""
+"""Tests of the image archive writer."""
 
 import hashlib
 import json
@@ -10,7 +10,7 @@ from e2e import archive
 
 
 def read(path: Path) -> tuple[dict[str, Any], dict[str, Any], list[str]]:
-    """Manifest, configuration, and the files of the first layer."""
+    """Return an archive's manifest, its configuration, and the file names in its first layer."""
     with tarfile.open(path) as tar:
         content = {name: tar.extractfile(name) for name in tar.getnames()}
         manifest = json.loads(content["manifest.json"].read())[0]  # type: ignore[union-attr]
@@ -24,8 +24,7 @@ def read(path: Path) -> tuple[dict[str, Any], dict[str, Any], list[str]]:
             return manifest, config, inner.getnames()
 
 
-def test_image_holds_its_file_and_its_command(tmp_path: Path) -> None:
-    """The program is at its path, and the image has its name."""
+def test_image_contains_its_file_and_entrypoint(tmp_path: Path) -> None:
     program = tmp_path / "program"
     program.write_text("run me")
     target = tmp_path / "image.tar"
@@ -37,8 +36,7 @@ def test_image_holds_its_file_and_its_command(tmp_path: Path) -> None:
     assert files == ["bin/it"]
 
 
-def test_renamed_image_differs_in_its_name_only(tmp_path: Path) -> None:
-    """Layers and configuration are the same."""
+def test_renamed_image_differs_only_in_its_name(tmp_path: Path) -> None:
     program = tmp_path / "program"
     program.write_text("run me")
     first, second = tmp_path / "first.tar", tmp_path / "second.tar"

@@ -1,4 +1,4 @@
-"""The provider `kubeconfig`: the cluster pulls its images, and stories that it cannot run are skipped."""
+"""Tests of provider selection and of the `kubeconfig` provider."""
 
 import os
 import subprocess
@@ -7,20 +7,21 @@ from pathlib import Path
 
 import pytest
 
+from e2e import provider
 from e2e.home import REPOSITORY
 
 NAMES = "from e2e.images import NODE_IMAGE, NEXT_NODE_IMAGE, OPERATOR_IMAGE as o; print(NODE_IMAGE, NEXT_NODE_IMAGE, o)"
 PROVIDE = """
 from e2e import images
 
-class Nobodys:
+class External:
     def load_image(self, archive):
         raise AssertionError("these nodes are not ours")
 
-images.provide(Nobodys())
-images.provide_next(Nobodys())
+images.provide(External())
+images.provide_next(External())
 """
-STORIES = """
+TESTS = """
 import pytest
 from e2e.provider import Unsupported
 
@@ -42,11 +43,11 @@ def test_fails():
 """
 
 
-def python(*words: str, registry: str = "") -> str:
+def python(*args: str, registry: str = "") -> str:
     environment = {**os.environ, "PYTHONPATH": str(REPOSITORY / "tests")}
     environment |= {"RAFTKEEPER_E2E_REGISTRY": registry}
     done = subprocess.run(
-        [sys.executable, "-P", *words],
+        [sys.executable, "-P", *args],
         env=environment,
         check=False,
         capture_output=True,
@@ -64,39 +65,50 @@ def python(*words: str, registry: str = "") -> str:
         ("registry.test:5000/team/", "registry.test:5000/team"),
     ],
 )
-def test_stories_use_the_names_of_the_registry(registry: str, before: str) -> None:
-    """These are the names under which the images were pushed."""
+def test_image_names_use_the_configured_registry(registry: str, prefix: str) -> None:
     names = ("raftkeeper:dev", "raftkeeper:next", "raftkeeper-operator:dev")
-    assert python("-c", NAMES, registry=registry).split() == [f"{before}/{name}" for name in names]
+    assert python("-c", NAMES, registry=registry).split() == [f"{prefix}/{name}" for name in names]
 
 
-def test_images_of_a_registry_are_neither_built_nor_loaded() -> None:
-    """The cluster pulls them itself."""
+def test_images_are_not_built_when_a_registry_is_configured() -> None:
     assert python("-c", PROVIDE, registry="registry.test") == ""
 
 
-def test_what_a_provider_cannot_do_is_skipped(tmp_path: Path) -> None:
-    """This works in a story and in a shared fixture. A real failure stays a failure."""
+def test_unsupported_operations_skip_the_test(tmp_path: Path) -> None:
     (tmp_path / "conftest.py").write_text(
         "from e2e.skipping import pytest_runtest_call, pytest_runtest_setup\n"
     )
-    story = tmp_path / "test_story.py"
-    story.write_text(STORIES)
-    said = python(
-        "-m", "pytest", "-rs", "-p", "no:cacheprovider", "--rootdir", str(tmp_path), str(story)
+    test_file = tmp_path / "test_sample.py"
+    test_file.write_text(TESTS)
+    output = python(
+        "-m", "pytest", "-rs", "-p", "no:cacheprovider", "--rootdir", str(tmp_path), str(test_file)
     )
-    assert "1 failed, 3 skipped" in said, said
-    assert "images cannot be put on nodes that are not ours" in said
+    assert "1 failed, 3 skipped" in output, output
+    assert "images cannot be put on nodes that are not ours" in output
 
 
-def test_a_cluster_without_a_registry_is_told_what_is_missing(
+@pytest.mark.parametrize(
+    ("missing", "docker_works", "expected"),
+    [("", True, "kind"), ("", False, "local"), ("kind", True, "local")],
+)
+def test_kind_is_preferred_when_it_is_usable(
+    monkeypatch: pytest.MonkeyPatch, missing: str, docker_works: bool, expected: str
+) -> None:
+    monkeypatch.delenv(provider.CHOICE, raising=False)
+    monkeypatch.setattr("shutil.which", lambda name: None if name == missing else name)
+    monkeypatch.setattr(provider, "succeeds", lambda *_, **__: docker_works)
+    assert provider.choose_name() == expected
+    monkeypatch.setenv(provider.CHOICE, "kubeconfig")
+    assert provider.choose_name() == "kubeconfig"
+
+
+def test_kubeconfig_provider_requires_a_registry(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    """There is one error before the first story, and it says what to do."""
     from e2e import anycluster
     from e2e.shell import MissingTool
 
     monkeypatch.setattr(anycluster, "need", lambda *_: None)
     monkeypatch.setattr(anycluster, "REGISTRY", "")
     with pytest.raises(MissingTool, match="RAFTKEEPER_E2E_REGISTRY"):
-        anycluster.FoundCluster().check()
+        anycluster.ExistingCluster().check()

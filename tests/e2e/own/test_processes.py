@@ -1,4 +1,4 @@
-"""Daemons: only the process that was started is ever stopped."""
+"""Tests of daemon management in the local cluster."""
 
 import json
 import os
@@ -9,7 +9,6 @@ from e2e.local.processes import Processes
 
 
 def test_daemon_is_started_once_and_stopped(tmp_path: Path) -> None:
-    """A second start changes nothing, and stop returns when the process is gone."""
     processes = Processes(tmp_path / "records", tmp_path / "logs")
     processes.start("sleeper", ["sleep", "60"])
     pid = json.loads((tmp_path / "records" / "sleeper.json").read_text())["pid"]
@@ -20,11 +19,10 @@ def test_daemon_is_started_once_and_stopped(tmp_path: Path) -> None:
     assert not processes.is_running("sleeper")
     assert processes.names() == []
     state = Path(f"/proc/{pid}/stat")
-    assert not state.exists() or ") Z " in state.read_text(), "only its remains may be there"
+    assert not state.exists() or ") Z " in state.read_text(), "the process is still running"
 
 
-def test_daemon_outlives_who_started_it(tmp_path: Path) -> None:
-    """The cluster keeps running after a run with KEEP."""
+def test_daemon_is_detached_from_its_parent(tmp_path: Path) -> None:
     processes = Processes(tmp_path / "records", tmp_path / "logs")
     processes.start("sleeper", ["sleep", "60"])
     pid = json.loads((tmp_path / "records" / "sleeper.json").read_text())["pid"]
@@ -35,8 +33,7 @@ def test_daemon_outlives_who_started_it(tmp_path: Path) -> None:
         processes.stop("sleeper")
 
 
-def test_number_that_belongs_to_another_process_is_left_alone(tmp_path: Path) -> None:
-    """The recorded process has ended, and the kernel has given its id to another one."""
+def test_reused_pid_is_not_signaled(tmp_path: Path) -> None:
     processes = Processes(tmp_path / "records", tmp_path / "logs")
     with subprocess.Popen(["sleep", "60"]) as other:
         (tmp_path / "records").mkdir()

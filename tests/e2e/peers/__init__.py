@@ -1,1 +1,1 @@
-"""Other software that uses the service under test: its images and pods. This package knows no story."""
+"""Third-party applications that the end-to-end tests run in pods."""

@@ -1,6 +1,6 @@
-"""ClickHouse from Debian in one pod: two replicas of a table, connected only by the service under test.
+"""Debian's ClickHouse in one pod, with two replicas of a table.
 
-Both replicas are tables of one server, but they still exchange everything through the service.
+Both replicas are on the same server, but they replicate through RaftKeeper.
 """
 
 import functools
@@ -12,8 +12,8 @@ from typing import Self
 
 from e2e import archive, debian
 from e2e.api import Api, ApiError, Object
-from e2e.deadline import wait_for
 from e2e.home import REPOSITORY, built_once
+from harness.polling import wait_until
 
 IMAGE = "localhost/clickhouse:debian"
 POD = "clickhouse"
@@ -22,20 +22,20 @@ PACKAGES = ("clickhouse-server", "tini")
 START_TIMEOUT_S = 120
 ROWS = 100
 REPLICAS = ("first", "second")
-# Limit for one batch while the ensemble is being restarted, including expired sessions.
+# Timeout for one batch during a rolling restart, including session expiry.
 INSERT_TIMEOUT_S = 120
 SESSION_TIMEOUT_MS = 15_000
-# ClickHouse has to merge the parts of all batches. Without a pause there would soon be too many.
+# Pause between batches, so that merges keep up with the new parts.
 PAUSE_S = 0.2
-# After this many batches both replicas have had at least one.
+# Enough batches for each replica to receive at least one.
 MORE_BATCHES = 4
 
-# The same configuration as for a server without Kubernetes, so that it uses the service in the same way.
+# Shared with the compatibility tests, so that both use RaftKeeper in the same way.
 CONFIGURATION = REPOSITORY / "node" / "tests" / "compat" / "clickhouse"
 
 
 def image() -> Path:
-    """The archive of the image."""
+    """Return the image archive."""
     root = debian.root("clickhouse", PACKAGES)
     command = ["tini", "--", "clickhouse-server", "--config-file=/config/config.xml"]
 
@@ -46,7 +46,7 @@ def image() -> Path:
 
 
 class QueryFailed(Exception):
-    """ClickHouse refused a query. The text is its own message."""
+    """ClickHouse rejected a query. The message is its error text."""
 
 
 class ClickHouse:
@@ -57,36 +57,36 @@ class ClickHouse:
         self._namespace = namespace
 
     def start(self, host: str) -> None:
-        """Starts it with `host` as its ZooKeeper. Returns when it answers and both tables exist."""
+        """Start ClickHouse with `host` as its ZooKeeper, and create both tables."""
         files = _configuration(host)
         self._api.create("configmaps", self._namespace, {"metadata": {"name": POD}, "data": files})
         self._api.create("pods", self._namespace, _pod())
 
-        def answers() -> bool:
+        def responds() -> bool:
             return self.query("SELECT 1") == "1"
 
-        self._retry("ClickHouse answers", answers, START_TIMEOUT_S)
+        self._retry("ClickHouse to start", responds, START_TIMEOUT_S)
         for replica in REPLICAS:
             create = (
                 f"CREATE TABLE IF NOT EXISTS {replica} (day Date, number UInt64) ENGINE = "
                 f"ReplicatedMergeTree('/clickhouse/numbers', '{replica}', day, (number), 8192)"
             )
             done = functools.partial(self._done, create)
-            self._retry(f"table {replica} is made", done, START_TIMEOUT_S)
+            self._retry(f"table {replica} to be created", done, START_TIMEOUT_S)
 
     def insert(self, batch: int) -> None:
-        """Inserts ROWS numbers into one of the replicas. Inserting the same batch again changes nothing."""
+        """Insert ROWS numbers into one replica. ClickHouse deduplicates a repeated batch."""
         text = (
             f"INSERT INTO {REPLICAS[batch % 2]} (day, number) "
             f"SELECT toDate('2026-01-01'), number FROM system.numbers LIMIT {batch * ROWS}, {ROWS}"
         )
-        self._retry(f"batch {batch} is inserted", lambda: self._done(text), INSERT_TIMEOUT_S)
+        self._retry(f"batch {batch} to be inserted", lambda: self._done(text), INSERT_TIMEOUT_S)
 
     def check(self, batches: int) -> None:
-        """Both replicas have exactly these batches, as far as the service knows them.
+        """Assert that both replicas contain exactly the first `batches` batches.
 
-        If an insert loses its connection, its table may have a part that the service does not know. ClickHouse
-        removes it after five minutes, or when the table is opened again.
+        An insert that loses its connection can leave an unregistered local part. Reattaching the
+        table removes it.
         """
         for replica in REPLICAS:
             for text in (
@@ -104,10 +104,10 @@ class ClickHouse:
                 assert found == wanted, f"{found!r}, not {wanted!r}"
                 return True
 
-            self._retry(f"{replica} has {count} rows", holds, INSERT_TIMEOUT_S)
+            self._retry(f"{replica} to have {count} rows", holds, INSERT_TIMEOUT_S)
 
     def query(self, text: str) -> str:
-        """The answer to a query."""
+        """Run a query and return its output."""
         path = f"/api/v1/namespaces/{self._namespace}/pods/{POD}:{HTTP_PORT}/proxy/"
         try:
             return self._api.post_text(path, text).strip()
@@ -125,14 +125,11 @@ class ClickHouse:
             except QueryFailed as error:
                 raise AssertionError(str(error)) from error
 
-        wait_for(what, tried, timeout_s=timeout_s, step_s=0.5)
+        wait_until(tried, what, timeout_s=timeout_s, interval_s=0.5, retry_on=(AssertionError,))
 
 
 class Inserter:
-    """Inserts one batch after the other while the context lasts. `batches` counts the accepted ones.
-
-    A refused batch is sent again until it is accepted, so that it is there once in the end.
-    """
+    """Inserts batches in a background thread, retrying each until it is accepted."""
 
     def __init__(self, server: ClickHouse, api: Api) -> None:
         self._server = server
@@ -142,7 +139,7 @@ class Inserter:
         self._failure: BaseException | None = None
         self.batches = 0
         self.longest_s = 0.0
-        """The time for the slowest batch, with all its attempts."""
+        """The duration of the slowest batch, including retries."""
 
     def __enter__(self) -> Self:
         self._thread.start()
@@ -154,8 +151,8 @@ class Inserter:
         if self._failure is not None:
             raise self._failure
 
-    def goes_on(self, timeout_s: float = INSERT_TIMEOUT_S) -> None:
-        """Returns when some more batches have been accepted."""
+    def wait_for_progress(self, timeout_s: float = INSERT_TIMEOUT_S) -> None:
+        """Wait until several more batches have been accepted."""
         before = self.batches
 
         def more() -> bool:
@@ -163,7 +160,13 @@ class Inserter:
                 raise self._failure
             return self.batches >= before + MORE_BATCHES
 
-        wait_for("ClickHouse inserts", more, timeout_s=timeout_s)
+        wait_until(
+            more,
+            "more ClickHouse inserts",
+            timeout_s=timeout_s,
+            interval_s=0.25,
+            retry_on=(AssertionError,),
+        )
 
     def _run(self) -> None:
         try:
@@ -179,7 +182,7 @@ class Inserter:
 
 
 def _configuration(host: str) -> dict[str, str]:
-    """Its configuration files by name."""
+    """Return the configuration files by name."""
     text = (CONFIGURATION / "config.xml").read_text()
     configuration = text.format(
         listen_host="0.0.0.0",

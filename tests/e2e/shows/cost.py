@@ -1,8 +1,7 @@
-"""`python -m e2e operator-cost`: memory and CPU of the operator with one cluster and with fifty.
+"""Measures the operator's memory and CPU usage with one cluster and with fifty.
 
-One cluster has three members. The others are hibernated and have no pods, so they cost only the operator and
-the API server. The values come from the operator's process in its pod, and the result is docs/internals/operator-cost.md.
-No other clusters may exist.
+One cluster has three members, and the others are hibernated. The result is written to
+docs/internals/operator-cost.md. No other clusters may exist during the run.
 """
 
 import datetime as dt
@@ -13,27 +12,27 @@ import time
 from dataclasses import dataclass
 
 from e2e.api import Api, api_of
-from e2e.deadline import wait_for
 from e2e.ensemble import KIND, Ensemble
-from e2e.home import REPOSITORY, say
+from e2e.home import REPOSITORY, progress
 from e2e.images import NODE_IMAGE
 from e2e.operator_release import NAMESPACE as OPERATOR_NAMESPACE
 from e2e.operator_release import RELEASE, Operator
 from e2e.provider import Provider
 from e2e.shell import run
 from e2e.shows.ground import fresh_namespace
+from harness.polling import wait_until
 
 NAMESPACE = "operator-cost"
 PAGE = REPOSITORY / "docs" / "internals" / "operator-cost.md"
 CLUSTERS = 50
-# Long enough for several steps that start without an event (every half minute, or every minute).
+# Long enough to include several periodic reconciles.
 MEASURED_S = 120
-# After this time the operator has finished with the changes before.
-CALM_S = 30
+# Time for the operator to finish processing earlier changes.
+SETTLE_S = 30
 HIBERNATED_TIMEOUT_S = 600
 
-# Runs in the operator's pod. The process is found by its command line, because process 1 is an init.
-ASK = """
+# Runs in the operator's pod. It finds the process by command line, because PID 1 is tini.
+USAGE_SCRIPT = """
 import json, os
 for pid in filter(str.isdecimal, os.listdir("/proc")):
     words = open(f"/proc/{pid}/cmdline").read().split(chr(0))
@@ -49,23 +48,23 @@ for pid in filter(str.isdecimal, os.listdir("/proc")):
 
 @dataclass(frozen=True, slots=True)
 class Cost:
-    """The cost of the working replica, over a time without changes."""
+    """The steady-state resource usage of the active replica."""
 
     clusters: int
     rss_mib: float
     peak_mib: float
     threads: int
     cpu_percent: float
-    requests_a_minute: float
-    """To the API server."""
+    requests_per_minute: float
+    """Requests to the API server."""
 
 
 def measure(provider: Provider) -> None:
-    """Measures both cases, and writes the page."""
+    """Measure both cases and write the page."""
     with api_of(provider.kubectl, provider.kubeconfig) as api, fresh_namespace(api, NAMESPACE):
         operator = Operator(provider, api)
         others = api.list(KIND)
-        assert not others, f"the operator looks after others: {len(others)} clusters"
+        assert not others, f"{len(others)} other clusters exist; delete them first"
         operator.restart()
         meter = _Meter(provider, api)
         Ensemble(api, NAMESPACE, "zoo", NODE_IMAGE).apply()
@@ -73,54 +72,58 @@ def measure(provider: Provider) -> None:
         one = meter.read(1)
         for number in range(1, CLUSTERS):
             Ensemble(api, NAMESPACE, f"asleep-{number}", NODE_IMAGE).apply(hibernate=True)
-        wait_for(
-            "all others are hibernated", lambda: _all_asleep(api), timeout_s=HIBERNATED_TIMEOUT_S
+        wait_until(
+            lambda: _all_hibernated(api),
+            "the other clusters to hibernate",
+            timeout_s=HIBERNATED_TIMEOUT_S,
+            interval_s=0.25,
+            retry_on=(AssertionError,),
         )
         many = meter.read(CLUSTERS)
         PAGE.write_text(_page([one, many]))
-        say(f"{PAGE}: {[one, many]}")
+        progress(f"{PAGE}: {[one, many]}")
 
 
-def _all_asleep(api: Api) -> bool:
+def _all_hibernated(api: Api) -> bool:
     phases = [item.get("status", {}).get("phase") for item in api.list(KIND, NAMESPACE)]
-    asleep = phases.count("Hibernated")
-    assert asleep == CLUSTERS - 1, f"{asleep} of {CLUSTERS - 1} are hibernated"
+    hibernated = phases.count("Hibernated")
+    assert hibernated == CLUSTERS - 1, f"{hibernated} of {CLUSTERS - 1} are hibernated"
     return True
 
 
 class _Meter:
-    """Reads the values of the working replica."""
+    """Measures the active operator replica."""
 
     def __init__(self, provider: Provider, api: Api) -> None:
         self._kubectl = [*provider.kubectl, f"--kubeconfig={provider.kubeconfig}"]
         self._api = api
 
     def read(self, clusters: int) -> Cost:
-        """Measures for MEASURED_S, after a pause of CALM_S."""
-        say(f"measuring with {clusters} clusters")
-        _pass(CALM_S)
+        """Wait for SETTLE_S, then measure for MEASURED_S."""
+        progress(f"measuring with {clusters} clusters")
+        time.sleep(SETTLE_S)
         holder = self._holder()
-        before, asked, started = self._ask(holder), self._requests(holder), time.monotonic()
-        _pass(MEASURED_S)
-        after, asked_after = self._ask(holder), self._requests(holder)
+        before, requests, started = self._usage(holder), self._requests(holder), time.monotonic()
+        time.sleep(MEASURED_S)
+        after, requests_after = self._usage(holder), self._requests(holder)
         seconds = time.monotonic() - started
-        assert self._holder() == holder, "the Lease has moved meanwhile"
+        assert self._holder() == holder, "the Lease moved during the measurement"
         return Cost(
             clusters,
             after["rss"] / 1024,
             after["peak"] / 1024,
             int(after["threads"]),
             100 * (after["cpu"] - before["cpu"]) / seconds,
-            60 * (asked_after - asked) / seconds,
+            60 * (requests_after - requests) / seconds,
         )
 
     def _holder(self) -> str:
         lease = self._api.get("leases", OPERATOR_NAMESPACE, RELEASE)
         return str(lease["spec"]["holderIdentity"])
 
-    def _ask(self, pod: str) -> dict[str, float]:
-        words = ["--namespace", OPERATOR_NAMESPACE, "exec", pod, "--", "python", "-c", ASK]
-        found: dict[str, float] = json.loads(run(*self._kubectl, *words))
+    def _usage(self, pod: str) -> dict[str, float]:
+        args = ["--namespace", OPERATOR_NAMESPACE, "exec", pod, "--", "python", "-c", USAGE_SCRIPT]
+        found: dict[str, float] = json.loads(run(*self._kubectl, *args))
         return found
 
     def _requests(self, pod: str) -> float:
@@ -131,38 +134,29 @@ class _Meter:
         return sum(float(line.rpartition(" ")[2]) for line in lines)
 
 
-def _pass(seconds: float) -> None:
-    """Waits for the given time."""
-    until = time.monotonic() + seconds
-    wait_for("the time is over", lambda: time.monotonic() >= until, timeout_s=2 * seconds)
-
-
 def _page(costs: list[Cost]) -> str:
     today = dt.datetime.now(dt.UTC).date().isoformat()
     rows = "\n".join(
         f"| {cost.clusters} | {cost.rss_mib:.0f} MiB | {cost.peak_mib:.0f} MiB | {cost.threads} "
-        f"| {cost.cpu_percent:.2f} % | {cost.requests_a_minute:.0f} |"
+        f"| {cost.cpu_percent:.2f} % | {cost.requests_per_minute:.0f} |"
         for cost in costs
     )
-    return f"""# What the operator costs
+    return f"""# Operator resource usage
 
-Measured on {today} by `python -m e2e operator-cost` (from the folder `tests`), on a machine with
-{os.cpu_count()} processors, Linux {platform.release().split("-")[0]}.
-The values belong to the replica that holds the Lease. It was restarted before the first cluster was created. Each
-line is measured over {MEASURED_S} s in which nobody changes anything, after a pause of {CALM_S} s.
-One cluster has three members, and all others are hibernated.
+Measured on {today} with `python -m e2e operator-cost`, on {os.cpu_count()} CPUs and Linux {platform.release().split("-")[0]}.
+The figures are for the replica that holds the Lease, restarted before the first cluster was created. Each row covers
+{MEASURED_S} s without changes, after a pause of {SETTLE_S} s. One cluster has three members; the others are hibernated.
 
-| clusters | resident memory | highest value | threads | CPU of one processor | requests to the API server per minute |
+| clusters | resident memory | peak | threads | CPU (of one core) | API requests per minute |
 |---|---|---|---|---|---|
 {rows}
 
-Nearly all of the memory is used by Python and its libraries. The second replica needs the same memory, and only
-checks the Lease. Requests for the Lease (one per second) and open watches are not counted.
+Python and its libraries account for nearly all of the memory. The standby replica uses as much memory but only polls
+the Lease. Lease requests (one per second) and open watches are not counted.
 
-A step of a cluster reads everything again, with about twelve small requests. It starts at once when something
-changes, every two seconds while the operator waits for something, and otherwise every half minute (every minute for a
-hibernated cluster). Pods that do not belong to RaftKeeper cost nothing, because the server selects the events by label.
+Each reconcile reads the cluster's objects with about twelve small requests. It runs immediately after a change, every
+two seconds while the operator is waiting, and otherwise every 30 seconds (every minute for a hibernated cluster).
+Unrelated pods cost nothing, because watches are filtered by label on the server.
 
-`python -m tests.flow.measure`, in the folder `operator`, measures the same process without Kubernetes, against an API
-server in memory.
+To measure the same process against an in-memory API server, run `python -m tests.flow.measure` in `operator/`.
 """

@@ -1,7 +1,7 @@
-"""`python -m e2e life`: records an apply, a scale-up to five and an upgrade, while clients write all the time.
+"""Records creating, scaling and upgrading a cluster under continuous writes.
 
-It uses kubectl as a user does, and twice a second it reads what a user can see. The recording is in
-build/e2e/life.json, and `life_picture.py` draws it. At the end it looks for every acknowledged write.
+It uses kubectl as a user would and samples the visible state twice a second. The recording is saved
+to build/e2e/life.json.
 """
 
 import datetime as dt
@@ -13,28 +13,28 @@ from contextlib import closing, contextmanager
 from dataclasses import asdict, dataclass, field
 
 from e2e.api import ApiError, Object, api_of
-from e2e.deadline import wait_for
 from e2e.ensemble import DEFAULTS, KIND, Ensemble, image_of, is_ready, name_of
-from e2e.home import REPOSITORY, say
+from e2e.home import REPOSITORY, progress
 from e2e.images import NEXT_NODE_IMAGE, NODE_IMAGE
 from e2e.load import Load
 from e2e.provider import Provider
 from e2e.shell import run
 from e2e.shows.ground import fresh_namespace
+from harness.polling import wait_until
 
 NAMESPACE = "life"
 RECORDING = REPOSITORY / "build" / "e2e" / "life.json"
-LOOK_EVERY_S = 0.5
-# Writes per second of all four clients, so many that a pause is visible in the picture.
+SAMPLE_INTERVAL_S = 0.5
+# Total writes per second, high enough that a stall is visible in the chart.
 RATE = 200
-# A pause between two commands, so that the picture also shows the normal state.
-CALM_S = 6
+# Pause between commands, so that the chart also shows the steady state.
+PAUSE_S = 6
 SETTLED_TIMEOUT_S = 300
 
 
 @dataclass(frozen=True, slots=True)
 class Command:
-    """A command of the user, and its time."""
+    """A kubectl command and the time at which it ran."""
 
     at: float
     text: str
@@ -42,11 +42,11 @@ class Command:
 
 @dataclass(frozen=True, slots=True)
 class Look:
-    """What was visible at one moment."""
+    """The visible state of the cluster at one point in time."""
 
     at: float
     acknowledged: int
-    """Writes so far, of all clients; 0 before the first."""
+    """Total writes acknowledged so far."""
     pods: dict[str, str]
     """Every pod and its state: starting, joining, learner, follower or leader."""
     images: dict[str, str]
@@ -61,7 +61,7 @@ class Recording:
     looks: list[Look] = field(default_factory=list)
     decisions: list[tuple[float, str]] = field(default_factory=list)
     settled: list[float] = field(default_factory=list)
-    """When each command was done."""
+    """The time at which the cluster converged after each command."""
     summary: dict[str, int] = field(default_factory=dict)
 
     def save(self) -> None:
@@ -70,7 +70,7 @@ class Recording:
 
 
 def read() -> Recording:
-    """The recording of the last run."""
+    """Load the recording of the last run."""
     kept = json.loads(RECORDING.read_text())
     return Recording(
         [Command(**item) for item in kept["commands"]],
@@ -82,7 +82,7 @@ def read() -> Recording:
 
 
 def record(provider: Provider) -> Recording:
-    """The whole run, in its own namespace, which is deleted afterwards."""
+    """Run the scenario in a temporary namespace and save the recording."""
     with api_of(provider.kubectl, provider.kubeconfig) as api, fresh_namespace(api, NAMESPACE):
         ensemble = Ensemble(api, NAMESPACE, "zoo", NODE_IMAGE)
         load = Load(api, NAMESPACE)
@@ -93,7 +93,7 @@ def record(provider: Provider) -> Recording:
         report = load.finish(ensemble.addresses())
         names = ("acknowledged", "gap_max_ms", "unknown", "reconnects", "expired", "missing_count")
         recorder.recording.summary = {name: int(report.counts[name]) for name in names}
-        say(str(report))
+        progress(str(report))
     recorder.recording.save()
     return recorder.recording
 
@@ -106,7 +106,7 @@ def _live(recorder: "_Recorder", ensemble: Ensemble, load: Load) -> None:
         "metadata": {"name": ensemble.name},
         "spec": {**DEFAULTS, "image": {"repository": repository, "tag": tag}},
     }
-    recorder.do("apply -f zoo.yaml", "apply", "-f", "-", given=json.dumps(manifest))
+    recorder.do("apply -f zoo.yaml", "apply", "-f", "-", stdin=json.dumps(manifest))
     load.start(ensemble.host, NODE_IMAGE, rate=RATE)
     recorder.settle(3)
     recorder.do("scale rk/zoo --replicas=5", "scale", "rk/zoo", "--replicas=5")
@@ -118,7 +118,7 @@ def _live(recorder: "_Recorder", ensemble: Ensemble, load: Load) -> None:
 
 
 class _Recorder:
-    """Runs the commands, and records what is visible."""
+    """Runs the commands and samples the cluster's state."""
 
     def __init__(self, provider: Provider, ensemble: Ensemble, load: Load) -> None:
         self.recording = Recording()
@@ -129,20 +129,19 @@ class _Recorder:
         self._started_at = _wall_clock()
         self._stop = threading.Event()
 
-    def do(self, text: str, *words: str, given: str | None = None) -> None:
-        """Runs a command of the user. `text` is shown in the picture."""
+    def do(self, text: str, *args: str, stdin: str | None = None) -> None:
+        """Run a kubectl command. `text` is its label in the chart."""
         if not self.recording.commands:
             self._started, self._started_at = time.monotonic(), _wall_clock()
         self.recording.commands.append(Command(self._now(), f"kubectl {text}"))
-        say(f"kubectl {text}")
-        run(*self._kubectl, "--namespace", NAMESPACE, *words, given=given)
+        progress(f"kubectl {text}")
+        run(*self._kubectl, "--namespace", NAMESPACE, *args, stdin=stdin)
 
     def settle(self, replicas: int) -> None:
-        """Waits until everything is done, and for a short time more."""
+        """Wait until the cluster has converged, then pause."""
         self._ensemble.wait_settled(replicas, timeout_s=SETTLED_TIMEOUT_S)
         self.recording.settled.append(self._now())
-        calm_until = self._now() + CALM_S
-        wait_for("a calm moment", lambda: self._now() >= calm_until, timeout_s=2 * CALM_S)
+        time.sleep(PAUSE_S)
 
     @contextmanager
     def watching(self) -> Iterator[None]:
@@ -155,7 +154,7 @@ class _Recorder:
             thread.join()
 
     def read_decisions(self) -> None:
-        """The operator's messages, as `kubectl describe` shows them."""
+        """Record the operator's events, as `kubectl describe` shows them."""
         for event in self._ensemble.api.list("events", NAMESPACE):
             if event["involvedObject"].get("kind") == "RaftKeeperCluster" and event["eventTime"]:
                 at = _seconds(event["eventTime"]) - self._started_at
@@ -167,21 +166,21 @@ class _Recorder:
 
     def _watch(self) -> None:
         with closing(self._ensemble.api):
-            while not self._stop.wait(LOOK_EVERY_S):
+            while not self._stop.wait(SAMPLE_INTERVAL_S):
                 if self.recording.commands:
-                    self._look()
+                    self._sample()
 
-    def _look(self) -> None:
+    def _sample(self) -> None:
         try:
             acknowledged = self._load.report().acknowledged
         except AssertionError:
-            acknowledged = 0  # its pod is not there yet
+            acknowledged = 0  # the load pod has not started yet
         at = self._now()
         try:
             cluster = self._ensemble.api.find(KIND, NAMESPACE, self._ensemble.name) or {}
             pods = self._ensemble.pods()
         except (ApiError, OSError):
-            return  # the next look follows soon
+            return  # skip this sample
         roles = {item["pod"]: item["role"] for item in cluster.get("status", {}).get("members", [])}
         states = {name_of(pod): _state(pod, roles) for pod in pods}
         images = {name_of(pod): image_of(pod).rpartition(":")[2] for pod in pods}
@@ -189,7 +188,7 @@ class _Recorder:
 
 
 def _state(pod: Object, roles: dict[str, str]) -> str:
-    """The state of a pod, in the categories of the picture."""
+    """Return the pod's state as it is labeled in the chart."""
     role = roles.get(name_of(pod), "joining")
     if role != "learner" and not is_ready(pod):
         return "starting"
@@ -197,10 +196,10 @@ def _state(pod: Object, roles: dict[str, str]) -> str:
 
 
 def _seconds(stamp: str) -> float:
-    """From a MicroTime of Kubernetes."""
+    """Convert a Kubernetes MicroTime to a Unix timestamp."""
     return dt.datetime.fromisoformat(stamp).timestamp()
 
 
 def _wall_clock() -> float:
-    """The clock of the Events. The operator runs on the same machine, or on one with nearly the same time."""
+    """Return the wall-clock time, which is assumed to match the operator's."""
     return dt.datetime.now(dt.UTC).timestamp()

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 from html import escape
 from math import ceil
 
-from e2e.home import REPOSITORY, say
+from e2e.home import REPOSITORY, progress
 from e2e.shows.life import Look, Recording
 
 WIDTH, LEFT, RIGHT = 980, 74, 16
@@ -61,7 +61,7 @@ LEGEND = (
 def write(recording: Recording) -> None:
     """Writes the picture into the documentation."""
     PICTURE.write_text(draw(recording))
-    say(f"drawn: {PICTURE}")
+    progress(f"drawn: {PICTURE}")
 
 
 def draw(recording: Recording) -> str:

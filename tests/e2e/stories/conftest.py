@@ -1,6 +1,4 @@
-"""What every story has: a running cluster, the operator, and its own namespace. After a failure all evidence is
-written to files.
-"""
+"""Fixtures for the end-to-end tests: the cluster, the operator and a namespace per test."""
 
 import fcntl
 import json
@@ -13,39 +11,39 @@ import pytest
 
 from e2e import images
 from e2e.api import Api, ApiError, api_of
-from e2e.deadline import wait_for
 from e2e.ensemble import Ensemble
 from e2e.evidence import collect, outline
-from e2e.home import REPOSITORY, home, say
+from e2e.home import REPOSITORY, home, progress
 from e2e.load import Load
 from e2e.operator_release import NAMESPACE as OPERATOR_NAMESPACE
 from e2e.operator_release import Operator
 from e2e.provider import Provider, choose
 from e2e.skipping import pytest_runtest_call, pytest_runtest_setup
+from harness.polling import wait_until
 
 __all__ = ["pytest_runtest_call", "pytest_runtest_setup"]
 
-EVIDENCE = REPOSITORY / "build" / "e2e"
+DIAGNOSTICS = REPOSITORY / "build" / "e2e"
 NAMESPACE_TIMEOUT_S = 120
 RESTRICTED = {"pod-security.kubernetes.io/enforce": "restricted"}
 
 
 @pytest.fixture(scope="session")
 def provider() -> Iterator[Provider]:
-    """The cluster. If it was not running, it is started now and stopped at the end (unless KEEP is set).
+    """Yield the cluster. If this run started it, stop it afterwards unless KEEP is set.
 
-    Two runs would delete each other's namespaces and operator, so the second one waits for the first.
+    Concurrent runs would delete each other's objects, so they are serialized with a lock.
     """
-    with (home() / "stories.lock").open("w") as lock:
+    with (home() / "tests.lock").open("w") as lock:
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
-            say("another run of the stories is under way; waiting for its end")
+            progress("waiting for another end-to-end run to finish")
             fcntl.flock(lock, fcntl.LOCK_EX)
         chosen = choose()
-        brought_up = chosen.up()
+        started = chosen.up()
         yield chosen
-        if brought_up and not os.environ.get("KEEP"):
+        if started and not os.environ.get("KEEP"):
             chosen.down()
 
 
@@ -62,77 +60,77 @@ def release(provider: Provider, api: Api) -> Operator:
     try:
         found.install()
     except Exception:
-        _leave_evidence(api, provider, [OPERATOR_NAMESPACE], EVIDENCE / "operator")
+        _save_diagnostics(api, provider, [OPERATOR_NAMESPACE], DIAGNOSTICS / "operator")
         raise
     return found
 
 
 @pytest.fixture(scope="session")
 def next_image(provider: Provider) -> str:
-    """A second version of the node's image, on every node of the cluster."""
+    """Load the upgrade image onto every node and return its name."""
     images.provide_next(provider)
     return images.NEXT_NODE_IMAGE
 
 
 @pytest.fixture
 def operator(release: Operator) -> Iterator[Operator]:
-    """The operator in its normal state, before and after the story."""
+    """Yield the operator, and restore its replica count afterwards."""
     yield release
     release.scale(2)
 
 
 @pytest.fixture
 def namespace(request: pytest.FixtureRequest, api: Api, provider: Provider) -> Iterator[str]:
-    """The story's own namespace. Its pods must comply with the restricted Pod Security Standard."""
-    story = re.sub(r"[^a-z0-9]+", "-", request.node.name.removeprefix("test_").lower())[:50]
-    name = f"e2e-{story.strip('-')}"
+    """Yield a new namespace that enforces the restricted Pod Security Standard."""
+    slug = re.sub(r"[^a-z0-9]+", "-", request.node.name.removeprefix("test_").lower())[:50]
+    name = f"e2e-{slug.strip('-')}"
     _remove(api, name)
     api.create("namespaces", None, {"metadata": {"name": name, "labels": RESTRICTED}})
     yield name
     if getattr(request.node, "failed", False):
-        _leave_evidence(api, provider, [name, OPERATOR_NAMESPACE], EVIDENCE / name)
+        _save_diagnostics(api, provider, [name, OPERATOR_NAMESPACE], DIAGNOSTICS / name)
     _remove(api, name)
 
 
 @pytest.fixture
 def ensemble(operator: Operator, api: Api, namespace: str) -> Ensemble:
-    """A cluster `zoo`, which is not applied yet."""
+    """Return a cluster named `zoo` that has not been created yet."""
     return Ensemble(api, namespace, "zoo", images.NODE_IMAGE)
 
 
 @pytest.fixture
 def load(api: Api, namespace: str) -> Load:
-    """Clients, which are not started yet."""
+    """Return a write load that has not been started yet."""
     return Load(api, namespace)
 
 
 @pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_makereport(item: pytest.Item) -> Iterator[None]:
-    """Tells the fixtures whether the story failed."""
+    """Record a test failure, so that the fixtures can save diagnostics."""
     outcome = yield
-    report = outcome.get_result()  # type: ignore[attr-defined]  # pluggy's own result
+    report = outcome.get_result()  # type: ignore[attr-defined]  # pluggy's Result is untyped
     if report.failed:
         item.failed = True  # type: ignore[attr-defined]
 
 
-def _leave_evidence(api: Api, provider: Provider, namespaces: list[str], target: Path) -> None:
-    """Writes everything to files, and prints a summary, because the files of a CI machine are deleted with it."""
-    say(f"what was seen of {namespaces[0]} is in {target}")
+def _save_diagnostics(api: Api, provider: Provider, namespaces: list[str], target: Path) -> None:
+    """Save objects and logs to files, and print a summary in case CI discards the files."""
+    progress(f"diagnostics for {namespaces[0]} are in {target}")
     for line in outline(api, namespaces):
-        say(line)
+        progress(line)
     collect(api, namespaces, target)
     provider.collect_logs(target / "nodes")
 
 
 def _remove(api: Api, name: str) -> None:
-    """Deletes the clusters first, while their operator runs, and then everything else."""
+    """Delete a namespace, starting with its clusters so that their finalizers can run."""
     if api.find("namespaces", None, name) is None:
         return
     try:
         for cluster in api.list("raftkeeperclusters", name):
             api.delete("raftkeeperclusters", name, cluster["metadata"]["name"])
     except ApiError as error:
-        if error.status != 404:  # the CRDs are not there yet
+        if error.status != 404:  # the CRDs are not installed yet
             raise
     api.delete("namespaces", None, name)
 
@@ -141,4 +139,10 @@ def _remove(api: Api, name: str) -> None:
         assert left is None, json.dumps(left["status"] if left else {})[:500]
         return True
 
-    wait_for(f"the namespace {name} is gone", gone, timeout_s=NAMESPACE_TIMEOUT_S)
+    wait_until(
+        gone,
+        f"namespace {name} to be deleted",
+        timeout_s=NAMESPACE_TIMEOUT_S,
+        interval_s=0.25,
+        retry_on=(AssertionError,),
+    )

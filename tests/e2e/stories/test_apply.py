@@ -1,4 +1,4 @@
-"""A cluster is created with `kubectl apply`, and deleted again."""
+"""Tests of creating and deleting a cluster."""
 
 import pytest
 
@@ -10,16 +10,15 @@ from e2e.provider import Provider
 
 
 @pytest.mark.ci
-def test_apply_gives_three_members_in_three_zones(
+def test_apply_creates_three_members_in_three_zones(
     ensemble: Ensemble, load: Load, provider: Provider, api: Api
 ) -> None:
-    """There is one member in each zone, the budget allows one disruption, and clients can write."""
     ensemble.apply()
     ensemble.wait_settled(3)
     assert sorted(member.zone for member in ensemble.members()) == provider.zones[:3]
     budget = api.get("poddisruptionbudgets", ensemble.namespace, ensemble.name)
     ensemble.wait(
-        "the budget allows one disruption",
+        "the disruption budget to allow one eviction",
         lambda: (
             api.get("poddisruptionbudgets", ensemble.namespace, name_of(budget))["status"][
                 "disruptionsAllowed"
@@ -28,39 +27,37 @@ def test_apply_gives_three_members_in_three_zones(
         ),
     )
     load.start(ensemble.host, NODE_IMAGE)
-    load.goes_on(writes=400)
+    load.wait_for_progress(writes=400)
     report = load.finish(ensemble.addresses())
     assert report.counts["expired"] == 0, report
     print(report)
 
 
-def test_deleted_cluster_keeps_its_volumes_and_the_next_one_takes_them(
+def test_recreated_cluster_reuses_the_retained_volumes(
     ensemble: Ensemble, load: Load, api: Api
 ) -> None:
-    """A new cluster with the same name has every write."""
     ensemble.apply()
     ensemble.wait_settled(3)
     load.start(ensemble.host, NODE_IMAGE)
-    load.goes_on()
+    load.wait_for_progress()
     before = ensemble.claims()
     ensemble.delete()
-    ensemble.wait("its pods are gone", lambda: not ensemble.pods())
+    ensemble.wait("the pods to be deleted", lambda: not ensemble.pods())
     assert ensemble.claims() == before
     ensemble.apply()
     ensemble.wait_settled(3)
     assert ensemble.claims() == before
-    load.goes_on(timeout_s=60)
+    load.wait_for_progress(timeout_s=60)
     report = load.finish(ensemble.addresses())
     print(report)
 
 
-def test_deleted_cluster_takes_its_volumes_along_when_told_so(ensemble: Ensemble, api: Api) -> None:
-    """With whenDeleted: Delete no volume is left."""
+def test_delete_policy_removes_the_volumes(ensemble: Ensemble, api: Api) -> None:
     storage = {"data": {"size": "1Gi"}, "retention": {"whenDeleted": "Delete"}}
     ensemble.apply(storage=storage)
     ensemble.wait_settled(3)
     ensemble.delete()
-    ensemble.wait("its volumes are gone", lambda: not ensemble.claims())
+    ensemble.wait("the volumes to be deleted", lambda: not ensemble.claims())
     for kind in ("statefulsets", "services", "secrets", "poddisruptionbudgets"):
 
         def none_left(kind: str = kind) -> bool:
@@ -68,4 +65,4 @@ def test_deleted_cluster_takes_its_volumes_along_when_told_so(ensemble: Ensemble
             assert not left, f"{kind}: {left}"
             return True
 
-        ensemble.wait(f"its {kind} are gone", none_left)
+        ensemble.wait(f"the {kind} to be deleted", none_left)

@@ -1,7 +1,7 @@
-"""A backup of one ensemble is restored into another one."""
+"""Tests of backup, restore and backup schedules."""
 
 from e2e.api import Api
-from e2e.backups import BACKUPS, figures_of, kind_of, make_backup, wait_for_backup
+from e2e.backups import BACKUPS, data_size_of, kind_of, make_backup, wait_for_backup
 from e2e.ensemble import Ensemble
 from e2e.images import NODE_IMAGE
 from e2e.load import Load
@@ -11,13 +11,12 @@ DESTINATION = {"volume": {"claimName": "backups", "path": "zoo"}}
 
 
 def test_backup_is_restored_into_a_new_cluster(ensemble: Ensemble, load: Load, api: Api) -> None:
-    """The new cluster has every write before the backup, and the old one keeps serving."""
     ensemble.apply()
     ensemble.wait_settled(3)
     load.start(ensemble.host, NODE_IMAGE)
-    load.goes_on(writes=400)
+    load.wait_for_progress(writes=400)
     load.finish(ensemble.addresses())
-    before = figures_of(ensemble)
+    before = data_size_of(ensemble)
     assert before["znode_count"] > 400, before
     later = Load(api, ensemble.namespace, "later")
     later.start(ensemble.host, NODE_IMAGE)
@@ -27,7 +26,7 @@ def test_backup_is_restored_into_a_new_cluster(ensemble: Ensemble, load: Load, a
     assert status["phase"] == "Succeeded", status
     assert status["znodes"] >= before["znode_count"], status
     ensemble.wait(
-        "the cluster knows of it",
+        "the BackupHealthy condition",
         lambda: ensemble.condition("BackupHealthy")["reason"] == "LastBackupSucceeded",
     )
     other = Ensemble(api, ensemble.namespace, "other", NODE_IMAGE)
@@ -35,14 +34,13 @@ def test_backup_is_restored_into_a_new_cluster(ensemble: Ensemble, load: Load, a
     other.wait_settled(3, timeout_s=300)
     assert other.status()["clusterId"] != ensemble.status()["clusterId"]
     print(load.finish(other.addresses()))
-    later.goes_on()
+    later.wait_for_progress()
     report = later.finish(ensemble.addresses())
     assert report.counts["expired"] == 0, report
     print(report)
 
 
-def test_a_schedule_makes_backups_and_keeps_some(ensemble: Ensemble, api: Api) -> None:
-    """There is one backup a minute. Backups beyond the retention are deleted with their files."""
+def test_schedule_creates_backups_and_applies_retention(ensemble: Ensemble, api: Api) -> None:
     ensemble.apply(replicas=1)
     ensemble.wait_settled(1)
     _make_claim(api, ensemble.namespace)
@@ -58,17 +56,17 @@ def test_a_schedule_makes_backups_and_keeps_some(ensemble: Ensemble, api: Api) -
 
     def two_were_made() -> bool:
         seen.update(item["metadata"]["name"] for item in api.list(BACKUPS, ensemble.namespace))
-        assert len(seen) >= 2, f"made so far: {sorted(seen)}"
+        assert len(seen) >= 2, f"created so far: {sorted(seen)}"
         return True
 
-    ensemble.wait("the schedule has made two", two_were_made, timeout_s=180)
+    ensemble.wait("two scheduled backups", two_were_made, timeout_s=180)
 
     def one_is_left() -> bool:
         left = [item["metadata"]["name"] for item in api.list(BACKUPS, ensemble.namespace)]
         assert min(seen) not in left, f"left: {left}"
         return True
 
-    ensemble.wait("the older one is gone", one_is_left, timeout_s=180)
+    ensemble.wait("the older backup to be deleted", one_is_left, timeout_s=180)
     status = api.get(SCHEDULES, ensemble.namespace, "often")["status"]
     assert status["lastSuccessfulAt"]
 

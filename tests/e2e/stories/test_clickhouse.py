@@ -1,4 +1,4 @@
-"""ClickHouse replicates its tables through the service, which is scaled and upgraded meanwhile."""
+"""Tests of ClickHouse replication during scaling and upgrades."""
 
 from e2e.api import Api
 from e2e.ensemble import Ensemble, image_of, is_ready
@@ -11,25 +11,25 @@ ROLLOUT_TIMEOUT_S = 300
 def test_clickhouse_inserts_while_the_ensemble_is_scaled_and_upgraded(
     ensemble: Ensemble, provider: Provider, api: Api, next_image: str
 ) -> None:
-    """Both replicas have every accepted batch, exactly once."""
+    """Both replicas must contain every accepted batch exactly once."""
     provider.load_image(image())
     ensemble.apply()
     ensemble.wait_settled(3)
     server = ClickHouse(api, ensemble.namespace)
     server.start(ensemble.host)
     with Inserter(server, api) as inserter:
-        inserter.goes_on()
+        inserter.wait_for_progress()
         for replicas in (5, 3):
             ensemble.scale(replicas)
             ensemble.wait_settled(replicas)
-            inserter.goes_on()
+            inserter.wait_for_progress()
         ensemble.change(image={"tag": next_image.rpartition(":")[2]})
 
         def all_upgraded() -> bool:
             return [image_of(pod) for pod in ensemble.pods() if is_ready(pod)] == [next_image] * 3
 
-        ensemble.wait("every pod has the new image", all_upgraded, ROLLOUT_TIMEOUT_S)
+        ensemble.wait("every pod to run the new image", all_upgraded, ROLLOUT_TIMEOUT_S)
         ensemble.wait_settled(3)
-        inserter.goes_on()
+        inserter.wait_for_progress()
     server.check(inserter.batches)
     print(f"{inserter.batches} batches, the slowest took {inserter.longest_s:.1f} s")

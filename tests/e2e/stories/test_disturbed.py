@@ -1,4 +1,4 @@
-"""Events from outside happen to a cluster while the operator works on it."""
+"""Tests of the operator during node drains and in a crowded namespace."""
 
 import threading
 
@@ -11,15 +11,14 @@ from e2e.shell import run
 
 DRAIN_TIMEOUT_S = 240
 ROLLOUT_TIMEOUT_S = 420
-FOREIGN_PODS = 3_000
+UNRELATED_PODS = 3_000
 CREATORS = 8
 
 
-def test_node_drained_during_an_upgrade(
+def test_node_drain_during_an_upgrade_disrupts_one_member_at_a_time(
     ensemble: Ensemble, load: Load, provider: Provider, next_image: str
 ) -> None:
-    """A drain and an upgrade together never take down more than one member."""
-    # A special name, because the drain selects pods by it in all namespaces.
+    # Use a unique name, because the drain's selector applies to all namespaces.
     ensemble = Ensemble(ensemble.api, ensemble.namespace, "drained", ensemble.image)
     ensemble.apply()
     ensemble.wait_settled(3)
@@ -42,22 +41,25 @@ def test_node_drained_during_an_upgrade(
         def all_upgraded() -> bool:
             return [image_of(pod) for pod in ensemble.pods() if is_ready(pod)] == [next_image] * 3
 
-        ensemble.wait("every pod has the new image", all_upgraded, ROLLOUT_TIMEOUT_S)
+        ensemble.wait("every pod to run the new image", all_upgraded, ROLLOUT_TIMEOUT_S)
         ensemble.wait_settled(3)
-    assert len(watch.most_away) == 1, f"away at once: {watch.most_away}"
+    assert len(watch.most_unavailable) == 1, (
+        f"unavailable at the same time: {watch.most_unavailable}"
+    )
     report = load.finish(ensemble.addresses())
     assert report.counts["expired"] == 0, report
     print(report)
 
 
-def test_three_thousand_foreign_pods_beside_it(ensemble: Ensemble, load: Load, api: Api) -> None:
-    """Many other pods in the same namespace neither slow the operator down nor are changed."""
+def test_cluster_scales_among_three_thousand_unrelated_pods(
+    ensemble: Ensemble, load: Load, api: Api
+) -> None:
     failures: list[BaseException] = []
 
     def create(first: int) -> None:
         try:
-            for number in range(first, FOREIGN_PODS, CREATORS):
-                api.create("pods", ensemble.namespace, foreign_pod(number))
+            for number in range(first, UNRELATED_PODS, CREATORS):
+                api.create("pods", ensemble.namespace, unrelated_pod(number))
         except BaseException as error:
             failures.append(error)
         finally:
@@ -75,14 +77,14 @@ def test_three_thousand_foreign_pods_beside_it(ensemble: Ensemble, load: Load, a
     ensemble.scale(5)
     ensemble.wait_settled(5)
     left = api.list("pods", ensemble.namespace, "app=foreign")
-    assert len(left) == FOREIGN_PODS, "somebody has touched others' pods"
+    assert len(left) == UNRELATED_PODS, "unrelated pods were deleted"
     report = load.finish(ensemble.addresses())
     assert report.counts["expired"] == 0, report
     print(report)
 
 
-def foreign_pod(number: int) -> Object:
-    """A pod that never runs, because it has a scheduling gate."""
+def unrelated_pod(number: int) -> Object:
+    """Return a pod that never runs, because it has a scheduling gate."""
     return {
         "metadata": {"name": f"foreign-{number}", "labels": {"app": "foreign"}},
         "spec": {

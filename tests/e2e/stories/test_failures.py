@@ -1,4 +1,4 @@
-"""Pods, volumes and zones fail, with and without a running operator."""
+"""Tests of pod, volume and zone failures."""
 
 import pytest
 
@@ -14,7 +14,6 @@ REPLACE_TIMEOUT_S = 300
 
 @pytest.mark.ci
 def test_lost_volume_is_replaced_by_a_new_member(ensemble: Ensemble, load: Load, api: Api) -> None:
-    """Pod 0 and its volume are deleted. A new member with a new id replaces the old one."""
     ensemble.apply()
     ensemble.wait_settled(3)
     load.start(ensemble.host, NODE_IMAGE)
@@ -23,24 +22,23 @@ def test_lost_volume_is_replaced_by_a_new_member(ensemble: Ensemble, load: Load,
     pod, claim = f"{ensemble.name}-0", f"data-{ensemble.name}-0"
     api.delete("persistentvolumeclaims", ensemble.namespace, claim)
     api.delete("pods", ensemble.namespace, pod)
-    ensemble.wait(
-        "it has another volume", lambda: ensemble.claims().get(claim) not in {None, claims[claim]}
-    )
+    ensemble.wait("a new volume", lambda: ensemble.claims().get(claim) not in {None, claims[claim]})
 
     def replaced() -> bool:
         now = {member.pod: member.id for member in ensemble.voters()}
         assert now.get(pod, 0) > max(before.values()), f"voters: {now}, before: {before}"
         return True
 
-    ensemble.wait("a new member is in its place", replaced, REPLACE_TIMEOUT_S)
+    ensemble.wait("a replacement member", replaced, REPLACE_TIMEOUT_S)
     ensemble.wait_settled(3)
     report = load.finish(ensemble.addresses())
     assert report.counts["expired"] == 0, report
     print(report)
 
 
-def test_two_of_three_pods_then_all_are_deleted(ensemble: Ensemble, load: Load, api: Api) -> None:
-    """Without a majority there are no answers. The pods come back with their volumes and all data."""
+def test_cluster_recovers_after_a_majority_or_all_pods_are_deleted(
+    ensemble: Ensemble, load: Load, api: Api
+) -> None:
     ensemble.apply()
     ensemble.wait_settled(3)
     load.start(ensemble.host, NODE_IMAGE)
@@ -55,18 +53,17 @@ def test_two_of_three_pods_then_all_are_deleted(ensemble: Ensemble, load: Load, 
             new = [pod for pod in pods if pod["metadata"]["uid"] not in old and is_ready(pod)]
             return len(new) == len(pods) == 3
 
-        ensemble.wait(f"{count} pods are back", all_new)
+        ensemble.wait(f"{count} pods to be recreated", all_new)
         ensemble.wait_settled(3)
-        load.goes_on()
+        load.wait_for_progress()
     assert {member.id for member in ensemble.members()} == ids
     report = load.finish(ensemble.addresses())
     print(report)
 
 
-def test_pods_come_back_without_an_operator(
+def test_pods_rejoin_while_the_operator_is_down(
     ensemble: Ensemble, load: Load, api: Api, operator: Operator
 ) -> None:
-    """A failed pod is restarted, and clients keep writing."""
     ensemble.apply()
     ensemble.wait_settled(3)
     load.start(ensemble.host, NODE_IMAGE)
@@ -81,8 +78,8 @@ def test_pods_come_back_without_an_operator(
                 is_ready(item) and item["metadata"]["uid"] != uid for item in pods
             )
 
-        ensemble.wait("the pod is back", back)
-        load.goes_on()
+        ensemble.wait("the pod to be recreated", back)
+        load.wait_for_progress()
     operator.scale(2)
     ensemble.wait_settled(3)
     report = load.finish(ensemble.addresses())
@@ -91,8 +88,9 @@ def test_pods_come_back_without_an_operator(
 
 
 @pytest.mark.power
-def test_a_zone_stops_and_comes_back(ensemble: Ensemble, load: Load, provider: Provider) -> None:
-    """The zone of the leader loses its power. The others go on, and later the member catches up."""
+def test_cluster_survives_a_power_failure_in_the_leader_zone(
+    ensemble: Ensemble, load: Load, provider: Provider
+) -> None:
     ensemble.apply()
     ensemble.wait_settled(3)
     leader = ensemble.leader()
@@ -101,9 +99,9 @@ def test_a_zone_stops_and_comes_back(ensemble: Ensemble, load: Load, provider: P
     load.start(ensemble.host, NODE_IMAGE, avoid_zone=zone)
     provider.stop_zone(zone)
     try:
-        load.goes_on(timeout_s=60)
+        load.wait_for_progress(timeout_s=60)
         ensemble.wait(
-            "the status says who is away",
+            "a member to be reported as unreachable",
             lambda: any(member.state == "Unreachable" for member in ensemble.members()),
         )
     finally:

@@ -1,10 +1,10 @@
-"""A first apply contains a mistake. The status says what to change, and the change helps."""
+"""Tests that the status explains common mistakes in a spec, and that they can be corrected."""
 
 from e2e.ensemble import Ensemble
 
 
-def test_mistyped_storage_class_is_put_right(ensemble: Ensemble) -> None:
-    """A claim that was never bound is empty, so the spec can still be corrected."""
+def test_mistyped_storage_class_can_be_corrected(ensemble: Ensemble) -> None:
+    """A claim that was never bound has no data, so it can be replaced."""
     ensemble.apply(storage={"data": {"size": "1Gi", "storageClassName": "fst"}})
 
     def is_named() -> bool:
@@ -12,13 +12,12 @@ def test_mistyped_storage_class_is_put_right(ensemble: Ensemble) -> None:
         assert "there is no StorageClass fst" in message, message
         return True
 
-    ensemble.wait("the status names the class", is_named)
+    ensemble.wait("the status to name the storage class", is_named)
     ensemble.change(storage={"data": {"storageClassName": None}})
     ensemble.wait_settled(3)
 
 
-def test_five_members_on_three_nodes(ensemble: Ensemble) -> None:
-    """Two members would have to share a node, and the status says which field allows this."""
+def test_status_explains_why_five_members_do_not_fit_on_three_nodes(ensemble: Ensemble) -> None:
     ensemble.apply(placement={})
     ensemble.wait_settled(3)
     ensemble.scale(5)
@@ -28,6 +27,6 @@ def test_five_members_on_three_nodes(ensemble: Ensemble) -> None:
         assert "placement.nodeAntiAffinity is Required" in message, message
         return True
 
-    ensemble.wait("the status names the field", is_named)
+    ensemble.wait("the status to name the field", is_named)
     ensemble.change(placement={"nodeAntiAffinity": "Preferred"})
     ensemble.wait_settled(5, timeout_s=240)

@@ -1,4 +1,4 @@
-"""HBase finds its master, its region server and its tables through the service."""
+"""Tests of HBase on a RaftKeeperCluster."""
 
 from e2e.api import Api
 from e2e.ensemble import Ensemble
@@ -6,10 +6,9 @@ from e2e.peers.hbase import HBase, image
 from e2e.provider import Provider
 
 
-def test_hbase_goes_on_over_a_scale_and_a_killed_master(
+def test_hbase_survives_scaling_and_a_master_crash(
     ensemble: Ensemble, provider: Provider, api: Api
 ) -> None:
-    """Tables are created, and rows are written and read, before and after both events."""
     provider.load_image(image())
     ensemble.apply(keeper={"maxSessionTimeout": "2m"})
     ensemble.wait_settled(3)

@@ -1,4 +1,4 @@
-"""Members move between zones, and a whole cluster is hibernated, while clients write."""
+"""Tests of zone changes and hibernation under load."""
 
 from e2e.api import Api
 from e2e.ensemble import Ensemble
@@ -9,8 +9,9 @@ ZONE_LABEL = "topology.kubernetes.io/zone"
 MOVE_TIMEOUT_S = 300
 
 
-def test_zone_is_evacuated_and_taken_again(ensemble: Ensemble, load: Load, api: Api) -> None:
-    """A zone is removed from `placement.zones` and added again. One member moves at a time."""
+def test_members_move_when_a_zone_is_removed_and_added_again(
+    ensemble: Ensemble, load: Load, api: Api
+) -> None:
     zones = sorted(
         {node["metadata"]["labels"].get(ZONE_LABEL, "") for node in api.list("nodes")} - {""}
     )
@@ -26,16 +27,15 @@ def test_zone_is_evacuated_and_taken_again(ensemble: Ensemble, load: Load, api: 
             assert {member.zone for member in voters} == set(wanted), f"voters: {voters}"
             return len(voters) == 3
 
-        ensemble.wait(f"its voters are in {', '.join(wanted)}", moved, MOVE_TIMEOUT_S)
+        ensemble.wait(f"voters in {', '.join(wanted)}", moved, MOVE_TIMEOUT_S)
         ensemble.wait_settled(3, MOVE_TIMEOUT_S)
-        load.goes_on()
+        load.wait_for_progress()
     report = load.finish(ensemble.addresses())
     assert report.counts["expired"] == 0, report
     print(report)
 
 
-def test_cluster_sleeps_and_wakes_with_everything(ensemble: Ensemble, load: Load) -> None:
-    """`hibernate` removes all pods and keeps all volumes. Afterwards every acknowledged write is there."""
+def test_hibernation_keeps_all_members_and_data(ensemble: Ensemble, load: Load) -> None:
     ensemble.apply()
     ensemble.wait_settled(3)
     load.start(ensemble.host, NODE_IMAGE)
@@ -47,11 +47,11 @@ def test_cluster_sleeps_and_wakes_with_everything(ensemble: Ensemble, load: Load
         assert plan.get("reason") == "Hibernated", f"the plan: {plan}"
         return not ensemble.pods()
 
-    ensemble.wait("it sleeps", asleep)
+    ensemble.wait("the cluster to hibernate", asleep)
     assert ensemble.claims() == claims
     ensemble.change(hibernate=False)
     ensemble.wait_settled(3)
     assert {member.id for member in ensemble.members()} == ids
-    load.goes_on(timeout_s=60)
+    load.wait_for_progress(timeout_s=60)
     report = load.finish(ensemble.addresses())
     print(report)

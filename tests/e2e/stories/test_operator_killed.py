@@ -1,4 +1,4 @@
-"""The operator stops after every single action, and the next one finishes the work."""
+"""Tests that operations complete when the operator crashes or runs twice."""
 
 import pytest
 
@@ -12,16 +12,15 @@ from e2e.provider import Provider
 # The operator restarts after each of about twenty actions, which takes some seconds each time.
 SCALE_TIMEOUT_S = 420
 ROLLOUT_TIMEOUT_S = 420
-# The smallest possible number of actions. With fewer restarts the failpoint did not work.
-SCALE_DEATHS_MIN = 4
-ROLLOUT_DEATHS_MIN = 4
+# The minimum number of actions. Fewer restarts mean that the failpoint did not trigger.
+SCALE_RESTARTS_MIN = 4
+ROLLOUT_RESTARTS_MIN = 4
 
 
 @pytest.mark.ci
-def test_operator_killed_at_every_step_of_a_scale(
+def test_scaling_completes_when_the_operator_crashes_after_every_action(
     ensemble: Ensemble, load: Load, operator: Operator
 ) -> None:
-    """It stops after each action of a change from 3 to 5 and back to 3, and no write is lost."""
     ensemble.apply()
     ensemble.wait_settled(3)
     load.start(ensemble.host, NODE_IMAGE)
@@ -31,17 +30,16 @@ def test_operator_killed_at_every_step_of_a_scale(
         ensemble.scale(replicas)
         ensemble.wait_settled(replicas, timeout_s=SCALE_TIMEOUT_S)
     ensemble.annotate(failpoint=None)
-    deaths = operator.restarts() - before
-    assert deaths >= SCALE_DEATHS_MIN, f"the operator died {deaths} times only"
+    restarts = operator.restarts() - before
+    assert restarts >= SCALE_RESTARTS_MIN, f"the operator restarted only {restarts} times"
     report = load.finish(ensemble.addresses())
     assert report.counts["expired"] == 0, report
-    print(f"{deaths} deaths; {report}")
+    print(f"{restarts} restarts; {report}")
 
 
-def test_operator_killed_at_every_step_of_an_upgrade(
+def test_upgrade_completes_when_the_operator_crashes_after_every_action(
     ensemble: Ensemble, load: Load, operator: Operator, next_image: str
 ) -> None:
-    """It stops after each action of an upgrade. Every pod gets the new image, and no write is lost."""
     ensemble.apply()
     ensemble.wait_settled(3)
     load.start(ensemble.host, NODE_IMAGE)
@@ -50,17 +48,16 @@ def test_operator_killed_at_every_step_of_an_upgrade(
     ensemble.change(image={"tag": NEXT_NODE_IMAGE.rpartition(":")[2]})
     ensemble.wait_settled(3, timeout_s=ROLLOUT_TIMEOUT_S)
     ensemble.annotate(failpoint=None)
-    deaths = operator.restarts() - before
-    assert deaths >= ROLLOUT_DEATHS_MIN, f"the operator died {deaths} times only"
+    restarts = operator.restarts() - before
+    assert restarts >= ROLLOUT_RESTARTS_MIN, f"the operator restarted only {restarts} times"
     report = load.finish(ensemble.addresses())
     assert report.counts["expired"] == 0, report
-    print(f"{deaths} deaths; {report}")
+    print(f"{restarts} restarts; {report}")
 
 
-def test_other_replica_goes_on_when_the_working_one_is_killed(
+def test_standby_operator_takes_over_during_scaling(
     ensemble: Ensemble, load: Load, operator: Operator
 ) -> None:
-    """The working replica is killed again and again during a scale-up."""
     ensemble.apply()
     ensemble.wait_settled(3)
     load.start(ensemble.host, NODE_IMAGE)
@@ -75,12 +72,12 @@ def test_other_replica_goes_on_when_the_working_one_is_killed(
     print(report)
 
 
-def test_two_operators_at_once_do_no_harm(
+def test_two_active_operators_do_not_corrupt_the_membership(
     ensemble: Ensemble, load: Load, operator: Operator, provider: Provider, api: Api
 ) -> None:
-    """A second release with its own Lease works on the same cluster. Preconditions prevent harm."""
+    """A second release has its own Lease, so only the actions' preconditions prevent conflicts."""
     rival = Operator(provider, api, release="raftkeeper-rival")
-    rival.install_beside()
+    rival.install_operator_chart()
     try:
         ensemble.apply()
         ensemble.wait_settled(3)
@@ -90,7 +87,7 @@ def test_two_operators_at_once_do_no_harm(
             ensemble.scale(replicas)
             ensemble.wait_settled(replicas, timeout_s=SCALE_TIMEOUT_S)
             now = {member.id for member in ensemble.members()}
-            assert not (now - before) & used, f"an id was given out twice: {now}, used {used}"
+            assert not (now - before) & used, f"a member ID was reused: {now}, used {used}"
             before, used = now, used | now
         report = load.finish(ensemble.addresses())
         assert report.counts["expired"] == 0, report

@@ -1,4 +1,4 @@
-"""A majority of the volumes is lost for good, and a person decides to keep the data of one survivor."""
+"""Tests of forced recovery after a permanent loss of quorum."""
 
 import pytest
 
@@ -10,15 +10,14 @@ from e2e.load import Load
 RECOVERY_TIMEOUT_S = 300
 
 
-def test_survivor_is_recovered_only_when_it_is_asked_for(
+def test_forced_recovery_requires_an_explicit_acknowledgment(
     ensemble: Ensemble, load: Load, api: Api
 ) -> None:
-    """The loss is explained, the recovery is refused without the acknowledgement, and then it is forced."""
     ensemble.apply()
     ensemble.wait_settled(3)
     load.start(ensemble.host, NODE_IMAGE)
-    load.goes_on(writes=400)
-    print(load.finish(ensemble.addresses()))  # all three have all of it
+    load.wait_for_progress(writes=400)
+    print(load.finish(ensemble.addresses()))  # every member has all writes
     later = Load(api, ensemble.namespace, "later")
     later.start(ensemble.host, NODE_IMAGE)
     old, ids = ensemble.status()["clusterId"], {member.id for member in ensemble.members()}
@@ -41,24 +40,24 @@ def test_survivor_is_recovered_only_when_it_is_asked_for(
         assert recovery.get("proposedSurvivor") == survivor, recovery
         return True
 
-    ensemble.wait("the loss is explained", is_explained, RECOVERY_TIMEOUT_S)
+    ensemble.wait("the status to report quorum loss", is_explained, RECOVERY_TIMEOUT_S)
     with pytest.raises(ApiError, match="may lose acknowledged writes"):
         ensemble.change(recovery={"forceQuorum": {"epoch": 1}})
-    assert ensemble.status()["clusterId"] == old, "nothing is done that was not asked for"
+    assert ensemble.status()["clusterId"] == old, "recovery started without an acknowledgment"
     ensemble.change(recovery={"forceQuorum": {"epoch": 1, "acknowledgeDataLoss": True}})
 
     def is_another() -> bool:
         assert ensemble.status()["clusterId"] != old, ensemble.status().get("plan")
         return True
 
-    ensemble.wait("the survivor is the ensemble", is_another, RECOVERY_TIMEOUT_S)
-    later.goes_on(timeout_s=120)
+    ensemble.wait("a new cluster ID", is_another, RECOVERY_TIMEOUT_S)
+    later.wait_for_progress(timeout_s=120)
     ensemble.wait_settled(3, RECOVERY_TIMEOUT_S)
     status = ensemble.status()
     assert status["recovery"]["observedEpoch"] == 1
     assert status["recovery"]["order"].startswith(f"1@{survivor}.")
     assert min(member.id for member in ensemble.members()) > max(ids)
     bootstrap = api.get("configmaps", ensemble.namespace, f"{ensemble.name}-bootstrap")["data"]
-    assert bootstrap["recovery"] == status["recovery"]["order"], "the fence stays"
+    assert bootstrap["recovery"] == status["recovery"]["order"], "the recovery fence was removed"
     print(load.finish(ensemble.addresses()))
-    later.goes_on()
+    later.wait_for_progress()

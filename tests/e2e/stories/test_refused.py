@@ -1,4 +1,4 @@
-"""Bad specs: the API server refuses each of them with a clear message."""
+"""Tests that a real API server rejects invalid specs with the expected messages."""
 
 from typing import Any
 
@@ -19,20 +19,21 @@ KINDS = {
 }
 
 
-def test_bad_specs_are_refused_with_their_sentence(
+def test_invalid_specs_are_rejected_with_the_expected_message(
     operator: Operator, api: Api, namespace: str
 ) -> None:
-    """Every case of refused.yaml is refused for its own reason."""
     assert CASES, "there are no cases"
     wrong = [
-        text for number, case in enumerate(CASES) if (text := judge(api, namespace, number, case))
+        text
+        for number, case in enumerate(CASES)
+        if (text := check_case(api, namespace, number, case))
     ]
     if wrong:
         pytest.fail("\n".join(wrong))
 
 
-def judge(api: Api, namespace: str, number: int, case: dict[str, Any]) -> str:
-    """What is wrong with the answer to a case; '' when it is right."""
+def check_case(api: Api, namespace: str, number: int, case: dict[str, Any]) -> str:
+    """Apply one case and return a description of the mismatch, or '' if there is none."""
     kind = KINDS[case["kind"]]
     name = case.get("name", f"case-{number}")
     body: dict[str, Any] = {
@@ -43,7 +44,7 @@ def judge(api: Api, namespace: str, number: int, case: dict[str, Any]) -> str:
     }
     try:
         if "from" in case:
-            # Paused, because this object is only changed, and needs no pods.
+            # Pause the cluster, because this test needs no pods.
             paused = {"paused": True} if kind == "raftkeeperclusters" else {}
             api.create(kind, namespace, {**body, "spec": {**paused, **case["from"]}})
             if case.get("bootstrapped") and (
@@ -56,25 +57,23 @@ def judge(api: Api, namespace: str, number: int, case: dict[str, Any]) -> str:
     except ApiError as error:
         if case["says"] in error.message:
             return ""
-        return f"{case['case']}: it says {error.message!r}, not {case['says']!r}"
+        return f"{case['case']}: got {error.message!r}, expected {case['says']!r}"
     finally:
         api.delete(kind, namespace, name)
-    return f"{case['case']}: it was accepted"
+    return f"{case['case']}: unexpectedly accepted"
 
 
 def try_before_bootstrap(api: Api, namespace: str, name: str, case: dict[str, Any]) -> str:
-    """Tries the same change on a second cluster before its bootstrap. Then this cluster is marked as
-    bootstrapped.
-    """
-    twin = f"{name}-twin"
-    body = {"apiVersion": "raftkeeper.io/v1", "kind": case["kind"], "metadata": {"name": twin}}
+    """Check that the change is accepted before bootstrap, then mark the cluster as bootstrapped."""
+    copy_name = f"{name}-copy"
+    body = {"apiVersion": "raftkeeper.io/v1", "kind": case["kind"], "metadata": {"name": copy_name}}
     kind = KINDS[case["kind"]]
     api.create(kind, namespace, {**body, "spec": {"paused": True, **case["from"]}})
     try:
-        api.patch(kind, namespace, twin, {"spec": case["spec"]})
+        api.patch(kind, namespace, copy_name, {"spec": case["spec"]})
     except ApiError as error:
-        return f"{case['case']}: refused before there is an ensemble: {error.message}"
+        return f"{case['case']}: rejected before bootstrap: {error.message}"
     finally:
-        api.delete(kind, namespace, twin)
+        api.delete(kind, namespace, copy_name)
     api.patch(kind, namespace, name, {"status": {"clusterId": "c" * 32}}, part="status")
     return ""

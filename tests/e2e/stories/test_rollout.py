@@ -1,4 +1,4 @@
-"""New versions and settings reach the members one at a time, and a bad one stops at the first pod."""
+"""Tests of rolling upgrades, configuration changes and rollback."""
 
 import pytest
 
@@ -6,15 +6,14 @@ from e2e.ensemble import AvailabilityWatch, Ensemble, image_of, is_ready, name_o
 from e2e.images import NODE_IMAGE
 from e2e.load import Load
 
-# A leader hands over before it stops, so clients are away for as long as it takes to reconnect. The
-# bound is for a machine that is busy with three Kubernetes nodes; what was measured is in docs.
+# The leader transfers leadership before it stops, so clients only need to reconnect. This bound
+# allows for a machine that is running three Kubernetes nodes.
 UPGRADE_GAP_MAX_MS = 5_000
 ROLLOUT_TIMEOUT_S = 300
 
 
 @pytest.mark.ci
-def test_upgrade_takes_the_leader_last(ensemble: Ensemble, load: Load, next_image: str) -> None:
-    """One pod at a time gets the new image under load, and no write is lost."""
+def test_upgrade_restarts_the_leader_last(ensemble: Ensemble, load: Load, next_image: str) -> None:
     ensemble.apply()
     ensemble.wait_settled(3)
     load.start(ensemble.host, NODE_IMAGE)
@@ -30,27 +29,28 @@ def test_upgrade_takes_the_leader_last(ensemble: Ensemble, load: Load, next_imag
         return len(order) == 3
 
     with AvailabilityWatch(ensemble) as watch:
-        ensemble.wait("every pod has the new image", all_upgraded, ROLLOUT_TIMEOUT_S)
+        ensemble.wait("every pod to run the new image", all_upgraded, ROLLOUT_TIMEOUT_S)
         ensemble.wait_settled(3)
-    assert len(watch.most_away) == 1, f"away at once: {watch.most_away}"
-    assert order[-1] == leader, f"{leader} led, and the order was {order}"
+    assert len(watch.most_unavailable) == 1, (
+        f"unavailable at the same time: {watch.most_unavailable}"
+    )
+    assert order[-1] == leader, f"the leader {leader} was not restarted last: {order}"
     assert {member.id for member in ensemble.members()} == ids
-    load.goes_on()
+    load.wait_for_progress()
     report = load.finish(ensemble.addresses())
     assert report.counts["expired"] == 0, report
     assert report.gap_max_ms <= UPGRADE_GAP_MAX_MS, report
     print(report)
 
 
-def test_new_setting_reaches_every_member(ensemble: Ensemble, load: Load) -> None:
-    """A change of the configuration restarts one pod at a time under load."""
+def test_configuration_change_restarts_every_member(ensemble: Ensemble, load: Load) -> None:
     ensemble.apply()
     ensemble.wait_settled(3)
     load.start(ensemble.host, NODE_IMAGE)
     before = {name_of(pod): pod["metadata"]["uid"] for pod in ensemble.pods()}
     ensemble.change(keeper={"maxSessionTimeout": "60s"})
     ensemble.wait(
-        "every pod is a new one",
+        "every pod to be replaced",
         lambda: all(pod["metadata"]["uid"] not in before.values() for pod in ensemble.pods()),
         ROLLOUT_TIMEOUT_S,
     )
@@ -61,10 +61,9 @@ def test_new_setting_reaches_every_member(ensemble: Ensemble, load: Load) -> Non
 
 
 @pytest.mark.ci
-def test_bad_image_stops_at_the_first_pod_and_is_repaired(
+def test_bad_image_is_rolled_back_after_one_pod(
     ensemble: Ensemble, load: Load, next_image: str
 ) -> None:
-    """A missing image stops one pod at most and is rolled back. Then a good one is rolled out."""
     ensemble.apply()
     ensemble.wait_settled(3)
     load.start(ensemble.host, NODE_IMAGE)
@@ -76,16 +75,16 @@ def test_bad_image_stops_at_the_first_pod_and_is_repaired(
         touched.update(name_of(pod) for pod in pods if image_of(pod).endswith(":no-such-image"))
         return ensemble.condition("Upgraded")["reason"] == "RolledBack" and bool(touched)
 
-    ensemble.wait("the bad image is given up", rolled_back, ROLLOUT_TIMEOUT_S)
-    assert len(touched) == 1, f"the bad image went on: {touched}"
+    ensemble.wait("the rollback", rolled_back, ROLLOUT_TIMEOUT_S)
+    assert len(touched) == 1, f"the bad image reached several pods: {touched}"
     ensemble.wait(
-        "all pods run the former image",
+        "all pods to run the previous image",
         lambda: [image_of(pod) for pod in ensemble.pods() if is_ready(pod)] == [NODE_IMAGE] * 3,
     )
-    load.goes_on()
+    load.wait_for_progress()
     ensemble.change(image={"tag": next_image.rpartition(":")[2]})
     ensemble.wait(
-        "all pods run the good image",
+        "all pods to run the new image",
         lambda: [image_of(pod) for pod in ensemble.pods() if is_ready(pod)] == [next_image] * 3,
         ROLLOUT_TIMEOUT_S,
     )

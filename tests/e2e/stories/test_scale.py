@@ -1,4 +1,4 @@
-"""Members are added and removed under load."""
+"""Tests of scaling under load."""
 
 import pytest
 
@@ -8,18 +8,16 @@ from e2e.load import Load
 
 
 @pytest.mark.ci
-def test_three_to_five_and_back(ensemble: Ensemble, load: Load) -> None:
-    """`kubectl scale` changes three members to five and back. No session and no write is lost."""
+def test_scaling_to_five_and_back_loses_no_session_or_write(ensemble: Ensemble, load: Load) -> None:
     scale_there_and_back(ensemble, load, 5)
 
 
-def test_three_to_one_and_back(ensemble: Ensemble, load: Load) -> None:
-    """One member remains with all data, and then there are three again."""
+def test_scaling_to_one_and_back_loses_no_session_or_write(ensemble: Ensemble, load: Load) -> None:
     scale_there_and_back(ensemble, load, 1)
 
 
 def scale_there_and_back(ensemble: Ensemble, load: Load, replicas: int) -> None:
-    """Scales from three to `replicas` and back to three, while clients write."""
+    """Scale from three members to `replicas` and back, under load."""
     ensemble.apply()
     ensemble.wait_settled(3)
     used = {member.id for member in ensemble.members()}
@@ -28,9 +26,9 @@ def scale_there_and_back(ensemble: Ensemble, load: Load, replicas: int) -> None:
     for wanted in (replicas, 3):
         ensemble.scale(wanted)
         ensemble.wait_settled(wanted, timeout_s=300)
-        load.goes_on()
+        load.wait_for_progress()
         now = {member.id for member in ensemble.members()}
-        assert not (now - before) & used, f"an id was given out twice: {now}, used {used}"
+        assert not (now - before) & used, f"a member ID was reused: {now}, used {used}"
         before, used = now, used | now
     assert len(used) == 3 + max(replicas - 3, 3 - replicas), f"more ids than members: {used}"
     report = load.finish(ensemble.addresses())

@@ -1,4 +1,4 @@
-"""An ensemble with all security features: certificates for everybody, a NetworkPolicy, and backups to a bucket."""
+"""Tests of a cluster with mutual TLS, a NetworkPolicy and S3 backups."""
 
 import base64
 from pathlib import Path
@@ -22,7 +22,7 @@ SECURED: Object = {
     "networkPolicy": {
         "enabled": True,
         "clients": [{"podSelector": {"matchLabels": {"app": "load"}}}],
-        # Without `monitoring` everybody can read the metrics.
+        # Without `monitoring`, any pod can read the metrics.
         "monitoring": [{"podSelector": {"matchLabels": {"app": "prometheus"}}}],
     },
 }
@@ -30,10 +30,9 @@ RESTORE_TIMEOUT_S = 300
 PEER_PORT, HTTP_PORT, ADMIN_PORT = 2888, 8080, 8081
 
 
-def test_backup_to_a_bucket_of_an_ensemble_that_is_locked_up(
+def test_secured_cluster_serves_clients_and_restores_from_s3(
     ensemble: Ensemble, load: Load, provider: Provider, api: Api, tmp_path: Path
 ) -> None:
-    """Clients can write, and a backup is stored in S3 and restored from there."""
     provider.load_image(image())
     authority = Authority(tmp_path / "authority")
     authority.create("/CN=clients of zoo")
@@ -47,19 +46,19 @@ def test_backup_to_a_bucket_of_an_ensemble_that_is_locked_up(
     service = api.get("services", ensemble.namespace, ensemble.name)
     assert [port["port"] for port in service["spec"]["ports"]] == [TLS_PORT], service["spec"]
     load.start(ensemble.host, NODE_IMAGE, secret=CLIENTS_SECRET)
-    check_who_gets_in(ensemble, provider)
-    load.goes_on(writes=400)
+    check_access_control(ensemble, provider)
+    load.wait_for_progress(writes=400)
     report = load.finish(ensemble.addresses(TLS_PORT))
     assert report.counts["expired"] == 0, report
 
     store = ObjectStore(api, ensemble.namespace)
     store.start()
-    make_backup(ensemble, "once", store.place("zoo"))
+    make_backup(ensemble, "once", store.destination("zoo"))
     status = wait_for_backup(ensemble, "once")
     assert status["phase"] == "Succeeded", status
     assert status["znodes"] > report.acknowledged, status
     store.make_secret("wrong", {"AWS_ACCESS_KEY_ID": "keeper", "AWS_SECRET_ACCESS_KEY": "guessed"})
-    make_backup(ensemble, "refused", store.place("zoo", "wrong"))
+    make_backup(ensemble, "refused", store.destination("zoo", "wrong"))
     status = wait_for_backup(ensemble, "refused")
     assert status["phase"] == "Failed", status
     assert "SignatureDoesNotMatch" in status["message"], status
@@ -70,24 +69,24 @@ def test_backup_to_a_bucket_of_an_ensemble_that_is_locked_up(
     print(load.finish(other.addresses(TLS_PORT)))
 
 
-def check_who_gets_in(ensemble: Ensemble, provider: Provider) -> None:
-    """Nobody can connect without a certificate. With policies only clients can connect."""
+def check_access_control(ensemble: Ensemble, provider: Provider) -> None:
+    """Check that a certificate is required and, if policies are enforced, that other pods are blocked."""
     tls, plain = ensemble.addresses(TLS_PORT)[0], ensemble.addresses()[0]
     targets = [f"tls:{tls}", f"plain:{plain}"]
     found = outcomes(ensemble.api, ensemble.namespace, "bare", {"app": "load"}, targets)
     assert found[f"tls:{tls}"] == "refused", f"without a certificate: {found}"
-    assert found[f"plain:{plain}"] != "answered", f"the plain port: {found}"
+    assert found[f"plain:{plain}"] != "accepted", f"the plain port: {found}"
     if provider.enforces_policies:
         ports = (TLS_PORT, PEER_PORT, HTTP_PORT, ADMIN_PORT)
         targets = [f"plain:{ensemble.addresses(port)[0]}" for port in ports]
-        found = outcomes(ensemble.api, ensemble.namespace, "stranger", {}, targets)
-        assert set(found.values()) == {"unreachable"}, f"a stranger: {found}"
+        found = outcomes(ensemble.api, ensemble.namespace, "intruder", {}, targets)
+        assert set(found.values()) == {"unreachable"}, f"from an unauthorized pod: {found}"
 
 
 def make_tls_secret(
     api: Api, namespace: str, name: str, authority: Authority, issued: Issued
 ) -> None:
-    """A Secret in the form that cert-manager writes."""
+    """Create a TLS Secret in the format that cert-manager uses."""
     files = {
         "ca.crt": authority.certificate,
         "tls.crt": issued.certificate,

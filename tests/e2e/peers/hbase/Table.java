@@ -1,5 +1,5 @@
-// A client of HBase for the end-to-end tests: makes a table, puts rows, reads them back.
-// It fails with HBase's own exception; the story decides what to try again.
+// An HBase client for the end-to-end tests that creates a table, writes rows and reads them back.
+// Exceptions propagate; the test decides what to retry.
 
 import java.util.ArrayList;
 import java.util.List;

@@ -1,7 +1,6 @@
-"""HBase in one pod: a master, a region server and a client that share a folder as their file system.
+"""HBase in one pod: a master, a region server and a client that share a directory.
 
-They find each other only through the service under test. The jars are downloaded once from Maven Central, which
-needs `mvn` and `javac` on the machine.
+They discover each other through RaftKeeper. Building the image requires `mvn` and `javac`.
 """
 
 import functools
@@ -11,10 +10,10 @@ from pathlib import Path
 
 from e2e import archive, debian
 from e2e.api import Api, Object
-from e2e.deadline import wait_for
-from e2e.home import built_once, say
+from e2e.home import built_once, progress
 from e2e.provider import Provider
-from e2e.shell import CommandFailed, need, run
+from e2e.shell import CommandFailed, require, run
+from harness.polling import wait_until
 
 HERE = Path(__file__).resolve().parent
 IMAGE = "localhost/hbase:2.6"
@@ -22,20 +21,20 @@ POD = "hbase"
 PACKAGES = ("openjdk-17-jre-headless", "tini")
 FETCH_TIMEOUT_S = 600
 COMPILE_TIMEOUT_S = 120
-# A new master waits for its region server, and then assigns regions. This takes half a minute, and
-# some minutes on two busy cores.
+# A new master waits for its region server and assigns regions, which can take minutes on two busy
+# CPUs.
 READY_TIMEOUT_S = 420
 CLIENT_TIMEOUT_S = 120
-# kubectl adds this to the output of a program in a container.
+# Allowance for the overhead of `kubectl exec`.
 EXEC_TIMEOUT_S = 30
 
-# Hadoop needs the name of its user, so it is one that exists in Debian: nobody.
+# Hadoop requires a user name, so use Debian's `nobody` account.
 USER = 65534
-# The two heaps hold only some hundred rows. A JVM needs about the same amount beside its heap.
+# The tables are tiny. Each JVM needs about as much off-heap memory as heap.
 SERVER_HEAP = "512m"
 CLIENT_HEAP = "128m"
 MEMORY_LIMITS = {"master": "1Gi", "region": "1Gi", "client": "384Mi"}
-# Written where Kubernetes stores it, to examine a failure.
+# Log to stderr, where Kubernetes collects the output.
 LOGGING = """\
 log4j.rootLogger=INFO,console
 log4j.appender.console=org.apache.log4j.ConsoleAppender
@@ -69,21 +68,21 @@ PROPERTIES = {
 
 
 def image() -> Path:
-    """The archive of the image: a Debian with Java, and a layer with HBase and the client."""
+    """Return the image archive: Debian with Java, plus HBase and the test client."""
     root = debian.root("java", PACKAGES)
     sources = [HERE / "pom.xml", HERE / "Table.java"]
     inputs = b"".join(path.read_bytes() for path in sources)
     inputs += f"{root.name} {USER}".encode()
 
     def write(target: Path) -> None:
-        folder = jars()
+        directory = jars()
         classes = target.with_suffix(".classes")
-        need(["javac"], ["openjdk-17-jdk-headless"])
+        require(["javac"], ["openjdk-17-jdk-headless"])
         run(
-            *["javac", "-cp", f"{folder}/*", "-d", classes, HERE / "Table.java"],
+            *["javac", "-cp", f"{directory}/*", "-d", classes, HERE / "Table.java"],
             timeout_s=COMPILE_TIMEOUT_S,
         )
-        files = {f"/hbase/jars/{path.name}": path for path in folder.glob("*.jar")}
+        files = {f"/hbase/jars/{path.name}": path for path in directory.glob("*.jar")}
         files |= {f"/hbase/classes/{path.name}": path for path in classes.glob("*.class")}
         layer = archive.layer_of(target, files)
         archive.write_layers(target, IMAGE, [root, layer], ["tini", "--"], user=str(USER))
@@ -93,14 +92,14 @@ def image() -> Path:
 
 
 def jars() -> Path:
-    """The folder with HBase's jars."""
+    """Return the directory with HBase's jars, downloading them on first use."""
 
     def fetch(target: Path) -> None:
-        say("fetching HBase, once for this version")
-        need(["mvn"], ["maven"])
-        words = ["mvn", "-q", "-B", "-f", HERE / "pom.xml", "dependency:copy-dependencies"]
-        words += [f"-DoutputDirectory={target}", "-DincludeScope=runtime"]
-        run(*words, timeout_s=FETCH_TIMEOUT_S)
+        progress("downloading HBase")
+        require(["mvn"], ["maven"])
+        args = ["mvn", "-q", "-B", "-f", HERE / "pom.xml", "dependency:copy-dependencies"]
+        args += [f"-DoutputDirectory={target}", "-DincludeScope=runtime"]
+        run(*args, timeout_s=FETCH_TIMEOUT_S)
 
     return built_once("peers", "hbase-jars", (HERE / "pom.xml").read_bytes(), fetch)
 
@@ -114,7 +113,7 @@ class HBase:
         self._namespace = namespace
 
     def start(self, host: str) -> None:
-        """Starts it with `host` as its quorum. `create` makes the first table."""
+        """Start HBase with `host` as its ZooKeeper quorum."""
         properties = {**PROPERTIES, "hbase.zookeeper.quorum": host}
         lines = [
             f"<property><name>{name}</name><value>{value}</value></property>"
@@ -127,34 +126,43 @@ class HBase:
         self._api.create("pods", self._namespace, _pod())
 
     def create(self, table: str) -> None:
-        """Returns when the table exists, so the master works."""
+        """Create a table, retrying until the master is available."""
         self._client("create", table)
 
     def put(self, table: str, first: int, end: int) -> None:
-        """Writes the rows from `first` to before `end`. Writing the same rows again changes nothing."""
+        """Write the rows in the range [first, end). Idempotent."""
         self._client("put", table, str(first), str(end))
 
     def get(self, table: str, first: int, end: int) -> None:
-        """Checks that each of these rows exists with its value."""
+        """Verify the values of the rows in the range [first, end)."""
         self._client("get", table, str(first), str(end))
 
     def kill_master(self) -> None:
-        """Kills the master with SIGKILL, and returns when its container has been restarted."""
+        """Kill the master with SIGKILL and wait for its container to restart."""
         before = self._restarts("master")
         with suppress(CommandFailed):  # the container may end before this command does
             self._exec("master", "sh", "-c", "kill -KILL -1")
-        wait_for(
-            "the master's container is started again",
+        wait_until(
             lambda: self._restarts("master") > before,
+            "the master's container to restart",
             timeout_s=CLIENT_TIMEOUT_S,
+            interval_s=0.25,
+            retry_on=(AssertionError,),
         )
 
-    def _client(self, *words: str) -> None:
-        attempt = functools.partial(self._try, words)
-        wait_for(f"HBase does {' '.join(words)}", attempt, timeout_s=READY_TIMEOUT_S, step_s=2)
+    def _client(self, *args: str) -> None:
+        attempt = functools.partial(self._try, args)
+        wait_until(
+            attempt,
+            f"HBase to run {' '.join(args)}",
+            timeout_s=READY_TIMEOUT_S,
+            interval_s=2,
+            retry_on=(AssertionError,),
+        )
 
-    def _try(self, words: Sequence[str]) -> bool:
-        # The process in the pod is ended too, because it would use the memory that the next one needs.
+    def _try(self, args: Sequence[str]) -> bool:
+        # Time out inside the pod too, or a stuck client would use the memory that the next one
+        # needs.
         command = ["timeout", "--signal=KILL", str(CLIENT_TIMEOUT_S)]
         command += [
             "java",
@@ -164,16 +172,16 @@ class HBase:
             "-cp",
             _class_path(),
             "Table",
-            *words,
+            *args,
         ]
         try:
-            said = self._exec("client", *command)
+            output = self._exec("client", *command)
         except CommandFailed as error:
             raise AssertionError(str(error)[-1500:]) from error
-        return said.strip().endswith("done")
+        return output.strip().endswith("done")
 
-    def _exec(self, container: str, *words: str) -> str:
-        command = [*self._kubectl, "exec", POD, "-c", container, "--", *words]
+    def _exec(self, container: str, *args: str) -> str:
+        command = [*self._kubectl, "exec", POD, "-c", container, "--", *args]
         return run(*command, timeout_s=CLIENT_TIMEOUT_S + EXEC_TIMEOUT_S)
 
     def _restarts(self, container: str) -> int:

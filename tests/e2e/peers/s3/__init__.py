@@ -1,19 +1,15 @@
-"""An object store with the S3 protocol in one pod: it has one bucket, and checks the signature of requests.
-
-It is built from its Go module like the programs of the local cluster, and stores objects as files.
-"""
+"""An S3-compatible object store (`rclone serve s3`) in one pod. It verifies request signatures."""
 
 from pathlib import Path
 
 from e2e import archive
 from e2e.api import Api, Object
-from e2e.deadline import wait_for
 from e2e.ensemble import is_ready
 from e2e.home import built_once
-from e2e.local.binaries import Program, binary
+from e2e.local.binaries import binary
+from harness.polling import wait_until
 
 IMAGE = "localhost/s3:rclone"
-SERVER = Program("s3", ".", root=Path(__file__).resolve().parents[1])
 POD = "s3"
 PORT = 9000
 BUCKET = "backups"
@@ -24,13 +20,13 @@ START_TIMEOUT_S = 60
 
 
 def image() -> Path:
-    """The archive of the image."""
-    program = binary(SERVER)
+    """Return the image archive."""
+    program = binary("rclone")
 
     def write(target: Path) -> None:
-        archive.write(target, IMAGE, {"/s3": program}, ["/s3"], user="10001")
+        archive.write(target, IMAGE, {"/rclone": program}, ["/rclone"], user="10001")
 
-    return built_once("images", "s3.tar", program.name.encode(), write)
+    return built_once("images", "s3.tar", bytes(program), write)
 
 
 class ObjectStore:
@@ -41,7 +37,7 @@ class ObjectStore:
         self._namespace = namespace
 
     def start(self) -> None:
-        """Returns when it answers."""
+        """Start the store and wait until it is ready."""
         credentials = {KEY_ID: "keeper", SECRET: "not-a-secret-beyond-this-test"}
         self.make_secret(CREDENTIALS, credentials)
         self._api.create("pods", self._namespace, _pod())
@@ -54,15 +50,21 @@ class ObjectStore:
         def serves() -> bool:
             return is_ready(self._api.get("pods", self._namespace, POD))
 
-        wait_for("the object store serves", serves, timeout_s=START_TIMEOUT_S)
+        wait_until(
+            serves,
+            "the object store to be ready",
+            timeout_s=START_TIMEOUT_S,
+            interval_s=0.25,
+            retry_on=(AssertionError,),
+        )
 
     def make_secret(self, name: str, values: dict[str, str]) -> None:
-        """A Secret with the right credentials, or with others."""
+        """Create a credentials Secret."""
         body = {"metadata": {"name": name}, "stringData": values}
         self._api.create("secrets", self._namespace, body)
 
-    def place(self, prefix: str, secret: str = CREDENTIALS) -> Object:
-        """A destination for the spec of a RaftKeeperBackup."""
+    def destination(self, prefix: str, secret: str = CREDENTIALS) -> Object:
+        """Return a destination for a RaftKeeperBackup."""
         endpoint = f"http://{POD}.{self._namespace}.svc:{PORT}"
         return {
             "s3": {
@@ -75,9 +77,9 @@ class ObjectStore:
 
 
 def _pod() -> Object:
-    # Folders below /data are buckets, so the server's own files are somewhere else.
-    words = ["serve", "s3", "/data", f"--addr=:{PORT}", "--config=/dev/null", "--cache-dir=/cache"]
-    words.append(f"--auth-key=$({KEY_ID}),$({SECRET})")
+    # Directories under /data are buckets, so the cache must be elsewhere.
+    args = ["serve", "s3", "/data", f"--addr=:{PORT}", "--config=/dev/null", "--cache-dir=/cache"]
+    args.append(f"--auth-key=$({KEY_ID}),$({SECRET})")
     environment = [
         {"name": name, "valueFrom": {"secretKeyRef": {"name": CREDENTIALS, "key": name}}}
         for name in (KEY_ID, SECRET)
@@ -98,7 +100,7 @@ def _pod() -> Object:
                     "name": POD,
                     "image": IMAGE,
                     "imagePullPolicy": "Never",
-                    "args": words,
+                    "args": args,
                     "env": environment,
                     "readinessProbe": {"tcpSocket": {"port": PORT}, "periodSeconds": 1},
                     "resources": {"requests": {"cpu": "10m", "memory": "64Mi"}},

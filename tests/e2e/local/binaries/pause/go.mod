@@ -1,3 +1,0 @@
-module raftkeeper.io/e2e/pause
-
-go 1.24.0
