@@ -7,7 +7,9 @@ use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedBytes;
 use pyo3::types::PyBytes;
 use pyo3::{PyTraverseError, PyVisit, intern};
-use raftkeeper_engine::wal::writer::{self, Entry, Job, Limits, Place, RESTART, Segment, Write};
+use raftkeeper_engine::wal::writer::{
+    self, BlockPosition, Entry, Job, Limits, RESTART, Segment, Write,
+};
 
 use crate::disk::DiskThread;
 use crate::log::{MarkFields, from_fields};
@@ -147,7 +149,7 @@ impl LogWriter {
         visit.call(&self.hard_state)
     }
 
-    fn take_block_positions(&mut self) -> Vec<Place> {
+    fn take_block_positions(&mut self) -> Vec<BlockPosition> {
         self.log.take_block_positions()
     }
 

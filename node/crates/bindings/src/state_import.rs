@@ -43,7 +43,7 @@ impl StateImport {
     fn feed(&mut self, py: Python<'_>, data: &[u8]) -> PyResult<()> {
         let file = self.file.as_mut().ok_or_else(no_file)?;
         let state = &mut self.state;
-        py.detach(|| file.take(data, state)).map_err(to_engine_error)
+        py.detach(|| file.feed(data, state)).map_err(to_engine_error)
     }
 
     fn end(&mut self) -> PyResult<Option<String>> {

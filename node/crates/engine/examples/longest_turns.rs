@@ -1,7 +1,7 @@
-//! Measures the longest calls of the engine. A node does nothing else while one runs.
+//! Measures the longest single engine calls, during which a node can do nothing else.
 //!
-//! `cargo run --release --example longest_turns`. Each line is a request that one client can send. Times are processor
-//! time, so other work on the machine does not count.
+//! Run with `cargo run --release --example longest_turns`. Each output line is a request that a single client can send.
+//! Times are CPU time, so other load on the machine does not affect them.
 
 use raftkeeper_engine::front::limits::APPLY_STEPS_MAX;
 use raftkeeper_engine::front::{Config, DigestAlgorithm, Front};
@@ -9,21 +9,21 @@ use raftkeeper_engine::jute::Writer;
 use raftkeeper_engine::ops;
 
 const EPHEMERALS: usize = 400_000;
-/// As many checks as a request of a megabyte has room for.
+/// The number of checks that fit in a 1 MB request.
 const CHECKS: usize = 40_000;
-const LISTED: usize = 900;
-/// The same of creates.
+const ACL_ENTRIES: usize = 900;
+/// The number of creates that fit in a 1 MB request.
 const CREATES: usize = 14_000;
 
 fn main() {
     let mut node = Node::new();
-    check_much(&mut node);
-    create_much(&mut node);
-    end_much(&mut node);
+    measure_large_check_multi(&mut node);
+    measure_large_create_multi(&mut node);
+    measure_many_ephemerals(&mut node);
 }
 
-/// A multi of many checks, by a client with sixty identities, of a znode whose ACL has nine hundred entries.
-fn check_much(node: &mut Node) {
+/// Measures a multi of checks by a client with 60 identities, on a znode whose ACL has 900 entries.
+fn measure_large_check_multi(node: &mut Node) {
     let conn = node.client();
     for number in 0..60 {
         let mut auth = Vec::new();
@@ -35,10 +35,10 @@ fn check_much(node: &mut Node) {
     let mut body = Vec::new();
     body.put_string("/listed");
     body.put_buf(None);
-    body.put_i32(LISTED as i32 + 1);
+    body.put_i32(ACL_ENTRIES as i32 + 1);
     for (scheme, id) in [("auth", String::new())]
         .into_iter()
-        .chain((0..LISTED).map(|number| ("digest", format!("v{number}:{number:030}"))))
+        .chain((0..ACL_ENTRIES).map(|number| ("digest", format!("v{number}:{number:030}"))))
     {
         body.put_i32(31);
         body.put_string(scheme);
@@ -55,13 +55,16 @@ fn check_much(node: &mut Node) {
     }
     put_header(-1, true, &mut multi);
     node.send(conn, ops::MULTI, &multi);
-    println!("a multi of {CHECKS} checks against a list of {LISTED}: {}", node.commit());
+    println!(
+        "a multi of {CHECKS} checks against an ACL of {ACL_ENTRIES} entries: {}",
+        node.commit()
+    );
 }
 
-/// A multi of many creates, one that is carried out and one whose last operation fails.
-fn create_much(node: &mut Node) {
+/// Measures two multis of creates: one that succeeds and one whose last operation fails.
+fn measure_large_create_multi(node: &mut Node) {
     let conn = node.client();
-    for (parent, last, end) in [("", "", "is carried out"), ("/c", "/not/there", "is taken back")] {
+    for (parent, last, end) in [("", "", "succeeds"), ("/c", "/not/there", "is rolled back")] {
         if !parent.is_empty() {
             node.send(conn, ops::CREATE, &create(parent, 0));
             node.commit();
@@ -87,7 +90,7 @@ fn put_header(op: i32, done: bool, out: &mut Vec<u8>) {
     out.put_i32(-1);
 }
 
-fn end_much(node: &mut Node) {
+fn measure_many_ephemerals(node: &mut Node) {
     let conn = node.client();
     for first in (0..EPHEMERALS).step_by(10_000) {
         for number in first..first + 10_000 {
@@ -103,20 +106,20 @@ fn end_much(node: &mut Node) {
         [(ops::GET_EPHEMERALS, &prefix, "getEphemerals"), (ops::GET_CHILDREN, &path, "getChildren")]
     {
         let mut turns = Turns::default();
-        let before = processor_ms();
+        let before = cpu_ms();
         node.send(conn, op, body);
-        turns.add(processor_ms() - before);
+        turns.add(cpu_ms() - before);
         println!("{name} of {EPHEMERALS} znodes: {turns}");
     }
     node.send(conn, ops::CLOSE_SESSION, &[]);
     println!("close a session with {EPHEMERALS} ephemeral znodes: {}", node.commit());
 }
 
-/// What this thread has had of a processor, so that other work on the machine does not count.
-fn processor_ms() -> f64 {
+/// Returns the CPU time that this thread has used.
+fn cpu_ms() -> f64 {
     let text = std::fs::read_to_string("/proc/thread-self/schedstat").unwrap_or_default();
-    let on_processor_ns = text.split(' ').next().and_then(|first| first.parse::<f64>().ok());
-    on_processor_ns.unwrap_or_default() / 1e6
+    let cpu_ns = text.split(' ').next().and_then(|first| first.parse::<f64>().ok());
+    cpu_ns.unwrap_or_default() / 1e6
 }
 
 struct Node {
@@ -186,7 +189,7 @@ impl Node {
         self.front.take_output(conn);
     }
 
-    /// Applies all that was gathered.
+    /// Applies all queued writes.
     fn commit(&mut self) -> Turns {
         let mut all = Turns::default();
         while let Some(entry) = self.front.take_entry(1) {
@@ -202,9 +205,9 @@ impl Node {
         self.index += 1;
         let mut turns = Turns::default();
         loop {
-            let before = processor_ms();
+            let before = cpu_ms();
             let is_finished = self.front.apply(self.index, entry, 0);
-            turns.add(processor_ms() - before);
+            turns.add(cpu_ms() - before);
             while self.front.take_reply().is_some() {}
             if is_finished != Ok(false) {
                 assert_eq!(is_finished, Ok(true));
@@ -232,7 +235,7 @@ impl Turns {
 impl core::fmt::Display for Turns {
     fn fmt(&self, out: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         let Self { count, longest_ms, sum_ms } = self;
-        write!(out, "longest turn {longest_ms:.1} ms; {count} turns, {sum_ms:.1} ms in all")
+        write!(out, "longest turn {longest_ms:.1} ms; {count} turns, {sum_ms:.1} ms in total")
     }
 }
 

@@ -1,10 +1,9 @@
-//! What a request costs in the engine: reads in `feed`, writes from `feed` to the reply.
+//! Measures the engine's time per request, from `feed` to the response.
 //!
-//! `cargo run --release --example measure_front [requests]`. Thirty connections, one request each in
-//! turn, as clients at depth one behave; each round is one log entry. A measurement, not a test: it
-//! asserts only that every request was answered.
+//! Run with `cargo run --release --example measure_front [requests]`. In each round, 30 connections send one request
+//! each, and their writes form one log entry.
 
-#![allow(clippy::cast_precision_loss, reason = "the metrics are for people")]
+#![allow(clippy::cast_precision_loss, reason = "averages need not be exact")]
 
 use std::time::Instant;
 
@@ -16,7 +15,7 @@ use raftkeeper_engine::ops;
 const CONNECTIONS: usize = 30;
 const DATA: [u8; 100] = [0x5A; 100];
 const CHILDREN: usize = 100;
-const ROUNDS_OF_WARMING: usize = 200;
+const WARMUP_ROUNDS: usize = 200;
 
 fn config() -> Config {
     Config {
@@ -123,24 +122,24 @@ impl Bench {
         assert_eq!(self.front.apply(self.index, payload, 1), Ok(true));
     }
 
-    /// Commits what was gathered; answers how many connections got something.
+    /// Applies all queued writes and returns how many connections got a response.
     fn commit(&mut self) -> usize {
-        let mut answered = 0;
+        let mut responses = 0;
         while let Some(payload) = self.front.take_entry(1_795_000_000_000) {
             self.apply(&payload);
             while let Some((_, output)) = self.front.take_reply() {
-                answered += 1;
+                responses += 1;
                 self.front.recycle(output);
             }
         }
-        answered
+        responses
     }
 
-    /// Prints the time of one request, the best of five runs.
-    fn timed(&mut self, what: &str, frames: &[Vec<u8>]) {
+    /// Prints the average time per request, from the fastest of five runs.
+    fn timed(&mut self, label: &str, frames: &[Vec<u8>]) {
         let rounds: Vec<&[Vec<u8>]> = frames.chunks_exact(CONNECTIONS).collect();
-        let (warming, measured) = rounds.split_at(ROUNDS_OF_WARMING);
-        for round in warming {
+        let (warmup, measured) = rounds.split_at(WARMUP_ROUNDS);
+        for round in warmup {
             self.round(round);
         }
         let mut best = f64::MAX;
@@ -151,20 +150,20 @@ impl Bench {
             }
             best = best.min(start.elapsed().as_nanos() as f64 / (part.len() * CONNECTIONS) as f64);
         }
-        println!("{what:<30} {best:8.0} ns a request");
+        println!("{label:<30} {best:8.0} ns per request");
     }
 
     fn round(&mut self, frames: &[Vec<u8>]) {
-        let mut answered = 0;
+        let mut responses = 0;
         for (at, frame) in frames.iter().enumerate() {
             let conn = self.conns[at];
             self.front.feed(conn, frame, 1);
             let output = self.front.take_output(conn);
-            answered += usize::from(!output.is_empty());
+            responses += usize::from(!output.is_empty());
             self.front.recycle(output);
         }
-        answered += self.commit();
-        assert_eq!(answered, frames.len());
+        responses += self.commit();
+        assert_eq!(responses, frames.len());
     }
 }
 

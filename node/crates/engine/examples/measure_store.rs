@@ -1,10 +1,9 @@
-//! What a store of a million znodes takes: memory for a znode, time for an operation.
+//! Measures the store's memory per znode and time per operation, with a million znodes by default.
 //!
-//! `cargo run --release --example measure_store [znodes]`. Memory is the growth of the resident set
-//! (`/proc/self/statm`), so it counts everything. This is a measurement, not a test: it asserts
-//! only that the work was done.
+//! Run with `cargo run --release --example measure_store [znodes]`. Memory is the growth of the resident set
+//! (`/proc/self/statm`), so it includes allocator overhead.
 
-#![allow(clippy::cast_precision_loss, reason = "the metrics are for people")]
+#![allow(clippy::cast_precision_loss, reason = "averages need not be exact")]
 
 use std::fs;
 use std::time::Instant;
@@ -31,29 +30,29 @@ fn fresh(zxid: i64) -> Meta {
     Meta { czxid: zxid, mzxid: zxid, pzxid: zxid, ctime, mtime: ctime, ..Meta::default() }
 }
 
-/// Prints the time that each of `count` calls took.
-fn timed(what: &str, count: usize, mut call: impl FnMut(usize)) {
+/// Prints the average time of `count` calls.
+fn timed(label: &str, count: usize, mut call: impl FnMut(usize)) {
     let start = Instant::now();
     (0..count).for_each(&mut call);
     let each = start.elapsed().as_nanos() as f64 / count as f64;
-    println!("{what:<34} {each:8.0} ns");
+    println!("{label:<34} {each:8.0} ns");
 }
 
-/// The worst single call, to see that nothing pauses.
-fn worst(what: &str, count: usize, mut call: impl FnMut(usize)) {
+/// Prints the time of the slowest of `count` calls, to detect pauses.
+fn worst(label: &str, count: usize, mut call: impl FnMut(usize)) {
     let mut longest = 0;
     for at in 0..count {
         let start = Instant::now();
         call(at);
         longest = longest.max(start.elapsed().as_micros());
     }
-    println!("{what:<34} {longest:8} us at the worst");
+    println!("{label:<34} {longest:8} us at worst");
 }
 
-fn print_memory(what: &str, before: usize, count: usize, store: &Store) {
+fn print_memory(label: &str, before: usize, count: usize, store: &Store) {
     let each = resident_bytes().saturating_sub(before) as f64 / count as f64;
     let own = store.memory_bytes() as f64 / count as f64;
-    println!("{what:<34} {each:8.1} bytes resident a znode, {own:.1} by its own count");
+    println!("{label:<34} {each:8.1} resident bytes per znode, {own:.1} accounted");
 }
 
 fn fill(store: &mut Store, bench: NodeId, n: usize) {
@@ -66,12 +65,12 @@ fn fill(store: &mut Store, bench: NodeId, n: usize) {
 
 fn main() {
     let count = std::env::args().nth(1).and_then(|count| count.parse().ok()).unwrap_or(1_000_000);
-    // Touches every path once in no order: 7919 is a prime that does not divide the count.
+    // Visit every path once, in scattered order. 7919 is a prime that does not divide the default count.
     let order: Vec<String> = (0..count).map(|n| path(n * 7919 % count)).collect();
     let before = resident_bytes();
     let mut store = Store::new(1);
     let Ok(bench) = store.insert(ROOT, "bench", None, &fresh(1)) else { return };
-    timed("insert (and parent's stamps)", count, |n| fill(&mut store, bench, n));
+    timed("insert (and update parent)", count, |n| fill(&mut store, bench, n));
     print_memory("memory, fresh", before, count, &store);
     let mut found = 0;
     timed("lookup, random", count, |n| found += u64::from(store.lookup(&order[n]).is_some()));
@@ -90,7 +89,7 @@ fn main() {
     let start = Instant::now();
     let names: usize = store.children(bench).map(|id| store.name_bytes(id).len()).sum();
     let each = start.elapsed().as_nanos() as f64 / count as f64;
-    println!("{:<34} {each:8.1} ns a child ({names} bytes)", "list children");
+    println!("{:<34} {each:8.1} ns per child ({names} bytes)", "list children");
     snapshot(&mut store, count);
     timed("remove, random", count, |n| {
         if let Some(id) = store.lookup(&order[n]) {
@@ -117,6 +116,6 @@ fn snapshot(store: &mut Store, count: usize) {
     let took = start.elapsed().as_millis();
     assert_eq!(copy.restore_end(store.node_count()), Ok(()));
     let all = start.elapsed().as_millis();
-    println!("{:<34} {took:8} ms, with its end {all} ms", "restore, all");
+    println!("{:<34} {took:8} ms, {all} ms with verification", "restore, all");
     assert_eq!(copy.data_bytes(), store.data_bytes());
 }

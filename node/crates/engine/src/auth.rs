@@ -1,4 +1,4 @@
-//! Who a connection is: the ids that its requests carry into the log.
+//! Client identities, which are logged with each request for ACL checks.
 
 /// One authenticated identity, such as `digest` / `user:hash` or `ip` / `127.0.0.1`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -8,9 +8,10 @@ pub struct AuthId {
 }
 
 impl AuthId {
-    /// Nobody's id. It stands in the auth list of each request that comes by a member where
-    /// clients can log in by SASL. Anybody may put ids of scheme `sasl` into an ACL there, as at a ZooKeeper with that
-    /// provider. Members need not be configured alike: what the machine makes of a request depends on the entry alone.
+    /// Returns a marker identity that is added to every request received by a member with SASL enabled.
+    ///
+    /// It matches no client, but makes `sasl` entries valid in ACLs, as on a ZooKeeper with that provider. Carrying it
+    /// in the log entry keeps the result deterministic when members are configured differently.
     pub fn knows_sasl() -> Self {
         Self { scheme: "sasl".into(), id: "".into() }
     }

@@ -1,35 +1,34 @@
-//! The payload of one log entry: batches of requests from one or more nodes, stamped with one time.
+//! The payload of a log entry: a timestamp and batches of requests from one or more members.
 //!
 //! ```text
-//! entry   = format u8 (2 or 3), time i64 (ms since 1970, stamped by the leader), batch*
+//! entry   = format u8 (2 or 3), time i64 (Unix milliseconds, set by the leader), batch*
 //! batch   = member u32, run u32, origin u64, sequence u64, length u32 (bytes of the rest of the batch),
 //!           auth_count u16, auth list*, request*
 //! auth    = count u16, count × (scheme str, id str)
 //! request = length u32 (bytes of the rest of the request), conn u64, session i64, xid i32, op i32, auth u16, body
 //! ```
 //!
-//! A node puts the requests of its clients into batches. (member, run, sequence) identifies a batch, so that
-//! one that was sent twice is applied once (`machine::applied_batches`). `origin` names the process and
-//! `conn` a connection of it, so that a reply goes to the client that asked, and a replayed entry is answered
-//! to nobody. Everything that `apply` needs is in here: it never asks a clock, a connection or a
-//! configuration.
+//! (member, run, sequence) identifies a batch, so that a resent batch is applied only once
+//! (`machine::applied_batches`). `origin` identifies the process and `conn` one of its connections, so that the
+//! response reaches the right client and a replayed entry produces none. An entry contains everything needed to apply
+//! it, independently of clocks, connections and configuration.
 
 use crate::auth::AuthId;
 use crate::jute::{Malformed, Reader, Writer, patch_i32};
 
 /// The format of an entry without any of the `Rules`. Each rule adds a bit to it.
 pub const FORMAT: u8 = 2;
-/// The highest format there is.
+/// The highest supported format.
 pub const FORMAT_MAX: u8 = FORMAT + ENFORCES_QUOTAS;
 const ENFORCES_QUOTAS: u8 = 1;
 /// Capacity that a builder keeps between batches: enough for ordinary ones, and less than a large write needs.
 const KEPT_BYTES_MAX: usize = 4 << 20;
 
-/// Rules by which the machine applies the requests of an entry. They are part of the entry, because members may be
-/// configured differently, or run two releases, and must still come to the same state.
+/// Options for applying an entry's requests. They are stored in the entry, so that members with different
+/// configurations or versions reach the same state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Rules {
-    /// A write that exceeds the hard limit of a quota is refused.
+    /// Reject writes that exceed a hard quota.
     pub enforces_quotas: bool,
 }
 
@@ -43,18 +42,18 @@ impl Rules {
         Some(Self { enforces_quotas: bits & ENFORCES_QUOTAS != 0 })
     }
 }
-/// Bytes of a request in front of its body, the length field not counted.
+/// Size of a request header, excluding the length field.
 const REQUEST_HEADER_BYTES: usize = 8 + 8 + 4 + 4 + 2;
-/// Bytes of an entry in front of its batches.
+/// Size of an entry header.
 const ENTRY_HEADER_BYTES: usize = 1 + 8;
-/// Bytes of a batch in front of its auth lists.
+/// Size of a batch header, up to its auth lists.
 const BATCH_HEADER_BYTES: usize = 4 + 4 + 8 + 8 + 4 + 2;
 
-/// Why bytes are no entry.
+/// An error in decoding an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NoEntry {
     Malformed,
-    /// Written by a program that knows more, or by one from before the first release.
+    /// The format byte is not supported by this version.
     Format(u8),
 }
 
@@ -64,7 +63,7 @@ impl From<Malformed> for NoEntry {
     }
 }
 
-/// One request of an entry, on loan from the payload.
+/// One request of an entry, borrowed from the payload.
 #[derive(Clone, Copy, Debug)]
 pub struct Request<'a> {
     pub origin: u64,
@@ -77,20 +76,20 @@ pub struct Request<'a> {
     pub body: &'a [u8],
 }
 
-/// Which batch it is.
+/// The identity of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BatchId {
     pub member: u32,
-    /// Counts the beginnings of this member's numbering.
+    /// Increases each time the member restarts its batch numbering.
     pub run: u32,
-    /// The process: a random number.
+    /// A random number that identifies the process.
     pub origin: u64,
-    /// 1, 2, 3 … within a run; 0 for what a leader decides by itself, which nobody counts.
+    /// Starts at 1 in each run. 0 marks a batch that the leader generated itself, which is not deduplicated.
     pub sequence: u64,
 }
 
 impl BatchId {
-    /// The batch of what a leader decides: no client waits for it, and nobody sends it twice.
+    /// Returns the ID for the leader's own requests, such as session expirations. Such batches are never resent.
     pub const fn of_leader(origin: u64) -> Self {
         Self { member: 0, run: 0, origin, sequence: 0 }
     }
@@ -113,6 +112,10 @@ pub struct Entry<'a> {
 }
 
 impl<'a> Entry<'a> {
+    /// Decodes an entry and its batch headers.
+    ///
+    /// # Errors
+    /// Fails if the payload is malformed or has an unsupported format.
     pub fn decode(payload: &'a [u8]) -> Result<Self, NoEntry> {
         let mut reader = Reader::new(payload);
         let format = reader.u8()?;
@@ -147,7 +150,10 @@ impl<'a> Batch<'a> {
         Ok(Self { id, auth_lists, requests: inner })
     }
 
-    /// Checks a whole batch that another node has sent: everything that `apply` relies on must be there.
+    /// Validates a batch received from another member and returns its ID.
+    ///
+    /// # Errors
+    /// Returns [`Malformed`] if it is truncated, has trailing bytes, or refers to a missing auth list.
     pub fn check(bytes: &'a [u8]) -> Result<BatchId, Malformed> {
         let mut reader = Reader::new(bytes);
         let mut batch = Self::decode(&mut reader)?;
@@ -159,7 +165,10 @@ impl<'a> Batch<'a> {
         if reader.is_empty() { Ok(batch.id) } else { Err(Malformed) }
     }
 
-    /// The next request, or `None` at the end of the batch.
+    /// Returns the next request, or `None` at the end of the batch.
+    ///
+    /// # Errors
+    /// Returns [`Malformed`] if the request is truncated.
     pub fn next_request(&mut self) -> Result<Option<Request<'a>>, Malformed> {
         if self.requests.is_empty() {
             return Ok(None);
@@ -178,7 +187,7 @@ impl<'a> Batch<'a> {
     }
 }
 
-/// Begins an entry; its batches are appended.
+/// Returns a buffer with an entry header, to which the caller appends batches.
 pub fn begin_entry(time_ms: i64, rules: Rules, batches_bytes: usize) -> Vec<u8> {
     let mut out = Vec::with_capacity(ENTRY_HEADER_BYTES + batches_bytes);
     out.put_u8(rules.format());
@@ -186,7 +195,7 @@ pub fn begin_entry(time_ms: i64, rules: Rules, batches_bytes: usize) -> Vec<u8> 
     out
 }
 
-/// Gathers requests of one node for a batch.
+/// Accumulates one member's requests into a batch.
 #[derive(Debug, Default)]
 pub struct BatchBuilder {
     auth_count: u16,
@@ -200,23 +209,23 @@ impl BatchBuilder {
         self.count == 0
     }
 
-    /// Requests gathered so far.
+    /// Returns the number of requests added so far.
     pub const fn count(&self) -> usize {
         self.count
     }
 
-    /// Bytes gathered so far, for the bound on a batch.
+    /// Returns the encoded size of the requests and auth lists added so far.
     pub const fn bytes(&self) -> usize {
         self.auth.len() + self.requests.len()
     }
 
-    /// Bytes of the batch that `finish` appends.
+    /// Returns the size of the batch that `finish` will append.
     pub const fn finished_bytes(&self) -> usize {
         BATCH_HEADER_BYTES + self.bytes()
     }
 
-    /// Adds an auth list, with `also` at its end, and returns its index. `None` once 65,535 lists are in: finish the
-    /// batch first.
+    /// Adds an auth list consisting of `ids` and `also`, and returns its index. Returns `None` if the batch already has
+    /// 65,535 lists.
     pub fn add_auth(&mut self, ids: &[AuthId], also: Option<&AuthId>) -> Option<u16> {
         let index = self.auth_count;
         self.auth_count = index.checked_add(1)?;
@@ -240,7 +249,7 @@ impl BatchBuilder {
         self.count += 1;
     }
 
-    /// The connection of each request, in order.
+    /// Iterates over the connection ID of each request.
     pub fn conns(&self) -> impl Iterator<Item = u64> + '_ {
         let mut reader = Reader::new(&self.requests);
         core::iter::from_fn(move || {
@@ -286,9 +295,8 @@ mod tests {
         out
     }
 
-    /// What a builder writes is decoded again, batch by batch.
     #[test]
-    fn batches_keep_their_order_and_content() {
+    fn entry_round_trips_its_batches_in_order() {
         let mut payload = begin_entry(77, Rules::default(), 0);
         payload.extend(batch(1));
         payload.extend(batch(2));
@@ -306,9 +314,8 @@ mod tests {
         assert_eq!(conns, [4, 5]);
     }
 
-    /// The format byte says which rules hold; the rest of the entry does not depend on them.
     #[test]
-    fn entry_says_which_rules_hold() {
+    fn format_byte_encodes_the_rules() {
         let mut formats = Vec::new();
         for enforces_quotas in [false, true] {
             let rules = Rules { enforces_quotas };
@@ -322,9 +329,8 @@ mod tests {
         assert_eq!(formats, [2, 3]);
     }
 
-    /// A format of another program is told apart from damage.
     #[test]
-    fn unknown_format_is_named() {
+    fn unknown_format_is_distinguished_from_corruption() {
         let mut payload = begin_entry(77, Rules::default(), 0);
         for other in [0, 1, 4, 255] {
             payload[0] = other;
@@ -334,9 +340,8 @@ mod tests {
         assert_eq!(Entry::decode(&[FORMAT, 0]).err(), Some(NoEntry::Malformed));
     }
 
-    /// A batch of another node is whole, or it is refused: every cut, more bytes, a list that is not there.
     #[test]
-    fn batch_of_another_node_is_checked() {
+    fn check_rejects_truncated_padded_or_inconsistent_batch() {
         let whole = batch(5);
         assert_eq!(Batch::check(&whole).map(|id| id.sequence), Ok(5));
         for length in 0..whole.len() {

@@ -1,6 +1,6 @@
-//! The error codes of the ZooKeeper protocol: answers to a client, never failures of the node.
+//! Error codes of the ZooKeeper protocol. They are returned to clients and never indicate a node failure.
 
-/// An error code as it travels in a reply header (`err i32`).
+/// The `err` field of a response header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct ErrorCode(pub i32);
 
@@ -25,7 +25,7 @@ impl ErrorCode {
     pub const NOT_READ_ONLY: Self = Self(-119);
     pub const NO_WATCHER: Self = Self(-121);
     pub const RECONFIG_DISABLED: Self = Self(-123);
-    /// The client has to authenticate first; the name is from when SASL was the only way.
+    /// The client must authenticate first. Despite the name, any required scheme applies.
     pub const SESSION_CLOSED_REQUIRE_SASL_AUTH: Self = Self(-124);
     pub const QUOTA_EXCEEDED: Self = Self(-125);
     pub const THROTTLED_OP: Self = Self(-127);

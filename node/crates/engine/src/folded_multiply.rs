@@ -1,6 +1,6 @@
-//! The one step of every hash here: fast, and the same on every machine.
+//! The mixing function of the engine's non-cryptographic hashes. Its result is the same on every platform.
 
-/// The two halves of the full product, folded: one multiplication mixes every bit.
+/// Returns the XOR of the high and low halves of the 128-bit product.
 #[inline]
 pub const fn folded_multiply(left: u64, right: u64) -> u64 {
     let product = (left as u128) * (right as u128);

@@ -1,17 +1,22 @@
-//! The data path of a RaftKeeper node: ZooKeeper frames in, whole replies out.
+//! The data path of a RaftKeeper node: it turns ZooKeeper request frames into log entries and responses.
 //!
-//! | module | what it is |
+//! | module | purpose |
 //! |---|---|
-//! | [`jute`] | the wire serialisation |
+//! | [`jute`] | wire serialization |
 //! | [`ops`], [`error`] | operation and error codes |
-//! | [`entry`] | the payload of a log entry: a batch of requests |
-//! | [`store`] | znodes in memory: blocks, slots, the index, the walk of a snapshot |
-//! | [`machine`] | the replicated state: tree, ACLs, sessions; the order of checks; no clock |
-//! | [`zookeeper_format`] | files of other servers: read into a machine, and written from one |
-//! | [`front`] | what is local to a node: connections, order within a session, watches, replies |
+//! | [`entry`] | the payload of a log entry |
+//! | [`wal`] | the on-disk format of the write-ahead log |
+//! | [`store`] | compact in-memory storage of znodes |
+//! | [`machine`] | the replicated state machine: tree, ACLs and sessions |
+//! | [`front`] | node-local state: connections, request ordering, watches and responses |
+//! | [`zookeeper_format`] | reading and writing ZooKeeper's snapshots and transaction logs |
 //!
-//! The engine promises: the same entries give the same state on every node; a request is answered
-//! once and in order; no input panics; nothing here reads a clock, a file or a random number.
+//! Invariants:
+//!
+//! - The same entries produce the same state on every member.
+//! - Each request gets one response, in order.
+//! - No input causes a panic.
+//! - This crate never reads a clock, a file or a random number.
 #![forbid(unsafe_code)]
 
 pub mod auth;

@@ -1,4 +1,4 @@
-//! Operation codes: those a client may send, ClickHouse's among them, and ours that only a node puts into the log.
+//! Operation codes of ZooKeeper, ClickHouse Keeper's extensions, and RaftKeeper's own.
 
 pub const CREATE: i32 = 1;
 pub const DELETE: i32 = 2;
@@ -29,7 +29,7 @@ pub const GET_ALL_CHILDREN_NUMBER: i32 = 104;
 pub const SET_WATCHES2: i32 = 105;
 pub const ADD_WATCH: i32 = 106;
 pub const WHO_AM_I: i32 = 107;
-/// From here to `LIST_RECURSIVE`: what ClickHouse Keeper has beyond ZooKeeper.
+/// The first of ClickHouse Keeper's extensions, which end with `LIST_RECURSIVE`.
 pub const FILTERED_LIST: i32 = 500;
 pub const CHECK_NOT_EXISTS: i32 = 501;
 pub const CREATE_IF_NOT_EXISTS: i32 = 502;
@@ -41,8 +41,8 @@ pub const LIST_RECURSIVE: i32 = 507;
 /// Writes znodes with their metadata; for superusers only. Body: see `machine/import.rs`. This and the next two
 /// operations are RaftKeeper's own.
 pub const IMPORT: i32 = 7000;
-/// No body. Response: whether the client is a superuser bool, whether all members support `IMPORT` bool, the longest
-/// request i32, the file of the node's superuser token str.
+/// Reports whether the client can import. No body. Response: is superuser bool, all members support `IMPORT` bool,
+/// maximum request size i32, path of the superuser token file str.
 pub const IMPORT_STATUS: i32 = 7001;
 /// Like `GET_ACL`, but the owner in the Stat also identifies containers and TTL znodes.
 pub const GET_ACL_AND_TYPE: i32 = 7002;
@@ -50,18 +50,18 @@ pub const CREATE_SESSION: i32 = -10;
 pub const CLOSE_SESSION: i32 = -11;
 pub const ERROR: i32 = -1;
 
-/// In the log only: a session (re)attached to a connection, which thereby owns it. Body: none.
+/// Log only: makes a connection the owner of an existing session. Body: an optional new timeout, i32.
 pub const ATTACH_SESSION: i32 = -1001;
-/// In the log only: sessions whose deadline passed. Body: vec of (session i64, origin u64, conn u64), the owner
-/// being the one whose silence was noticed.
+/// Log only: expires sessions. Body: a vector of (session i64, origin u64, conn u64), where origin and conn identify
+/// the owner at the time of the decision.
 pub const EXPIRE_SESSIONS: i32 = -1002;
-/// In the log only, the first command of a new cluster. Body: cluster id buf(16), secret buf(32), first session id i64.
+/// Log only: the first request of a new cluster. Body: cluster ID buf(16), secret buf(32), first session ID i64.
 pub const BOOTSTRAP: i32 = -1003;
-/// In the log only: an empty container or outlived TTL node, checked again at apply. Body: path str, czxid i64, and
-/// optionally the milliseconds after which a container may go that never had a child, i64.
+/// Log only: deletes an empty container or expired TTL znode, if it still qualifies. Body: path str, czxid i64, and
+/// optionally the lifetime of unused containers in milliseconds, i64.
 pub const COLLECT: i32 = -1004;
-/// In the log only: a multi that asks for TTL znodes, by way of a node where they are off. Its body is as it came;
-/// what asks for one fails at its turn, if nothing before it does. So it changes no znode.
+/// Log only: a multi that creates a TTL znode, received by a member that has TTLs disabled. The body is unchanged. It
+/// always fails, at the TTL operation or earlier.
 pub const MULTI_WITHOUT_TTL: i32 = -1005;
-/// In the log only: replaces the members' memory capacities. Body: see `machine/capacity.rs`.
+/// Log only: replaces the members' memory capacities. Body: see `machine/capacity.rs`.
 pub const SET_CAPACITIES: i32 = -1006;

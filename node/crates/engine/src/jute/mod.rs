@@ -1,7 +1,7 @@
-//! Jute, the serialisation of the ZooKeeper protocol: big-endian, length-prefixed.
+//! Jute, the serialization format of the ZooKeeper protocol: big-endian and length-prefixed.
 //!
-//! `i32` length −1 is null for buffers, strings and vectors. A reader never allocates for a length
-//! it was told: it lends slices of the bytes it has.
+//! A length of −1 encodes a null buffer, string or vector. The reader returns slices of its input and never allocates
+//! based on an untrusted length.
 
 mod reader;
 mod writer;

@@ -1,21 +1,25 @@
-//! Reads jute fields from a slice, and lends what it finds.
+//! Zero-copy decoding of Jute fields.
 
-/// The bytes do not hold the field that was asked for.
+/// The input is truncated or is not a valid encoding of the requested field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Malformed;
 
 /// A cursor over one request or record.
+///
+/// # Errors
+/// Every read returns [`Malformed`] if the input is too short, a length is invalid, or a string is not UTF-8.
 #[derive(Clone, Copy, Debug)]
 pub struct Reader<'a> {
     rest: &'a [u8],
 }
 
+#[allow(clippy::missing_errors_doc, reason = "documented once, on the type")]
 impl<'a> Reader<'a> {
     pub const fn new(bytes: &'a [u8]) -> Self {
         Self { rest: bytes }
     }
 
-    /// The bytes not read yet.
+    /// Returns the unread bytes.
     pub const fn rest(&self) -> &'a [u8] {
         self.rest
     }
@@ -40,7 +44,7 @@ impl<'a> Reader<'a> {
         Ok(u8::from_be_bytes(self.array()?))
     }
 
-    /// One byte; Java's `DataInput.readBoolean` takes every non-zero byte for true, and so do we.
+    /// Reads a boolean. As in Java's `DataInput.readBoolean`, any non-zero byte is true.
     pub fn bool(&mut self) -> Result<bool, Malformed> {
         Ok(self.u8()? != 0)
     }
@@ -65,7 +69,7 @@ impl<'a> Reader<'a> {
         Ok(u64::from_be_bytes(self.array()?))
     }
 
-    /// A buffer: `None` for null (length −1). Any other negative length is malformed.
+    /// Reads a buffer, or `None` for null.
     pub fn buf(&mut self) -> Result<Option<&'a [u8]>, Malformed> {
         let length = self.i32()?;
         if length == -1 {
@@ -75,20 +79,20 @@ impl<'a> Reader<'a> {
         self.take(length).map(Some)
     }
 
-    /// A string as its UTF-8 bytes; null reads as "" (kazoo encodes an empty string as null).
+    /// Reads a string. Null is returned as "", because kazoo encodes empty strings as null.
     pub fn string(&mut self) -> Result<&'a str, Malformed> {
         let bytes = self.buf()?.unwrap_or_default();
         core::str::from_utf8(bytes).map_err(|_| Malformed)
     }
 
-    /// The path of a request. Null is no path, not even a bad one: the request is malformed.
+    /// Reads a request's path. Unlike `string`, it rejects null as malformed.
     pub fn path(&mut self) -> Result<&'a str, Malformed> {
         let bytes = self.buf()?.ok_or(Malformed)?;
         core::str::from_utf8(bytes).map_err(|_| Malformed)
     }
 
-    /// The count in front of a vector; null reads as `None`. Each item takes at least one byte, so a
-    /// count larger than what is left is malformed before anything is allocated for it.
+    /// Reads a vector's item count, or `None` for null. A count above the number of remaining bytes is malformed, so
+    /// callers can safely allocate for it.
     pub fn vec_len(&mut self) -> Result<Option<usize>, Malformed> {
         let count = self.i32()?;
         if count == -1 {

@@ -1,6 +1,6 @@
-//! Appends jute fields to a byte vector.
+//! Encoding of Jute fields.
 
-/// Jute fields, appended to any `Vec<u8>`.
+/// Appends Jute fields to a `Vec<u8>`.
 pub trait Writer {
     fn put_u8(&mut self, value: u8);
     fn put_bool(&mut self, value: bool);
@@ -9,7 +9,7 @@ pub trait Writer {
     fn put_u32(&mut self, value: u32);
     fn put_i64(&mut self, value: i64);
     fn put_u64(&mut self, value: u64);
-    /// A buffer; `None` is null (length −1).
+    /// Appends a buffer. `None` is encoded as null.
     fn put_buf(&mut self, value: Option<&[u8]>);
     fn put_string(&mut self, value: &str);
 }

@@ -1,12 +1,11 @@
-//! Memory for blocks: pages cut into cells of one size class, and larger blocks on their own.
+//! A slab allocator for znode blocks. Small blocks share pages of one size class; large ones are allocated separately.
 //!
-//! A page whose cells are all free goes back and may serve another class, or leaves for the system allocator. A block
-//! moves only when its owner rewrites it or compaction drains its page.
+//! An empty page is reused for any class or returned to the system allocator. A block moves only when its znode is
+//! rewritten or compaction drains its page.
 //!
-//! Handles are u32: a page and an 8-byte unit in it, or with the
-//! top bit an entry in the table of large blocks. When the pages that a handle can name are used up, small blocks go
-//! to that table as well, so storing never fails because of what one node did before. Otherwise the states of members
-//! could differ.
+//! A handle is a u32: either a page number and an 8-byte unit within it or, with the top bit set, an index into the
+//! table of large blocks. When page numbers run out, small blocks also go into that table. Allocation must never fail
+//! because of one member's history, or the members' states would diverge.
 
 use super::chunked::Chunked;
 use super::slots::NIL;
@@ -14,16 +13,16 @@ use super::slots::NIL;
 const PAGE_BYTES: usize = 32 * 1024;
 const UNIT_BYTES: usize = 8;
 const UNIT_BITS: u32 = (PAGE_BYTES / UNIT_BYTES).ilog2();
-/// Every page that a handle without the top bit can name: 16 GiB.
+/// The number of pages that a handle can address, 16 GiB in total.
 const PAGES_MAX: u32 = 1 << (31 - UNIT_BITS);
 const LARGE: u32 = 1 << 31;
-/// Blocks above this have an allocation of their own: a page would hold too few of them.
+/// Larger blocks are allocated separately, because too few would fit in a page.
 const SMALL_BYTES_MAX: usize = 4096;
-/// Classes up to this size are 8 bytes apart, the ones above an eighth of their power of two.
+/// Size classes are 8 bytes apart up to this size. Above it there are eight classes per power of two.
 const FINE_BYTES_MAX: usize = 256;
 const FINE_CLASSES: usize = FINE_BYTES_MAX / UNIT_BYTES;
 const CLASSES: usize = class_of(SMALL_BYTES_MAX) + 1;
-/// Empty pages kept, so that a few znodes that come and go do not call the system each time.
+/// Empty pages to keep, so that small fluctuations do not call the system allocator.
 const SPARE_PAGES_MAX: usize = 16;
 /// Large allocations are multiples of this, so that a value may grow a little in place.
 const LARGE_STEP_BYTES: usize = 512;
@@ -54,17 +53,17 @@ const fn usable_bytes(class: usize) -> usize {
     PAGE_BYTES - PAGE_BYTES % class_bytes(class)
 }
 
-/// One page. Empty `bytes` mean that this page number is free, `next` being the next free one.
+/// A page of cells. If `bytes` is empty, the page number is unused and `next` links to the next unused one.
 #[derive(Clone)]
 struct Page {
     bytes: Box<[u8]>,
     class: u16,
     live: u16,
-    /// The first free cell, as its unit; each free cell keeps the next one in its first two bytes.
+    /// The unit of the first free cell. Each free cell stores the next one in its first two bytes.
     free: u16,
     /// Units from here on were never used.
     unused: u16,
-    /// The pages before and after in the list of this class's pages that have room.
+    /// Links in the list of this class's pages that have free cells.
     prev: u32,
     next: u32,
     /// Compaction is emptying this page. It is in no list and receives no new blocks.
@@ -86,7 +85,7 @@ impl Page {
         }
     }
 
-    const fn has_room(&self) -> bool {
+    const fn has_free_cell(&self) -> bool {
         let cell = class_bytes(self.class as usize);
         self.free != NO_CELL || self.unused as usize * UNIT_BYTES + cell <= PAGE_BYTES
     }
@@ -123,8 +122,8 @@ pub(super) struct Arena {
     pages: Chunked<Page, 256>,
     pages_end: u32,
     pages_free: u32,
-    /// For each class the first page with room.
-    room: [u32; CLASSES],
+    /// For each class the first page with a free cell.
+    partial: [u32; CLASSES],
     /// For each class the bytes of free cells, excluding pages that are draining.
     free_bytes: [usize; CLASSES],
     /// For each class the bytes of blocks in draining pages, which will need free cells elsewhere.
@@ -143,7 +142,7 @@ impl Arena {
             pages: Chunked::new(),
             pages_end: 0,
             pages_free: NIL,
-            room: [NIL; CLASSES],
+            partial: [NIL; CLASSES],
             free_bytes: [0; CLASSES],
             reserved_bytes: [0; CLASSES],
             spare: Vec::new(),
@@ -155,13 +154,13 @@ impl Arena {
         }
     }
 
-    /// An arena of fewer pages, to see what happens when they are used up.
+    /// Creates an arena with few pages, for testing exhaustion.
     #[cfg(test)]
     pub(super) fn with_pages_max(pages_max: u32) -> Self {
         Self { pages_max, ..Self::new() }
     }
 
-    /// The bytes of a block, and whatever follows it in its page.
+    /// Returns a block's bytes, followed by the rest of its page.
     #[inline]
     pub(super) fn get(&self, handle: u32) -> &[u8] {
         if handle & LARGE != 0 {
@@ -171,7 +170,7 @@ impl Arena {
         page.and_then(|page| page.bytes.get(unit_of(handle) * UNIT_BYTES..)).unwrap_or_default()
     }
 
-    /// The same, to change fields of a block without changing its length.
+    /// Like `get`, for changing a block's fields in place.
     #[inline]
     pub(super) fn get_mut(&mut self, handle: u32) -> &mut [u8] {
         if handle & LARGE != 0 {
@@ -183,20 +182,22 @@ impl Arena {
         bytes.unwrap_or_default()
     }
 
-    /// Stores a block, in the place of `old` if it fits there, and returns its handle. `old` may be
-    /// `NIL`; it is freed if it is not used again. A new place has `room` more bytes, for without
-    /// them the first change of each znode would move it to the next class, and leave a hole.
-    pub(super) fn store(&mut self, old: u32, block: &[u8], room: usize) -> u32 {
+    /// Stores a block and returns its handle. It reuses the cell of `old` if it fits, and otherwise frees `old`, which
+    /// may be `NIL`.
+    ///
+    /// A new cell gets `slack` extra bytes. Without them, the first update of every znode would move it to the next
+    /// size class and leave a hole.
+    pub(super) fn store(&mut self, old: u32, block: &[u8], slack: usize) -> u32 {
         let handle = if old != NIL && self.fits(old, block.len()) {
             old
         } else {
             if old != NIL {
                 self.free(old);
             }
-            self.allocate(block.len() + room)
+            self.allocate(block.len() + slack)
         };
-        if let Some(place) = self.get_mut(handle).get_mut(..block.len()) {
-            place.copy_from_slice(block);
+        if let Some(cell) = self.get_mut(handle).get_mut(..block.len()) {
+            cell.copy_from_slice(block);
         }
         handle
     }
@@ -208,7 +209,7 @@ impl Arena {
         }
         let id = handle >> UNIT_BITS;
         let Some(page) = self.pages.get_mut(id) else { return };
-        let had_room = page.has_room();
+        let had_free_cell = page.has_free_cell();
         page.free_cell(unit_of(handle) as u16);
         let (empty, class) = (page.live == 0, page.class as usize);
         if page.is_draining {
@@ -222,7 +223,7 @@ impl Arena {
         if empty {
             self.free_bytes[class] -= usable_bytes(class);
         }
-        match (had_room, empty) {
+        match (had_free_cell, empty) {
             (true, true) => {
                 self.unlink(id);
                 self.release_page(id);
@@ -247,8 +248,8 @@ impl Arena {
     pub(super) fn drain_if_redundant(&mut self, id: u32) {
         let Some(page) = self.pages.get_mut(id) else { return };
         let class = page.class as usize;
-        let is_listed = page.live > 0 && !page.is_draining && page.has_room();
-        // Its own free cells and those reserved for its blocks add up to one page.
+        let is_listed = page.live > 0 && !page.is_draining && page.has_free_cell();
+        // The page's free cells and the cells reserved for its blocks add up to one page.
         if is_listed && self.free_bytes[class] >= self.reserved_bytes[class] + usable_bytes(class) {
             let live_bytes = page.live as usize * class_bytes(class);
             page.is_draining = true;
@@ -271,20 +272,20 @@ impl Arena {
         Some((self.store(NIL, scratch, 0), bytes))
     }
 
-    /// Bytes of memory held.
+    /// Returns the allocated memory.
     pub(super) const fn bytes(&self) -> usize {
         self.held + self.pages.bytes() + self.large.bytes()
     }
 
-    /// Whether a block fits without wasting more than a quarter, or two units.
+    /// Returns whether a block fits in a cell without wasting more than a quarter of it, or two units.
     fn fits(&self, handle: u32, bytes: usize) -> bool {
-        let has = if handle & LARGE == 0 {
+        let capacity = if handle & LARGE == 0 {
             let page = self.pages.get(handle >> UNIT_BITS);
             page.map_or(0, |page| class_bytes(page.class as usize))
         } else {
             self.get(handle).len()
         };
-        bytes <= has && has - bytes <= (has / 4).max(2 * UNIT_BYTES)
+        bytes <= capacity && capacity - bytes <= (capacity / 4).max(2 * UNIT_BYTES)
     }
 
     fn allocate(&mut self, bytes: usize) -> u32 {
@@ -292,19 +293,19 @@ impl Arena {
             return self.allocate_large(bytes);
         }
         let class = class_of(bytes);
-        let Some(id) = self.page_with_room(class) else { return self.allocate_large(bytes) };
+        let Some(id) = self.page_with_free_cell(class) else { return self.allocate_large(bytes) };
         let Some(page) = self.pages.get_mut(id) else { return NIL };
         let unit = page.take_cell();
         self.free_bytes[class] -= class_bytes(class);
-        if !page.has_room() {
+        if !page.has_free_cell() {
             self.unlink(id);
         }
         (id << UNIT_BITS) | u32::from(unit)
     }
 
-    fn page_with_room(&mut self, class: usize) -> Option<u32> {
-        if self.room[class] != NIL {
-            return Some(self.room[class]);
+    fn page_with_free_cell(&mut self, class: usize) -> Option<u32> {
+        if self.partial[class] != NIL {
+            return Some(self.partial[class]);
         }
         let id = if self.pages_free == NIL {
             if self.pages_end >= self.pages_max {
@@ -343,7 +344,7 @@ impl Arena {
     }
 
     fn link(&mut self, id: u32, class: usize) {
-        let next = std::mem::replace(&mut self.room[class], id);
+        let next = std::mem::replace(&mut self.partial[class], id);
         if let Some(page) = self.pages.get_mut(id) {
             (page.prev, page.next) = (NIL, next);
         }
@@ -357,7 +358,7 @@ impl Arena {
         let (prev, next, class) = (page.prev, page.next, page.class as usize);
         match self.pages.get_mut(prev) {
             Some(before) => before.next = next,
-            None => self.room[class] = next,
+            None => self.partial[class] = next,
         }
         if let Some(after) = self.pages.get_mut(next) {
             after.prev = prev;
@@ -399,9 +400,8 @@ const fn unit_of(handle: u32) -> usize {
 mod tests {
     use super::*;
 
-    /// Every size has the smallest class that holds it.
     #[test]
-    fn a_class_holds_its_sizes_and_wastes_an_eighth_at_most() {
+    fn size_class_is_the_smallest_fit_and_wastes_at_most_an_eighth() {
         for bytes in 1..=SMALL_BYTES_MAX {
             let class = class_of(bytes);
             assert!(class_bytes(class) >= bytes);
@@ -411,9 +411,8 @@ mod tests {
         }
     }
 
-    /// A freed page serves another class, or goes back to the system.
     #[test]
-    fn freed_pages_serve_another_class() {
+    fn freed_pages_are_released_or_reused_by_another_class() {
         let mut arena = Arena::new();
         let small: Vec<u32> = (0..100_000).map(|_| arena.store(NIL, &[7; 96], 0)).collect();
         let full = arena.bytes();
@@ -427,9 +426,8 @@ mod tests {
         assert!(other.iter().all(|&handle| arena.get(handle)[..200] == [7; 200]));
     }
 
-    /// Without pages left, small blocks are kept as large ones.
     #[test]
-    fn used_up_pages_do_not_stop_storing() {
+    fn small_blocks_are_stored_as_large_when_pages_run_out() {
         let mut arena = Arena::with_pages_max(2);
         let handles: Vec<u32> =
             (0..2000_u16).map(|n| arena.store(NIL, &n.to_le_bytes().repeat(50), 0)).collect();

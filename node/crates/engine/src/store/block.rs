@@ -1,4 +1,4 @@
-//! How a znode is written: as a block in memory, and as a record of a snapshot.
+//! The encoding of a znode: as a block in memory, and as a record in a snapshot.
 //!
 //! ```text
 //! block  = flags u8, [DIR: child_changes, first child u32, children u32], rest
@@ -10,9 +10,9 @@
 //!          [ACL: aversion v, acl v], [DATA: length v, data]
 //! ```
 //!
-//! Integers are big-endian; `v` is a LEB128 varint of the two's complement. Without DIR a znode has
-//! pzxid = czxid, creates 0 and no children; without DATA its data is null. A block is often read
-//! from a longer slice: it knows its own end. The name comes early, for the index compares it.
+//! Integers are big-endian, and `v` is a LEB128 varint of the two's complement. Without DIR, a znode has pzxid = czxid,
+//! creates = 0 and no children. Without DATA, its data is null. A block is self-delimiting, so it can be parsed from a
+//! longer slice. The name comes early because every index lookup compares it.
 
 use super::Meta;
 use super::slots::NIL;
@@ -31,10 +31,10 @@ const CHILD_CHANGES_AT: usize = 1;
 const LINKS_AT: usize = CHILD_CHANGES_AT + CHILD_CHANGES_BYTES;
 const DIR_BYTES: usize = CHILD_CHANGES_BYTES + LINKS_BYTES;
 
-/// A change within two million zxids, three days and 127 versions.
+/// Size of the CHANGED fields for an update within two million zxids, three days and 127 versions.
 const CHANGE_BYTES: usize = 3 + 4 + 1;
 
-/// The ends of a znode's list of children that it keeps itself.
+/// A znode's first child and its number of children.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Links {
     pub first: u32,
@@ -45,13 +45,13 @@ impl Links {
     pub(super) const NONE: Self = Self { first: u32::MAX, count: 0 };
 }
 
-/// What a block or a record says.
+/// A decoded block or record.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct View<'a> {
     pub name: &'a [u8],
     pub meta: Meta,
     pub data: Option<&'a [u8]>,
-    /// The bytes it takes.
+    /// Encoded size of the block.
     pub length: usize,
 }
 
@@ -111,7 +111,7 @@ pub(super) fn encode(
     }
 }
 
-/// The bytes that a first change of the znode will add, as a rule: mzxid, mtime and version.
+/// Returns how many bytes the znode's first update typically adds, or 0 if it was already updated.
 pub(super) fn room_to_change(block: &[u8]) -> usize {
     if block.first().is_some_and(|flags| flags & CHANGED != 0) { 0 } else { CHANGE_BYTES }
 }
@@ -128,7 +128,7 @@ pub(super) fn parse(block: &[u8]) -> Result<View<'_>, Malformed> {
     Ok(view)
 }
 
-/// The name alone, for the index.
+/// Decodes only the name, for index lookups.
 #[inline]
 pub(super) fn name(block: &[u8]) -> &[u8] {
     let is_dir = block.first().is_some_and(|flags| flags & DIR != 0);
@@ -137,7 +137,7 @@ pub(super) fn name(block: &[u8]) -> &[u8] {
     varint(&mut reader).and_then(|length| reader.take(length as usize)).unwrap_or_default()
 }
 
-/// The links of a znode; `None` if its block has no room for them.
+/// Returns a block's child links, or `None` if it has no DIR section.
 #[inline]
 pub(super) fn links(block: &[u8]) -> Option<Links> {
     let flags = block.first()?;
@@ -148,23 +148,23 @@ pub(super) fn links(block: &[u8]) -> Option<Links> {
     Some(Links { first: reader.u32().ok()?, count: reader.u32().ok()? })
 }
 
-/// Changes the links of a block that has them.
+/// Updates the child links of a block that has a DIR section.
 pub(super) fn set_links(block: &mut [u8], links: Links) {
-    if let Some(place) = block.get_mut(LINKS_AT..LINKS_AT + LINKS_BYTES) {
-        place[..4].copy_from_slice(&links.first.to_be_bytes());
-        place[4..].copy_from_slice(&links.count.to_be_bytes());
+    if let Some(field) = block.get_mut(LINKS_AT..LINKS_AT + LINKS_BYTES) {
+        field[..4].copy_from_slice(&links.first.to_be_bytes());
+        field[4..].copy_from_slice(&links.count.to_be_bytes());
     }
 }
 
-/// Changes pzxid and creates of a block that has links.
+/// Updates pzxid and creates in a block that has a DIR section.
 pub(super) fn set_child_changes(block: &mut [u8], pzxid: i64, creates: i32) {
-    if let Some(place) = block.get_mut(CHILD_CHANGES_AT..CHILD_CHANGES_AT + CHILD_CHANGES_BYTES) {
-        place[..8].copy_from_slice(&pzxid.to_be_bytes());
-        place[8..].copy_from_slice(&creates.to_be_bytes());
+    if let Some(field) = block.get_mut(CHILD_CHANGES_AT..CHILD_CHANGES_AT + CHILD_CHANGES_BYTES) {
+        field[..8].copy_from_slice(&pzxid.to_be_bytes());
+        field[8..].copy_from_slice(&creates.to_be_bytes());
     }
 }
 
-/// Appends the record of a block.
+/// Appends a block as a snapshot record.
 pub(super) fn put_record(out: &mut Vec<u8>, slot: u32, parent: u32, previous: u32, block: &[u8]) {
     let length = parse(block).map_or(0, |view| view.length);
     let block = block.get(..length).unwrap_or_default();
@@ -183,7 +183,7 @@ pub(super) fn put_record(out: &mut Vec<u8>, slot: u32, parent: u32, previous: u3
     out.extend_from_slice(rest);
 }
 
-/// Reads one record, its length field included. What it says is bounded by the bytes it has.
+/// Decodes one snapshot record, including its length field.
 pub(super) fn parse_record<'a>(reader: &mut Reader<'a>) -> Result<Record<'a>, Malformed> {
     let length = reader.u32()? as usize;
     let mut body = Reader::new(reader.take(length)?);
@@ -253,7 +253,7 @@ fn varint(reader: &mut Reader) -> Result<u64, Malformed> {
         let byte = reader.u8()?;
         value |= u64::from(byte & 0x7F) << shift;
         if byte < 0x80 {
-            // The tenth byte has one bit to give.
+            // The tenth byte may contribute only one bit.
             return if shift == 63 && byte > 1 { Err(Malformed) } else { Ok(value) };
         }
     }

@@ -1,14 +1,13 @@
-//! The list of a znode's children, and the walk over all that is below a znode.
+//! Child lists and subtree traversal.
 //!
-//! Siblings are linked both ways through their slots; the parent's block keeps the first child and
-//! the count, and the first child's `prev` is the last one. So listing follows one chain, and
-//! linking and unlinking touch three slots at the most.
+//! Siblings form a doubly linked list through their slots. The parent's block stores the first child and the count, and
+//! the first child's `prev` points to the last. Linking or unlinking a child touches at most three slots.
 
 use super::block::{self, Links};
 use super::slots::{AWAITED, NIL};
 use super::{Change, NodeId, Store};
 
-/// The children of one znode, in the order of their creation.
+/// An iterator over a znode's children, in creation order.
 #[derive(Clone)]
 pub struct Children<'a> {
     store: &'a Store,
@@ -34,7 +33,7 @@ impl Iterator for Children<'_> {
 
 impl ExactSizeIterator for Children<'_> {}
 
-/// A step of the walk over everything below a znode.
+/// A step of a depth-first traversal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
     Enter(u32),
@@ -51,8 +50,7 @@ impl Store {
         Children { store: self, next: links.first, left: links.count }
     }
 
-    /// The znode behind this one in the subtree of `top`, if parents come before their children; `None` behind the
-    /// last.
+    /// Returns the znode after `id` in a pre-order traversal of the subtree at `top`, or `None` at the end.
     pub fn next_below(&self, top: NodeId, id: NodeId) -> Option<NodeId> {
         let mut step = Step::Enter(id.0);
         loop {
@@ -118,14 +116,14 @@ impl Store {
             self.save_for_readers(slot.prev);
             self.slots.edit(slot.prev, |before| before.next = slot.next);
         }
-        // The last one's `next` is NIL, and its `prev` is then kept by the first.
+        // If this was the last child, update the first child's `prev`, which points to the last.
         let after = if slot.next == NIL { links.first } else { slot.next };
         self.slots.edit(after, |found| found.prev = slot.prev);
         links.count = links.count.saturating_sub(1);
         self.set_links(slot.parent, links);
     }
 
-    /// Rewrites the block of a znode that had no room for links yet.
+    /// Sets a znode's child links, rewriting its block if it has no DIR section yet.
     pub(super) fn set_links(&mut self, id: u32, links: Links) {
         let handle = self.slots.get(id).block;
         if handle == NIL {

@@ -1,9 +1,9 @@
-//! A table that grows by whole chunks: nothing it holds is ever moved, so growing never pauses.
+//! A sparse array that grows by whole chunks, so that growing never moves items or causes a long pause.
 //!
-//! A chunk may be absent (a restored snapshot may use far apart slots); what is absent reads as
-//! `None`. Only the list of chunks is reallocated: 16 bytes for every `CHUNK` items.
+//! Chunks can be absent, because a restored snapshot may use widely separated slots. Their items read as `None`. Only
+//! the list of chunks is reallocated, at 16 bytes per chunk.
 
-/// `CHUNK` items to a chunk, a power of two.
+/// `CHUNK` is the number of items per chunk, and must be a power of two.
 pub(super) struct Chunked<T, const CHUNK: usize> {
     chunks: Vec<Box<[T]>>,
     present: usize,
@@ -26,7 +26,7 @@ impl<T: Clone, const CHUNK: usize> Chunked<T, CHUNK> {
         self.chunks.get_mut(at / CHUNK)?.get_mut(at % CHUNK)
     }
 
-    /// Makes the chunk that holds `at`, full of `empty`, unless it is there.
+    /// Allocates the chunk that holds `at`, filled with `empty`, unless it is present.
     pub(super) fn ensure(&mut self, at: u32, empty: &T) {
         let chunk = at as usize / CHUNK;
         if self.chunks.len() <= chunk {
@@ -45,7 +45,7 @@ impl<T: Clone, const CHUNK: usize> Chunked<T, CHUNK> {
         }
     }
 
-    /// Bytes of memory held.
+    /// Returns the allocated memory.
     pub(super) const fn bytes(&self) -> usize {
         self.present * CHUNK * size_of::<T>() + self.chunks.capacity() * size_of::<Box<[T]>>()
     }

@@ -12,7 +12,7 @@ use super::slots::NIL;
 use super::versions::{Version, Versions};
 use super::{ACCESS_STEPS, NodeId, ROOT, Store, Znode};
 
-/// A search among the saved values.
+/// Steps for one search among the saved values.
 const SEARCH_STEPS: usize = 10;
 
 #[derive(Default)]
@@ -20,7 +20,7 @@ pub(super) struct History {
     /// The pinned versions, and the owner of each.
     pins: BTreeMap<Version, u64>,
     last_version: u64,
-    /// By slot. `None` means that the slot was free.
+    /// Old znodes by slot. `None` means that the slot was free.
     znodes: Versions<u32, Option<Saved>>,
     /// The slots of znodes that were removed from the index, by parent and name.
     names: Versions<(u32, Box<[u8]>), u32>,

@@ -1,14 +1,14 @@
-//! Finds a child by (parent, name): linear hashing over the slots' own chains.
+//! A hash index from (parent, name) to slot. It uses linear hashing, with chains threaded through the slots.
 //!
-//! The table grows by one bucket for one inserted znode and so never rehashes as a whole. It keeps
-//! one u32 for a bucket, and about one znode in each. Compaction shrinks it one bucket at a time.
+//! The table grows by one bucket per inserted znode, so it never rehashes all at once. A bucket is one u32 and holds
+//! about one znode. Compaction shrinks the table one bucket at a time.
 
 use super::chunked::Chunked;
 use super::sip_hash::SipHash;
 use super::slots::{NIL, Slots};
 
 const CHUNK: usize = 4096;
-/// The buckets of an empty store: one chunk.
+/// The number of buckets in an empty store.
 const BUCKETS_MIN: u32 = CHUNK as u32;
 
 pub(super) struct Index {
@@ -26,8 +26,7 @@ impl Index {
         Self { heads, base: BUCKETS_MIN, buckets: BUCKETS_MIN, hash: SipHash::new(seed) }
     }
 
-    /// The hash of a znode's place. It decides how soon a znode is found, and nothing that anybody
-    /// sees: members have different seeds.
+    /// Hashes a znode's parent and name. Members use different seeds, so the hash must not affect any visible result.
     #[inline]
     pub(super) fn tag(&self, parent: u32, name: &[u8]) -> u32 {
         self.hash.hash(u64::from(parent), name) as u32
@@ -39,14 +38,13 @@ impl Index {
         if wide < self.buckets { wide } else { tag & (self.base - 1) }
     }
 
-    /// The first slot of the chain that a znode of this tag is in.
+    /// Returns the first slot in the chain for this tag.
     #[inline]
     pub(super) fn first(&self, tag: u32) -> u32 {
         self.heads.get(self.bucket(tag)).copied().unwrap_or(NIL)
     }
 
-    /// Puts a slot, its tag set, into its chain, and grows by a bucket when there are fewer buckets
-    /// than znodes.
+    /// Inserts a slot whose tag is set. Adds a bucket if there are now more znodes than buckets.
     pub(super) fn insert(&mut self, slots: &mut Slots, slot: u32) {
         self.push(slots, self.bucket(slots.get(slot).tag), slot);
         if slots.live() > self.buckets {
@@ -54,7 +52,7 @@ impl Index {
         }
     }
 
-    /// Grows an empty index at once to what `count` znodes need.
+    /// Sizes an empty index for `count` znodes.
     pub(super) fn reserve(&mut self, count: u32) {
         let buckets = count.max(BUCKETS_MIN);
         for chunk in (0..buckets).step_by(CHUNK) {
@@ -65,17 +63,17 @@ impl Index {
     }
 
     pub(super) fn remove(&mut self, slots: &mut Slots, slot: u32) {
-        let found = slots.get(slot);
-        let bucket = self.bucket(found.tag);
+        let entry = slots.get(slot);
+        let bucket = self.bucket(entry.tag);
         let mut at = self.heads.get(bucket).copied().unwrap_or(NIL);
         if at == slot {
-            self.set_head(bucket, found.chain);
+            self.set_head(bucket, entry.chain);
             return;
         }
         while at != NIL {
             let chain = slots.get(at).chain;
             if chain == slot {
-                slots.edit(at, |before| before.chain = found.chain);
+                slots.edit(at, |before| before.chain = entry.chain);
                 return;
             }
             at = chain;
@@ -114,7 +112,7 @@ impl Index {
         self.bucket(self.tag(parent, name))
     }
 
-    /// How many znodes are looked at for the last one of the longest chain.
+    /// Returns the length of the longest chain.
     #[cfg(test)]
     pub(super) fn longest_chain(&self, slots: &Slots) -> usize {
         let length = |bucket| {
@@ -137,7 +135,7 @@ impl Index {
         self.set_head(bucket, slot);
     }
 
-    /// Adds one bucket, and shares out the chain of the bucket that held its znodes so far.
+    /// Adds one bucket and splits an existing bucket's chain between the two.
     fn split(&mut self, slots: &mut Slots) {
         let added = self.buckets;
         let old = added - self.base;

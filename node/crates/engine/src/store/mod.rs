@@ -1,20 +1,20 @@
-//! Znodes in memory: blocks, slots, the index, the walk of a snapshot.
+//! Compact in-memory storage of znodes.
 //!
-//! | file | what it is |
+//! | module | purpose |
 //! |---|---|
-//! | `mod` | the store: reads and changes of one znode |
-//! | `slots`, `chunked` | the table of slots, which ties a znode to its relatives |
-//! | `arena`, `block` | memory for blocks, and what is written in one |
-//! | `index`, `sip_hash` | finds a child by name |
-//! | `children` | lists of children, and the way through a subtree |
-//! | `compaction` | frees memory after deletes |
-//! | `subtree` | measures, detaches and frees a subtree |
+//! | `mod` | reading and changing single znodes |
+//! | `slots`, `chunked` | the slot table, which links a znode to its parent and siblings |
+//! | `arena`, `block` | allocation and encoding of znode contents |
+//! | `index`, `sip_hash` | looking up a child by name |
+//! | `children` | child lists and traversal |
+//! | `compaction` | freeing memory after deletes |
+//! | `subtree` | measuring, detaching and freeing a subtree |
 //! | `history`, `versions` | point-in-time views for long reads |
-//! | `walk`, `restore` | a snapshot out of a store that goes on changing, and back |
+//! | `walk`, `restore` | writing a snapshot during updates, and loading one |
 //!
-//! The store keeps what it is told: it knows no ACLs, sessions, zxids or rules of ZooKeeper. No
-//! call touches memory in proportion to the number of znodes, `restore_end` excepted, and every access
-//! is metered. A `NodeId` that is not live reads as an empty znode and never panics.
+//! The store does not interpret ACLs, sessions or zxids. Except for `restore_end`, no call takes time proportional to
+//! the number of znodes, and every access is metered. A stale `NodeId` reads as an empty znode and never causes a
+//! panic.
 
 mod arena;
 mod block;
@@ -48,20 +48,20 @@ use restore::Restore;
 use slots::{NIL, Slot, Slots};
 use walk::Walk;
 
-/// A slot: stable while the znode lives, used again after.
+/// A znode's slot number. It is stable while the znode exists, and may be reused afterwards.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Debug)]
 pub struct NodeId(pub u32);
 
 pub const ROOT: NodeId = NodeId(0);
 
-/// The scratch block above this is given back after use.
+/// A larger scratch buffer is released after use.
 const SCRATCH_BYTES_MAX: usize = 64 * 1024;
 
 /// Steps of work for reading one znode, and for adding, rewriting or removing one.
 const ACCESS_STEPS: usize = 2;
 const CHANGE_STEPS: usize = 16;
 
-/// Everything of a znode's Stat that is stored, and its ACL.
+/// The stored fields of a znode's `Stat`, and its ACL ID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct Meta {
     pub czxid: i64,
@@ -70,7 +70,7 @@ pub struct Meta {
     pub ctime: i64,
     pub mtime: i64,
     pub version: i32,
-    /// Creates of children so far (the stored cversion); wraps.
+    /// Number of children ever created, which ZooKeeper stores as the cversion. Wraps on overflow.
     pub creates: i32,
     pub aversion: i32,
     /// `ephemeralOwner` as ZooKeeper stores it: 0, a session, container `i64::MIN`, TTL `0xFF…`.
@@ -79,15 +79,15 @@ pub struct Meta {
     pub acl: u32,
 }
 
-/// The store holds as many znodes as it ever may, or the parent is not there.
+/// The store has reached its maximum number of znodes, or the given znode does not exist.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Full;
 
-/// The records of a snapshot do not make a tree.
+/// A snapshot's records are malformed or do not form a tree.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Damaged;
 
-/// All that is kept of one znode, read at once.
+/// A borrowed view of one znode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Znode<'a> {
     pub name: &'a [u8],
@@ -96,7 +96,7 @@ pub struct Znode<'a> {
     pub num_children: u32,
 }
 
-/// What a rewrite changes; `None` keeps what the znode has.
+/// The fields that a rewrite replaces. `None` keeps the current value.
 #[derive(Default)]
 struct Change<'a> {
     links: Option<Links>,
@@ -122,8 +122,9 @@ pub struct Store {
 }
 
 impl Store {
-    /// A store that holds only ROOT, with empty data. The seed keys the index, and must be nothing
-    /// that a client knows: names that collide under one seed do not under another.
+    /// Creates a store that holds only the root.
+    ///
+    /// `seed` keys the hash index. It must be secret, so that clients cannot choose colliding names.
     pub fn new(seed: u64) -> Self {
         let mut store = Self {
             slots: Slots::new(),
@@ -146,7 +147,7 @@ impl Store {
         store
     }
 
-    /// The znode at a valid absolute path.
+    /// Looks up a valid absolute path.
     pub fn lookup(&self, path: &str) -> Option<NodeId> {
         let names = path.as_bytes().strip_prefix(b"/")?;
         if names.is_empty() {
@@ -164,7 +165,7 @@ impl Store {
         self.find(parent.0, name, self.index.tag(parent.0, name)).map(NodeId)
     }
 
-    /// Everything of a znode in one read; `None` if it is not live.
+    /// Returns a znode, or `None` if it does not exist.
     pub fn read(&self, id: NodeId) -> Option<Znode<'_>> {
         self.at(None).read(id)
     }
@@ -173,7 +174,7 @@ impl Store {
         self.view(id.0).map(|view| view.meta).unwrap_or_default()
     }
 
-    /// The data; `None` is null, which differs from empty.
+    /// Returns a znode's data. `None` means null, which differs from empty.
     pub fn data(&self, id: NodeId) -> Option<&[u8]> {
         self.view(id.0)?.data
     }
@@ -182,7 +183,7 @@ impl Store {
         str::from_utf8(self.name_bytes(id)).unwrap_or_default()
     }
 
-    /// The name unchecked for UTF-8, which it is.
+    /// Returns a znode's name without revalidating it as UTF-8.
     pub fn name_bytes(&self, id: NodeId) -> &[u8] {
         self.block(id.0).map(block::name).unwrap_or_default()
     }
@@ -198,8 +199,10 @@ impl Store {
         self.at(None).push_path(id, out);
     }
 
-    /// Links a new znode under `parent`. The caller changes the parent's own `Meta`, and makes sure that no child of
-    /// this name exists.
+    /// Adds a child to `parent`. The caller must ensure that the name is unused, and update the parent's `Meta`.
+    ///
+    /// # Errors
+    /// Fails if the store is full or `parent` does not exist.
     pub fn insert(
         &mut self,
         parent: NodeId,
@@ -228,7 +231,7 @@ impl Store {
         Ok(NodeId(id))
     }
 
-    /// Removes a leaf. A znode with children, and the root, stay.
+    /// Removes a leaf. Does nothing for the root or a znode with children.
     pub fn remove(&mut self, id: NodeId) {
         let size = self.leaf_size(id, self.path_len(id.0));
         if self.num_children(id) == 0 && self.detach(id, size).is_some() {
@@ -236,7 +239,10 @@ impl Store {
         }
     }
 
-    /// Replaces data and meta in one rewrite, in place when the size class stays.
+    /// Replaces a znode's data and metadata, in place if they fit its cell.
+    ///
+    /// # Errors
+    /// Fails if the znode does not exist.
     pub fn set_data(&mut self, id: NodeId, data: Option<&[u8]>, meta: &Meta) -> Result<(), Full> {
         let Some(view) = self.view(id.0) else { return Err(Full) };
         let (old, new) = (view.data.map_or(0, <[u8]>::len), data.map_or(0, <[u8]>::len));
@@ -256,7 +262,7 @@ impl Store {
         self.save_for_readers(id.0);
         let (pzxid, creates) = (meta.pzxid, meta.creates);
         let handle = self.slots.get(id.0).block;
-        // A parent gets new child_changes with every child: those are at a fixed place.
+        // Fast path: these fields change with every child, so they have a fixed offset.
         let only_child_changes = *meta == Meta { pzxid, creates, ..old };
         if only_child_changes && block::links(self.arena.get(handle)).is_some() {
             block::set_child_changes(self.arena.get_mut(handle), pzxid, creates);
@@ -265,7 +271,7 @@ impl Store {
         }
     }
 
-    /// Znodes, the root counted.
+    /// Returns the number of znodes, including the root.
     pub const fn node_count(&self) -> u64 {
         (self.slots.live() - self.detached) as u64
     }
@@ -274,7 +280,7 @@ impl Store {
         &self.meter
     }
 
-    /// Bytes of all paths and data, as ZooKeeper's `approximate_data_size` counts them.
+    /// Returns the total size of all paths and data, like ZooKeeper's `approximate_data_size`.
     pub const fn data_bytes(&self) -> u64 {
         self.data_bytes
     }
@@ -284,24 +290,24 @@ impl Store {
         self.content_bytes
     }
 
-    /// Bytes of memory held.
+    /// Returns the allocated memory.
     pub fn memory_bytes(&self) -> u64 {
         let walk = self.walk.as_ref().map_or(0, Walk::bytes);
         (self.slots.bytes() + self.arena.bytes() + self.index.bytes() + walk) as u64
     }
 
-    /// Every live znode, in slot order.
+    /// Iterates over all znodes in slot order.
     pub fn ids(&self) -> impl Iterator<Item = NodeId> + '_ {
         let first = self.slots.next_live(0);
         std::iter::successors(first, |id| self.slots.next_live(id + 1)).map(NodeId)
     }
 
-    /// The first znode in the order of `ids` whose id is not below this one.
+    /// Returns the first znode whose ID is at least `from`.
     pub fn next_id(&self, from: u32) -> Option<NodeId> {
         self.slots.next_live(from).map(NodeId)
     }
 
-    /// The length of the longest chain of the index.
+    /// Returns the length of the longest hash chain in the index.
     #[cfg(test)]
     pub(crate) fn longest_chain(&self) -> usize {
         self.index.longest_chain(&self.slots)
@@ -325,7 +331,7 @@ impl Store {
         self.data(NodeId(id)).map_or(0, <[u8]>::len) as u64
     }
 
-    /// The length of the path of a znode, 0 for the root.
+    /// Returns the length of a znode's path, or 0 for the root.
     fn path_len(&self, id: u32) -> u64 {
         let (mut length, mut at) = (0, NodeId(id));
         while let Some(parent) = self.parent(at) {
@@ -352,7 +358,7 @@ impl Store {
         None
     }
 
-    /// Writes the block of a live znode anew.
+    /// Re-encodes a znode's block with the given changes.
     fn rewrite(&mut self, id: u32, change: &Change) {
         let mut scratch = std::mem::take(&mut self.scratch);
         scratch.clear();
@@ -366,12 +372,12 @@ impl Store {
         self.slots.edit(id, |slot| slot.block = handle);
     }
 
-    /// Stores the block that was written to `scratch`, in the place of `old` if it fits.
+    /// Stores the block in `scratch`, reusing the cell of `old` if it fits.
     fn store_scratch(&mut self, old: u32) -> u32 {
         self.meter.charge(CHANGE_STEPS);
         self.meter.charge_copy(2 * self.scratch.len());
-        let room = block::room_to_change(&self.scratch);
-        let handle = self.arena.store(old, &self.scratch, room);
+        let slack = block::room_to_change(&self.scratch);
+        let handle = self.arena.store(old, &self.scratch, slack);
         if self.scratch.capacity() > SCRATCH_BYTES_MAX {
             self.scratch = Vec::new();
         }

@@ -1,9 +1,9 @@
-//! Builds a store from the records of a walk, in any order, and mistrusts them.
+//! Rebuilds a store from untrusted snapshot records, which may arrive in any order.
 //!
-//! A record carries its own slot and its parent's, so that each is put in its place and linked at
-//! once; a parent whose record has yet to come keeps the links in its slot meanwhile. The index is
-//! made at the end: until then nothing is found by name. What goes through every znode then is cut
-//! into slices, so that a member that loads another's snapshot answers in between.
+//! Each record names its own slot and its parent's, so it can be stored and linked immediately. A parent whose record
+//! has not arrived yet holds its child links in a placeholder slot. The index is built last, so lookups by name do not
+//! work until then. Every pass over all znodes is incremental, so that a member stays responsive while it installs a
+//! snapshot.
 
 use super::block::{self, Links};
 use super::children::Step;
@@ -11,23 +11,23 @@ use super::slots::{AWAITED, NIL, NODES_MAX, Slot};
 use super::{Damaged, NodeId, ROOT, Store};
 use crate::jute::Reader;
 
-/// How far a restore is.
+/// Progress of a restore.
 #[derive(Default)]
 pub(super) struct Restore {
-    /// Slots that have children but no record yet.
+    /// Number of placeholder slots, which have children but no record yet.
     awaited: u32,
     has_root: bool,
     stage: Stage,
 }
 
-/// What is left to do once all records are there.
+/// The passes that run after the last record.
 #[derive(Clone, Copy)]
 enum Stage {
     /// Restores the order of siblings, from this slot on. Until the index is built, `chain` holds the previous sibling.
     Order(OrderPass, u32),
-    /// Whether the root reaches all znodes. Those that it does not reach hang in a ring.
+    /// Verifies that every znode is reachable from the root. Unreachable ones form a cycle.
     Reach(Reach),
-    /// The index, from this slot on.
+    /// Builds the index, from this slot on.
     Index(u32),
 }
 
@@ -38,7 +38,7 @@ enum OrderPass {
     FindLast,
 }
 
-/// How far the way through the tree is.
+/// Progress of the reachability check.
 #[derive(Clone, Copy)]
 struct Reach {
     last: Step,
@@ -54,8 +54,10 @@ impl Default for Stage {
 }
 
 impl Store {
-    /// Takes one record (length field included) into a fresh store; records may come in any order.
-    /// After `Damaged` throw the store away.
+    /// Adds one length-prefixed record to a new store. Records may arrive in any order.
+    ///
+    /// # Errors
+    /// Fails if the record is malformed or conflicts with another. Discard the store afterwards.
     pub fn restore(&mut self, record: &mut Reader) -> Result<(), Damaged> {
         if self.restoring.is_none() {
             if self.slots.live() != 1 || self.num_children(ROOT) != 0 {
@@ -64,31 +66,39 @@ impl Store {
             self.walk_abandon();
             self.restoring = Some(Restore::default());
         }
-        let found = block::parse_record(record).map_err(|_| Damaged)?;
+        let decoded = block::parse_record(record).map_err(|_| Damaged)?;
         self.content_bytes +=
-            (found.view.name.len() + found.view.data.map_or(0, <[u8]>::len)) as u64;
-        let links = self.links(found.slot);
+            (decoded.view.name.len() + decoded.view.data.map_or(0, <[u8]>::len)) as u64;
+        let links = self.links(decoded.slot);
         self.scratch.clear();
-        block::encode(&mut self.scratch, links, found.view.name, &found.view.meta, found.view.data);
-        if found.slot == ROOT.0 {
-            return self.restore_root(found.parent, found.view.name);
+        block::encode(
+            &mut self.scratch,
+            links,
+            decoded.view.name,
+            &decoded.view.meta,
+            decoded.view.data,
+        );
+        if decoded.slot == ROOT.0 {
+            return self.restore_root(decoded.parent, decoded.view.name);
         }
-        self.restore_znode(found.slot, found.parent, found.view.name)?;
-        self.slots.edit(found.slot, |slot| slot.chain = found.previous);
+        self.restore_znode(decoded.slot, decoded.parent, decoded.view.name)?;
+        self.slots.edit(decoded.slot, |slot| slot.chain = decoded.previous);
         Ok(())
     }
 
-    /// Checks that the records made one whole tree of `count` znodes, the root counted. Looks at about `znodes` of
-    /// them, and returns whether something is left to do. If not, the store is ready.
+    /// Verifies and indexes about `znodes` of the restored znodes. Returns false once the store is ready for use.
+    ///
+    /// # Errors
+    /// Fails unless the records form one tree of `count` znodes, including the root.
     pub fn restore_step(&mut self, count: u64, znodes: u32) -> Result<bool, Damaged> {
         let restore = self.restoring.as_ref().ok_or(Damaged)?;
         if !restore.has_root || restore.awaited != 0 || self.node_count() != count {
             return Err(Damaged);
         }
         let stage = match restore.stage {
-            Stage::Order(pass, from) => Some(self.order_some(pass, from, znodes)?),
-            Stage::Reach(reach) => Some(self.reach_some(reach, count, znodes)?),
-            Stage::Index(from) => self.index_some(from, znodes)?.map(Stage::Index),
+            Stage::Order(pass, from) => Some(self.order_step(pass, from, znodes)?),
+            Stage::Reach(reach) => Some(self.reach_step(reach, count, znodes)?),
+            Stage::Index(from) => self.index_step(from, znodes)?.map(Stage::Index),
         };
         if let Some(stage) = stage {
             if let Some(restore) = &mut self.restoring {
@@ -101,14 +111,17 @@ impl Store {
         Ok(false)
     }
 
-    /// All of it at once.
+    /// Runs `restore_step` to completion.
+    ///
+    /// # Errors
+    /// Same as [`Self::restore_step`].
     pub fn restore_end(&mut self, count: u64) -> Result<(), Damaged> {
         while self.restore_step(count, u32::MAX)? {}
         Ok(())
     }
 
-    /// Relinks siblings in their original order. `reach_some` detects chains that are broken or form a ring.
-    fn order_some(
+    /// Relinks siblings in their original order. `reach_step` detects broken or cyclic chains.
+    fn order_step(
         &mut self,
         pass: OrderPass,
         mut from: u32,
@@ -152,7 +165,7 @@ impl Store {
         Ok(Stage::Order(pass, from))
     }
 
-    fn reach_some(&mut self, mut reach: Reach, count: u64, znodes: u32) -> Result<Stage, Damaged> {
+    fn reach_step(&mut self, mut reach: Reach, count: u64, znodes: u32) -> Result<Stage, Damaged> {
         let until = reach.znodes + u64::from(znodes);
         let mut ended = true;
         while let Some(step) = self.at(None).next_step(ROOT, reach.last) {
@@ -183,7 +196,7 @@ impl Store {
         Ok(Stage::Index(1))
     }
 
-    /// Keeps the links of a parent whose record has yet to come.
+    /// Stores child links in a placeholder slot until the parent's record arrives.
     pub(super) fn await_record(&mut self, id: u32, links: Links) {
         let Some(restore) = &mut self.restoring else { return };
         restore.awaited += 1;
@@ -192,9 +205,10 @@ impl Store {
         });
     }
 
-    /// Fills the index, which has its full size from the beginning: that takes a third of the time
-    /// that growing does. Finds names that are there twice. Returns where to go on.
-    fn index_some(&mut self, from: u32, znodes: u32) -> Result<Option<u32>, Damaged> {
+    /// Inserts znodes into the index and detects duplicate names. Returns the next slot, or `None` when finished.
+    ///
+    /// The index is sized in advance, which is three times faster than growing it.
+    fn index_step(&mut self, from: u32, znodes: u32) -> Result<Option<u32>, Damaged> {
         let mut next = from;
         for _ in 0..znodes {
             let Some(id) = self.slots.next_live(next) else { return Ok(None) };
@@ -202,8 +216,8 @@ impl Store {
             let mut at = self.index.first(slot.tag);
             while at != NIL {
                 let other = self.slots.get(at);
-                let alike = other.tag == slot.tag && other.parent == slot.parent;
-                if alike && self.name_bytes(NodeId(at)) == self.name_bytes(NodeId(id)) {
+                let same_hash = other.tag == slot.tag && other.parent == slot.parent;
+                if same_hash && self.name_bytes(NodeId(at)) == self.name_bytes(NodeId(id)) {
                     return Err(Damaged);
                 }
                 at = other.chain;

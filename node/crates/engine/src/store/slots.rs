@@ -1,17 +1,17 @@
-//! The table of slots: one small fixed record for each znode, which ties it to its parent, its
-//! siblings, its hash chain and its block. The number of a slot is the znode's `NodeId`.
+//! The slot table: one small fixed-size record per znode, linking it to its parent, siblings, hash chain and block. A
+//! slot's number is the znode's `NodeId`.
 //!
-//! Free slots form a list through `next` and `prev`. While a snapshot is restored, a slot whose
-//! children came before it is *awaited*: `next` is its first child and `prev` counts them.
+//! Free slots form a list through `next` and `prev`. During a restore, a slot whose children arrived first is a
+//! *placeholder*: `next` is its first child and `prev` is the number of children.
 
 use super::chunked::Chunked;
 
-/// No slot, and no block.
+/// The null value for slot numbers and block handles.
 pub(super) const NIL: u32 = u32::MAX;
-/// In place of a block: children of this slot are there, its own record is not.
+/// The block handle of a placeholder slot.
 pub(super) const AWAITED: u32 = u32::MAX - 1;
-/// The most znodes that there may be. They would take 40 GB of memory at least, far more than one ensemble keeps. It
-/// also bounds the memory that a damaged slot number can make us allocate.
+/// Maximum number of znodes. That many need at least 40 GB, far more than an ensemble holds in practice. It also limits
+/// the memory that a corrupt slot number can allocate.
 pub(super) const NODES_MAX: u32 = 1 << 28;
 
 pub(super) const CHUNK: usize = 1024;
@@ -21,13 +21,13 @@ pub(super) struct Slot {
     /// Handle of the znode's block, or `NIL` (free), or `AWAITED`.
     pub block: u32,
     pub parent: u32,
-    /// The next sibling; `NIL` in the last one.
+    /// The next sibling, or `NIL` for the last.
     pub next: u32,
-    /// The sibling before; in the first one, the last one.
+    /// The previous sibling. For the first child, the last one.
     pub prev: u32,
     /// The next slot in the same bucket of the index.
     pub chain: u32,
-    /// The hash of (parent, name): spares most looks into blocks, and all of them in a split.
+    /// Hash of (parent, name). It avoids reading blocks in most lookups and in all bucket splits.
     pub tag: u32,
 }
 
@@ -61,8 +61,8 @@ impl Slots {
 
     #[inline]
     pub(super) fn edit(&mut self, slot: u32, change: impl FnOnce(&mut Slot)) {
-        if let Some(found) = self.table.get_mut(slot) {
-            change(found);
+        if let Some(entry) = self.table.get_mut(slot) {
+            change(entry);
         }
     }
 
@@ -80,8 +80,8 @@ impl Slots {
         self.end
     }
 
-    /// Puts a live slot where one is free, `None` when `NODES_MAX` are in use: that is so for all members at
-    /// once, wherever their znodes are.
+    /// Stores `slot` under a free number. Returns `None` only if `NODES_MAX` slots are in use, which happens at the
+    /// same point on every member.
     pub(super) fn add(&mut self, slot: Slot) -> Option<u32> {
         if self.free == NIL {
             self.open_absent_chunk();
@@ -99,7 +99,7 @@ impl Slots {
         Some(id)
     }
 
-    /// Makes the free slots of the first chunk that a restore left out or compaction freed.
+    /// Allocates the first absent chunk and adds its slots to the free list.
     fn open_absent_chunk(&mut self) {
         let chunks = self.end.div_ceil(CHUNK as u32);
         let is_absent = |chunk: &u32| self.table.get(chunk * CHUNK as u32).is_none();
@@ -143,14 +143,14 @@ impl Slots {
         true
     }
 
-    /// Fills the slot `id` of a restore. Free slots are threaded by `thread_free` afterwards.
+    /// Fills slot `id` without updating the free list. A restore calls `thread_free` afterwards.
     pub(super) fn put(&mut self, id: u32, slot: Slot) {
         self.reach(id);
         self.live += 1;
-        self.edit(id, |found| *found = slot);
+        self.edit(id, |entry| *entry = slot);
     }
 
-    /// Makes the slot `id` exist, free as it may be.
+    /// Allocates the chunk for slot `id`, without filling the slot.
     pub(super) fn reach(&mut self, id: u32) {
         self.table.ensure(id, &FREE);
         self.end = self.end.max(id + 1);
@@ -161,7 +161,7 @@ impl Slots {
         self.live -= 1;
     }
 
-    /// The first live slot at `from` or after it; chunks that are absent take no time.
+    /// Returns the first live slot at or after `from`, skipping absent chunks.
     pub(super) fn next_live(&self, from: u32) -> Option<u32> {
         let mut at = from;
         while at < self.end {
@@ -174,8 +174,7 @@ impl Slots {
         None
     }
 
-    /// Finds the free slots that a restore left between the live ones. Those of absent chunks wait until
-    /// there are no others: they cost nothing.
+    /// Builds the free list after a restore. Absent chunks are allocated only when it runs empty.
     pub(super) fn thread_free(&mut self) {
         (self.free, self.absent_from) = (NIL, 0);
         for first in (0..self.end).step_by(CHUNK).rev() {

@@ -7,7 +7,7 @@ use super::children::Step;
 use super::slots::NIL;
 use super::{NodeId, Store, Znode};
 
-/// The size of a subtree, including its top. It does not depend on memory layout.
+/// The size of a subtree, including its root. It does not depend on memory layout.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SubtreeSize {
     pub znodes: u64,
@@ -101,7 +101,7 @@ impl Store {
         self.data_bytes += size.path_bytes + size.data_bytes;
     }
 
-    /// Frees a leaf of a detached subtree. The top is freed last.
+    /// Frees a leaf of a detached subtree. The subtree's root must be freed last.
     pub fn free_detached(&mut self, id: NodeId) {
         if self.parent(id).is_some() {
             self.remove_from_parent(id.0);

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, VecDeque};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Version(pub(super) u64);
 
-/// Memory of one entry in both containers, apart from what its key and value own.
+/// Memory overhead of one entry in both containers, excluding the heap data of its key and value.
 const ENTRY_BYTES: usize = 160;
 /// Entries dropped by one call of `prune`: about half a millisecond.
 const PRUNED_MAX: usize = 4096;

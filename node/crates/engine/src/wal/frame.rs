@@ -1,28 +1,30 @@
-//! Blocks of the log: how the records of one fsync lie in a segment. Bytes in, bytes out.
+//! The encoding of log blocks. A block holds the records that are written with one fsync.
 //!
 //! ```text
 //! block  = magic u32, crc u32, length u32, count u32, salt u64, previous u32, used u32, record*, zeros
 //! record = index u64, term u64, kind u8, zeros [3], length u32, payload
 //! ```
 //!
-//! All numbers are little-endian. `length` is the whole block, padded to [`BLOCK_ALIGN`] so that no
-//! sector is shared between a durable block and the one being written: a torn write cannot harm what
-//! was promised before. `crc` is the CRC-32C of everything behind it, padding included. `salt` is the
-//! segment's random number: bytes that a client placed inside a payload never pass for a block, and
-//! neither do those of another file. `previous` is the `crc` of the block written before, in
-//! whichever segment, so a missing block is noticed. This file must not touch files or clocks.
+//! All numbers are little-endian.
+//!
+//! - `length` covers the whole block, padded to [`BLOCK_ALIGN`]. No two blocks share a sector, so a torn write cannot
+//!   corrupt acknowledged data.
+//! - `crc` is the CRC-32C of everything after it, including the padding.
+//! - `salt` is the segment's random number. It prevents client data inside a payload, or stale data from another file,
+//!   from being mistaken for a block.
+//! - `previous` is the `crc` of the preceding block, even in another segment, so that a missing block is detected.
 
 use crate::jute::Malformed;
 
 const MAGIC: u32 = u32::from_le_bytes(*b"RKB1");
 pub const HEADER_BYTES: usize = 32;
 pub const RECORD_HEADER_BYTES: usize = 24;
-/// Where the checksum's cover begins: behind the magic and the checksum itself.
-const COVER_FROM: usize = 8;
-/// A sector of any disk in use is at least this big and is written whole.
+/// Offset at which the checksummed bytes start, after the magic and the checksum.
+const CHECKSUMMED_FROM: usize = 8;
+/// The smallest disk sector size. Sector writes are assumed to be atomic.
 pub const BLOCK_ALIGN: usize = 512;
 
-/// One record, on loan.
+/// A log record with a borrowed payload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Record<'a> {
     pub index: u64,
@@ -31,9 +33,9 @@ pub struct Record<'a> {
     pub payload: &'a [u8],
 }
 
-/// Where a record of a scanned block lies; `offset` counts from the start of the scanned bytes.
+/// The header and payload position of a scanned record. `offset` is relative to the scanned buffer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Place {
+pub struct RecordPosition {
     pub index: u64,
     pub term: u64,
     pub kind: u8,
@@ -41,11 +43,11 @@ pub struct Place {
     pub length: usize,
 }
 
-/// A block that was found whole.
+/// A valid block, as returned by `scan`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Block {
-    pub records: Vec<Place>,
-    /// The offset behind it.
+    pub records: Vec<RecordPosition>,
+    /// Offset of the next block.
     pub next: usize,
     pub crc: u32,
     pub previous: u32,
@@ -55,9 +57,10 @@ pub fn crc32c(data: &[u8], seed: u32) -> u32 {
     crc32c::crc32c_append(seed, data)
 }
 
-/// Encodes one block. `previous` is the checksum of the block before, and then the one of this block.
+/// Encodes one block. `previous` holds the preceding block's checksum, and is updated to this block's.
 ///
-/// Errs when the block is empty, too long for its length field, or its indexes have a gap.
+/// # Errors
+/// Fails if `records` is empty, has non-consecutive indexes, or exceeds 4 GiB.
 pub fn frame(records: &[Record<'_>], salt: u64, previous: &mut u32) -> Result<Vec<u8>, Malformed> {
     let first = records.first().ok_or(Malformed)?.index;
     let payload: usize = records.iter().map(|record| record.payload.len()).sum();
@@ -83,13 +86,13 @@ pub fn frame(records: &[Record<'_>], salt: u64, previous: &mut u32) -> Result<Ve
         out.extend_from_slice(record.payload);
     }
     out.resize(length, 0);
-    let crc = crc32c(&out[COVER_FROM..], 0);
-    out[4..COVER_FROM].copy_from_slice(&crc.to_le_bytes());
+    let crc = crc32c(&out[CHECKSUMMED_FROM..], 0);
+    out[4..CHECKSUMMED_FROM].copy_from_slice(&crc.to_le_bytes());
     *previous = crc;
     Ok(out)
 }
 
-/// The block at `offset`, or `None` where there is no whole block of this salt.
+/// Decodes the block at `offset`. Returns `None` unless it is valid and has this salt.
 pub fn scan(data: &[u8], offset: usize, salt: u64) -> Option<Block> {
     let bytes = data.get(offset..)?;
     if u32_at(bytes, 0)? != MAGIC || u64_at(bytes, 16)? != salt {
@@ -98,7 +101,7 @@ pub fn scan(data: &[u8], offset: usize, salt: u64) -> Option<Block> {
     let length = u32_at(bytes, 8)? as usize;
     let block = bytes.get(..length)?;
     let crc = u32_at(block, 4)?;
-    if !length.is_multiple_of(BLOCK_ALIGN) || crc != crc32c(block.get(COVER_FROM..)?, 0) {
+    if !length.is_multiple_of(BLOCK_ALIGN) || crc != crc32c(block.get(CHECKSUMMED_FROM..)?, 0) {
         return None;
     }
     let count = u32_at(block, 12)? as usize;
@@ -106,16 +109,16 @@ pub fn scan(data: &[u8], offset: usize, salt: u64) -> Option<Block> {
     let mut records = Vec::with_capacity(count.min(used.len() / RECORD_HEADER_BYTES));
     let mut at = HEADER_BYTES;
     for _ in 0..count {
-        let place = Place {
+        let position = RecordPosition {
             index: u64_at(used, at)?,
             term: u64_at(used, at + 8)?,
             kind: *used.get(at + 16)?,
             offset: offset + at + RECORD_HEADER_BYTES,
             length: u32_at(used, at + 20)? as usize,
         };
-        at = at.checked_add(RECORD_HEADER_BYTES)?.checked_add(place.length)?;
+        at = at.checked_add(RECORD_HEADER_BYTES)?.checked_add(position.length)?;
         used.get(..at)?;
-        records.push(place);
+        records.push(position);
     }
     (count > 0 && at == used.len()).then_some(Block {
         records,
@@ -148,16 +151,16 @@ mod tests {
     }
 
     #[test]
-    fn a_block_reads_back_as_it_was_written() -> Result<(), Malformed> {
+    fn block_round_trips() -> Result<(), Malformed> {
         let mut data = vec![0; BLOCK_ALIGN];
         data.extend(frame(&records(), SALT, &mut 77)?);
         let block = scan(&data, BLOCK_ALIGN, SALT).ok_or(Malformed)?;
         assert_eq!((block.previous, block.next), (77, data.len()));
         assert_eq!(data.len() % BLOCK_ALIGN, 0);
-        for (place, record) in block.records.iter().zip(records()) {
-            let payload = &data[place.offset..place.offset + place.length];
+        for (position, record) in block.records.iter().zip(records()) {
+            let payload = &data[position.offset..position.offset + position.length];
             assert_eq!(
-                (place.index, place.term, place.kind),
+                (position.index, position.term, position.kind),
                 (record.index, record.term, record.kind)
             );
             assert_eq!(payload, record.payload);
@@ -167,10 +170,10 @@ mod tests {
     }
 
     #[test]
-    fn every_flipped_bit_is_noticed() -> Result<(), Malformed> {
-        let whole = frame(&records(), SALT, &mut 77)?;
-        for bit in 0..whole.len() * 8 {
-            let mut data = whole.clone();
+    fn every_flipped_bit_is_detected() -> Result<(), Malformed> {
+        let encoded = frame(&records(), SALT, &mut 77)?;
+        for bit in 0..encoded.len() * 8 {
+            let mut data = encoded.clone();
             data[bit / 8] ^= 1 << (bit % 8);
             assert_eq!(scan(&data, 0, SALT), None, "bit {bit}");
         }
@@ -178,40 +181,40 @@ mod tests {
     }
 
     #[test]
-    fn a_cut_block_and_a_foreign_salt_are_no_block() -> Result<(), Malformed> {
-        let whole = frame(&records(), SALT, &mut 77)?;
-        for length in 0..whole.len() {
-            assert_eq!(scan(&whole[..length], 0, SALT), None);
+    fn scan_rejects_truncated_block_and_wrong_salt() -> Result<(), Malformed> {
+        let encoded = frame(&records(), SALT, &mut 77)?;
+        for length in 0..encoded.len() {
+            assert_eq!(scan(&encoded[..length], 0, SALT), None);
         }
-        assert_eq!(scan(&whole, 0, SALT + 1), None);
-        assert_eq!(scan(&whole, usize::MAX, SALT), None);
+        assert_eq!(scan(&encoded, 0, SALT + 1), None);
+        assert_eq!(scan(&encoded, usize::MAX, SALT), None);
         assert_eq!(scan(&[0; 4096], 0, 0), None);
         Ok(())
     }
 
     #[test]
-    fn a_gap_in_the_indexes_and_an_empty_block_are_refused() {
+    fn frame_rejects_index_gap_and_empty_block() {
         let gap = [records()[0], records()[2]];
         assert!(frame(&gap, SALT, &mut 0).is_err());
         assert!(frame(&[], SALT, &mut 0).is_err());
     }
 
     #[test]
-    fn a_block_with_a_right_checksum_and_wrong_counts_is_no_block() -> Result<(), Malformed> {
+    fn scan_rejects_inconsistent_counts_despite_valid_checksum() -> Result<(), Malformed> {
         for (at, value) in
             [(12, 0u32), (12, 2), (12, 4), (12, u32::MAX), (28, 40), (28, u32::MAX), (52, u32::MAX)]
         {
             let mut data = frame(&records(), SALT, &mut 0)?;
             data[at..at + 4].copy_from_slice(&value.to_le_bytes());
-            let crc = crc32c(&data[COVER_FROM..], 0);
-            data[4..COVER_FROM].copy_from_slice(&crc.to_le_bytes());
+            let crc = crc32c(&data[CHECKSUMMED_FROM..], 0);
+            data[4..CHECKSUMMED_FROM].copy_from_slice(&crc.to_le_bytes());
             assert_eq!(scan(&data, 0, SALT), None, "{value} at {at}");
         }
         Ok(())
     }
 
     #[test]
-    fn the_checksum_is_crc32c() {
+    fn checksum_matches_crc32c_test_vector() {
         assert_eq!(crc32c(b"123456789", 0), 0xe306_9283);
         assert_eq!(crc32c(b"6789", crc32c(b"12345", 0)), 0xe306_9283);
     }

@@ -1,11 +1,11 @@
-//! The mark beside the log: how far the log was durable. Bytes in, bytes out.
+//! The durability mark, which records how far the log is known to be durable.
 //!
 //! ```text
 //! mark = magic "RKLM", version u32, segment u64, offset u64, index u64, term u64,
-//!        lost index u64, lost term u64, closed u32, zeros, crc32c u32                 (a sector)
+//!        lost index u64, lost term u64, closed u32, zeros, crc32c u32                 (one sector)
 //! ```
 //!
-//! All numbers are little-endian. Why there is a mark is told in `storage/hard_state.py`.
+//! All numbers are little-endian. `storage/hard_state.py` explains why the mark is needed.
 
 use crate::wal::frame::{BLOCK_ALIGN, crc32c};
 
@@ -13,21 +13,21 @@ const MAGIC: &[u8; 4] = b"RKLM";
 const VERSION: u32 = 1;
 const CHECKSUM_AT: usize = BLOCK_ALIGN - 4;
 
-/// A mark. Zeros stand for what is not known.
+/// The durable position of the log. Unknown fields are zero.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Mark {
-    /// Segment and offset behind the last durable block.
+    /// Segment and offset just after the last durable block.
     pub end: (u64, u64),
     /// Term and index of the last entry before `end`.
     pub last: (u64, u64),
-    /// Term and index of the last entry that was acknowledged and is lost.
+    /// Term and index of the last entry that was acknowledged and then lost.
     pub lost_tail: (u64, u64),
-    /// The writer has ended in order.
+    /// Whether the writer shut down cleanly.
     pub closed: bool,
 }
 
 impl Mark {
-    /// Moves the mark behind the next block. A log that has as much as the lost one owes nothing any more.
+    /// Advances the mark past a new block. Clears `lost_tail` once the log has caught up with it.
     pub fn advance(&mut self, end: (u64, u64), last: (u64, u64)) {
         let lost_tail = if last >= self.lost_tail { (0, 0) } else { self.lost_tail };
         *self = Self { end, last, lost_tail, closed: false };
@@ -49,21 +49,21 @@ impl Mark {
         out
     }
 
-    /// `None` where there is no whole mark.
+    /// Decodes a mark. Returns `None` if it is truncated, corrupt or of another version.
     #[must_use]
     pub fn decode(data: &[u8]) -> Option<Self> {
         let (body, crc) = data.split_at_checked(CHECKSUM_AT)?;
         let (magic, rest) = body.split_first_chunk()?;
         let (version, mut rest) = rest.split_first_chunk()?;
-        let is_whole = crc == crc32c(body, 0).to_le_bytes();
-        if !is_whole || magic != MAGIC || u32::from_le_bytes(*version) != VERSION {
+        let is_intact = crc == crc32c(body, 0).to_le_bytes();
+        if !is_intact || magic != MAGIC || u32::from_le_bytes(*version) != VERSION {
             return None;
         }
         let mut numbers = [0; 6];
         for number in &mut numbers {
-            let (bytes, behind) = rest.split_first_chunk()?;
+            let (bytes, tail) = rest.split_first_chunk()?;
             *number = u64::from_le_bytes(*bytes);
-            rest = behind;
+            rest = tail;
         }
         let [segment, offset, index, term, lost_index, lost_term] = numbers;
         Some(Self {
@@ -82,14 +82,14 @@ mod tests {
     const MARK: Mark = Mark { end: (2, 4096), last: (3, 7), lost_tail: (3, 9), closed: true };
 
     #[test]
-    fn a_mark_reads_back_as_it_was_written() {
+    fn mark_round_trips() {
         for mark in [MARK, Mark::default()] {
             assert_eq!(Mark::decode(&mark.encode()), Some(mark));
         }
     }
 
     #[test]
-    fn the_bytes_are_those_of_the_format() {
+    fn encoding_matches_the_documented_layout() {
         let data = MARK.encode();
         assert_eq!(&data[..8], b"RKLM\x01\0\0\0");
         let numbers: Vec<u8> = data[8..60].iter().copied().filter(|byte| *byte != 0).collect();
@@ -98,20 +98,20 @@ mod tests {
     }
 
     #[test]
-    fn every_flipped_bit_and_every_cut_is_noticed() {
-        let whole = MARK.encode();
-        for bit in 0..whole.len() * 8 {
-            let mut data = whole.clone();
+    fn decode_rejects_flipped_bits_and_truncation() {
+        let encoded = MARK.encode();
+        for bit in 0..encoded.len() * 8 {
+            let mut data = encoded.clone();
             data[bit / 8] ^= 1 << (bit % 8);
             assert_eq!(Mark::decode(&data), None, "bit {bit}");
         }
-        for length in 0..whole.len() {
-            assert_eq!(Mark::decode(&whole[..length]), None);
+        for length in 0..encoded.len() {
+            assert_eq!(Mark::decode(&encoded[..length]), None);
         }
     }
 
     #[test]
-    fn what_was_lost_is_owed_until_there_is_as_much_again() {
+    fn lost_tail_is_cleared_when_the_log_catches_up() {
         let mut mark = MARK;
         mark.advance((2, 8192), (3, 8));
         assert_eq!(mark, Mark { end: (2, 8192), last: (3, 8), lost_tail: (3, 9), closed: false });

@@ -1,9 +1,7 @@
-//! What waits for the log's disk, and where in the log it goes. Records in, jobs for the disk out.
+//! Groups log writes into blocks, assigns their positions, and produces jobs for the disk thread.
 //!
-//! One round is under way at a time: hard state, then blocks. What comes meanwhile is gathered, and leaves together as
-//! the next round. So a slow disk gets longer blocks, and not more of them.
-//!
-//! This file must not touch files, clocks or threads.
+//! One round is in flight at a time: hard state first, then blocks. Writes that arrive meanwhile are queued and form
+//! the next round. This is group commit: a slower disk gets larger blocks rather than more of them.
 
 use std::collections::VecDeque;
 
@@ -11,12 +9,12 @@ use crate::jute::Malformed;
 use crate::wal::frame::{self, BLOCK_ALIGN, Record};
 use crate::wal::mark::Mark;
 
-/// The kind of a record behind which the log begins anew.
+/// The record kind that restarts the log after an installed snapshot.
 pub const RESTART: u8 = 0;
 /// A segment begins with a header of one sector.
 pub const SEGMENT_HEADER_BYTES: u64 = BLOCK_ALIGN as u64;
 
-/// Bytes for a place of a file.
+/// Data to write at a file offset.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Write {
     pub fd: i32,
@@ -24,30 +22,30 @@ pub struct Write {
     pub data: Vec<u8>,
 }
 
-/// What the disk has to do before it begins with the next one.
+/// One unit of work for the disk thread. Jobs run in order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Job {
     /// Written and synced.
     pub write: Write,
     /// Written when `write` is durable, and not synced.
     pub note: Option<Write>,
-    /// Whether its round is durable only with it.
+    /// Whether the round must wait for this job to be durable.
     pub is_awaited: bool,
 }
 
-/// A file that blocks go to.
+/// An open log segment file.
 #[derive(Clone, Copy, Debug)]
 pub struct Segment {
     pub fd: i32,
     pub sequence: u64,
     pub salt: u64,
     pub size: u64,
-    /// Where the next block goes.
+    /// Offset of the next block.
     pub end: u64,
 }
 
 impl Segment {
-    const fn room(&self) -> u64 {
+    const fn free_bytes(&self) -> u64 {
         self.size - self.end
     }
 }
@@ -56,29 +54,29 @@ impl Segment {
 pub type Entry<P> = (u64, u64, u8, P);
 
 /// A record without its payload.
-pub type RecordHead = (u64, u64, u8);
+pub type RecordHeader = (u64, u64, u8);
 
-/// Where a block went: the segment, from where to where, and its records. For the log's index.
-pub type Place = (u64, u64, u64, Vec<RecordHead>);
+/// (segment sequence number, start offset, end offset, records) of a written block, for the log index.
+pub type BlockPosition = (u64, u64, u64, Vec<RecordHeader>);
 
-/// Measures in bytes.
+/// Segment size and target block size, in bytes.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
     pub segment: u64,
     pub block: u64,
 }
 
-/// A hard state, and behind it a block of records. Each of them may be missing.
-struct Waiting<P> {
-    /// What is durable with it: the number of the last write that is all in here or before.
+/// An optional hard state update, followed by an optional block of records.
+struct QueuedBlock<P> {
+    /// The number of the last write that is complete once this is durable.
     number: u64,
     hard_state: Vec<Write>,
     records: Vec<Entry<P>>,
-    /// Of the block, before it is padded.
+    /// Length of the block before padding.
     length: u64,
 }
 
-impl<P> Waiting<P> {
+impl<P> QueuedBlock<P> {
     const fn new(number: u64, hard_state: Vec<Write>) -> Self {
         Self { number, hard_state, records: Vec::new(), length: 0 }
     }
@@ -88,25 +86,25 @@ fn length_of<P: AsRef<[u8]>>(record: &Entry<P>) -> u64 {
     (frame::RECORD_HEADER_BYTES + record.3.as_ref().len()) as u64
 }
 
-/// `P` holds the bytes of a payload.
+/// The queue of log writes. `P` is the payload type.
 pub struct LogWriter<P> {
     limits: Limits,
-    /// The one that is written to, and empty ones behind it.
+    /// The active segment, followed by any empty ones.
     segments: VecDeque<Segment>,
     /// The checksum of the last block.
     previous: u32,
     mark: Mark,
     synced_mark: Mark,
     /// The descriptor and offset of the mark.
-    mark_place: (i32, u64),
-    waiting: VecDeque<Waiting<P>>,
+    mark_position: (i32, u64),
+    waiting: VecDeque<QueuedBlock<P>>,
     pub waiting_bytes: u64,
     last_number: u64,
-    /// The number that the disk is working for.
+    /// The highest write number in the round that is in flight.
     pub in_flight: Option<u64>,
     /// All blocks before this segment are durable.
     pub durable_segment: u64,
-    places: Vec<Place>,
+    positions: Vec<BlockPosition>,
     pub blocks: u64,
     pub bytes_written: u64,
 }
@@ -116,7 +114,7 @@ impl<P: AsRef<[u8]>> LogWriter<P> {
         limits: Limits,
         previous: u32,
         mark: Mark,
-        mark_place: (i32, u64),
+        mark_position: (i32, u64),
         segment: Segment,
     ) -> Self {
         Self {
@@ -125,13 +123,13 @@ impl<P: AsRef<[u8]>> LogWriter<P> {
             previous,
             mark,
             synced_mark: Mark { closed: false, ..mark },
-            mark_place,
+            mark_position,
             waiting: VecDeque::new(),
             waiting_bytes: 0,
             last_number: 0,
             in_flight: None,
             durable_segment: segment.sequence,
-            places: Vec::new(),
+            positions: Vec::new(),
             blocks: 0,
             bytes_written: 0,
         }
@@ -141,29 +139,31 @@ impl<P: AsRef<[u8]>> LogWriter<P> {
         self.segments.push_back(segment);
     }
 
-    /// Whether there is no empty segment behind the one that is written to.
+    /// Returns whether no empty segment follows the active one.
     pub fn needs_segment(&self) -> bool {
         self.segments.len() == 1
     }
 
-    /// Whether nothing is under way or waiting.
+    /// Returns whether no write is in flight or queued.
     pub fn is_idle(&self) -> bool {
         self.in_flight.is_none() && self.waiting.is_empty()
     }
 
-    /// The longest block that surely fits: all of the next segment, or what is left of this one.
-    fn block_room(&self) -> u64 {
-        self.segments.back().map_or(0, Segment::room)
+    /// Returns the largest block that is guaranteed to fit: the free space in the last segment.
+    fn block_bytes_max(&self) -> u64 {
+        self.segments.back().map_or(0, Segment::free_bytes)
     }
 
-    /// Bytes of payload that surely fit now in one more record.
+    /// Returns the payload size that is guaranteed to fit in one more record.
     pub fn available_bytes(&self) -> u64 {
         let padding = BLOCK_ALIGN as u64 * (self.waiting.len() as u64 + 1);
-        self.block_room().saturating_sub(self.waiting_bytes + padding)
+        self.block_bytes_max().saturating_sub(self.waiting_bytes + padding)
     }
 
-    /// Takes in what must become durable, in this order. If a record fits no segment it is given back, and nothing is
-    /// taken in.
+    /// Queues a hard state update followed by records.
+    ///
+    /// # Errors
+    /// Returns the first record that is too large for a segment. Nothing is queued in that case.
     pub fn add(
         &mut self,
         number: u64,
@@ -178,7 +178,7 @@ impl<P: AsRef<[u8]>> LogWriter<P> {
             Some(block) if hard_state.is_empty() => block,
             before => {
                 self.waiting.extend(before);
-                Waiting::new(self.last_number, hard_state)
+                QueuedBlock::new(self.last_number, hard_state)
             }
         };
         for record in records {
@@ -189,7 +189,7 @@ impl<P: AsRef<[u8]>> LogWriter<P> {
                     || block.length + length > self.limits.block)
             {
                 self.waiting.push_back(block);
-                block = Waiting::new(self.last_number, Vec::new());
+                block = QueuedBlock::new(self.last_number, Vec::new());
             }
             if block.records.is_empty() {
                 block.length = frame::HEADER_BYTES as u64;
@@ -205,16 +205,19 @@ impl<P: AsRef<[u8]>> LogWriter<P> {
         Ok(())
     }
 
-    /// The jobs of the next round: what waits, as far as the log has room. None while a round is under way.
+    /// Starts the next round with the queued writes that fit in the log. Returns no jobs while a round is in flight.
     ///
-    /// The mark goes with the block, without an fsync. Behind the first block of a segment it is synced, so that a
-    /// whole segment cannot be lost unnoticed.
+    /// The mark is written after each block, without an fsync. It is synced after the first block of a segment, so that
+    /// the loss of a whole segment is always detected.
+    ///
+    /// # Errors
+    /// Fails if a block cannot be encoded; see [`frame::frame`].
     pub fn take_jobs(&mut self) -> Result<Vec<Job>, Malformed> {
         let mut jobs = Vec::new();
         if self.in_flight.is_some() {
             return Ok(jobs);
         }
-        while self.waiting.front().is_some_and(|block| block.length <= self.block_room()) {
+        while self.waiting.front().is_some_and(|block| block.length <= self.block_bytes_max()) {
             let Some(block) = self.waiting.pop_front() else { break };
             self.waiting_bytes -= block.length;
             self.in_flight = Some(block.number);
@@ -224,7 +227,7 @@ impl<P: AsRef<[u8]>> LogWriter<P> {
                 is_awaited: true,
             }));
             if !block.records.is_empty() {
-                let write = self.place(&block.records, block.length)?;
+                let write = self.append_block(&block.records, block.length)?;
                 let begins_segment = write.offset == SEGMENT_HEADER_BYTES;
                 jobs.push(Job { write, note: Some(self.write_mark(self.mark)), is_awaited: true });
                 if begins_segment {
@@ -235,7 +238,7 @@ impl<P: AsRef<[u8]>> LogWriter<P> {
         Ok(jobs)
     }
 
-    /// The round that was under way is durable. Returns its number.
+    /// Marks the round in flight as durable and returns its write number.
     pub fn end_round(&mut self) -> Option<u64> {
         let number = self.in_flight.take()?;
         if let Some(segment) = self.segments.front() {
@@ -244,8 +247,9 @@ impl<P: AsRef<[u8]>> LogWriter<P> {
         Some(number)
     }
 
-    /// The mark behind the last block, if it is not synced yet. The blocks before it are durable by then, because the
-    /// disk stops at the first job that fails. Nobody waits for the mark.
+    /// Returns a job that syncs the mark, if it has changed. No round waits for this job.
+    ///
+    /// The preceding blocks are durable by the time it runs, because the disk thread stops at the first failure.
     pub fn sync_mark(&mut self, closed: bool) -> Option<Job> {
         let mark = Mark { closed, ..self.mark };
         if mark == self.synced_mark {
@@ -256,19 +260,19 @@ impl<P: AsRef<[u8]>> LogWriter<P> {
     }
 
     fn write_mark(&self, mark: Mark) -> Write {
-        let (fd, offset) = self.mark_place;
+        let (fd, offset) = self.mark_position;
         Write { fd, offset, data: mark.encode() }
     }
 
-    /// Where blocks went since this was asked last.
-    pub fn take_block_positions(&mut self) -> Vec<Place> {
-        std::mem::take(&mut self.places)
+    /// Returns the positions of the blocks written since the last call.
+    pub fn take_block_positions(&mut self) -> Vec<BlockPosition> {
+        std::mem::take(&mut self.positions)
     }
 
-    /// Frames a block of `length` bytes before it is padded, and gives it its place. It fits: `take_jobs` has looked.
-    fn place(&mut self, records: &[Entry<P>], length: u64) -> Result<Write, Malformed> {
+    /// Encodes a block and assigns its position. `length` excludes padding, and the caller has checked that it fits.
+    fn append_block(&mut self, records: &[Entry<P>], length: u64) -> Result<Write, Malformed> {
         if self.segments.len() > 1
-            && self.segments.front().is_some_and(|segment| length > segment.room())
+            && self.segments.front().is_some_and(|segment| length > segment.free_bytes())
         {
             self.segments.pop_front();
         }
@@ -285,13 +289,13 @@ impl<P: AsRef<[u8]>> LogWriter<P> {
         let data = frame::frame(&views, segment.salt, &mut self.previous)?;
         let start = segment.end;
         segment.end += data.len() as u64;
-        let (fd, place) = (segment.fd, (segment.sequence, segment.end));
+        let (fd, end) = (segment.fd, (segment.sequence, segment.end));
         let last = views.last().map_or((0, 0), |record| (record.term, record.index));
-        self.mark.advance(place, last);
+        self.mark.advance(end, last);
         self.blocks += 1;
         self.bytes_written += data.len() as u64;
-        let heads = records.iter().map(|(index, term, kind, _)| (*index, *term, *kind)).collect();
-        self.places.push((segment.sequence, start, segment.end, heads));
+        let headers = records.iter().map(|(index, term, kind, _)| (*index, *term, *kind)).collect();
+        self.positions.push((segment.sequence, start, segment.end, headers));
         Ok(Write { fd, offset: start, data })
     }
 }
@@ -316,19 +320,19 @@ mod tests {
         (index, term, 2, vec![1; bytes])
     }
 
-    /// The indexes of the records in each block of some jobs.
+    /// Returns the record indexes of each block in `jobs`.
     fn blocks(jobs: &[Job], salt: u64) -> Vec<Vec<u64>> {
         let blocks = jobs.iter().filter_map(|job| scan(&job.write.data, 0, salt));
-        blocks.map(|block| block.records.iter().map(|place| place.index).collect()).collect()
+        blocks.map(|block| block.records.iter().map(|record| record.index).collect()).collect()
     }
 
     #[test]
-    fn what_comes_while_a_round_is_under_way_is_the_next_one() -> Result<(), Malformed> {
+    fn writes_during_a_round_are_grouped_into_the_next() -> Result<(), Malformed> {
         let mut log = writer();
         assert!(log.add(1, Vec::new(), vec![entry(1, 1, 9)]).is_ok());
         let jobs = log.take_jobs()?;
         assert_eq!(blocks(&jobs, 1), [[1]]);
-        // The first block of a segment brings a mark that is synced, and that nobody waits for.
+        // The first block of a segment is followed by a synced mark, which the round does not wait for.
         assert_eq!(jobs.iter().map(|job| job.is_awaited).collect::<Vec<_>>(), [true, false]);
         for number in 2..5 {
             assert!(log.add(number, Vec::new(), vec![entry(number, 1, 9)]).is_ok());
@@ -341,8 +345,7 @@ mod tests {
     }
 
     #[test]
-    fn hard_state_goes_before_the_records_that_came_with_it_and_behind_those_before()
-    -> Result<(), Malformed> {
+    fn hard_state_is_written_between_earlier_and_later_records() -> Result<(), Malformed> {
         let mut log = writer();
         let vote = Write { fd: 7, offset: 0, data: vec![3] };
         assert!(log.add(1, Vec::new(), vec![entry(1, 1, 9)]).is_ok());
@@ -355,7 +358,7 @@ mod tests {
     }
 
     #[test]
-    fn a_block_waits_for_a_segment_that_has_room_for_it() -> Result<(), Malformed> {
+    fn block_waits_until_a_segment_has_space() -> Result<(), Malformed> {
         let mut log = writer();
         for number in 1..4 {
             assert!(log.add(number, Vec::new(), vec![entry(number, 1, 1400)]).is_ok());

@@ -1,9 +1,9 @@
-//! The checksums in ZooKeeper's files, and the hash of a znode in its digest.
+//! The checksum used in ZooKeeper's files, and the znode hash used in its tree digest.
 
 use crate::jute::Writer;
 use crate::store::Meta;
 
-/// Adler-32 over bytes that come in pieces.
+/// An incremental Adler-32 checksum.
 #[derive(Clone, Copy, Debug)]
 pub struct Adler32 {
     sum: u32,
@@ -11,7 +11,7 @@ pub struct Adler32 {
 }
 
 const MODULUS: u32 = 65521;
-/// So many bytes cannot make the sums overflow.
+/// The most bytes that can be summed without overflow.
 const RUN_BYTES: usize = 5552;
 
 impl Default for Adler32 {
@@ -38,17 +38,17 @@ impl Adler32 {
         }
     }
 
-    /// As ZooKeeper writes it.
+    /// Returns the checksum as the i64 that ZooKeeper stores.
     pub const fn value(self) -> i64 {
         (self.sum_of_sums << 16 | self.sum) as i64
     }
 }
 
-/// The version of the digest that this is: the one of every release from 3.6 on.
+/// The digest algorithm version used since ZooKeeper 3.6.
 pub const DIGEST_VERSION: i32 = 2;
 
-/// What a znode adds to the digest. Statistics of quotas are not the same on all members, so nothing below
-/// `/zookeeper` counts.
+/// Returns a znode's contribution to ZooKeeper's digest. Znodes below `/zookeeper` are excluded, because quota
+/// statistics differ between servers.
 pub fn hash_znode(path: &[u8], data: Option<&[u8]>, meta: &Meta) -> u64 {
     if path.starts_with(b"/zookeeper/") {
         return 0;

@@ -1,6 +1,6 @@
-//! A snapshot that ZooKeeper 3.9 starts from, in pieces. Its format is in `zookeeper_snapshot`.
+//! Writes a snapshot that ZooKeeper 3.9 can load. See `snapshot.rs` for the format.
 //!
-//! It ends with the first checksum: what newer releases write behind it is optional for all of them.
+//! The output ends after the first checksum, because the trailer is optional in all releases.
 
 use super::checksums::Adler32;
 use super::snapshot::{MAGIC, OPEN, VERSION};
@@ -8,7 +8,7 @@ use crate::jute::{Writer, patch_i32};
 use crate::machine::{Machine, OPEN_ACL};
 use crate::store::{NodeId, ROOT, Store};
 
-/// What comes next.
+/// The next part to write.
 #[derive(Clone, Copy, Debug, Default)]
 enum Stage {
     #[default]
@@ -17,7 +17,7 @@ enum Stage {
     Done,
 }
 
-/// A snapshot under way. The machine must not change meanwhile.
+/// An export in progress. The machine must not change until it is complete.
 #[derive(Debug, Default)]
 pub struct ZookeeperExport {
     stage: Stage,
@@ -31,7 +31,7 @@ impl ZookeeperExport {
         self.largest_znode_bytes
     }
 
-    /// Appends the next piece, about `bytes_max` long; nothing at the end.
+    /// Appends the next chunk of about `bytes_max` bytes. Appends nothing once the export is complete.
     pub fn next(&mut self, machine: &Machine, bytes_max: usize, out: &mut Vec<u8>) {
         let start = out.len();
         while out.len() - start < bytes_max {

@@ -1,4 +1,4 @@
-//! A transaction log of ZooKeeper 3.4 to 3.9.
+//! Reads a transaction log of ZooKeeper 3.4 to 3.9.
 //!
 //! ```text
 //! file   = "ZKLG", version i32 (2), database i64, entry*, zeros
@@ -6,10 +6,11 @@
 //! transaction = session i64, cxid i32, zxid i64, time i64, type i32, body, [version i32, digest i64]
 //! ```
 //!
-//! A server that is killed leaves an entry that is written in part: zeros follow where its end should be. Nobody was
-//! told that it is done, and it is left out. Everything else that is not as written is damage, and so is an entry with
-//! a whole one behind it. ZooKeeper counts the transactions of an epoch, so a missing one is noticed. How many an epoch
-//! had is not written: only a digest, which ZooKeeper writes from 3.6 on, shows that its last ones are missing.
+//! A crash can leave a torn last entry, followed by zeros. It was never acknowledged, so it is ignored. Any other
+//! invalid entry is corruption, including a torn one that is followed by a valid one.
+//!
+//! Zxids are consecutive within an epoch, so gaps are detected. The length of an epoch is not recorded, so missing
+//! transactions at its end can only be detected with the digests that ZooKeeper writes since 3.6.
 
 use super::checksums::Adler32;
 use super::transaction::{self as transaction, Header};
@@ -19,19 +20,20 @@ use crate::machine::StateImport;
 
 const MAGIC: &[u8] = b"ZKLG";
 const VERSION: i32 = 2;
-/// Bytes of an entry before its transaction.
+/// Size of an entry's checksum and length fields.
 const ENTRY_HEADER_BYTES: usize = 8 + 4;
 const END_OF_ENTRY: u8 = b'B';
-const NOT_THE_LAST: &str = "an entry is damaged, and it is not the last";
-const TORN: &str = "its last entry was not finished, and is left out";
-const OPEN_EPOCH: &str = "a new leader begins in it, and this release of ZooKeeper does not write whether the last \
-                          transactions of the one before are there";
-/// The search for entries behind a damaged one compares checksums over so many bytes. Real files need a few thousand.
+const NOT_THE_LAST: &str = "corrupt entry before the end of the log";
+const TORN: &str = "the last entry is incomplete and was ignored";
+const OPEN_EPOCH: &str = "a new epoch starts in this log, and without digests it cannot be verified that the previous \
+ epoch is complete";
+/// Limit on the bytes checksummed while searching for valid entries after a corrupt one. Real files need a few
+/// thousand.
 const SEARCH_BYTES_MAX: usize = 1 << 30;
-/// A zxid is an epoch and, in so many bits, a count.
+/// A zxid is an epoch followed by a counter of this many bits.
 const COUNT_BITS: u32 = 32;
 
-/// What comes next.
+/// The next part to read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Stage {
     #[default]
@@ -43,7 +45,7 @@ enum Stage {
 #[derive(Debug, Default)]
 pub struct LogFormat {
     stage: Stage,
-    remarks: Vec<&'static str>,
+    warnings: Vec<&'static str>,
 }
 
 impl Format for LogFormat {
@@ -52,10 +54,10 @@ impl Format for LogFormat {
             Stage::Header => {
                 let mut reader = Reader::new(bytes);
                 if reader.take(4)? != MAGIC {
-                    return Err(Stop::Damaged("this is no log of ZooKeeper"));
+                    return Err(Stop::Damaged("not a ZooKeeper transaction log"));
                 }
                 if reader.i32()? != VERSION {
-                    return Err(Stop::Damaged("its version is not known to this program"));
+                    return Err(Stop::Damaged("unsupported log format version"));
                 }
                 reader.i64()?;
                 self.stage = Stage::Entries;
@@ -63,7 +65,7 @@ impl Format for LogFormat {
             }
             Stage::Entries => self.read_entry(bytes, state),
             Stage::Zeros if is_zero(bytes) => Ok(bytes.len()),
-            Stage::Zeros => Err(Stop::Damaged("the log goes on behind a gap")),
+            Stage::Zeros => Err(Stop::Damaged("unexpected data after the zero padding")),
         }
     }
 
@@ -71,15 +73,15 @@ impl Format for LogFormat {
         if rest.is_empty() || is_zero(rest) {
             return Ok(());
         }
-        if has_whole_entry(rest, state.zxid) {
+        if contains_valid_entry(rest, state.zxid) {
             return Err(NOT_THE_LAST);
         }
-        self.remarks.push(TORN);
+        self.warnings.push(TORN);
         Ok(())
     }
 
     fn remark(&self) -> Option<String> {
-        (!self.remarks.is_empty()).then(|| self.remarks.join("; "))
+        (!self.warnings.is_empty()).then(|| self.warnings.join("; "))
     }
 }
 
@@ -90,40 +92,42 @@ impl LogFormat {
         let length = Reader::new(reader.rest()).i32()?;
         let is_length = usize::try_from(length).is_ok_and(|length| length <= RECORD_BYTES_MAX);
         if checksum >> u32::BITS != 0 || !is_length {
-            return Err(Stop::Damaged("no entry begins here"));
+            return Err(Stop::Damaged("invalid entry header"));
         }
         let entry = reader.buf()?.unwrap_or_default();
         if entry.is_empty() {
             if checksum != 0 {
-                self.remarks.push(TORN);
+                self.warnings.push(TORN);
             }
             self.stage = Stage::Zeros;
             return Ok(ENTRY_HEADER_BYTES);
         }
         match reader.u8()? {
             END_OF_ENTRY if checksum == Adler32::of(entry) => {}
-            END_OF_ENTRY => return Err(Stop::Damaged("the checksum of an entry is another")),
-            0 if has_whole_entry(bytes, state.zxid) => return Err(Stop::Damaged(NOT_THE_LAST)),
+            END_OF_ENTRY => return Err(Stop::Damaged("entry checksum mismatch")),
+            0 if contains_valid_entry(bytes, state.zxid) => {
+                return Err(Stop::Damaged(NOT_THE_LAST));
+            }
             0 => {
                 self.stage = Stage::Zeros;
-                self.remarks.push(TORN);
+                self.warnings.push(TORN);
                 return Ok(bytes.len() - reader.rest().len());
             }
-            _ => return Err(Stop::Damaged("the end of an entry is not where it should be")),
+            _ => return Err(Stop::Damaged("missing end-of-entry marker")),
         }
-        let is_epoch_open = take_transaction(entry, state).map_err(|stop| match stop {
-            Stop::Short => Stop::Damaged("a transaction does not decode"),
-            damaged @ Stop::Damaged(_) => damaged,
+        let is_epoch_open = replay_transaction(entry, state).map_err(|stop| match stop {
+            Stop::Short => Stop::Damaged("malformed transaction"),
+            corrupt @ Stop::Damaged(_) => corrupt,
         })?;
-        if is_epoch_open && !self.remarks.contains(&OPEN_EPOCH) {
-            self.remarks.push(OPEN_EPOCH);
+        if is_epoch_open && !self.warnings.contains(&OPEN_EPOCH) {
+            self.warnings.push(OPEN_EPOCH);
         }
         Ok(bytes.len() - reader.rest().len())
     }
 }
 
-/// Returns whether an epoch begins, and no digest shows that the one before is complete.
-fn take_transaction(entry: &[u8], state: &mut StateImport) -> Result<bool, Stop> {
+/// Replays a transaction. Returns true if it starts an epoch without a digest to verify the previous one.
+fn replay_transaction(entry: &[u8], state: &mut StateImport) -> Result<bool, Stop> {
     let mut reader = Reader::new(entry);
     let header = Header::read(&mut reader)?;
     if header.zxid <= state.zxid {
@@ -141,7 +145,7 @@ fn take_transaction(entry: &[u8], state: &mut StateImport) -> Result<bool, Stop>
     Ok(begins_epoch && digest.is_none())
 }
 
-/// Whether no transaction is between the two. A leader begins to count anew, in a higher epoch.
+/// Returns whether `zxid` directly follows `last`, or is the first zxid of a later epoch.
 const fn follows(zxid: i64, last: i64) -> bool {
     let begins_epoch = zxid & ((1 << COUNT_BITS) - 1) == 1;
     zxid == last + 1 || begins_epoch && zxid >> COUNT_BITS > last >> COUNT_BITS
@@ -151,10 +155,10 @@ fn is_zero(bytes: &[u8]) -> bool {
     bytes.iter().all(|byte| *byte == 0)
 }
 
-/// Whether a whole entry is in there: the one at the front, if its length is not believed, or a later one anywhere.
-fn has_whole_entry(bytes: &[u8], last: i64) -> bool {
+/// Returns whether `bytes` contains a valid entry: the first one if its length field is ignored, or a later one.
+fn contains_valid_entry(bytes: &[u8], last: i64) -> bool {
     let mut left = SEARCH_BYTES_MAX;
-    is_whole_but_for_length(bytes)
+    is_valid_except_for_length(bytes)
         || (1..bytes.len()).any(|at| {
             let mut reader = Reader::new(bytes.get(at..).unwrap_or_default());
             let Ok(checksum @ 1..=0xFFFF_FFFF) = reader.i64() else { return false };
@@ -164,20 +168,20 @@ fn has_whole_entry(bytes: &[u8], last: i64) -> bool {
             if !Header::read(&mut Reader::new(entry)).is_ok_and(|header| header.zxid > last) {
                 return false;
             }
-            // What cannot be searched to its end is refused.
+            // If the search limit is reached, assume corruption.
             let Some(rest) = left.checked_sub(entry.len()) else { return true };
             left = rest;
             Adler32::of(entry) == checksum
         })
 }
 
-fn is_whole_but_for_length(bytes: &[u8]) -> bool {
+fn is_valid_except_for_length(bytes: &[u8]) -> bool {
     let mut reader = Reader::new(bytes);
     let (Ok(checksum), Ok(_)) = (reader.i64(), reader.i32()) else { return false };
     let (rest, mut sum) = (reader.rest(), Adler32::default());
     rest.iter().enumerate().any(|(at, byte)| {
-        let is_whole = at > 0 && *byte == END_OF_ENTRY && sum.value() == checksum;
+        let is_valid = at > 0 && *byte == END_OF_ENTRY && sum.value() == checksum;
         sum.add(&rest[at..=at]);
-        is_whole
+        is_valid
     })
 }

@@ -1,14 +1,14 @@
-//! Files of other servers: read into a machine, and written from one.
+//! Reads ZooKeeper's snapshots and transaction logs, and writes its snapshots.
 //!
-//! A file comes in pieces that are cut anywhere, without its compression. [`FileReader`] keeps what is not a whole
-//! record yet, and knows where in the file it is; a [`Format`] reads one record after the other. So ten million znodes
-//! take no more memory than the tree that they become.
+//! Files are streamed: the caller decompresses them and passes in chunks that may be split anywhere. [`FileReader`]
+//! buffers incomplete records and tracks the offset, and a [`Format`] parses one record at a time. An import therefore
+//! needs little more memory than the resulting tree.
 //!
-//! | file | what it is |
+//! | module | purpose |
 //! |---|---|
-//! | `zookeeper_snapshot`, `zookeeper_log`, `zookeeper_transaction` | ZooKeeper 3.4 to 3.9 |
-//! | `zookeeper_export` | a snapshot for a ZooKeeper, of our own state |
-//! | `checksums`, `snappy` | what such files are guarded and compressed with |
+//! | `snapshot`, `log`, `transaction` | reading the files of ZooKeeper 3.4 to 3.9 |
+//! | `export` | writing a snapshot for ZooKeeper |
+//! | `checksums`, `snappy` | checksums and decompression |
 
 mod checksums;
 mod export;
@@ -27,11 +27,11 @@ use crate::machine::{StateImport, ZnodeHash, no_hash};
 pub use export::ZookeeperExport;
 pub use snappy::uncompress as uncompress_snappy;
 
-/// No server writes longer records: ZooKeeper takes a megabyte from a client unless it is told to take more. A damaged
-/// length is noticed when so much was read in vain.
+/// Limit on a record's size, which bounds the memory that a corrupt length field can consume. ZooKeeper's default
+/// request limit is 1 MB.
 const RECORD_BYTES_MAX: usize = 256 << 20;
 
-/// Where a file is not what was written, in bytes from its start, and why.
+/// The byte offset and the reason at which reading a file failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Damaged {
     pub offset: u64,
@@ -44,10 +44,10 @@ impl fmt::Display for Damaged {
     }
 }
 
-/// Why a format cannot take a record.
+/// Why a record could not be parsed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stop {
-    /// Not all of it is there.
+    /// The record is incomplete.
     Short,
     Damaged(&'static str),
 }
@@ -64,21 +64,27 @@ impl From<&'static str> for Stop {
     }
 }
 
-/// One kind of file.
+/// A parser for one file format.
 pub trait Format: Send {
-    /// Takes one record from the front of `bytes`; returns its length.
+    /// Imports the first record in `bytes` and returns its length.
+    ///
+    /// # Errors
+    /// Fails if the record is incomplete or corrupt.
     fn next(&mut self, bytes: &[u8], state: &mut StateImport) -> Result<usize, Stop>;
 
-    /// The file ends, and `rest` is no whole record.
+    /// Handles the end of the file. `rest` holds the bytes after the last complete record.
+    ///
+    /// # Errors
+    /// Fails if the file is truncated or its trailer is corrupt.
     fn end(&mut self, rest: &[u8], state: &mut StateImport) -> Result<(), &'static str>;
 
-    /// What a person should know of a file that was read to its end.
+    /// Returns a warning for the operator about a file that was read successfully.
     fn remark(&self) -> Option<String> {
         None
     }
 }
 
-/// The reader for a kind of file, and the hash of the znodes of its server.
+/// Returns the parser for a file format.
 pub fn format_named(name: &str) -> Option<Box<dyn Format>> {
     Some(match name {
         "zookeeper snapshot" => Box::new(snapshot::SnapshotFormat::default()),
@@ -87,7 +93,7 @@ pub fn format_named(name: &str) -> Option<Box<dyn Format>> {
     })
 }
 
-/// How a server hashes its znodes.
+/// Returns the znode hash that a source server uses for its digest.
 pub fn hash_of_server(name: &str) -> ZnodeHash {
     match name {
         "zookeeper" => checksums::hash_znode,
@@ -95,10 +101,10 @@ pub fn hash_of_server(name: &str) -> ZnodeHash {
     }
 }
 
-/// One file under way.
+/// Streams one file into an import.
 pub struct FileReader {
     format: Box<dyn Format>,
-    /// The beginning of a record whose end has not come yet.
+    /// An incomplete record.
     pending: Vec<u8>,
     /// Where `pending` starts in the file.
     offset: u64,
@@ -109,9 +115,12 @@ impl FileReader {
         Self { format, pending: Vec::new(), offset: 0 }
     }
 
-    /// Takes the next bytes of the file. After an error the state is of no use.
-    pub fn take(&mut self, piece: &[u8], state: &mut StateImport) -> Result<(), Damaged> {
-        self.pending.extend_from_slice(piece);
+    /// Imports the next chunk of the file.
+    ///
+    /// # Errors
+    /// Fails if the file is corrupt. Discard the import afterwards.
+    pub fn feed(&mut self, chunk: &[u8], state: &mut StateImport) -> Result<(), Damaged> {
+        self.pending.extend_from_slice(chunk);
         let mut used = 0;
         let result = loop {
             let rest = self.pending.get(used..).unwrap_or_default();
@@ -130,7 +139,10 @@ impl FileReader {
         result.map_err(|what| Damaged { offset: self.offset, what })
     }
 
-    /// The file has no more bytes. Returns what is to be said about it.
+    /// Finishes the file and returns a warning about it, if any.
+    ///
+    /// # Errors
+    /// Fails if the file is truncated or its trailer is corrupt.
     pub fn end(mut self, state: &mut StateImport) -> Result<Option<String>, Damaged> {
         let ended = self.format.end(&self.pending, state);
         ended.map_err(|what| Damaged { offset: self.offset, what })?;
@@ -138,4 +150,4 @@ impl FileReader {
     }
 }
 
-const TOO_LONG: &str = "no record begins here, or it is longer than any server writes";
+const TOO_LONG: &str = "invalid record, or a record larger than 256 MiB";

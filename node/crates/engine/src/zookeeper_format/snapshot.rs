@@ -1,4 +1,4 @@
-//! A snapshot of ZooKeeper 3.4 to 3.9.
+//! Reads a snapshot of ZooKeeper 3.4 to 3.9.
 //!
 //! ```text
 //! file    = "ZKSN", version i32 (2), database i64, sessions, ACLs, znode*, "/" str, checksum, trailer
@@ -6,11 +6,11 @@
 //! znode   = path str ("" is the root), data buf, ACL i64, czxid, mzxid, ctime, mtime i64,
 //!           version, cversion, aversion i32, owner i64, pzxid i64
 //! checksum = Adler-32 of everything before it i64, "/" str
-//! trailer = [zxid i64, version of the digest i32, digest i64, checksum], [last zxid i64, checksum]
+//! trailer = [zxid i64, digest version i32, digest i64, checksum], [last zxid i64, checksum]
 //! ```
 //!
-//! Which parts the trailer has depends on the release and its settings, and only its length tells. A snapshot is
-//! *fuzzy*: it was written while transactions changed the tree, and the log behind it puts that right.
+//! The trailer's parts depend on the release and its configuration, and can only be told from its length. A snapshot is
+//! *fuzzy*: transactions changed the tree while it was written, and replaying the log makes it consistent.
 
 use std::collections::BTreeMap;
 
@@ -25,10 +25,10 @@ pub const VERSION: i32 = 2;
 const CHECKSUM_BYTES: usize = 8 + 4 + 1;
 const DIGEST_BYTES: usize = 8 + 4 + 8 + CHECKSUM_BYTES;
 const LAST_ZXID_BYTES: usize = 8 + CHECKSUM_BYTES;
-/// The ACL id of znodes that are open to all.
+/// The ID that ZooKeeper uses for the open ACL.
 pub const OPEN: i64 = -1;
 
-/// What comes next.
+/// The next part to read.
 #[derive(Clone, Copy, Debug, Default)]
 enum Stage {
     #[default]
@@ -45,9 +45,9 @@ enum Stage {
 #[derive(Debug, Default)]
 pub struct SnapshotFormat {
     stage: Stage,
-    /// Of all records that were taken.
+    /// Checksum of all records read so far.
     checksum: Adler32,
-    /// Our ids for those of the file.
+    /// Maps the file's ACL IDs to ours.
     acls: BTreeMap<i64, u32>,
 }
 
@@ -62,18 +62,18 @@ impl Format for SnapshotFormat {
 
     fn end(&mut self, rest: &[u8], state: &mut StateImport) -> Result<(), &'static str> {
         if !matches!(self.stage, Stage::Trailer) {
-            return Err("the snapshot is cut off, or damaged from here on");
+            return Err("the snapshot is truncated or corrupt");
         }
         let mut reader = Reader::new(rest);
         self.read_trailer(&mut reader, state).map_err(|stop| match stop {
-            Stop::Short => "the end of the snapshot does not decode",
+            Stop::Short => "malformed snapshot trailer",
             Stop::Damaged(what) => what,
         })
     }
 }
 
 impl SnapshotFormat {
-    /// Reads one record. Returns what comes next.
+    /// Reads one record and returns the next stage.
     fn read(&mut self, reader: &mut Reader<'_>, state: &mut StateImport) -> Result<Stage, Stop> {
         let left = |count: i32, stage: fn(i32) -> Stage, then: Stage| {
             if count > 0 { stage(count) } else { then }
@@ -81,10 +81,10 @@ impl SnapshotFormat {
         Ok(match self.stage {
             Stage::Header => {
                 if reader.take(4)? != MAGIC {
-                    return Err(Stop::Damaged("this is no snapshot of ZooKeeper"));
+                    return Err(Stop::Damaged("not a ZooKeeper snapshot"));
                 }
                 if reader.i32()? != VERSION {
-                    return Err(Stop::Damaged("its version is not known to this program"));
+                    return Err(Stop::Damaged("unsupported snapshot format version"));
                 }
                 reader.i64()?;
                 Stage::SessionCount
@@ -107,7 +107,7 @@ impl SnapshotFormat {
                 Stage::Trailer
             }
             Stage::Trailer if reader.rest().len() > DIGEST_BYTES + LAST_ZXID_BYTES => {
-                return Err(Stop::Damaged("there are bytes behind the end of the snapshot"));
+                return Err(Stop::Damaged("unexpected data after the end of the snapshot"));
             }
             Stage::Trailer => return Err(Stop::Short),
         })
@@ -138,7 +138,7 @@ impl SnapshotFormat {
         };
         let id = state.put(path, data, &meta)?;
         if known.is_none() {
-            // The table was written before the znodes, so a newer list is not in it.
+            // ZooKeeper writes the ACL table before the znodes, so it can lack a newer ACL.
             state.await_acl(id);
         }
         Ok(Stage::Znodes)
@@ -149,7 +149,7 @@ impl SnapshotFormat {
         if checksum == self.checksum.value() && end == "/" {
             Ok(())
         } else {
-            Err(Stop::Damaged("the checksum of everything before is another"))
+            Err(Stop::Damaged("snapshot checksum mismatch"))
         }
     }
 
@@ -160,13 +160,13 @@ impl SnapshotFormat {
     ) -> Result<(), Stop> {
         let length = reader.rest().len();
         if ![0, DIGEST_BYTES, LAST_ZXID_BYTES, DIGEST_BYTES + LAST_ZXID_BYTES].contains(&length) {
-            return Err(Stop::Damaged("the end of the snapshot is cut off"));
+            return Err(Stop::Damaged("the snapshot trailer is truncated"));
         }
         if length >= DIGEST_BYTES {
             let before = *reader;
             let (zxid, version, digest) = (reader.i64()?, reader.i32()?, reader.u64()?);
-            self.take_part(before, reader)?;
-            // One of an earlier transaction was taken from the leader of an epoch that had just begun.
+            self.verify_trailer_part(before, reader)?;
+            // Ignore a digest for an earlier zxid: it was copied from the leader at the start of an epoch.
             if version == DIGEST_VERSION && zxid >= state.zxid && zxid != 0 {
                 state.expect_digest(zxid, digest)?;
             }
@@ -174,23 +174,27 @@ impl SnapshotFormat {
         if length != DIGEST_BYTES && length > 0 {
             let before = *reader;
             state.need(reader.i64()?);
-            self.take_part(before, reader)?;
+            self.verify_trailer_part(before, reader)?;
         }
         Ok(())
     }
 
-    /// Counts what was read since `before` into the checksum, and then the one behind it, which it checks.
-    fn take_part(&mut self, before: Reader<'_>, reader: &mut Reader<'_>) -> Result<(), Stop> {
+    /// Adds the bytes read since `before` to the running checksum, then verifies and adds the checksum that follows.
+    fn verify_trailer_part(
+        &mut self,
+        before: Reader<'_>,
+        reader: &mut Reader<'_>,
+    ) -> Result<(), Stop> {
         let part = before.rest().len() - reader.rest().len();
         self.checksum.add(before.rest().get(..part).unwrap_or_default());
-        let told = reader.rest();
+        let stored = reader.rest();
         self.read_checksum(reader)?;
-        self.checksum.add(told.get(..CHECKSUM_BYTES).unwrap_or_default());
+        self.checksum.add(stored.get(..CHECKSUM_BYTES).unwrap_or_default());
         Ok(())
     }
 }
 
-/// A list of access control entries as it is encoded. An empty one, or none, is left for `StateImport::acl`.
+/// Reads an ACL and returns its encoded bytes. `StateImport::acl` handles empty and null ACLs.
 pub fn read_list<'a>(reader: &mut Reader<'a>) -> Result<&'a [u8], Malformed> {
     let start = reader.rest();
     for _ in 0..reader.i32()?.max(0) {

@@ -1,4 +1,4 @@
-//! Claims about reading foreign files that hold for any bytes. What a whole history becomes is tested from Python.
+//! Format-level and property tests. Conversions of whole data directories are tested from Python.
 
 use proptest::prelude::*;
 
@@ -12,19 +12,18 @@ fn state() -> StateImport {
     StateImport::new(1, hash_znode, true)
 }
 
-fn read(name: &str, pieces: &[&[u8]]) -> Result<u64, Damaged> {
+fn read(name: &str, chunks: &[&[u8]]) -> Result<u64, Damaged> {
     let format = format_named(name).unwrap_or_else(|| unreachable!());
     let (mut state, mut file) = (state(), FileReader::new(format));
-    for piece in pieces {
-        file.take(piece, &mut state)?;
+    for chunk in chunks {
+        file.feed(chunk, &mut state)?;
     }
     file.end(&mut state)?;
     Ok(state.digest())
 }
 
-/// What our own state becomes is what is read back, however it is cut.
 #[test]
-fn export_is_read_in_any_pieces() {
+fn export_reads_back_when_split_at_any_byte() {
     let (machine, mut out) = (Machine::new(1), Vec::new());
     let mut export = ZookeeperExport::default();
     let mut before = usize::MAX;
@@ -37,13 +36,13 @@ fn export_is_read_in_any_pieces() {
     for at in 0..out.len() {
         let (head, tail) = out.split_at(at);
         assert_eq!(read("zookeeper snapshot", &[head, tail]), whole);
-        assert!(read("zookeeper snapshot", &[head]).is_err(), "cut off at {at}");
+        assert!(read("truncated at {at}", &[head]).is_err(), "cut off at {at}");
     }
 }
 
-/// The values are those of `zlib`, and of a digest that ZooKeeper 3.9.4 wrote for an empty tree.
+/// The expected values come from `zlib`, and from the digest that ZooKeeper 3.9.4 wrote for an empty tree.
 #[test]
-fn checksums_are_those_of_others() {
+fn checksums_match_reference_values() {
     assert_eq!(Adler32::of(b"Wikipedia"), 0x11E6_0398);
     let root = Meta::default();
     let empty = hash_znode(b"", Some(b""), &root) + hash_znode(b"/zookeeper", Some(b""), &root);
@@ -51,11 +50,10 @@ fn checksums_are_those_of_others() {
     assert_eq!(hash_znode(b"/zookeeper/quota", Some(b""), &root), 0);
 }
 
-/// Literals, and copies that overlap what they make.
 #[test]
-fn snappy_copies_from_what_it_has_made() {
+fn snappy_decodes_overlapping_copies_and_rejects_corrupt_blocks() {
     assert_eq!(uncompress_snappy(b"\x0a\x04ab\x11\x02"), Ok(b"ababababab".to_vec()));
-    assert!(uncompress_snappy(b"\x0a\x04ab\x11\x03").is_err(), "from before the beginning");
+    assert!(uncompress_snappy(b"\x0a\x04ab\x11\x03").is_err(), "copy from before the start");
     assert!(uncompress_snappy(b"\x0b\x04ab\x11\x02").is_err(), "too short");
     assert!(uncompress_snappy(b"\xff\xff\xff\xff\x0f").is_err(), "declares 4 GiB");
 }
@@ -63,9 +61,8 @@ fn snappy_copies_from_what_it_has_made() {
 proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..Default::default() })]
 
-    /// No bytes make a reader panic.
     #[test]
-    fn any_bytes_are_read_or_refused(bytes in prop::collection::vec(any::<u8>(), 0..400), kind in -12..25_i32) {
+    fn arbitrary_bytes_never_panic(bytes in prop::collection::vec(any::<u8>(), 0..400), kind in -12..25_i32) {
         let _ = uncompress_snappy(&bytes);
         for (name, magic) in [("zookeeper snapshot", b"ZKSN"), ("zookeeper log", b"ZKLG")] {
             let mut file = magic.to_vec();
@@ -74,7 +71,7 @@ proptest! {
             let head = file.len();
             file.extend_from_slice(&bytes);
             let _ = read(name, &[&file]);
-            // An entry of the log that is as it should be, with a body of anything.
+            // A log entry with a valid header and checksum, and an arbitrary body.
             file.truncate(head);
             let mut entry = vec![0; 12];
             entry.put_i64(1);

@@ -1,11 +1,11 @@
-//! What a transaction of ZooKeeper does to the tree, also if the tree has seen it, or later ones, already.
+//! Replays ZooKeeper transactions, including those that the tree already reflects.
 //!
-//! A snapshot is written while transactions go on, so those behind it are carried out on a tree that knows some of
-//! them. A transaction says what a znode is afterwards, not what is added to it. So the state is right as soon as the
-//! last one is carried out.
+//! A fuzzy snapshot contains the effects of some later transactions. A transaction states a znode's resulting values
+//! rather than a delta, so replay is idempotent and the state is correct after the last one.
 //!
-//! The rules are those of `DataTree.processTxn`, with one difference. If a create finds its znode, ZooKeeper raises the
-//! counter of the parent only for the plain operation. Here all kinds do, so that no sequential name is given twice.
+//! The rules follow `DataTree.processTxn`, with one difference. If a create finds that its znode exists, ZooKeeper
+//! advances the parent's counter only for plain creates. Here all kinds of create do, so that no sequential name is
+//! reused.
 
 use super::Stop;
 use super::checksums::DIGEST_VERSION;
@@ -15,10 +15,10 @@ use crate::machine::{Kind, StateImport};
 use crate::ops;
 use crate::store::Meta;
 
-/// Bytes of a digest behind a transaction: version i32, digest i64.
+/// Size of the digest after a transaction: version i32, digest i64.
 const DIGEST_BYTES: usize = 4 + 8;
 
-/// What is in front of every transaction.
+/// The header of a transaction.
 #[derive(Clone, Copy, Debug)]
 pub struct Header {
     pub session: i64,
@@ -34,7 +34,7 @@ impl Header {
     }
 }
 
-/// Carries out a transaction. Returns the digest of the tree behind it, if the transaction names one.
+/// Applies a transaction. Returns the tree digest that it records, if any.
 pub fn carry_out(
     header: &Header,
     reader: &mut Reader<'_>,
@@ -49,7 +49,7 @@ pub fn carry_out(
             state.end_session(header.session, header.zxid);
         }
         ops::MULTI => multi(header, reader, state)?,
-        _ => carry_out_one(header, reader, state)?,
+        _ => apply_operation(header, reader, state)?,
     }
     if reader.rest().len() != DIGEST_BYTES {
         return if reader.is_empty() { Ok(None) } else { Err(Stop::Short) };
@@ -58,7 +58,7 @@ pub fn carry_out(
     Ok(Some(digest).filter(|_| version == DIGEST_VERSION))
 }
 
-/// The znodes that a closed session had. Before 3.6 they were not named.
+/// Reads the ephemeral paths of a closeSession transaction. Releases before 3.6 do not list them.
 fn paths_to_delete<'a>(reader: &mut Reader<'a>) -> Result<Vec<&'a str>, Malformed> {
     let mut ahead = *reader;
     let is_digest = reader.rest().len() == DIGEST_BYTES && ahead.i32() == Ok(DIGEST_VERSION);
@@ -69,7 +69,7 @@ fn paths_to_delete<'a>(reader: &mut Reader<'a>) -> Result<Vec<&'a str>, Malforme
     (0..count).map(|_| reader.string()).collect()
 }
 
-/// All or nothing: if one operation of it is an error, it has changed nothing.
+/// Applies a multi. It has no effect if any of its operations is an error.
 fn multi(header: &Header, reader: &mut Reader<'_>, state: &mut StateImport) -> Result<(), Stop> {
     let count = reader.vec_len()?.unwrap_or(0);
     let parts = (0..count).map(|_| Ok((reader.i32()?, reader.buf()?.unwrap_or_default())));
@@ -79,7 +79,7 @@ fn multi(header: &Header, reader: &mut Reader<'_>, state: &mut StateImport) -> R
     }
     for (kind, body) in parts {
         let mut body = Reader::new(body);
-        carry_out_one(&Header { kind, ..*header }, &mut body, state)?;
+        apply_operation(&Header { kind, ..*header }, &mut body, state)?;
         if !body.is_empty() {
             return Err(Stop::Short);
         }
@@ -87,8 +87,8 @@ fn multi(header: &Header, reader: &mut Reader<'_>, state: &mut StateImport) -> R
     Ok(())
 }
 
-/// Carries out what may also be a part of a multi.
-fn carry_out_one(
+/// Applies a single operation, standalone or within a multi.
+fn apply_operation(
     header: &Header,
     reader: &mut Reader<'_>,
     state: &mut StateImport,
@@ -125,7 +125,7 @@ fn carry_out_one(
             reader.i32()?;
             Ok(())
         }
-        _ => Err(Stop::Damaged("a transaction is of a kind that this program does not know")),
+        _ => Err(Stop::Damaged("unknown transaction type")),
     }
 }
 
@@ -133,7 +133,7 @@ fn create(header: &Header, reader: &mut Reader<'_>, state: &mut StateImport) -> 
     let (path, data) = (reader.string()?, reader.buf()?);
     let acl = state.acl(read_list(reader)?)?;
     let is_ephemeral = matches!(header.kind, ops::CREATE | ops::CREATE2) && reader.bool()?;
-    // ZooKeeper 3.3 did not write the counter of the parent.
+    // ZooKeeper 3.3 did not record the parent's counter.
     let counter = if reader.is_empty() { -1 } else { reader.i32()? };
     let kind = match header.kind {
         ops::CREATE_CONTAINER => Kind::Container,

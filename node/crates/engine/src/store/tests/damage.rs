@@ -1,4 +1,4 @@
-//! Restore mistrusts its records: what is broken, or makes no tree, is refused.
+//! Tests of restoring corrupt or sparse snapshot records.
 
 use std::collections::BTreeSet;
 
@@ -7,37 +7,37 @@ use crate::jute::Writer;
 use crate::store::slots::{NIL, NODES_MAX, Slot, Slots};
 use crate::store::{Damaged, NodeId};
 
-/// Broken records are refused or make another whole tree; nothing panics.
+/// A flipped bit may also produce a different valid tree, but must never cause a panic.
 #[test]
-fn damaged_records_are_refused() {
-    let mut twins = Twins::new(9);
-    (0..25).for_each(|_| twins.change(6));
-    let good = records(&walk_all(&mut twins.store));
+fn corrupt_records_are_rejected() {
+    let mut pair = Twins::new(9);
+    (0..25).for_each(|_| pair.change(6));
+    let good = records(&walk_all(&mut pair.store));
     assert!(restored(&good).is_ok());
-    let mut refused = 0;
+    let mut rejected = 0;
     for at in 0..good.len() {
-        let mut lacking = good.clone();
-        lacking.remove(at);
-        let is_leaf = restored(&lacking).is_ok();
-        refused += u32::from(!is_leaf);
-        let mut twice = good.clone();
-        twice.push(good[at].clone());
-        assert!(restored(&twice).is_err());
+        let mut incomplete = good.clone();
+        incomplete.remove(at);
+        let is_leaf = restored(&incomplete).is_ok();
+        rejected += u32::from(!is_leaf);
+        let mut duplicated = good.clone();
+        duplicated.push(good[at].clone());
+        assert!(restored(&duplicated).is_err());
         for cut in (0..good[at].len()).take(60).chain([good[at].len() - 1]) {
-            let mut cut_off = good.clone();
-            cut_off[at].truncate(cut);
-            assert!(restored(&cut_off).is_err());
+            let mut truncated = good.clone();
+            truncated[at].truncate(cut);
+            assert!(restored(&truncated).is_err());
         }
         for bit in 0..good[at].len().min(32) * 8 {
             let mut flipped = good.clone();
             flipped[at][bit / 8] ^= 1 << (bit % 8);
             match restored(&flipped) {
                 Ok(store) => assert_eq!(dump(&store).len(), good.len()),
-                Err(Damaged) => refused += 1,
+                Err(Damaged) => rejected += 1,
             }
         }
     }
-    assert!(refused > 1000);
+    assert!(rejected > 1000);
 }
 
 fn record(slot: u32, parent: u32, name: &str) -> Vec<u8> {
@@ -58,13 +58,12 @@ fn record_after(previous: u32, slot: u32, parent: u32, name: &str) -> Vec<u8> {
     record
 }
 
-/// Records that are sound one by one must still make one tree.
 #[test]
-fn records_that_make_no_tree_are_refused() {
+fn valid_records_that_do_not_form_a_tree_are_rejected() {
     let root = || record(0, u32::MAX, "");
     assert!(restored(&[root(), record(5, 0, "a"), record(3, 5, "b")]).is_ok());
-    let ring = [root(), record(5, 3, "a"), record(3, 5, "b")];
-    assert!(restored(&ring).is_err());
+    let cycle = [root(), record(5, 3, "a"), record(3, 5, "b")];
+    assert!(restored(&cycle).is_err());
     assert!(restored(&[root(), record(5, 5, "a")]).is_err());
     assert!(restored(&[root(), record(5, 4, "a")]).is_err());
     assert!(restored(&[root(), record(5, 0, "a"), record_after(5, 6, 0, "a")]).is_err());
@@ -84,9 +83,8 @@ fn records_that_make_no_tree_are_refused() {
     assert!(restored(&[]).is_err());
 }
 
-/// A store whose last slot is taken is not full while there are slots before it.
 #[test]
-fn slots_that_a_restore_left_out_are_used_in_the_end() {
+fn slots_skipped_by_a_restore_are_reused() {
     let mut slots = Slots::new();
     let slot = Slot { block: 0, parent: NIL, next: NIL, prev: NIL, chain: NIL, tag: 0 };
     let live = [0, 1_023, 5_000, NODES_MAX - 1];
@@ -104,9 +102,8 @@ fn slots_that_a_restore_left_out_are_used_in_the_end() {
     assert_eq!(slots.add(slot), Some(5_000));
 }
 
-/// A slot number far away takes little memory, and its gap is no list of free slots.
 #[test]
-fn a_far_slot_takes_little_memory() {
+fn high_slot_number_allocates_little_memory() {
     let far = NODES_MAX - 1;
     let records = [record(0, u32::MAX, ""), record(far, 0, "a")];
     let Ok(store) = restored(&records) else { unreachable!() };

@@ -1,4 +1,4 @@
-//! The store against a plain map: every answer, every walk, every restore.
+//! Model-based tests that compare the store with a plain map.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ mod damage;
 
 type Model = BTreeMap<String, (Meta, Option<Vec<u8>>)>;
 
-/// `SplitMix64`: small, and the same in every run.
+/// A deterministic `SplitMix64` generator.
 struct Random(u64);
 
 impl Random {
@@ -26,7 +26,7 @@ impl Random {
         (self.next() % bound as u64) as usize
     }
 
-    /// Any field may have any value; most are as a fresh znode has them.
+    /// Returns metadata in which each field usually has its typical value, and sometimes an extreme one.
     fn meta(&mut self) -> Meta {
         let mut any = |usual: i64| match self.below(8) {
             0 => self.next() as i64,
@@ -67,7 +67,7 @@ fn path_of(store: &Store, id: NodeId) -> String {
     String::from_utf8(path).unwrap_or_default()
 }
 
-/// Everything that the store says, having seen that all ways to ask agree.
+/// Returns the store's content, after asserting that all of its accessors agree.
 fn dump(store: &Store) -> Model {
     let (mut model, mut todo, mut bytes) = (Model::new(), vec![ROOT], 0);
     while let Some(id) = todo.pop() {
@@ -83,8 +83,8 @@ fn dump(store: &Store) -> Model {
         let data = store.data(id).map(<[u8]>::to_vec);
         bytes += path.len() + data.as_ref().map_or(0, Vec::len);
         let read = store.read(id).map(|all| (all.name, all.meta, all.data, all.num_children));
-        let apart = (store.name_bytes(id), store.meta(id), store.data(id), store.num_children(id));
-        assert_eq!(read, Some(apart));
+        let fields = (store.name_bytes(id), store.meta(id), store.data(id), store.num_children(id));
+        assert_eq!(read, Some(fields));
         model.insert(path, (store.meta(id), data));
     }
     assert_eq!(store.node_count(), model.len() as u64);
@@ -122,7 +122,7 @@ fn restored(records: &[Vec<u8>]) -> Result<Store, Damaged> {
     Ok(store)
 }
 
-/// A store and its model, changed alike.
+/// A store and a model that receive the same changes.
 struct Twins {
     store: Store,
     model: Model,
@@ -148,7 +148,7 @@ impl Twins {
         (path, id.unwrap_or(ROOT))
     }
 
-    /// One random change, of which `growth` in ten are inserts.
+    /// Applies one random change, which is an insert with probability `growth` / 10.
     fn change(&mut self, growth: usize) {
         let (path, id) = self.some_id();
         let (meta, data) = (self.random.meta(), self.random.data());
@@ -181,7 +181,7 @@ impl Twins {
     }
 
     fn change_meta(&mut self, path: &str, id: NodeId, any: Meta) {
-        // Half the time what a new child does to its parent.
+        // Half of the time, change only the fields that creating a child would change.
         let old = self.store.meta(id);
         let creates = old.creates.wrapping_add(1);
         let as_parent = Meta { pzxid: any.czxid, creates, ..old };
@@ -193,91 +193,86 @@ impl Twins {
     }
 }
 
-/// Whatever is done, the store says what a plain map says.
 #[test]
 fn random_changes_agree_with_a_map() {
     for seed in 1..=3 {
-        let mut twins = Twins::new(seed);
+        let mut pair = Twins::new(seed);
         for round in 0..30 {
             for _ in 0..200 {
-                twins.change(if round % 10 < 7 { 6 } else { 1 });
+                pair.change(if round % 10 < 7 { 6 } else { 1 });
             }
-            assert_eq!(dump(&twins.store), twins.model, "seed {seed}");
+            assert_eq!(dump(&pair.store), pair.model, "seed {seed}");
         }
     }
 }
 
-/// A walk shows the moment of its beginning exactly, each znode once, however the store changes.
 #[test]
-fn a_walk_shows_the_state_at_its_beginning() {
+fn walk_returns_the_initial_state_despite_concurrent_changes() {
     for seed in 100..106 {
-        let mut twins = Twins::new(seed);
+        let mut pair = Twins::new(seed);
         for round in 0..8 {
             for _ in 0..150 {
-                twins.change(if round % 4 == 3 { 2 } else { 6 });
+                pair.change(if round % 4 == 3 { 2 } else { 6 });
             }
-            let (then, mut snapshot) = (twins.model.clone(), Vec::new());
-            twins.store.walk_begin();
-            let mut budget = 1 + twins.random.below(3000);
-            while twins.store.walk_next(&mut snapshot, budget) {
-                for _ in 0..twins.random.below(25) {
-                    twins.change(twins.model.len() % 7);
+            let (expected, mut snapshot) = (pair.model.clone(), Vec::new());
+            pair.store.walk_begin();
+            let mut budget = 1 + pair.random.below(3000);
+            while pair.store.walk_next(&mut snapshot, budget) {
+                for _ in 0..pair.random.below(25) {
+                    pair.change(pair.model.len() % 7);
                 }
-                budget = 1 + twins.random.below(3000);
+                budget = 1 + pair.random.below(3000);
             }
             let mut records = records(&snapshot);
-            assert_eq!(records.len(), then.len(), "seed {seed}");
+            assert_eq!(records.len(), expected.len(), "seed {seed}");
             let copy = restored(&records).map(|store| dump(&store));
-            assert_eq!(copy.as_ref(), Ok(&then), "seed {seed}");
+            assert_eq!(copy.as_ref(), Ok(&expected), "seed {seed}");
             for at in (1..records.len()).rev() {
-                records.swap(at, twins.random.below(at + 1));
+                records.swap(at, pair.random.below(at + 1));
             }
             let copy = restored(&records).map(|store| dump(&store));
-            assert_eq!(copy, Ok(then), "seed {seed}, shuffled");
-            assert_eq!(dump(&twins.store), twins.model, "seed {seed}");
+            assert_eq!(copy, Ok(expected), "seed {seed}, shuffled");
+            assert_eq!(dump(&pair.store), pair.model, "seed {seed}");
         }
     }
 }
 
-/// A restored store goes on like any other: its free slots, its index and its lists are whole.
 #[test]
-fn a_restored_store_can_be_changed() {
-    let mut twins = Twins::new(7);
-    (0..3000).for_each(|_| twins.change(6));
-    (0..500).for_each(|_| twins.change(0));
-    let Ok(copy) = restored(&records(&walk_all(&mut twins.store))) else { unreachable!() };
-    twins.store = copy;
-    let end = twins.store.slots.end();
-    let free = end - twins.store.slots.live();
+fn restored_store_reuses_free_slots_and_accepts_changes() {
+    let mut pair = Twins::new(7);
+    (0..3000).for_each(|_| pair.change(6));
+    (0..500).for_each(|_| pair.change(0));
+    let Ok(copy) = restored(&records(&walk_all(&mut pair.store))) else { unreachable!() };
+    pair.store = copy;
+    let end = pair.store.slots.end();
+    let free = end - pair.store.slots.live();
     assert!(free > 100);
     for n in 0..free {
         let name = format!("n{n}");
-        assert!(twins.store.insert(ROOT, &name, None, &Meta::default()).is_ok());
-        twins.model.insert(format!("/{name}"), (Meta::default(), None));
+        assert!(pair.store.insert(ROOT, &name, None, &Meta::default()).is_ok());
+        pair.model.insert(format!("/{name}"), (Meta::default(), None));
     }
-    assert_eq!(twins.store.slots.end(), end, "free slots were not used again");
-    (0..3000).for_each(|_| twins.change(4));
-    assert_eq!(dump(&twins.store), twins.model);
+    assert_eq!(pair.store.slots.end(), end, "free slots were not reused");
+    (0..3000).for_each(|_| pair.change(4));
+    assert_eq!(dump(&pair.store), pair.model);
 }
 
-/// An abandoned walk leaves nothing behind, and a new one starts afresh.
 #[test]
-fn an_abandoned_walk_is_forgotten() {
-    let mut twins = Twins::new(8);
-    (0..2000).for_each(|_| twins.change(6));
-    twins.store.walk_begin();
+fn aborted_walk_does_not_affect_the_next_one() {
+    let mut pair = Twins::new(8);
+    (0..2000).for_each(|_| pair.change(6));
+    pair.store.walk_begin();
     let mut out = Vec::new();
-    assert!(twins.store.walk_next(&mut out, 10));
-    (0..500).for_each(|_| twins.change(6));
-    twins.store.walk_abandon();
-    assert!(!twins.store.walk_next(&mut out, 10));
-    let copy = restored(&records(&walk_all(&mut twins.store))).map(|store| dump(&store));
-    assert_eq!(copy, Ok(twins.model));
+    assert!(pair.store.walk_next(&mut out, 10));
+    (0..500).for_each(|_| pair.change(6));
+    pair.store.walk_abandon();
+    assert!(!pair.store.walk_next(&mut out, 10));
+    let copy = restored(&records(&walk_all(&mut pair.store))).map(|store| dump(&store));
+    assert_eq!(copy, Ok(pair.model));
 }
 
-/// A step of a walk is bounded by bytes, records put aside included.
 #[test]
-fn a_step_of_a_walk_is_bounded() {
+fn walk_step_is_bounded_even_with_a_copy_on_write_backlog() {
     let mut store = Store::new(1);
     for n in 0..5000 {
         assert!(store.insert(ROOT, &format!("n{n}"), Some(&[1; 100]), &Meta::default()).is_ok());
@@ -297,9 +292,8 @@ fn a_step_of_a_walk_is_bounded() {
     assert!(steps >= 8);
 }
 
-/// Large data is kept and given back; so are many small blocks.
 #[test]
-fn memory_is_given_back() {
+fn removing_large_znodes_releases_memory() {
     let mut store = Store::new(1);
     let data = vec![5; 1 << 20];
     let ids: Vec<NodeId> = (0..20)
@@ -314,9 +308,8 @@ fn memory_is_given_back() {
     assert_eq!(store.data_bytes(), 1);
 }
 
-/// Ids that are not live answer like an empty znode.
 #[test]
-fn stale_ids_read_as_nothing() {
+fn stale_ids_read_as_empty_znodes() {
     let mut store = Store::new(1);
     for id in [NodeId(1), NodeId(77_777), NodeId(u32::MAX), NodeId(u32::MAX - 1)] {
         assert_eq!(store.read(id), None);
@@ -331,9 +324,8 @@ fn stale_ids_read_as_nothing() {
     assert_eq!(dump(&store).len(), 1);
 }
 
-/// The index grows with the znodes and finds all of them, and none that is gone.
 #[test]
-fn the_index_finds_every_znode_while_it_grows() {
+fn index_stays_correct_through_growth_and_removals() {
     let mut store = Store::new(1);
     let count = 30_000;
     for n in 0..count {
@@ -350,7 +342,6 @@ fn the_index_finds_every_znode_while_it_grows() {
     assert_eq!(store.num_children(ROOT), count / 2);
 }
 
-/// Names that were chosen to be in one chain under a seed are spread out under another.
 #[test]
 fn names_collide_under_one_seed_only() {
     let [mut guessed, mut other] = [1, 2].map(Store::new);
@@ -363,7 +354,7 @@ fn names_collide_under_one_seed_only() {
     assert!(other.longest_chain() < 10);
 }
 
-/// Names of children of the root that an empty store of this seed keeps in one chain.
+/// Returns names for children of the root that collide in this store's index.
 pub fn names_of_one_chain(store: &Store, count: usize) -> Vec<String> {
     let names = (0..).map(|number| format!("{number:016x}"));
     names.filter(|name| store.index.chain_of(0, name.as_bytes()) == 0).take(count).collect()
