@@ -1,7 +1,7 @@
-//! One session on one non-blocking socket: bytes out, whole reply frames in.
+//! One client session on a non-blocking socket.
 //!
-//! It opens the session too, in groups: the sessions of a group share the server's fsync, and a
-//! group is smaller than the listen queue of any server (`ZooKeeper`'s is 50).
+//! Sessions are opened in groups. A group shares one fsync on the server, and fits in any server's listen backlog
+//! (ZooKeeper's is 50).
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::TcpStream;
@@ -18,7 +18,7 @@ const READ_BYTES: usize = 256 << 10;
 
 pub struct Channel {
     stream: mio::net::TcpStream,
-    /// Index of the connection in the whole run, over all threads.
+    /// Index of the connection across all threads.
     pub number: usize,
     pub timeout_ms: i32,
     incoming: Vec<u8>,
@@ -26,7 +26,7 @@ pub struct Channel {
 }
 
 impl Channel {
-    /// Opens the sessions `numbers`; fails if one of them cannot be had.
+    /// Opens one session for each connection number. Fails if any of them cannot be opened.
     pub fn open_all(options: &Options, numbers: &[usize]) -> Result<Vec<Self>, String> {
         let mut channels = Vec::with_capacity(numbers.len());
         for group in numbers.chunks(OPEN_GROUP) {
@@ -37,7 +37,7 @@ impl Channel {
                 .map_err(|error| format!("cannot connect: {error}"))?;
             for (number, stream) in group.iter().zip(opening) {
                 let channel = finish_open(stream, *number);
-                channels.push(channel.map_err(|error| format!("no session: {error}"))?);
+                channels.push(channel.map_err(|error| format!("cannot open a session: {error}"))?);
             }
         }
         Ok(channels)
@@ -47,7 +47,7 @@ impl Channel {
         registry.register(&mut self.stream, token, Interest::READABLE | Interest::WRITABLE)
     }
 
-    /// Writes what the socket takes; the rest waits for the next writable event.
+    /// Writes as much as the socket accepts. The rest waits for the next writable event.
     pub fn flush(&mut self) -> io::Result<()> {
         let mut written = 0;
         while written < self.outgoing.len() {
@@ -62,7 +62,7 @@ impl Channel {
         Ok(())
     }
 
-    /// Reads all that is there and hands each reply's header to `on_reply`.
+    /// Reads all available data and passes each response header to `on_reply`.
     pub fn receive(
         &mut self,
         scratch: &mut Scratch,
@@ -77,7 +77,7 @@ impl Channel {
                 Err(error) => return Err(error.to_string()),
             };
             self.split(&scratch.0[..count], &mut on_reply)?;
-            // A short read has emptied the socket: the next bytes bring a new event.
+            // A short read means that the socket is drained. More data will trigger a new event.
             if count < scratch.0.len() {
                 return Ok(());
             }
@@ -89,7 +89,7 @@ impl Channel {
         bytes: &[u8],
         on_reply: &mut impl FnMut(ReplyHeader) -> Result<(), String>,
     ) -> Result<(), String> {
-        // Most reads bring whole frames: then nothing is copied.
+        // Fast path: most reads contain only complete frames, which need no copy.
         if self.incoming.is_empty() {
             let taken = split_frames(bytes, on_reply)?;
             self.incoming.extend_from_slice(&bytes[taken..]);
@@ -102,7 +102,7 @@ impl Channel {
     }
 }
 
-/// The buffer that all sockets of a thread are read into.
+/// A read buffer shared by all sockets of a thread.
 pub struct Scratch(Vec<u8>);
 
 impl Scratch {
@@ -139,13 +139,13 @@ fn finish_open(mut stream: TcpStream, number: usize) -> Result<Channel, String> 
     stream.read_exact(&mut length).map_err(text)?;
     let length = usize::try_from(i32::from_be_bytes(length)).unwrap_or(usize::MAX);
     if length > wire::REPLY_BYTES_MAX {
-        return Err("a connect response with an absurd length".into());
+        return Err("invalid connect response length".into());
     }
     let mut frame = vec![0; length];
     stream.read_exact(&mut frame).map_err(text)?;
     let timeout_ms = wire::connect_timeout_ms(&frame)?;
     if timeout_ms <= 0 {
-        return Err("refused by the server".into());
+        return Err("the server rejected the session".into());
     }
     stream.set_nonblocking(true).map_err(text)?;
     Ok(Channel {

@@ -1,5 +1,6 @@
-//! Sessions that do nothing but stay: each pings every third of its timeout, as clients do, and
-//! the pings are spread evenly over that time.
+//! The `idle` mode: holds sessions open and only sends pings.
+//!
+//! Like a real client, each session pings every third of its timeout. The pings are spread evenly over that interval.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -95,7 +96,8 @@ fn receive(
         return;
     }
     let outcome = channel.receive(scratch, |_| {
-        let sent = session.waiting.pop_front().ok_or("a pong without a ping")?;
+        let sent =
+            session.waiting.pop_front().ok_or("received a ping response without a request")?;
         latency.record(sent.elapsed().as_nanos() as u64);
         Ok(())
     });

@@ -1,15 +1,15 @@
-//! Where the load's znodes are: the one place that knows their names.
+//! The paths and values of the benchmark's znodes.
 //!
-//! Data znodes lie in directories of a thousand, so that a million of them do not share a parent.
+//! Data znodes are grouped under parents of 1,000 each, so that no parent has a million children.
 
 use std::io::Write as _;
 
 pub const DIRECTORY_SIZE: u64 = 1000;
 pub const LIST_CHILDREN: usize = 100;
-/// Length of a listed child's name: the mixed workload lists 100 children of 50 bytes.
+/// Length of each child name in the list workload.
 const LIST_NAME_BYTES: usize = 50;
 
-/// `<root>/d<directory>/n<number>`, written over `path`.
+/// Replaces `path` with `<root>/d<directory>/n<number>`.
 pub fn znode_path(path: &mut Vec<u8>, root: &str, number: u64) {
     path.clear();
     let _ = write!(path, "{root}/d{}/n{number}", number / DIRECTORY_SIZE);
@@ -28,7 +28,7 @@ pub fn list_child(root: &str, number: usize) -> String {
     format!("{root}/list/child-{number:0digits$}")
 }
 
-/// The parent of what one connection creates in one run.
+/// Returns the parent of the znodes that one connection creates in one run.
 pub fn own_parent(root: &str, run: u64, connection: usize) -> String {
     format!("{root}/own-{run:x}-{connection}")
 }
@@ -38,7 +38,7 @@ pub fn own_path(path: &mut Vec<u8>, parent: &str, number: u64) {
     let _ = write!(path, "{parent}/k{number}");
 }
 
-/// Printable bytes that do not compress well, so that no server gains by compressing them.
+/// Returns random printable bytes, so that no server benefits much from compression.
 pub fn value(bytes: usize) -> Vec<u8> {
     let mut random = crate::workload::Random::new(bytes as u64);
     (0..bytes).map(|_| b'0' + (random.next() % 64) as u8).collect()

@@ -1,8 +1,8 @@
-//! `raftkeeper-load`: puts load on any server that speaks the `ZooKeeper` client protocol.
+//! `raftkeeper-load`, a load generator for any server that implements the ZooKeeper client protocol.
 //!
-//! Three modes: `run` keeps a number of requests outstanding on each connection and measures,
-//! `preload` fills the tree, `idle` holds sessions that only ping. One JSON object on standard
-//! output is the result. It never looks at the server's process: that is the caller's business.
+//! `run` measures throughput and latency with a fixed number of outstanding requests per connection, `preload` fills
+//! the tree, and `idle` holds sessions open. Results are printed as JSON lines. Measuring the server's CPU and memory
+//! is left to the caller.
 
 mod channel;
 mod histogram;

@@ -1,4 +1,4 @@
-//! The command line: every knob, its default and its unit. Nothing is read from elsewhere.
+//! Command-line parsing and defaults.
 
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::time::Duration;
@@ -10,24 +10,24 @@ use crate::workload::Mix;
 pub const USAGE: &str = "\
 raftkeeper-load run|preload|idle --hosts HOST:PORT[,HOST:PORT...] [options]
 
-run      measure: every connection keeps --depth requests outstanding
-preload  create --znodes znodes of --value-bytes under --root, pipelined
-idle     hold --connections sessions that only ping, for --seconds
+run      Measure throughput and latency, with --depth requests outstanding per connection.
+preload  Create --znodes znodes of --value-bytes each under --root.
+idle     Hold --connections idle sessions open for --seconds.
 
-  --connections N      sessions, spread over the hosts in turn (30)
-  --depth N            requests outstanding on each connection (1)
-  --op NAME            get | set | create | list | mixed | rw (get)
-                       mixed: create 1 %, delete 1 %, set 8 %, get 45 %, list 45 %
-                       rw: get 70 %, set 30 %
-  --value-bytes N      (100)
-  --znodes N           znodes that gets and sets choose from, or to preload (1000)
-  --seconds S          measured time (5)
-  --warm-up S          time before it that does not count (1)
-  --threads N          (1)
-  --timeout-ms N       session timeout asked for (30000)
-  --root PATH          (/bench)
-  --skip-setup         the znodes are there already (preload made them)
-  --keep               do not delete afterwards what the run created";
+  --connections N      Number of sessions, spread round-robin over the hosts (default: 30).
+  --depth N            Outstanding requests per connection (default: 1).
+  --op NAME            Workload: get, set, create, list, mixed or rw (default: get).
+                       mixed is 1% create, 1% delete, 8% set, 45% get and 45% list.
+                       rw is 70% get and 30% set.
+  --value-bytes N      Size of each znode's data (default: 100).
+  --znodes N           Number of znodes to preload, get or set (default: 1000).
+  --seconds S          Duration of the measurement (default: 5).
+  --warm-up S          Duration of the unmeasured warm-up (default: 1).
+  --threads N          Number of client threads (default: 1).
+  --timeout-ms N       Requested session timeout (default: 30000).
+  --root PATH          Parent of all benchmark znodes (default: /bench).
+  --skip-setup         Use the znodes of an earlier preload instead of creating them.
+  --keep               Keep the znodes that the run creates.";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Command {
@@ -62,9 +62,9 @@ impl Options {
                 Some("run") => Command::Run,
                 Some("preload") => Command::Preload,
                 Some("idle") => Command::Idle,
-                _ => return Err("the first word is run, preload or idle".into()),
+                _ => return Err("expected a command: run, preload or idle".into()),
             },
-            _ => return Err("the first word is run, preload or idle".into()),
+            _ => return Err("expected a command: run, preload or idle".into()),
         };
         let mut options = Self::defaults(command);
         while let Some(argument) = parser.next()? {
@@ -108,25 +108,25 @@ impl Options {
             "root" => self.root = parser.value()?.string()?,
             "skip-setup" => self.setup = false,
             "keep" => self.clean = false,
-            other => return Err(format!("no such option: --{other}").into()),
+            other => return Err(format!("unknown option: --{other}").into()),
         }
         Ok(())
     }
 
     fn check(&self) -> Result<(), lexopt::Error> {
         if self.hosts.is_empty() {
-            return Err("--hosts is needed".into());
+            return Err("--hosts is required".into());
         }
         if self.connections == 0 || self.depth == 0 || self.threads == 0 || self.znodes == 0 {
-            return Err("--connections, --depth, --threads and --znodes are at least 1".into());
+            return Err("--connections, --depth, --threads and --znodes must be at least 1".into());
         }
         if !self.root.starts_with('/') || self.root.len() < 2 {
-            return Err("--root is an absolute path below /".into());
+            return Err("--root must be an absolute path other than /".into());
         }
         Ok(())
     }
 
-    /// The host of the `number`th connection.
+    /// Returns the host for a connection number.
     pub fn host(&self, number: usize) -> SocketAddr {
         self.hosts[number % self.hosts.len()]
     }
@@ -150,7 +150,7 @@ fn resolve(list: &str) -> Result<Vec<SocketAddr>, lexopt::Error> {
             host.to_socket_addrs()
                 .ok()
                 .and_then(|mut addresses| addresses.next())
-                .ok_or_else(|| format!("not a HOST:PORT: {host}").into())
+                .ok_or_else(|| format!("cannot resolve {host}: expected HOST:PORT").into())
         })
         .collect()
 }

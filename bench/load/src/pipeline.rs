@@ -1,6 +1,4 @@
-//! Sends a known list of requests as fast as the server takes them: setup, preload, cleaning up.
-//!
-//! Nothing here is measured; every reply must come, and come without an error that was not expected.
+//! Pipelines a fixed sequence of unmeasured requests, for setup, preloading and cleanup.
 
 use std::time::{Duration, Instant};
 
@@ -8,27 +6,29 @@ use mio::{Events, Poll, Token};
 
 use crate::channel::{Channel, Scratch};
 
-/// Requests outstanding on a connection: enough to fill a batch, below the servers' own limits.
+/// Outstanding requests per connection: enough to fill a batch, but below the servers' limits.
 const WINDOW: usize = 500;
-/// A server that answers nothing for so long is not going to.
-const SILENCE_MAX: Duration = Duration::from_mins(2);
+/// Fail if the server sends no response for this long.
+const RESPONSE_TIMEOUT: Duration = Duration::from_mins(2);
 const EVENTS_PER_TURN: usize = 1024;
 
 #[derive(Default, Clone)]
 struct Progress {
     sent: i32,
-    answered: i32,
+    completed: i32,
     exhausted: bool,
 }
 
 impl Progress {
     fn is_done(&self) -> bool {
-        self.exhausted && self.answered == self.sent
+        self.exhausted && self.completed == self.sent
     }
 }
 
-/// Sends what `source(channel, out, xid)` appends until it says false for every channel, and waits
-/// for all replies. `first_xid` has not been used before. Errors in `tolerated` count as success.
+/// Sends the requests that `source(channel, out, xid)` appends until it returns false for every channel, then waits for
+/// all responses. Returns the number of requests.
+///
+/// Xids start at `first_xid`, which must be unused. Error codes in `tolerated` count as success.
 pub fn drive(
     poll: &mut Poll,
     channels: &mut [Channel],
@@ -45,24 +45,24 @@ pub fn drive(
     }
     while !progress.iter().all(Progress::is_done) {
         wait(poll, &mut events, Duration::from_secs(1))?;
-        if last_progress.elapsed() > SILENCE_MAX {
-            return Err(format!("no reply for {} s", SILENCE_MAX.as_secs()));
+        if last_progress.elapsed() > RESPONSE_TIMEOUT {
+            return Err(format!("no response for {} s", RESPONSE_TIMEOUT.as_secs()));
         }
         for event in &events {
             let Token(index) = event.token();
             let one = &mut progress[index];
-            // A server that has answered the close of a session shuts its socket: no error.
+            // The server closes the socket after closeSession, which is not an error.
             if one.is_done() {
                 continue;
             }
             channels[index].receive(&mut scratch, |reply| {
-                if reply.xid != first_xid + one.answered {
-                    return Err(format!("reply {} is out of order", reply.xid));
+                if reply.xid != first_xid + one.completed {
+                    return Err(format!("response with xid {} is out of order", reply.xid));
                 }
                 if reply.error != 0 && !tolerated.contains(&reply.error) {
-                    return Err(format!("error {} where none was expected", reply.error));
+                    return Err(format!("request failed with error code {}", reply.error));
                 }
-                one.answered += 1;
+                one.completed += 1;
                 Ok(())
             })?;
             refill(index, &mut channels[index], one, first_xid, &mut source)?;
@@ -72,7 +72,7 @@ pub fn drive(
     Ok(progress.iter().map(|one| u64::from(one.sent.unsigned_abs())).sum())
 }
 
-/// Waits for socket events; a signal in between is no error.
+/// Waits for socket events, ignoring interruptions by signals.
 pub fn wait(poll: &mut Poll, events: &mut Events, timeout: Duration) -> Result<(), String> {
     match poll.poll(events, Some(timeout)) {
         Err(error) if error.kind() != std::io::ErrorKind::Interrupted => Err(error.to_string()),
@@ -95,7 +95,7 @@ fn refill(
     first_xid: i32,
     source: &mut impl FnMut(usize, &mut Vec<u8>, i32) -> bool,
 ) -> Result<(), String> {
-    while !progress.exhausted && ((progress.sent - progress.answered) as usize) < WINDOW {
+    while !progress.exhausted && ((progress.sent - progress.completed) as usize) < WINDOW {
         if source(index, &mut channel.outgoing, first_xid + progress.sent) {
             progress.sent += 1;
         } else {

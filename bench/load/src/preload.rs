@@ -1,4 +1,4 @@
-//! Fills the tree: directories first, then the znodes in them, over several connections.
+//! The `preload` mode: creates the parent znodes, then the data znodes over several connections.
 
 use std::time::Instant;
 
@@ -11,7 +11,7 @@ use crate::pipeline;
 use crate::report;
 use crate::wire;
 
-/// More do not make a server faster: each has hundreds of requests on the way.
+/// Each connection pipelines hundreds of requests, so more would not be faster.
 const CONNECTIONS: usize = 4;
 
 pub fn preload(options: &Options) -> Result<(), String> {
@@ -24,7 +24,7 @@ pub fn preload(options: &Options) -> Result<(), String> {
     })
 }
 
-/// Creates what gets and sets need (and the listed directory); what is there already may stay.
+/// Creates the znodes that the workload reads and writes, keeping any that already exist.
 pub fn fill(options: &Options) -> Result<u64, String> {
     let mut poll = Poll::new().map_err(|error| error.to_string())?;
     let numbers: Vec<usize> = (0..CONNECTIONS).collect();
@@ -32,7 +32,7 @@ pub fn fill(options: &Options) -> Result<u64, String> {
     pipeline::register(&poll, &mut channels)?;
     let value = layout::value(options.value_bytes);
 
-    // One connection keeps its requests in order, so a parent is there before its children.
+    // Use one connection, so that each parent is created before its children.
     let mut parents = parent_paths(options).into_iter();
     let tolerated = [wire::ERROR_NODE_EXISTS];
     let count = pipeline::drive(&mut poll, &mut channels, 1, &tolerated, |index, out, xid| {
@@ -57,14 +57,14 @@ pub fn fill(options: &Options) -> Result<u64, String> {
     Ok(count + created)
 }
 
-/// Closes the sessions and waits for the replies, so that no close falls into a measurement.
+/// Closes the sessions and waits for the responses, so that closing does not disturb a later measurement.
 pub fn close(poll: &mut Poll, channels: &mut [Channel], xid: i32) -> Result<(), String> {
-    let mut asked = vec![false; channels.len()];
+    let mut sent = vec![false; channels.len()];
     pipeline::drive(poll, channels, xid, &[], |index, out, xid| {
-        if asked[index] {
+        if sent[index] {
             return false;
         }
-        asked[index] = true;
+        sent[index] = true;
         wire::put_close(out, xid);
         true
     })?;

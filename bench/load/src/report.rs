@@ -1,4 +1,4 @@
-//! What goes to standard output: one JSON object a line, for a program to read.
+//! The results, printed as one JSON object per line.
 
 use std::collections::BTreeMap;
 use std::io::Write as _;
@@ -49,10 +49,10 @@ pub struct RunDone {
     pub seconds: f64,
     pub requests: u64,
     pub per_second: f64,
-    /// Replies with an error, by code; they are counted as requests too.
+    /// Number of error responses by code. They are included in `requests`.
     pub errors: BTreeMap<i32, u64>,
     pub lost_connections: usize,
-    /// The longest stretch in which no connection got any reply, in steps of 10 ms.
+    /// The longest period without any response, at a resolution of 10 ms.
     pub longest_silence_ms: u64,
     pub latency_us: Latency,
 }

@@ -1,4 +1,4 @@
-//! The measuring mode: setup, one thread per share of the connections, the sum of what they saw.
+//! The `run` mode: divides the connections among threads and merges their measurements.
 
 use std::sync::{Arc, Barrier, OnceLock};
 use std::thread;
@@ -16,7 +16,7 @@ use crate::wire;
 use crate::worker::{Measured, SLOT, Window, Worker};
 use crate::workload::Workload;
 
-/// How the threads begin together: all are ready, the window is set, all go.
+/// Synchronizes the start: all threads connect, the window is set, and then all start sending.
 struct Start {
     ready: Barrier,
     go: Barrier,
@@ -25,7 +25,7 @@ struct Start {
 
 pub fn run(options: &Options) -> Result<(), String> {
     let threads = options.threads.min(options.connections);
-    // Names of one run must not meet those of another that was cut short.
+    // A unique ID keeps paths from colliding with those left by an interrupted run.
     let run = SystemTime::now()
         .duration_since(UNIX_EPOCH)
         .map_err(|error| error.to_string())?
@@ -43,23 +43,24 @@ pub fn run(options: &Options) -> Result<(), String> {
     let handles: Vec<_> = (0..threads)
         .map(|thread| {
             let (options, start) = (options.clone(), Arc::clone(&start));
-            thread::spawn(move || share(&options, run, thread, threads, &start))
+            thread::spawn(move || run_worker(&options, run, thread, threads, &start))
         })
         .collect();
     announce_window(options, &start)?;
-    let mut shares = Vec::with_capacity(threads);
+    let mut results = Vec::with_capacity(threads);
     for handle in handles {
-        shares.push(handle.join().map_err(|_| "a thread of the load failed")??);
+        results.push(handle.join().map_err(|_| "a worker thread panicked")??);
     }
-    let mut sum = shares.pop().ok_or("no thread ran")?;
-    for share in &shares {
-        sum.merge(share);
+    let mut sum = results.pop().ok_or("no thread ran")?;
+    for result in &results {
+        sum.merge(result);
     }
     delete_own_parents(options, run)?;
     print(options, &sum)
 }
 
-/// Sets the window, and says when it opens and closes: the caller reads the server's CPU time then.
+/// Sets the measurement window and prints when it opens and closes, so that the caller can sample the server's CPU
+/// time.
 fn announce_window(options: &Options, start: &Start) -> Result<(), String> {
     start.ready.wait();
     let from = Instant::now() + options.warm_up;
@@ -71,8 +72,8 @@ fn announce_window(options: &Options, start: &Start) -> Result<(), String> {
     report::print(&report::WindowEdge { mode: "run", window: "closes" })
 }
 
-/// One thread: its connections, its measurement, its cleaning up.
-fn share(
+/// Runs one worker thread: connects, measures and cleans up.
+fn run_worker(
     options: &Options,
     run: u64,
     thread: usize,
@@ -84,7 +85,7 @@ fn share(
         let workloads = numbers.iter().map(|number| Workload::new(options, run, *number)).collect();
         Worker::new(channels, workloads, options.depth)
     });
-    // A thread that failed comes here too: the others wait for it.
+    // Reach the barriers even after a failure, because the other threads wait on them.
     start.ready.wait();
     start.go.wait();
     let mut worker = opened?;
@@ -114,9 +115,9 @@ fn print(options: &Options, measured: &Measured) -> Result<(), String> {
 }
 
 fn longest_silence_ms(slots: &[u32]) -> u64 {
-    // The last slot is only the window's end, not a whole step.
-    let whole = &slots[..slots.len().saturating_sub(1)];
-    let longest = whole.split(|count| *count > 0).map(<[u32]>::len).max().unwrap_or(0);
+    // The last slot is partial, so ignore it.
+    let complete = &slots[..slots.len().saturating_sub(1)];
+    let longest = complete.split(|count| *count > 0).map(<[u32]>::len).max().unwrap_or(0);
     longest as u64 * SLOT.as_millis() as u64
 }
 
@@ -159,7 +160,6 @@ fn own_parents(
 mod tests {
     use super::longest_silence_ms;
 
-    /// Two empty slots between full ones are 20 ms of silence.
     #[test]
     fn silence_is_the_longest_run_of_empty_slots() {
         assert_eq!(longest_silence_ms(&[1, 0, 0, 5, 0, 2, 0]), 20);

@@ -1,5 +1,4 @@
-//! The few records of the `ZooKeeper` client protocol that a load needs: requests appended to a
-//! buffer, reply headers read from one. It knows no sockets.
+//! The subset of the ZooKeeper client protocol that the load generator needs.
 
 pub const OP_CREATE: i32 = 1;
 pub const OP_DELETE: i32 = 2;
@@ -12,15 +11,14 @@ pub const XID_PING: i32 = -2;
 
 pub const ERROR_NODE_EXISTS: i32 = -110;
 
-/// Length of the reply header behind the frame's length: xid, zxid, error.
+/// Size of a response header: xid, zxid and error.
 pub const REPLY_HEADER_BYTES: usize = 16;
-/// No reply to a load's request comes near this; a longer one means that the stream is lost.
+/// No expected response is nearly this large. A larger length means that framing was lost.
 pub const REPLY_BYTES_MAX: usize = 64 << 20;
 
 const ANY_VERSION: i32 = -1;
 const PERMS_ALL: i32 = 31;
 
-/// What the header of a reply says.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReplyHeader {
     pub xid: i32,
@@ -65,7 +63,7 @@ pub fn put_set_data(out: &mut Vec<u8>, xid: i32, path: &[u8], data: &[u8]) {
     });
 }
 
-/// getData or getChildren, without a watch.
+/// Appends a getData or getChildren request without a watch.
 pub fn put_read(out: &mut Vec<u8>, xid: i32, op: i32, path: &[u8]) {
     request(out, xid, op, |out| {
         put_buffer(out, path);
@@ -81,7 +79,7 @@ pub fn put_close(out: &mut Vec<u8>, xid: i32) {
     request(out, xid, OP_CLOSE, |_| ());
 }
 
-/// The body of the frame at the start of `bytes`, without its length; `None` while it is not whole.
+/// Returns the body of the first frame in `bytes`, or `None` if it is incomplete.
 pub fn first_frame(bytes: &[u8]) -> Result<Option<&[u8]>, String> {
     let Some((length, rest)) = bytes.split_first_chunk::<4>() else {
         return Ok(None);
@@ -89,21 +87,21 @@ pub fn first_frame(bytes: &[u8]) -> Result<Option<&[u8]>, String> {
     let length = usize::try_from(i32::from_be_bytes(*length))
         .ok()
         .filter(|length| *length <= REPLY_BYTES_MAX)
-        .ok_or("a reply with an absurd length")?;
+        .ok_or("invalid response length")?;
     Ok(rest.get(..length))
 }
 
 pub fn reply_header(frame: &[u8]) -> Result<ReplyHeader, String> {
     if frame.len() < REPLY_HEADER_BYTES {
-        return Err("a reply shorter than its header".into());
+        return Err("response is shorter than its header".into());
     }
     Ok(ReplyHeader { xid: get_i32(frame, 0), error: get_i32(frame, 12) })
 }
 
-/// The negotiated timeout of a `ConnectResponse`; zero or less means that the session was refused.
+/// Returns the negotiated timeout of a `ConnectResponse`. Zero or less means that the session was rejected.
 pub fn connect_timeout_ms(frame: &[u8]) -> Result<i32, String> {
     if frame.len() < 36 {
-        return Err("a connect response that is too short".into());
+        return Err("connect response is truncated".into());
     }
     Ok(get_i32(frame, 4))
 }
@@ -143,17 +141,15 @@ fn get_i32(frame: &[u8], at: usize) -> i32 {
 mod tests {
     use super::*;
 
-    /// A get is the bytes that the protocol says, length first.
     #[test]
-    fn a_get_is_framed_as_the_protocol_says() {
+    fn get_request_matches_the_wire_format() {
         let mut out = Vec::new();
         put_read(&mut out, 7, OP_GET_DATA, b"/a");
         assert_eq!(out, [0, 0, 0, 15, 0, 0, 0, 7, 0, 0, 0, 4, 0, 0, 0, 2, b'/', b'a', 0]);
     }
 
-    /// Half a frame is waited for; a negative length is an error.
     #[test]
-    fn half_frames_wait_and_negative_lengths_fail() {
+    fn partial_frame_is_incomplete_and_negative_length_is_an_error() {
         assert_eq!(first_frame(&[0, 0, 0]), Ok(None));
         assert_eq!(first_frame(&[0, 0, 0, 2, 1]), Ok(None));
         assert_eq!(first_frame(&[0, 0, 0, 2, 1, 2, 3]), Ok(Some(&[1, 2][..])));

@@ -1,7 +1,7 @@
-//! One thread's share of the connections, each with `depth` requests outstanding (a closed loop).
+//! A closed-loop worker thread that keeps `depth` requests outstanding on each of its connections.
 //!
-//! A request is timed from when it is put into the send buffer to when its reply has been read;
-//! only replies within the measured window count.
+//! Latency is measured from writing a request to the send buffer until reading its response. Only responses within the
+//! measurement window count.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
@@ -15,12 +15,12 @@ use crate::preload;
 use crate::workload::Workload;
 
 const EVENTS_PER_TURN: usize = 1024;
-/// Width of the slots in which silence is looked for.
+/// Resolution for measuring periods without responses.
 pub const SLOT: Duration = Duration::from_millis(10);
-/// How long the replies that are still on their way at the end are waited for.
+/// How long to wait for outstanding responses after the window closes.
 const DRAIN_MAX: Duration = Duration::from_mins(1);
 
-/// The measured window, the same for all threads.
+/// The measurement window, shared by all threads.
 #[derive(Clone, Copy)]
 pub struct Window {
     pub from: Instant,
@@ -31,7 +31,7 @@ pub struct Measured {
     pub latency: Histogram,
     pub errors: BTreeMap<i32, u64>,
     pub lost_connections: usize,
-    /// Replies in each `SLOT` of the window.
+    /// Number of responses in each `SLOT` of the window.
     pub slots: Vec<u32>,
 }
 
@@ -65,7 +65,7 @@ impl Worker {
         Ok(worker)
     }
 
-    /// Runs until the window is over and every reply has come.
+    /// Runs until the window has closed and all responses have arrived.
     pub fn measure(&mut self, window: Window) -> Result<Measured, String> {
         let mut measured = Measured::new(window);
         let mut events = Events::with_capacity(EVENTS_PER_TURN);
@@ -77,7 +77,7 @@ impl Worker {
             pipeline::wait(&mut self.poll, &mut events, Duration::from_millis(100))?;
             let now = Instant::now();
             if now > window.until + DRAIN_MAX {
-                return Err("replies are missing at the end of the run".into());
+                return Err("timed out waiting for responses at the end of the run".into());
             }
             for event in &events {
                 let index = event.token().0;
@@ -88,13 +88,14 @@ impl Worker {
         Ok(measured)
     }
 
-    /// Deletes what the run created and closes the sessions. Lost connections are left as they are.
+    /// Deletes the znodes that the run created, if `clean` is set, and closes the sessions. Fails if a connection was
+    /// lost.
     pub fn finish(&mut self, clean: bool) -> Result<(), String> {
         if self.sessions.iter().any(|session| !session.alive) {
-            return Err("connections were lost; what they created is left".into());
+            return Err("connections were lost, so the created znodes were not deleted".into());
         }
         let xid = self.sessions.iter().map(|session| session.next_xid).max().unwrap_or(1);
-        let mut behind = xid;
+        let mut next_xid = xid;
         if clean {
             let sessions = &mut self.sessions;
             let count = pipeline::drive(
@@ -104,9 +105,9 @@ impl Worker {
                 &[],
                 |index, out, xid| sessions[index].workload.put_clean(out, xid),
             )?;
-            behind += count as i32;
+            next_xid += count as i32;
         }
-        preload::close(&mut self.poll, &mut self.channels, behind)
+        preload::close(&mut self.poll, &mut self.channels, next_xid)
     }
 
     fn has_outstanding(&self) -> bool {
@@ -126,22 +127,22 @@ impl Worker {
         }
         let mut now = None;
         let outcome = self.channels[index].receive(scratch, |reply| {
-            // One clock reading for all replies of a read: they were there at the same time.
+            // Read the clock once, because these responses arrived together.
             let now = *now.get_or_insert_with(Instant::now);
             let expected = session.next_xid - session.outstanding.len() as i32;
             let Some(sent) = session.outstanding.pop_front().filter(|_| reply.xid == expected)
             else {
-                return Err(format!("reply {} is out of order", reply.xid));
+                return Err(format!("response with xid {} is out of order", reply.xid));
             };
             measured.record(window, sent, now, reply.error);
             Ok(())
         });
         if let Err(reason) = outcome {
-            session.lose(self.channels[index].number, &reason, measured);
+            session.mark_lost(self.channels[index].number, &reason, measured);
         }
     }
 
-    /// Tops the connection up to its depth, unless `until` has passed.
+    /// Sends requests until `depth` are outstanding, unless `until` has passed.
     fn refill(&mut self, index: usize, until: Instant, measured: &mut Measured) {
         let session = &mut self.sessions[index];
         let channel = &mut self.channels[index];
@@ -157,7 +158,7 @@ impl Worker {
             }
         }
         if let Err(error) = channel.flush() {
-            session.lose(channel.number, &error.to_string(), measured);
+            session.mark_lost(channel.number, &error.to_string(), measured);
         }
     }
 }
@@ -167,7 +168,7 @@ impl Session {
         Self { workload, outstanding: VecDeque::new(), next_xid: 1, alive: true }
     }
 
-    fn lose(&mut self, number: usize, reason: &str, measured: &mut Measured) {
+    fn mark_lost(&mut self, number: usize, reason: &str, measured: &mut Measured) {
         if self.alive {
             eprintln!("raftkeeper-load: connection {number}: {reason}");
             self.alive = false;

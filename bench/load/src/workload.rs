@@ -1,13 +1,13 @@
-//! What is asked: the mix of operations, and the next request of a connection.
+//! Generates each connection's requests.
 //!
-//! The choice comes from a seed of the connection, so a run asks the same sequence of any server.
+//! The random generator is seeded with the connection number, so every server receives the same sequence.
 
 use std::str::FromStr;
 
 use crate::layout;
 use crate::wire;
 
-/// Share of each operation, named as on the command line.
+/// A workload's mix of operations, as selected with `--op`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mix {
     Get,
@@ -29,7 +29,7 @@ impl FromStr for Mix {
             "list" => Self::List,
             "mixed" => Self::Mixed,
             "rw" => Self::ReadWrite,
-            other => return Err(format!("no such operation: {other}")),
+            other => return Err(format!("unknown operation: {other}")),
         })
     }
 }
@@ -64,7 +64,7 @@ enum Kind {
     List,
 }
 
-/// Xorshift: enough to choose znodes, and the same numbers everywhere.
+/// A deterministic xorshift generator.
 pub struct Random(u64);
 
 impl Random {
@@ -134,7 +134,7 @@ impl Workload {
         }
     }
 
-    /// Appends a delete of the oldest own znode that is left; false when none is.
+    /// Appends a delete for the oldest znode that this connection created. Returns false if none is left.
     pub fn put_clean(&mut self, out: &mut Vec<u8>, xid: i32) -> bool {
         if self.created == self.deleted {
             return false;
@@ -156,7 +156,7 @@ impl Workload {
             Mix::List => Kind::List,
             Mix::ReadWrite if draw % 10 < 7 => Kind::Get,
             Mix::Set | Mix::ReadWrite => Kind::Set,
-            // Creates and deletes take turns, so each has one per cent and none of them fails.
+            // Creates and deletes alternate, so that each makes up 1% and none fails.
             Mix::Mixed => match draw % 100 {
                 0..=1 => Kind::CreateOrDelete,
                 2..=9 => Kind::Set,
