@@ -1,8 +1,10 @@
-"""A disk in memory that does everything a real one may: the faulty twin of `RealFiles`.
+"""An in-memory fake of `RealFiles` that injects disk faults.
 
-What was written and not synced may be lost, kept, or torn by sectors at a crash; names that were not
-synced with their directory likewise, each on its own. A crash can be set to any step, a
-failure with any errno too, and the space can run out. Deterministic: randomness comes from outside.
+In a crash, unsynced writes may be lost, kept, or torn at sector boundaries, and each unsynced
+directory change may be
+lost or kept independently. Tests can inject a crash or an errno at any step, and can limit the
+capacity. The caller
+supplies all randomness, so runs are deterministic.
 """
 
 import errno
@@ -22,25 +24,25 @@ P = ParamSpec("P")
 R = TypeVar("R")
 
 UNBOUNDED_BYTES = 1 << 40
-"""A disk that never fills up."""
+"""The capacity of a disk that never fills up."""
 
 
 class Crashed(Exception):
-    """The machine is gone: no code of the node runs any more."""
+    """A simulated machine crash, raised to stop the node's code at the current step."""
 
 
 class Survival(Enum):
-    """What a crash leaves of what was not synced."""
+    """Which unsynced data survives a crash."""
 
     LOST = "nothing"
-    KEPT = "everything, and now it is durable"
-    TORN = "any sectors, and any changes of names"
-    KILLED = "everything is seen, nothing more is durable: only the process has died"
+    KEPT = "everything, and it becomes durable"
+    TORN = "a random subset of sectors and directory changes"
+    KILLED = "everything, but it stays unsynced: only the process died"
 
 
 @dataclass(slots=True)
 class _Inode:
-    """A file: what the disk holds, what readers see, and what lies between."""
+    """A file's durable contents, visible contents and unsynced writes."""
 
     durable: bytearray = field(default_factory=bytearray)
     seen: bytearray = field(default_factory=bytearray)
@@ -51,7 +53,7 @@ class _Inode:
         self.unsynced.clear()
 
     def tear(self, rng: random.Random) -> None:
-        """Any of the unsynced sectors reach the disk."""
+        """Make a random subset of the unsynced sectors durable."""
         for offset, data in self.unsynced:
             at = 0
             while at < len(data):
@@ -65,9 +67,9 @@ class _Inode:
 
 @dataclass(slots=True)
 class _Directory:
-    """Names: what the disk holds, what readers see, and the changes between, oldest first.
+    """A directory's durable entries, visible entries and unsynced changes, oldest first.
 
-    A change is a few names and what they stand for, None for a name that is gone.
+    A change maps names to inodes, or to None for a removal.
     """
 
     durable: dict[str, _Inode] = field(default_factory=dict)
@@ -79,7 +81,7 @@ class _Directory:
         _rename(self.seen, names)
 
     def torn(self, rng: random.Random) -> dict[str, _Inode]:
-        """Any of the unsynced changes reach the disk, each as a whole."""
+        """Return the entries after a random subset of the unsynced changes has reached the disk."""
         names = dict(self.durable)
         for change in self.unsynced:
             if rng.random() < 0.5:
@@ -106,15 +108,15 @@ def _put(target: bytearray, offset: int, data: bytes) -> None:
 
 
 class FaultyFiles:
-    """`raftkeeper.storage.files.Files` over a dictionary."""
+    """An in-memory implementation of `raftkeeper.storage.files.Files`."""
 
     def __init__(self, *, capacity_bytes: int = UNBOUNDED_BYTES) -> None:
         self.capacity_bytes = capacity_bytes
         self.steps = 0
-        """Changes and syncs so far; reads do not count."""
+        """The number of mutating operations and syncs so far."""
         self.crash_at: int | None = None
         self.fail_at: dict[int, int] = {}
-        """Step to errno."""
+        """The errno to raise at each step number."""
         self.on_step: Callable[[str], None] = lambda _: None
         self.crashed = False
         self._directories: dict[Path, _Directory] = {}
@@ -123,7 +125,7 @@ class FaultyFiles:
         self._moves: list[tuple[Path, Path, _Inode]] = []
         self._next_fd = 1000
 
-    # -- the Files protocol
+    # The Files protocol
 
     def lock(self, path: Path) -> int:
         if path in self._locked.values():
@@ -186,7 +188,8 @@ class FaultyFiles:
         try:
             self._step("sync")
         except OSError:
-            # As on Linux: the pages are clean now, readers see them, the disk does not have them.
+            # As on Linux, a failed fsync marks the pages clean: they stay readable but never reach
+            # the disk.
             inode.unsynced.clear()
             raise
         inode.settle()
@@ -218,7 +221,7 @@ class FaultyFiles:
             raise OSError(errno.ENOTEMPTY, os.strerror(errno.ENOTEMPTY), str(path))
         del self._directories[path]
 
-    # -- for the test
+    # Test controls
 
     @property
     def used_bytes(self) -> int:
@@ -227,11 +230,11 @@ class FaultyFiles:
 
     @property
     def open_count(self) -> int:
-        """Descriptors that nobody has closed."""
+        """The number of open descriptors."""
         return len(self._open)
 
     def after_crash(self, survival: Survival, rng: random.Random) -> "FaultyFiles":
-        """The disk as the next start finds it. This one must not be used any more."""
+        """Return the file system as the next start would find it. Do not use this instance afterwards."""
         after = FaultyFiles(capacity_bytes=self.capacity_bytes)
         if survival is Survival.KILLED:
             after._directories, after._moves = self._directories, self._moves
@@ -245,7 +248,8 @@ class FaultyFiles:
                 names = directory.torn(rng)
             after._directories[path] = _Directory(dict(names), dict(names))
         for old, new, inode in self._moves:
-            # A file system moves a file between two directories as a whole: it is never in neither.
+            # A rename across directories is atomic, so the file must survive in at least one of
+            # them.
             if after._directories[new.parent].seen.get(new.name) is not inode:
                 directory = after._directories[old.parent]
                 for names in (directory.durable, directory.seen):
@@ -260,7 +264,7 @@ class FaultyFiles:
         return after
 
     def copy(self) -> "FaultyFiles":
-        """The same files, on their own, everything durable."""
+        """Return an independent copy in which all visible data is durable."""
         after = FaultyFiles(capacity_bytes=self.capacity_bytes)
         for path, directory in self._directories.items():
             names = {
@@ -274,18 +278,18 @@ class FaultyFiles:
         return sorted(path for path, _ in self._inodes())
 
     def durable_content(self, path: Path) -> bytes:
-        """What is on the disk itself."""
+        """Return the bytes of a file that have reached the disk."""
         return bytes(self._directories[path.parent].seen[path.name].durable)
 
     def rot(self, path: Path, offset: int, bit: int) -> None:
-        """One bit of what is durable turns over."""
+        """Flip one bit of a file, both on disk and in the page cache."""
         inode = self._directories[path.parent].seen[path.name]
         for data in {id(data): data for data in (inode.durable, inode.seen)}.values():
             if offset < len(data):
                 data[offset] ^= 1 << bit
 
     def content(self, path: Path) -> bytearray:
-        """What readers see; changing it is rot."""
+        """Return a file's visible contents. Modify the result to corrupt the file."""
         return self._directories[path.parent].seen[path.name].seen
 
     def _inodes(self) -> Iterator[tuple[Path, _Inode]]:
@@ -313,7 +317,7 @@ class FaultyFiles:
 
 
 class FaultyDisk:
-    """The disk thread over FaultyFiles. Works at once, or job by job when `manual`."""
+    """A fake disk thread. It runs each job immediately or, if `manual`, only when `run` is called."""
 
     def __init__(self, files: FaultyFiles, *, manual: bool = False) -> None:
         self.manual = manual
@@ -332,7 +336,7 @@ class FaultyDisk:
         return self._issued
 
     def run(self, count: int = 1 << 30) -> None:
-        """Does the next `count` jobs."""
+        """Run the next `count` jobs."""
         while self.waiting and count and not self._failure[0]:
             fd, offset, data, note = self.waiting.pop(0)
             count -= 1
@@ -358,7 +362,7 @@ class FaultyDisk:
 
 
 class InlineExecutor(Executor):
-    """Does the work in `submit`, or when told to (`manual`). A crash takes the caller down too."""
+    """An executor that runs work inside `submit` or, if `manual`, in `run`. Crashed propagates to the caller."""
 
     def __init__(self, *, manual: bool = False) -> None:
         self.manual = manual
@@ -379,7 +383,7 @@ class InlineExecutor(Executor):
         return future
 
     def run(self) -> None:
-        """Does what waits."""
+        """Run all queued work."""
         while self._waiting:
             self._waiting.pop(0)()
 
@@ -389,7 +393,7 @@ class InlineExecutor(Executor):
 
 
 class CountingWakeup:
-    """Counts instead of waking."""
+    """A fake eventfd that counts notifications."""
 
     def __init__(self) -> None:
         self.count = 0

@@ -1,7 +1,8 @@
-"""Whole nodes in one thread and without system calls, to see what a write costs and through which functions it goes.
+"""Full nodes in one thread without system calls, for measuring and tracing the write path.
 
-Engine, core, writer, driver and links are the real ones. The disk has finished each job at once, a socket is a list,
-and a loop is a queue. So what is measured here is the work of the nodes, and nothing else.
+The engine, core, writer, driver and links are real. The disk completes jobs immediately, and
+sockets and the event loop
+are in-memory queues, so measurements include only the nodes' own work.
 """
 
 import sys
@@ -32,11 +33,11 @@ CLUSTER_ID = b"in one thread...".ljust(16, b".")
 FRAME_BYTES_MAX = 1 << 20
 TICK_US = 100_000
 TICKS_MAX = 100
-"""So many are surely enough for an election and for a barrier."""
+"""An upper bound on the ticks needed for an election and a read barrier."""
 
 
 class FakeClock:
-    """Time stands still until it is moved, so that the same calls are made each time."""
+    """A clock that advances only when set, so that runs are repeatable."""
 
     def __init__(self) -> None:
         self.us = 1_000_000
@@ -49,7 +50,7 @@ class FakeClock:
 
 
 class Loop:
-    """Calls that are due in the next turn, and those that are due later. Time passes only by `pass_time`."""
+    """A fake event loop. Timers fire only after `pass_time`."""
 
     def __init__(self) -> None:
         self.soon: deque[tuple[Callable[..., object], tuple[object, ...]]] = deque()
@@ -62,19 +63,19 @@ class Loop:
         self.later.append((callback, args))
 
     def turn(self) -> None:
-        """Does what is due, and not what that adds."""
+        """Run the callbacks that are currently due, but not those that they schedule."""
         for _ in range(len(self.soon)):
             callback, arguments = self.soon.popleft()
             callback(*arguments)
 
     def pass_time(self) -> None:
-        """Everything that was due later is due."""
+        """Make all timers due."""
         self.soon += self.later
         self.later.clear()
 
 
 class Disk:
-    """The log's thread. Each job is done when the loop looks next."""
+    """A fake disk thread whose jobs complete by the next poll."""
 
     def __init__(self) -> None:
         self.jobs = 0
@@ -92,11 +93,11 @@ class Disk:
         return []
 
     def close(self) -> None:
-        """There is no thread."""
+        pass
 
 
 class Wakeup:
-    """The eventfd of the files thread."""
+    """A fake eventfd for the files thread."""
 
     def __init__(self, disk: Disk) -> None:
         self._disk = disk
@@ -105,11 +106,11 @@ class Wakeup:
         self._disk.is_due = True
 
     def drain(self) -> None:
-        """Nothing is counted."""
+        pass
 
 
 class PeerSocket:
-    """What one member writes, another finds in its inbox."""
+    """A socket that appends written data to the peer's inbox."""
 
     def __init__(self, sender: int, inbox: deque[tuple[int, bytes]]) -> None:
         self._sender = sender
@@ -123,7 +124,7 @@ class PeerSocket:
 
 
 class PeerLinks:
-    """The real links between members, over sockets in memory."""
+    """Real peer links over in-memory sockets."""
 
     def __init__(self) -> None:
         self.links: dict[int, Link] = {}
@@ -138,7 +139,7 @@ class PeerLinks:
     def client_address_of(self, member: int) -> str:
         return ""
 
-    # The real ones, so that a trace counts them.
+    # Use the real methods, so that they appear in traces.
     send = PeerTransport.send
     send_batch = PeerTransport.send_batch
     send_touches = PeerTransport.send_touches
@@ -146,15 +147,15 @@ class PeerLinks:
     send_capacity = PeerTransport.send_capacity
 
     def __getattr__(self, name: str) -> Callable[..., None]:
-        """What a write has no part in is lost: digests, eligibility, snapshots."""
+        """Drop messages that are not part of the write path: digests, eligibility and snapshots."""
         return lambda *_arguments, **_named: None
 
 
 class Node:
-    """One member."""
+    """One in-memory member."""
 
     awake: ClassVar[int] = 1
-    """The member that works now."""
+    """The ID of the member that is currently running."""
 
     def __init__(self, member: int, members: int, directory: Path) -> None:
         self.member = member
@@ -200,29 +201,29 @@ class Node:
             links=cast("Any", self.links) if members > 1 else None,
         )
 
-    # -- for the driver: its clients
+    # The driver's `Clients` interface
 
     def deliver(self) -> None:
-        """Takes the answers."""
+        """Collect the engine's responses."""
         self.answers += [data for _, data in self.engine.take_replies()]
         self.engine.take_actions()
 
     def admit(self) -> None:
-        """Whoever connects is let in."""
+        """Do nothing: connections are always accepted."""
 
     def disconnect_all(self) -> None:
-        """Nothing here does that to a node."""
+        """Do nothing: no test here disconnects clients."""
 
-    # -- for the client
+    # Client API
 
     def connect(self) -> int:
-        """Opens a session; the number of its connection."""
+        """Open a session and return its connection ID."""
         conn = self.engine.connect("127.0.0.1", self.clock.now_us())
         self.feed(conn, wire.connect_frame(30_000))
         return conn
 
     def feed(self, conn: int, request: bytes) -> None:
-        """Bytes of a client have come, as its thread tells the loop."""
+        """Pass a client's bytes to the engine and wake the loop, as the client I/O thread does."""
         Node.awake = self.member
         answer = self.engine.feed(conn, request, self.clock.now_us())
         if answer:
@@ -230,10 +231,10 @@ class Node:
         if self.engine.pending_work:
             self.disk.is_due = True  # the same eventfd
 
-    # -- its process
+    # Process lifecycle
 
     def wake(self) -> bool:
-        """What one waking of the process does: the sockets, the disk, the loop. Whether there was anything."""
+        """Run one iteration of the sockets, the disk and the loop. Return whether there was any work."""
         Node.awake = self.member
         had_work = bool(self.inbox or self.disk.is_due or self.loop.soon)
         while self.inbox:
@@ -260,7 +261,7 @@ class Node:
 
 
 class Nodes:
-    """An ensemble that serves; its first member leads."""
+    """A serving ensemble, led by its first member."""
 
     def __init__(self, members: int, directory: Path) -> None:
         self.all = [
@@ -282,23 +283,20 @@ class Nodes:
             for node in self.all:
                 node.clock.us += TICK_US
                 node.loop.pass_time()
-        raise RuntimeError("the nodes do not serve")
+        raise RuntimeError("the nodes did not start serving within TICKS_MAX ticks")
 
     def settle(self) -> None:
-        """Until nobody has anything left to do."""
+        """Run all nodes until they are idle."""
         while any(node.wake() for node in self.all):
             pass
 
     def trace(self, step: Callable[[], object]) -> dict[int, list[str]]:
-        """Runs a step, and returns for each member the functions that it has called, as `file:Class.function`.
-
-        What is here and in the rest of `testing` stands for the machine, so it does not count.
-        """
+        """Run `step` and return the product functions that each member called, as `file:Class.function`."""
         calls: dict[int, list[str]] = {node.member: [] for node in self.all}
 
         def note(frame: FrameType, event: str, _argument: object) -> None:
             _, found, path = frame.f_code.co_filename.rpartition("/raftkeeper/")
-            if event != "call" or not found or path.startswith("testing/"):
+            if event != "call" or not found:
                 return
             calls[Node.awake].append(f"{path}:{frame.f_code.co_qualname}")
 
@@ -312,7 +310,7 @@ class Nodes:
 
 @contextmanager
 def running_nodes(members: int) -> Iterator[Nodes]:
-    """So many members on a folder of their own, in memory where the system has one."""
+    """Run an ensemble of `members` nodes in a temporary directory, on tmpfs if available."""
     memory = Path("/dev/shm")
     with tempfile.TemporaryDirectory(dir=memory if memory.is_dir() else None) as directory:
         nodes = Nodes(members, Path(directory))

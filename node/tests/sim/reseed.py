@@ -1,11 +1,12 @@
-"""Finds new seeds for the deliberate bugs that their old ones no longer catch, and writes mutations.toml.
+"""Find new seeds for injected bugs that their current seeds no longer catch, and update mutations.toml.
 
-Any change of timing leads every seed to another life, so this is run after one:
+Any timing change alters the run that each seed produces, so run this afterwards:
 
     cd node && ../.venv/bin/python -m tests.sim.reseed [SEEDS_TRIED]
 
-It looks for the same checker as before. A bug that no seed catches stays as it is and is named at the end:
-then the change may have made it harmless, or a checker deaf, and a person has to find out which.
+The new seed must trigger the same checker as the old one. Bugs that no seed catches are listed at
+the end. For each,
+find out whether the change made the bug harmless or broke the checker.
 """
 
 import os
@@ -20,24 +21,24 @@ from typing import NamedTuple
 from harness.sim.mutations.core import MUTATIONS
 from harness.sim.run import run_seed
 
-LIST = Path(__file__).parent / "mutations.toml"
+MUTATIONS_FILE = Path(__file__).parent / "mutations.toml"
 SEEDS_TRIED = 5_000
-"""Without a word on the command line: a good quarter of an hour for a bug that nothing catches."""
-STRETCH = 100
-"""Seeds that one process tries before another bug has its turn."""
-SAYS_MAX = 100
-"""Characters of what the checker says that are kept."""
+"""The default number of seeds to try. This takes about 15 minutes for a bug that none of them catches."""
+SEEDS_PER_TASK = 100
+"""The number of consecutive seeds in one worker task."""
+MESSAGE_LENGTH_MAX = 100
+"""The maximum length of a recorded checker message."""
 
 
 class Catch(NamedTuple):
-    """A seed, and what its checker says."""
+    """A seed that catches a bug, and the checker's message."""
 
     seed: int
-    says: str
+    message: str
 
 
 def catch(name: str, seed: int, checker: str) -> Catch | None:
-    """Whether this seed shows the bug to this checker, and is well without it."""
+    """Return a Catch if `checker` fails on this seed with the bug injected, and the seed passes without it."""
     level = MUTATIONS[name].level
     failure = run_seed(seed, level=level, mutation=name).failure
     if failure is None or failure.checker != checker or run_seed(seed, level=level).failure:
@@ -45,42 +46,47 @@ def catch(name: str, seed: int, checker: str) -> Catch | None:
     return Catch(seed, failure.sentence)
 
 
-def seek(name: str, seeds: Iterable[int], checker: str) -> tuple[str, Catch | None]:
+def search(name: str, seeds: Iterable[int], checker: str) -> tuple[str, Catch | None]:
     return name, next((found for seed in seeds if (found := catch(name, seed, checker))), None)
 
 
 def rewrite(text: str, name: str, found: Catch) -> str:
-    """The list with this bug's seed and words."""
+    """Return the TOML text with this bug's seed and message replaced."""
     block = re.search(rf"^\[{name}\]\n(?:.+\n)*", text, flags=re.MULTILINE)
     if block is None:
-        raise LookupError(f"{LIST} has no {name}")
-    says = found.says[:SAYS_MAX].replace("\\", "\\\\").replace('"', '\\"')
+        raise LookupError(f"{MUTATIONS_FILE} has no {name}")
+    message = found.message[:MESSAGE_LENGTH_MAX].replace("\\", "\\\\").replace('"', '\\"')
     changed = re.sub(r"^seed = .*$", f"seed = {found.seed}", block[0], flags=re.MULTILINE)
-    changed = re.sub(r"^says = .*$", lambda _: f'says = "{says}"', changed, flags=re.MULTILINE)
+    changed = re.sub(
+        r"^message = .*$", lambda _: f'message = "{message}"', changed, flags=re.MULTILINE
+    )
     return text.replace(block[0], changed)
 
 
 def main() -> int:
     tried = int(sys.argv[1]) if len(sys.argv) > 1 else SEEDS_TRIED
-    listed = tomllib.loads(LIST.read_text(encoding="utf-8"))
+    listed = tomllib.loads(MUTATIONS_FILE.read_text(encoding="utf-8"))
     checkers = {name: str(entry["checker"]) for name, entry in listed.items()}
     with ProcessPoolExecutor(os.cpu_count()) as pool:
-        now = [pool.submit(seek, name, [listed[name]["seed"]], checkers[name]) for name in listed]
-        left = {name for name, found in (one.result() for one in now) if found is None}
-        for first in range(1, tried, STRETCH):
-            seeds = range(first, first + STRETCH)
-            looking = [pool.submit(seek, name, seeds, checkers[name]) for name in sorted(left)]
-            for one in as_completed(looking):
-                name, found = one.result()
+        now = [pool.submit(search, name, [listed[name]["seed"]], checkers[name]) for name in listed]
+        uncaught = {name for name, found in (future.result() for future in now) if found is None}
+        for first in range(1, tried, SEEDS_PER_TASK):
+            seeds = range(first, first + SEEDS_PER_TASK)
+            futures = [
+                pool.submit(search, name, seeds, checkers[name]) for name in sorted(uncaught)
+            ]
+            for future in as_completed(futures):
+                name, found = future.result()
                 if found is not None:
-                    left.discard(name)
-                    LIST.write_text(
-                        rewrite(LIST.read_text(encoding="utf-8"), name, found), encoding="utf-8"
+                    uncaught.discard(name)
+                    MUTATIONS_FILE.write_text(
+                        rewrite(MUTATIONS_FILE.read_text(encoding="utf-8"), name, found),
+                        encoding="utf-8",
                     )
-                    print(f"{name}: seed {found.seed}: {found.says}", flush=True)
-    for name in sorted(left):
+                    print(f"{name}: seed {found.seed}: {found.message}", flush=True)
+    for name in sorted(uncaught):
         print(f"{name}: none of {tried} seeds catches it", flush=True)
-    return 1 if left else 0
+    return 1 if uncaught else 0
 
 
 if __name__ == "__main__":

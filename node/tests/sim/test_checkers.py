@@ -1,4 +1,4 @@
-"""Checkers say nothing of what they cannot know: a false alarm costs as much time as a true one."""
+"""Checkers must not raise false alarms."""
 
 from typing import Any
 
@@ -11,20 +11,19 @@ from harness.sim.history import Fact, Operation, What
 OWNER = 7
 
 
-def look() -> Fact:
-    """Somebody reads an ephemeral znode of the session OWNER."""
+def read_ephemeral() -> Fact:
+    """Return a read of an ephemeral znode that is owned by OWNER."""
     stat: Any = type("Stat", (), {"owner": OWNER})()
     return Fact(What.ANSWERED, 1, Operation(1, "get", "/e2-1", zxid=9, stat=stat))
 
 
-def test_session_that_expires_behind_the_last_look_left_nothing_behind() -> None:
-    """Its znodes were there when it lived; only what is seen later would be wrong."""
+def test_ephemeral_is_reported_only_if_read_after_expiry() -> None:
     expired = Fact(What.EXPIRED, 2, session_id=OWNER)
     late, early = Ephemerals(), Ephemerals()
-    for fact in (look(), expired):
+    for fact in (read_ephemeral(), expired):
         late.client(fact)
     late.at_end()
-    for fact in (expired, look()):
+    for fact in (expired, read_ephemeral()):
         early.client(fact)
-    with pytest.raises(SimFailure, match="of the expired session 7 is still there"):
+    with pytest.raises(SimFailure, match="still exists after its session 7 expired"):
         early.at_end()

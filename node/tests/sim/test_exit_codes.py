@@ -1,4 +1,4 @@
-"""What the command line tells a machine."""
+"""Exit codes and output of the simulator's command line."""
 
 import pytest
 
@@ -21,23 +21,20 @@ def outcome(kind: Kind | None) -> Outcome:
         ([Kind.LIVENESS, Kind.CRASH, Kind.SAFETY], 11),
     ],
 )
-def test_the_gravest_kind_is_the_exit_code(
+def test_exit_code_reflects_most_severe_failure(
     monkeypatch: pytest.MonkeyPatch, kinds: list[Kind], code: int
 ) -> None:
-    """A broken promise before a crash before standing still."""
     outcomes = iter([outcome(kind) for kind in kinds])
     monkeypatch.setattr(sim, "run_seed", lambda *_, **__: next(outcomes, outcome(None)))
     assert sim.main(["--seeds", "4", "--level", "core"]) == code
 
 
-def test_a_failure_comes_back_from_another_process() -> None:
-    """Otherwise the one seed that fails would be the one that nobody hears of."""
+def test_failure_in_worker_process_is_reported() -> None:
     failed = ["--seeds", "2", "--level", "core", "--jobs", "2"]
     assert sim.main([*failed, "--mutation", "answer_before_the_fsync"]) == Kind.SAFETY
 
 
-def test_one_seed_prints_its_options_and_how_it_ended(capsys: pytest.CaptureFixture[str]) -> None:
-    """Enough to understand it without the source."""
+def test_single_seed_prints_options_and_result(capsys: pytest.CaptureFixture[str]) -> None:
     assert sim.main(["--seed", "1", "--level", "core"]) == 0
     printed = capsys.readouterr().out
     assert "loss_per_mille" in printed

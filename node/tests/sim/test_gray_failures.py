@@ -1,11 +1,11 @@
-"""One gray failure at a time, on whole nodes in simulated time, with all checkers on."""
+"""Gray failures injected one at a time into full nodes, in simulated time and with all checkers enabled."""
 
 from dataclasses import replace
 
 import pytest
 
 from harness.faulty_files import Survival
-from harness.sim import full_node as sim_full_node
+from harness.sim import full_node
 from harness.sim.disk import DiskOptions
 from harness.sim.failure import SimFailure
 from harness.sim.faults.gray import GrayFaults
@@ -24,8 +24,8 @@ SECOND_US = 1_000_000
 ROLES = ("leader", "follower")
 
 
-class Contest:
-    """Three members. A client of `sick` holds the lock, and a rival at another follower keeps trying to get it."""
+class LockContest:
+    """Three members and two lock clients: the holder on `faulty`, and a rival on another follower."""
 
     def __init__(self, role: str, timeout_ms: int = 4_000) -> None:
         options = replace(
@@ -48,8 +48,8 @@ class Contest:
         leader = world.leader()
         assert leader is not None
         follower, other = (machine for machine in world.machines if machine is not leader)
-        self.leader, self.sick = leader, leader if role == "leader" else follower
-        self.holder = self.client(self.sick, timeout_ms)
+        self.leader, self.faulty = leader, leader if role == "leader" else follower
+        self.holder = self.client(self.faulty, timeout_ms)
         self.run(timeout_ms / 2_000)
         assert self.holder.acquired_zxid
         self.rival = self.client(other, timeout_ms)
@@ -65,8 +65,7 @@ class Contest:
 
 
 def driver_of(machine: Machine) -> Driver:
-    """Return the driver of a running machine."""
-    assert isinstance(machine.node, sim_full_node.FullNode)
+    assert isinstance(machine.node, full_node.FullNode)
     return machine.node.driver
 
 
@@ -88,14 +87,14 @@ def test_holder_is_disconnected_before_its_lock_is_free(
     role: str, outbound: bool, limit: int, timeout_ms: int
 ) -> None:
     """The member rejects sessions during the fault, and recovers afterwards."""
-    contest = Contest(role, timeout_ms)
-    contest.faults.restrict(contest.sick, limit, 30 * SECOND_US, outbound=outbound)
+    contest = LockContest(role, timeout_ms)
+    contest.faults.restrict(contest.faulty, limit, 30 * SECOND_US, outbound=outbound)
     while not contest.rival.acquired_zxid:
         assert contest.world.network.size_limits, "the lock never became free"
         contest.run(0.001)
     assert not contest.holder.acquired_zxid
     contest.run(1)
-    assert driver_of(contest.sick).engine.read_only
+    assert driver_of(contest.faulty).engine.read_only
     contest.world.network.calm()
     contest.run(3)
     assert contest.holder.session
@@ -103,9 +102,9 @@ def test_holder_is_disconnected_before_its_lock_is_free(
 
 def test_undeliverable_write_does_not_block_its_member_permanently() -> None:
     """The leader receives no large messages, but keeps its quorum through the other follower."""
-    contest = Contest("follower")
+    contest = LockContest("follower")
     contest.faults.restrict(contest.leader, 1_000, 30 * SECOND_US, outbound=False)
-    driver = driver_of(contest.sick)
+    driver = driver_of(contest.faulty)
     (holder,) = driver.engine.connections()
     large = wire.request_frame(1, wire.SET_DATA, wire.set_body("/", bytes(2_000), -1))
     driver.engine.feed(holder["conn"], large, contest.world.loop.now_us)
@@ -115,19 +114,18 @@ def test_undeliverable_write_does_not_block_its_member_permanently() -> None:
 
 
 def test_checker_catches_a_member_that_renews_its_own_lease() -> None:
-    """Independent of any seed."""
     with switched_on(MUTATIONS["lease_renewed_without_a_grant"]):
-        contest = Contest("follower", 400)
-        contest.faults.restrict(contest.sick, 0, 3 * SECOND_US, outbound=True)
+        contest = LockContest("follower", 400)
+        contest.faults.restrict(contest.faulty, 0, 3 * SECOND_US, outbound=True)
         with pytest.raises(SimFailure, match="got a response to a request sent"):
             contest.run(3)
 
 
 @pytest.mark.parametrize("role", ROLES)
 def test_stopped_process_does_not_respond_when_it_resumes(role: str) -> None:
-    """The holder's pings are waiting in its socket by then."""
-    contest = Contest(role, 800)
-    contest.sick.stall(4 * SECOND_US)
+    """The holder's pings are already queued in the socket when the process resumes."""
+    contest = LockContest(role, 800)
+    contest.faulty.stall(4 * SECOND_US)
     contest.run(3.5)
     assert contest.rival.acquired_zxid
     contest.run(1)
@@ -136,35 +134,34 @@ def test_stopped_process_does_not_respond_when_it_resumes(role: str) -> None:
 
 @pytest.mark.parametrize("role", ROLES)
 def test_member_with_a_hung_disk_drops_its_clients_and_fails_its_probes(role: str) -> None:
-    """The others keep working, and it recovers with its disk."""
-    contest = Contest(role)
-    health = driver_of(contest.sick).storage_health
-    contest.faults.hang_disk(contest.sick, 9 * SECOND_US)
+    contest = LockContest(role)
+    health = driver_of(contest.faulty).storage_health
+    contest.faults.hang_disk(contest.faulty, 9 * SECOND_US)
     contest.run(2)
     assert contest.holder.disconnects
-    assert contest.world.leader() is not contest.sick
+    assert contest.world.leader() is not contest.faulty
     contest.run(6.5)
     assert all((health.stalled, health.why_restart, contest.rival.acquired_zxid))
     contest.run(4)
     assert (health.stalled, health.why_restart, bool(contest.holder.session)) == ("", "", True)
 
 
-def test_hung_leader_gives_way_to_slow_followers() -> None:
-    """Their fsyncs take longer than the configured election timeout."""
-    contest = Contest("leader")
+def test_leader_with_hung_disk_is_replaced_by_slow_follower() -> None:
+    """The followers' fsyncs take longer than the configured election timeout."""
+    contest = LockContest("leader")
     contest.world.disk_options = DiskOptions(sync_min_us=SECOND_US // 2)
-    contest.faults.hang_disk(contest.sick, 30 * SECOND_US)
+    contest.faults.hang_disk(contest.faulty, 30 * SECOND_US)
     contest.run(10)
-    assert contest.world.leader() not in (None, contest.sick)
+    assert contest.world.leader() not in (None, contest.faulty)
 
 
 def test_shared_storage_stall_restarts_no_member_and_expires_no_session() -> None:
     """A client that cannot reconnect during the stall gets its whole timeout afterwards."""
-    contest = Contest("follower")
+    contest = LockContest("follower")
     for machine in contest.world.machines:
         contest.faults.hang_disk(machine, 10 * SECOND_US)
     session = contest.holder.session
-    driver_of(contest.sick).clients.cut_off()
+    driver_of(contest.faulty).clients.cut_off()
     contest.run(9.5)
     for machine in contest.world.machines:
         health = driver_of(machine).storage_health
@@ -178,13 +175,13 @@ def test_shared_storage_stall_restarts_no_member_and_expires_no_session() -> Non
 
 def test_slow_log_still_expires_a_dead_session(monkeypatch: pytest.MonkeyPatch) -> None:
     """Every commit takes longer than the stall threshold, but the log advances."""
-    monkeypatch.setattr(sim_full_node, "LOG_STALL_S", limits.LOG_STALL_S)
-    contest = Contest("follower")
+    monkeypatch.setattr(full_node, "LOG_STALL_S", limits.LOG_STALL_S)
+    contest = LockContest("follower")
     leader, session = driver_of(contest.leader), contest.holder.session
     for machine in contest.world.machines:
         machine.sync_delay_us = 3 * SECOND_US
     contest.run(8)
-    driver_of(contest.sick).clients.cut_off()
+    driver_of(contest.faulty).clients.cut_off()
     contest.run(20)
     assert leader.storage_health.stalled
     assert session not in {row[0] for row in leader.engine.sessions()}
@@ -192,9 +189,9 @@ def test_slow_log_still_expires_a_dead_session(monkeypatch: pytest.MonkeyPatch) 
 
 @pytest.mark.parametrize("fault", ["crash", "freeze", "slow disks", "long distance"])
 def test_working_quorum_keeps_its_clients(fault: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    """With the default minimum session timeout."""
-    monkeypatch.setattr(sim_full_node, "LOG_STALL_S", limits.LOG_STALL_S)
-    contest = Contest("follower")
+    """The clients use the default minimum session timeout."""
+    monkeypatch.setattr(full_node, "LOG_STALL_S", limits.LOG_STALL_S)
+    contest = LockContest("follower")
     contest.run(0.1)
     if fault == "crash":
         contest.leader.crash(Survival.KILLED, "killed")

@@ -1,7 +1,7 @@
-"""Seeds of the simulator: the same first ones of each level every time, and every one that ever failed.
+"""Run a fixed range of simulator seeds at each level, and every seed that has ever failed.
 
-SIM_SEEDS is how many in all. They are the same for every commit; `make sim` goes further, and
-`make sim ARGS='--first N'` elsewhere.
+SIM_SEEDS sets the total number. `make sim` runs more, and `make sim ARGS='--first N'` runs a
+different range.
 """
 
 import gc
@@ -37,15 +37,14 @@ def test_seed_violates_no_invariant(level: str, seed: int) -> None:
     "regression", REGRESSIONS, ids=lambda one: f"{one['level']}-{one['number']}"
 )
 @pytest.mark.slow
-def test_a_seed_that_failed_once_never_does_again(regression: dict[str, object]) -> None:
-    """Each has its story in regressions.toml."""
+def test_regression_seed_passes(regression: dict[str, object]) -> None:
     outcome = run_seed(int(str(regression["number"])), level=str(regression["level"]))
     assert outcome.failure is None, outcome.summary + "\n" + "\n".join(outcome.lines)
 
 
 @pytest.mark.parametrize("level", LEVELS)
 def test_finished_simulation_is_freed(level: str) -> None:
-    """Each one holds megabytes, and `make sim` runs thousands in one process."""
+    """Each simulation holds megabytes, and `make sim` runs thousands in one process."""
 
     def count_worlds() -> int:
         gc.collect()
@@ -56,6 +55,5 @@ def test_finished_simulation_is_freed(level: str) -> None:
     assert count_worlds() <= before
 
 
-def test_every_regression_has_its_story() -> None:
-    """Who reads it a year later must know what it was about."""
-    assert all(len(one["story"]) > 40 and one["owner"] for one in REGRESSIONS)
+def test_every_regression_is_documented() -> None:
+    assert all(len(one["description"]) > 40 and one["owner"] for one in REGRESSIONS)

@@ -1,4 +1,4 @@
-"""Whole nodes with slow disks, links and CPUs, in simulated time and without any other fault."""
+"""Full nodes with slow disks, links and CPUs, in simulated time and without any other fault."""
 
 from collections.abc import Callable
 from dataclasses import replace
@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 
 from harness.faulty_files import Survival
-from harness.sim import links as sim_links
+from harness.sim import links
 from harness.sim.disk import DiskOptions
 from harness.sim.machine import Machine
 from harness.sim.network import NetworkOptions
@@ -19,7 +19,7 @@ STEP_US = 10_000
 
 @pytest.fixture(autouse=True)
 def reliable_links(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(sim_links, "RESET_PER_MILLE", 0)
+    monkeypatch.setattr(links, "RESET_PER_MILLE", 0)
 
 
 def core_of(machine: Machine) -> RaftCore:
@@ -52,7 +52,7 @@ class Cluster(World):
         self.wait(1)
 
     @property
-    def head(self) -> Machine:
+    def current_leader(self) -> Machine:
         leader = self.leader()
         assert leader is not None
         return leader
@@ -90,7 +90,7 @@ def test_slow_disks_elect_a_leader_in_one_term(fsync_ms: int, slow: slice) -> No
     cluster.slow.slow_disks(cluster.followers()[slow], fsync_ms * 1000)
     term = cluster.term
     cluster.wait(1)
-    cluster.head.crash(Survival.KILLED, "test")
+    cluster.current_leader.crash(Survival.KILLED, "test")
     cluster.commits_within(12 * fsync_ms / 1000)
     assert cluster.term == term + 1
 
@@ -105,7 +105,7 @@ def test_distant_members_elect_a_lasting_leader(
     cluster = Cluster(voters=voters)
     cluster.slow.slow_disks(cluster.machines, fsync_ms * 1000)
     cluster.set_round_trip(round_trip_ms)
-    cluster.head.crash(Survival.KILLED, "test")
+    cluster.current_leader.crash(Survival.KILLED, "test")
     cluster.commits_within(15 * (round_trip_ms + fsync_ms) / 1000)
     term = cluster.term
     cluster.wait(3)
@@ -126,17 +126,17 @@ def test_repeated_failovers_stay_fast_on_healthy_machines() -> None:
     """A failover that succeeds on the first attempt causes no backoff."""
     cluster = Cluster()
     for _ in range(6):
-        cluster.head.stall(1_000_000)
+        cluster.current_leader.stall(1_000_000)
         cluster.commits_within(0.6)
         cluster.wait(2)
 
 
-@pytest.mark.parametrize("everyone", [False, True])
-def test_cpu_quota_of_a_quarter_causes_no_election(everyone: bool) -> None:
+@pytest.mark.parametrize("all_members", [False, True])
+def test_cpu_quota_of_a_quarter_causes_no_election(all_members: bool) -> None:
     """Writes keep committing through pauses of 75 ms."""
     cluster = Cluster()
     term = cluster.term
-    cluster.slow.throttle(cluster.machines if everyone else [cluster.head], 100_000)
+    cluster.slow.throttle(cluster.machines if all_members else [cluster.current_leader], 100_000)
     for _ in range(20):
         cluster.commits_within(1)
     assert cluster.term == term
@@ -148,7 +148,7 @@ def test_timeout_backs_off_while_leaders_keep_pausing_and_decays_afterwards() ->
     term = cluster.term
     for _ in range(20):
         cluster.until(cluster.leader, 5)
-        cluster.head.stall(480_000)
+        cluster.current_leader.stall(480_000)
         cluster.wait(0.6)
     assert cluster.term - term <= 14
     cores = [core_of(machine) for machine in cluster.machines]
@@ -157,10 +157,9 @@ def test_timeout_backs_off_while_leaders_keep_pausing_and_decays_afterwards() ->
 
 
 @pytest.mark.slow
-def test_preferred_leader_with_a_slow_disk_hands_over_until_it_has_recovered() -> None:
-    """Its priority does not move leadership back early."""
+def test_preferred_leader_with_slow_disk_transfers_leadership_until_recovered() -> None:
     cluster = Cluster()
-    preferred, term = cluster.head, cluster.term
+    preferred, term = cluster.current_leader, cluster.term
     core = core_of(preferred)
     core.change(Update(preferred.member, preferred.address, zone="", priority=9), core.config_index)
     cluster.slow.slow_disks([preferred], 40_000)
@@ -179,7 +178,9 @@ def test_leader_stays_if_no_faster_quorum_exists(slow_followers: int, fsync_ms: 
     """A transfer would not make commits faster."""
     cluster = Cluster()
     term = cluster.term
-    cluster.slow.slow_disks([cluster.head, *cluster.followers()[:slow_followers]], fsync_ms * 1000)
+    cluster.slow.slow_disks(
+        [cluster.current_leader, *cluster.followers()[:slow_followers]], fsync_ms * 1000
+    )
     cluster.wait(20)
     assert cluster.term == term
 
@@ -189,7 +190,7 @@ def test_leader_stays_through_short_periods_of_slowness() -> None:
     cluster = Cluster()
     term = cluster.term
     for _ in range(3):
-        cluster.slow.slow_disks([cluster.head], 100_000)
+        cluster.slow.slow_disks([cluster.current_leader], 100_000)
         cluster.wait(2.5)
         cluster.slow.lift()
         cluster.wait(2.5)
@@ -201,7 +202,7 @@ def test_transfer_waits_for_slow_disks() -> None:
     cluster = Cluster()
     cluster.slow.slow_disks(cluster.machines, 500_000)
     cluster.wait(4)
-    core, target = core_of(cluster.head), cluster.followers()[0]
+    core, target = core_of(cluster.current_leader), cluster.followers()[0]
     last = core.last_index
     cluster.until(lambda: core.last_index > last, 5)
     core.transfer(target.member)

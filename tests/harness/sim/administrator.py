@@ -1,8 +1,10 @@
-"""The one who runs the ensemble: adds, promotes, removes and replaces members, as one would by hand.
+"""A simulated administrator that adds, promotes, removes and replaces members.
 
-It looks at the membership that is committed now and then, and asks the leader for the next step to
-what it wants: a machine that lost its disk comes back under a new id, in the place of the old one.
-It must never ask for anything that could lose data if all went well; the core has to see to the rest.
+It periodically compares the membership with its target and asks the leader for the next change. A
+machine that lost its
+disk rejoins under a new ID and replaces its old one. The administrator never requests a change that
+would lose data on
+a correct core.
 """
 
 from collections.abc import Iterator
@@ -27,34 +29,34 @@ if TYPE_CHECKING:
     from harness.sim.machine import Machine
     from harness.sim.world import World
 
-LOOK_US = 60_000
+POLL_US = 60_000
 VOTERS_MAX = 7
 
 
 class Operator:
-    """Works through whoever leads."""
+    """Reconciles the membership through the current leader."""
 
     def __init__(self, world: "World") -> None:
         self._world = world
         self._rng = world.rng.stream("operator")
-        self._wanted = set(range(1, world.options.voters + 1))
-        """Numbers of the machines that should be voters."""
+        self._target = set(range(1, world.options.voters + 1))
+        """The numbers of the machines that should be voters."""
 
     def start(self) -> None:
-        self._world.loop.after(LOOK_US, self._look)
+        self._world.loop.after(POLL_US, self._reconcile)
 
     def change_wish(self) -> None:
-        """Wants one machine more or one less; at least one stays, and an odd mind is not needed."""
+        """Add a machine to the target voters, or remove one. The target may have an even size, but is never empty."""
         numbers = [machine.number for machine in self._world.machines]
-        outside = [number for number in numbers if number not in self._wanted]
-        if outside and (len(self._wanted) <= 1 or self._rng.happens(500)):
-            self._wanted.add(self._rng.pick(outside))
-        elif len(self._wanted) > 2:
-            self._wanted.discard(self._rng.pick(sorted(self._wanted)))
-        self._world.say("wish", f"voters on machines {sorted(self._wanted)}")
+        outside = [number for number in numbers if number not in self._target]
+        if outside and (len(self._target) <= 1 or self._rng.happens(500)):
+            self._target.add(self._rng.pick(outside))
+        elif len(self._target) > 2:
+            self._target.discard(self._rng.pick(sorted(self._target)))
+        self._world.say("target", f"voters on machines {sorted(self._target)}")
 
     def transfer(self) -> None:
-        """To somebody, or to the best."""
+        """Transfer leadership to a random voter, or to the best one."""
         leader = self._world.leader()
         if leader is None or leader.node is None or leader.loop is None:
             return
@@ -63,16 +65,17 @@ class Operator:
         leader.loop.soon(self._transfer, leader, to)
 
     def may_wipe(self, machine: "Machine") -> bool:
-        """Whether all others together still hold everything that was acknowledged.
+        """Return whether the other machines together still hold every acknowledged entry.
 
-        No second disk is taken before the first is out of every membership that anybody knows of.
+        A second disk may be lost only once the first is absent from every member's view of the
+        membership.
         """
         if machine.member == 0:
             return False
         for other in self._world.machines:
             if other.node is None:
                 if other is not machine:
-                    return False  # nobody knows what it will know when it is back
+                    return False  # its membership is unknown until it restarts
                 continue
             membership = other.node.core.membership
             voters = membership.voters | membership.outgoing
@@ -84,15 +87,15 @@ class Operator:
         return True
 
     def waits_for(self) -> str:
-        """What is not as it should be, in words."""
+        """Describe the next pending membership change, or return '' if the target is reached."""
         leader = self._world.leader()
         if leader is None or leader.node is None:
-            return "nobody leads"
+            return "no leader"
         step = next(self._steps(leader), None)
-        return f"the operator still wants {step}" if step is not None else ""
+        return f"membership change {step} is still pending" if step is not None else ""
 
     def _is_lost(self, membership: Membership, member: int) -> bool:
-        """The disk that was given this id is gone, or will be given up once it is read."""
+        """Return whether this member's disk is gone, or will be discarded once its corruption is detected."""
         machine = self._machine_of(membership, member)
         return machine is None or machine.is_incomplete
 
@@ -103,20 +106,21 @@ class Operator:
                 return machine
         return None
 
-    def _look(self) -> None:
-        self._world.loop.after(LOOK_US, self._look)
+    def _reconcile(self) -> None:
+        self._world.loop.after(POLL_US, self._reconcile)
         forget_healed(self._world.machines)
-        self._clean()
-        self._give_up()
+        self._wipe_removed()
+        self._wipe_corrupt()
         self._adopt()
         leader = self._world.leader()
         if leader is not None and leader.loop is not None:
-            leader.loop.soon(self._ask, leader)
+            leader.loop.soon(self._propose_next, leader)
 
-    def _clean(self) -> None:
-        """Empties the disk of a member that was removed: it can only come back as somebody new.
+    def _wipe_removed(self) -> None:
+        """Wipe the disks of removed members, so that they can rejoin under a new ID.
 
-        Not at once, so that removed members disturb the others for a while.
+        This happens after a random delay, so that removed members can disrupt the others for a
+        while.
         """
         leader = self._world.leader()
         if leader is None or leader.node is None:
@@ -129,15 +133,15 @@ class Operator:
                 machine.trace("cleaned", f"after member {machine.member} was removed")
                 machine.wipe()
 
-    def _give_up(self) -> None:
-        """Does what a node has said that refuses its damaged files: lets it join anew, empty."""
+    def _wipe_corrupt(self) -> None:
+        """Wipe machines that reject their corrupt data, as the error message advises."""
         for machine in self._world.machines:
             if machine.refused and self._rng.happens(300):
-                machine.trace("wiped", f"the damaged disk of member {machine.member} is given up")
+                machine.trace("wiped", f"the corrupt disk of member {machine.member}")
                 machine.wipe()
 
     def _adopt(self) -> None:
-        """Starts a machine under the id that a committed membership gives its incarnation."""
+        """Start each unbound machine under the ID that a committed membership assigns to its incarnation."""
         for machine in self._world.machines:
             if machine.member:
                 continue
@@ -150,8 +154,8 @@ class Operator:
                         machine.bind(member.id)
             machine.start()
 
-    def _ask(self, leader: "Machine") -> None:
-        """The next step that is not refused."""
+    def _propose_next(self, leader: "Machine") -> None:
+        """Propose the first pending change that the leader accepts."""
         if leader.node is None:
             return
         core = leader.node.core
@@ -166,16 +170,17 @@ class Operator:
             return
 
     def _steps(self, leader: "Machine") -> Iterator[Change]:
-        """What would bring the membership nearer to what is wanted, best first."""
+        """Yield the changes that move the membership toward the target, best first."""
         assert leader.node is not None
         membership = leader.node.core.membership
         machines = self._world.machines
         ids = {member.incarnation: member.id for member in membership.members}
-        # A rotten disk counts as lost, and of two voters neither may be: it is not to become one.
+        # Never promote a member with a corrupt disk: it counts as lost, and two voters cannot
+        # tolerate any loss.
         joining = [
             ids[machine.incarnation]
             for machine in machines
-            if machine.number in self._wanted
+            if machine.number in self._target
             and ids.get(machine.incarnation, 0) in membership.learners
             and not machine.is_incomplete
         ]
@@ -183,11 +188,12 @@ class Operator:
         leaving = [
             member
             for member in sorted(membership.voters)
-            if (machine := at[member]) is None or machine.number not in self._wanted
+            if (machine := at[member]) is None or machine.number not in self._target
         ]
         lost = [member for member in leaving if at[member] is None]
         if lost or any(machine is not None and machine.is_incomplete for machine in at.values()):
-            # First of all: to remove a living voter beside a dead one can cost the majority.
+            # Remove lost voters first. Removing a live voter while another is dead can lose the
+            # quorum.
             leaving = lost
         if len(joining) > 1 and len(leaving) == len(joining):
             voters = membership.voters.difference(leaving).union(joining)
@@ -198,20 +204,21 @@ class Operator:
             if len(membership.voters) < VOTERS_MAX:
                 yield Promote(new)
         for machine in machines:
-            # As the admin API does: it refuses a release that cannot read what is written.
+            # Like the admin API, reject a release that does not support the active feature level.
             can_read = machine.feature_level >= membership.level
-            if machine.number in self._wanted and machine.incarnation not in ids and can_read:
+            if machine.number in self._target and machine.incarnation not in ids and can_read:
                 yield AddLearner(
                     machine.incarnation,
                     machine.address,
                     client_address=machine.client_address,
                 )
-        if len(membership.voters) > len(self._wanted) or not self._rng.happens(900):
-            # Nobody comes for them, or (rarely) nobody waits for who would.
+        if len(membership.voters) > len(self._target) or not self._rng.happens(900):
+            # Remove voters that have no replacement coming, and occasionally ones whose replacement
+            # is not ready.
             yield from (Remove(old) for old in leaving)
         for old in sorted(membership.learners):
             machine = at[old]
-            if machine is None or machine.number not in self._wanted:
+            if machine is None or machine.number not in self._target:
                 yield Remove(old)
 
     def _transfer(self, leader: "Machine", to: int) -> None:

@@ -1,7 +1,6 @@
-"""Clients of the core alone: they propose payloads that are all different, and ask for reads.
+"""Clients for the core level, which propose unique payloads and request reads.
 
-A write counts as acknowledged when the node it was given to applies that very entry. What it promises
-is kept in the ledger of the checkers.
+A write counts as acknowledged when the node that proposed it applies that entry.
 """
 
 from typing import TYPE_CHECKING
@@ -14,11 +13,11 @@ if TYPE_CHECKING:
     from harness.sim.world import World
 
 CALM_WRITES = 5
-"""So many writes must be acknowledged after the last fault."""
+"""The number of writes that must be acknowledged after the last fault."""
 
 
 class CoreClients:
-    """All of them."""
+    """Generates all client load at the core level."""
 
     def __init__(self, world: "World") -> None:
         self._world = world
@@ -26,9 +25,9 @@ class CoreClients:
         self._count = 0
         self._token = 0
         self._waiting: dict[tuple[int, int], tuple[int, int]] = {}
-        """(machine, index) to (term, number of the write)."""
+        """The (term, write number) of each pending proposal, by (machine, index)."""
         self._reads: dict[int, int] = {}
-        """Token to machine."""
+        """The machine of each pending read, by token."""
         self._calm_writes = 0
         self._calm_reads = 0
         self._calming = False
@@ -52,7 +51,7 @@ class CoreClients:
             del self._reads[token]
 
     def applied(self, machine: "Machine", entry: Entry) -> None:
-        """Called for every entry that a node applies."""
+        """Acknowledge a write if this is the entry that the machine proposed for it."""
         waiting = self._waiting.pop((machine.number, entry.index), None)
         if waiting is None or waiting[0] != entry.term:
             return
@@ -65,7 +64,7 @@ class CoreClients:
             self._calm_reads += self._calming
 
     def _write(self) -> None:
-        """Through whoever thinks it leads."""
+        """Propose a write, usually on the leader, and schedule the next one."""
         world, rng = self._world, self._rng
         world.loop.after(1 + rng.below(2 * world.options.write_pause_us), self._write)
         machine = rng.pick(world.machines) if rng.happens(200) else world.leader()
@@ -88,9 +87,9 @@ class CoreClients:
         machine = rng.pick(world.machines)
         if machine.loop is not None and isinstance(machine.node, CoreNode):
             self._token += 1
-            machine.loop.soon(self._ask, machine, machine.node, self._token)
+            machine.loop.soon(self._request_read, machine, machine.node, self._token)
 
-    def _ask(self, machine: "Machine", node: CoreNode, token: int) -> None:
+    def _request_read(self, machine: "Machine", node: CoreNode, token: int) -> None:
         self._world.watch.read_asked(token)
         self._reads[token] = machine.number
         try:

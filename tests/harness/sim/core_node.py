@@ -1,7 +1,8 @@
-"""A node without clients: the real Raft core over the real storage, and a toy for a state machine.
+"""A core-level node: the real Raft core and storage, with a trivial state machine.
 
-It drives the core as `raftkeeper.raft` says, in a few lines that can be read against it; so a fault
-of the core or of storage shows without the driver and the engine in between, and ten times as fast.
+It follows the driver contract in `raftkeeper.raft` directly. This exposes core and storage bugs
+without the real driver
+and engine, and runs ten times as fast.
 """
 
 import zlib
@@ -47,7 +48,7 @@ FETCH_US = 20_000
 
 
 class ToyState:
-    """A chain of checksums over all payloads: equal for equal histories only."""
+    """A state machine whose state is a running checksum of all payloads."""
 
     def __init__(self, content: bytes = b"") -> None:
         fields = content.split(b" ")[:2] if content else [b"0", b"0"]
@@ -63,7 +64,7 @@ class ToyState:
 
 
 def core_config(machine: "Machine") -> RaftConfig:
-    """Of either kind of node; draws its nonce."""
+    """Return the Raft configuration for a node of either level, with a new nonce."""
     options = machine.world.options
     return RaftConfig(
         machine.member,
@@ -77,7 +78,7 @@ def core_config(machine: "Machine") -> RaftConfig:
 
 
 class CoreNode:
-    """One process."""
+    """One core-level process."""
 
     core: RaftCore
     writer: Writer
@@ -95,7 +96,7 @@ class CoreNode:
         self._snapshot_index = 0
         self._snapshot_busy = False
 
-    # -- life
+    # Lifecycle
 
     def start(self) -> None:
         machine, options = self.machine, self.world.options
@@ -133,11 +134,11 @@ class CoreNode:
     def leave(self) -> None:
         self.world.clients.node_gone(self.machine)
 
-    # -- what comes from outside
+    # Inputs
 
     def receive(self, sender: int, message: Any) -> None:
-        takes = not (self.writer.full and isinstance(message, Append) and message.entries)
-        if message.to == self.member and takes:
+        accepts = not (self.writer.full and isinstance(message, Append) and message.entries)
+        if message.to == self.member and accepts:
             self.core.step(message)
             self.process_ready()
 
@@ -146,7 +147,7 @@ class CoreNode:
         self.process_ready()
 
     def propose(self, payload: bytes) -> int | None:
-        """The index it got, or None where it cannot be taken now."""
+        """Propose a payload and return its index, or None if this node cannot accept it now."""
         full = self.writer.full or self.writer.available_bytes < len(payload)
         if full or not self.core.may_propose:
             return None
@@ -155,11 +156,11 @@ class CoreNode:
         return index
 
     def read(self, token: int) -> None:
-        """Raises NotLeader. Ends in `clients.read_done`."""
+        """Request a read, which completes in `clients.read_done`. Raise NotLeader if no leader is known."""
         self.core.read_index(token)
         self.process_ready()
 
-    # -- the loop of the core
+    # Ready processing
 
     def process_ready(self) -> None:
         core = self.core
@@ -240,7 +241,7 @@ class CoreNode:
         self.process_ready()
 
     def _step_down(self) -> None:
-        """Who can write nothing should not lead."""
+        """Transfer leadership away from a member whose disk is full."""
         with suppress(TransferRejected):
             self.core.transfer()
             self.machine.trace("steps down", "its disk is full")
@@ -252,7 +253,8 @@ class CoreNode:
 
     def _read_from_disk(self, disk_read: DiskRead) -> None:
         if self.core.role is not Role.LEADER or disk_read.term != self.core.term:
-            return  # asked by a leader that is none any more: its entries may be replaced by now
+            # the read is from an earlier leadership, and its entries may have been replaced
+            return
         entries: list[Entry] = []
         size = 0
         try:
@@ -266,10 +268,10 @@ class CoreNode:
         self.core.entries_read(disk_read, tuple(entries))
         self.process_ready()
 
-    # -- snapshots
+    # Snapshots
 
     def take_snapshot(self) -> None:
-        """Its bytes are frozen now; the files' thread writes them."""
+        """Capture the state now, and write it on the files thread."""
         index = self.core.applied_index
         if self._snapshot_busy or index <= self._snapshot_index:
             return
@@ -285,11 +287,11 @@ class CoreNode:
         future = self.executor.submit(self._write_snapshot, meta, [self.state.content()])
         future.add_done_callback(lambda _: self.loop.soon(self._on_snapshot, future))
 
-    def _write_snapshot(self, meta: SnapshotMeta, pieces: Iterable[bytes]) -> SnapshotMeta:
+    def _write_snapshot(self, meta: SnapshotMeta, chunks: Iterable[bytes]) -> SnapshotMeta:
         job = self.data.snapshots.begin(meta)
         try:
-            for piece in pieces:
-                job.add(piece)
+            for chunk in chunks:
+                job.add(chunk)
             job.finish()
         except StorageFull:
             job.abandon()
@@ -299,7 +301,7 @@ class CoreNode:
     def _on_snapshot(self, future: Any) -> None:
         self._snapshot_busy = False
         if isinstance(future.exception(), ValueError | StorageFull):
-            return  # a newer one was fetched meanwhile, or there is no room now
+            return  # a newer snapshot was fetched in the meantime, or the disk is full
         meta: SnapshotMeta = future.result()
         self._snapshot_index = max(self._snapshot_index, meta.index)
         self.machine.trace("snapshot", f"of entry {meta.index}")
@@ -318,11 +320,11 @@ class CoreNode:
         peer = self.world.by_member.get(sender)
         node = peer.node if peer is not None and peer.member == sender else None
         if not isinstance(node, CoreNode) or not self.world.linked(self.machine, node.machine):
-            self._give_up_fetch()
+            self._fail_fetch()
             return
         newest = node.data.snapshots.newest()
         if newest is None or newest.index < covers_index:
-            self._give_up_fetch()
+            self._fail_fetch()
             return
         data = newest.read(0, newest.size)
         newest.close()
@@ -335,7 +337,7 @@ class CoreNode:
         meta: SnapshotMeta | None = future.result()
         if meta is None:
             sender.look_at_snapshot()
-            self._give_up_fetch()
+            self._fail_fetch()
             return
         membership = Membership.decode(meta.membership)
         if self.core.install_snapshot(
@@ -348,16 +350,16 @@ class CoreNode:
         self.process_ready()
 
     def look_at_snapshot(self) -> None:
-        """Somebody could not use the newest one."""
+        """Verify the newest snapshot after a peer failed to use it."""
         if self.machine.node is self:
-            self.loop.soon(self._look_at_snapshot)
+            self.loop.soon(self._verify_snapshot)
 
-    def _look_at_snapshot(self) -> None:
+    def _verify_snapshot(self) -> None:
         self.data.snapshots.quarantine_corrupt()
         self._snapshot_index = self.data.snapshots.newest_index()
         self.take_snapshot()
 
-    def _give_up_fetch(self) -> None:
+    def _fail_fetch(self) -> None:
         self.core.snapshot_failed()
         self.process_ready()
 

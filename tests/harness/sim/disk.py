@@ -1,7 +1,8 @@
-"""A simulated disk with time in it: the log's thread and the files' thread over the faulty files.
+"""Simulated disk and files threads, which add latency to `FaultyFiles`.
 
-Each job takes a while, and what it did is told to an observer at the moment it is durable, straight
-from the bytes: so a checker knows what is on the disk without asking the node.
+When a write becomes durable, its bytes are decoded and reported to an observer. Checkers thus know
+what is on disk
+without asking the node.
 """
 
 from collections import deque
@@ -27,32 +28,32 @@ _RECORD_HEADER_BYTES = 24
 
 @dataclass(frozen=True, slots=True)
 class DiskOptions:
-    """How slow the disk is."""
+    """The latency of a simulated disk."""
 
     sync_min_us: int = 100
     sync_jitter_us: int = 300
     slow_per_mille: int = 0
-    """How many jobs take `slow_us` more."""
+    """The share of jobs that take up to `slow_us` longer."""
     slow_us: int = 200_000
     file_us: int = 2_000
-    """What the files' thread takes for one thing: a segment, a piece of a snapshot."""
+    """The mean duration of one task on the files thread, such as creating a segment."""
 
 
 class DurableVote(NamedTuple):
-    """Term and vote, as one slot on the disk says them."""
+    """The term and vote in a durable hard state slot."""
 
     term: int
     vote: int
 
 
 class DurableEntries(NamedTuple):
-    """(index, term) of the records of one block."""
+    """The (index, term) of each record in a durable block."""
 
     positions: list[tuple[int, int]]
 
 
 def decode_durable(data: bytes) -> DurableVote | DurableEntries | None:
-    """What these bytes mean once they are on the disk."""
+    """Decode a hard state slot or a log block. Return None for any other write."""
     if data[:4] == _SLOT_MAGIC:
         slot = decode_slot(data)
         return DurableVote(slot.term, slot.vote) if slot else None
@@ -68,7 +69,7 @@ def decode_durable(data: bytes) -> DurableVote | DurableEntries | None:
 
 
 class SimDisk:
-    """The engine's DiskThread: jobs in order, one at a time, each takes its time."""
+    """A simulated `DiskThread`, which runs jobs one at a time with random latency."""
 
     def __init__(
         self,
@@ -111,7 +112,7 @@ class SimDisk:
         return durations_us
 
     def close(self) -> None:
-        """A simulated process never ends in an orderly way; jobs die with it."""
+        """Do nothing: simulated processes never shut down cleanly."""
 
     def _begin(self) -> None:
         if self._busy or not self._jobs:
@@ -121,7 +122,7 @@ class SimDisk:
         delay_us = options.sync_min_us + self._rng.below(options.sync_jitter_us)
         if self._rng.happens(options.slow_per_mille):
             delay_us += self._rng.below(options.slow_us)
-        # Written first and synced later, so that a crash in between leaves the write unsynced.
+        # Write first and sync later, so that a crash in between leaves the write unsynced.
         self._loop.after(1 + delay_us // 4, self._write, delay_us)
 
     def _write(self, delay_us: int) -> None:
@@ -161,7 +162,7 @@ class SimDisk:
 
 
 class SimWakeup:
-    """The writer's eventfd, watched by the loop: any number of notes before it is looked at are one."""
+    """A simulated eventfd, which coalesces notifications until it is drained."""
 
     def __init__(self, loop: MachineLoop, on_durable: Callable[[], object]) -> None:
         self._loop = loop
@@ -178,7 +179,7 @@ class SimWakeup:
 
 
 class SimExecutor(Executor):
-    """The thread for files: one thing at a time, each a while later."""
+    """A simulated files thread, which runs tasks one at a time with random latency."""
 
     def __init__(
         self, loop: MachineLoop, rng: RandomStream, options: Callable[[], DiskOptions]
@@ -194,7 +195,7 @@ class SimExecutor(Executor):
         def work() -> None:
             try:
                 result = fn(*args, **kwargs)
-            except Exception as error:  # a thread hands everything to who waits
+            except Exception as error:  # like a real executor, pass every error to the future
                 if isinstance(error, Crashed):
                     raise
                 future.set_exception(error)
@@ -210,4 +211,4 @@ class SimExecutor(Executor):
         return future
 
     def shutdown(self, wait: bool = True, **_: Any) -> None:
-        """What has not begun dies with the process."""
+        """Do nothing: queued tasks die with the process."""

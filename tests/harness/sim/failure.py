@@ -1,28 +1,24 @@
-"""How a simulation ends badly: which kind, who noticed, and in one sentence what.
-
-The kinds are exit codes too, so that a machine can tell a crash of the program from a broken promise
-and from an ensemble that stands still.
-"""
+"""Simulation failures. Each kind has its own exit code."""
 
 from enum import IntEnum
 
 
 class Kind(IntEnum):
-    """What went wrong; the number is the exit code."""
+    """The kind of failure. The value is the exit code."""
 
     CRASH = 10
-    """The code under test raised something that it never should."""
+    """The code under test raised an unexpected exception."""
     SAFETY = 11
-    """A promise was broken: something acknowledged was lost, two led, a read was old."""
+    """An invariant was violated, for example by a lost write, two leaders or a stale read."""
     LIVENESS = 12
-    """All faults had ended, and still there was no progress."""
+    """The ensemble made no progress after all faults had ended."""
 
 
 class SimFailure(Exception):
-    """Ends the simulation."""
+    """A failure that ends the simulation."""
 
     def __init__(self, kind: Kind, checker: str, sentence: str) -> None:
-        super().__init__(kind, checker, sentence)  # so that it can go from process to process
+        super().__init__(kind, checker, sentence)  # makes the exception picklable
         self.kind = kind
         self.checker = checker
         self.sentence = sentence

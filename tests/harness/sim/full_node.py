@@ -1,7 +1,7 @@
-"""A whole node: the real driver, engine, core and storage, with twins only of what touches the world.
+"""A full node: the real driver, engine, core and storage, with simulated I/O and time.
 
-The order of its opening is that of server/startup.py. What the checkers see, they see through the
-covers of sim_watched.py.
+Startup follows the same order as server/startup.py. The checkers observe the node through the
+wrappers in observers.py.
 """
 
 from collections.abc import Callable
@@ -42,14 +42,14 @@ BATCH_BYTES_MAX = 2_000
 FRAME_BYTES_MAX = 4_000
 SESSION_MIN_MS = 400
 SESSION_MAX_MS = 4_000
-PIECE_BYTES = 600
+CHUNK_BYTES = 600
 COMPARE_EVERY_S = 1.0
 LOG_STALL_S = 1.0
 SECRET = b"the simulated ensemble's secret."
 
 
-class LoopTwin:
-    """`server.write_path.interfaces.Loop` over a machine's loop."""
+class FakeLoop:
+    """Adapts a machine's loop to `server.write_path.interfaces.Loop`."""
 
     def __init__(self, loop: MachineLoop) -> None:
         self._loop = loop
@@ -61,8 +61,8 @@ class LoopTwin:
         return self._loop.after(round(delay * 1_000_000), callback, *args)
 
 
-class SnapshotsTwin:
-    """`server.write_path.interfaces.Snapshots` over a machine's disk and its files' thread."""
+class FakeSnapshots:
+    """Implements `server.write_path.interfaces.Snapshots` on a machine's disk and files thread."""
 
     def __init__(self, node: "FullNode") -> None:
         self._node = node
@@ -77,7 +77,7 @@ class SnapshotsTwin:
 
 
 class FullNode:
-    """One process."""
+    """One node-level process."""
 
     core: WatchedCore
     driver: Driver
@@ -95,7 +95,7 @@ class FullNode:
         self._snapshot_busy = False
         self._job: Any = None
 
-    # -- life
+    # Lifecycle
 
     def start(self) -> None:
         machine, world = self.machine, self.world
@@ -140,13 +140,13 @@ class FullNode:
         if sockets is not None:
             sockets.process_gone()
 
-    # -- what comes from outside
+    # Inputs
 
     def receive(self, sender: int, message: Any) -> None:
-        """Nothing comes this way: whole nodes have links."""
+        """Do nothing: full nodes receive messages over links."""
 
     def peer_reset(self, member: int) -> None:
-        """Links say it themselves."""
+        """Do nothing: links report resets through `link_lost`."""
 
     def link_up(self, link: Link, member: int) -> None:
         if link.alive:
@@ -157,25 +157,29 @@ class FullNode:
             self.peers.on_link_lost(member, reset=reset)
 
     def knows(self, other: "FullNode") -> bool:
-        """Whether its members have the other in this incarnation."""
+        """Return whether this node's membership includes `other` with its current incarnation."""
         member = self.links.members.get(other.member)
         return member is not None and member.incarnation == other.machine.incarnation
 
     def refuses(self, other: "FullNode") -> bool:
-        """Whether it knows the other's id in another incarnation, or is not ready at all; or the other
-        is of a release that cannot work beside it.
+        """Return whether this node would reject a connection from `other`.
+
+        It does so while starting, if it knows the ID under another incarnation, or if the releases
+        are incompatible.
         """
         member = self.links.members.get(other.member)
-        stranger = member is not None and member.incarnation != other.machine.incarnation
-        if stranger or not hasattr(self, "driver"):
+        is_other_incarnation = (
+            member is not None and member.incarnation != other.machine.incarnation
+        )
+        if is_other_incarnation or not hasattr(self, "driver"):
             return True
         apart = why_apart(self.feature_level, other.feature_level)
         return bool(apart) or other.feature_level < self.core.membership.level
 
-    # -- snapshots: what server/state/snapshotter.py does, without asyncio
+    # Snapshots, as in server/state/snapshotter.py but without asyncio
 
     def take_snapshot(self) -> None:
-        """Piece by piece, while the engine goes on."""
+        """Start writing a snapshot in chunks, while the engine keeps running."""
         engine, core = self.engine, self.core
         index = engine.applied_index
         busy = (
@@ -199,33 +203,33 @@ class FullNode:
         self._then(self.executor.submit(self.data.snapshots.begin, meta), self._on_begun, meta)
 
     def look_at_snapshot(self) -> None:
-        """Somebody could not use the newest one, or there is none that is new enough."""
+        """Verify the newest snapshot and take a new one, after a peer found none that it could use."""
         self.data.snapshots.quarantine_corrupt()
         self._snapshot_index = self.data.snapshots.newest_index()
         self.take_snapshot()
 
     def _on_begun(self, future: Any, meta: SnapshotMeta) -> None:
         if isinstance(future.exception(), ValueError | StorageFull):
-            self._abandon()  # a newer one was fetched meanwhile, or there is no room
+            self._abandon()  # a newer snapshot was fetched in the meantime, or the disk is full
             return
         self._job = future.result()
-        self._next_piece(meta)
+        self._next_chunk(meta)
 
-    def _next_piece(self, meta: SnapshotMeta) -> None:
+    def _next_chunk(self, meta: SnapshotMeta) -> None:
         if not self._snapshot_busy:
             return  # abandoned
-        piece = self.engine.snapshot_next(PIECE_BYTES)
-        if piece:
-            self._then(self.executor.submit(self._job.add, piece), self._on_piece, meta)
+        chunk = self.engine.snapshot_next(CHUNK_BYTES)
+        if chunk:
+            self._then(self.executor.submit(self._job.add, chunk), self._on_chunk, meta)
         else:
             self._then(self.executor.submit(self._job.finish), self._on_snapshot, meta)
 
-    def _on_piece(self, future: Any, meta: SnapshotMeta) -> None:
+    def _on_chunk(self, future: Any, meta: SnapshotMeta) -> None:
         if isinstance(future.exception(), StorageFull):
             self._abandon()
             return
         future.result()
-        self._next_piece(meta)
+        self._next_chunk(meta)
 
     def _on_snapshot(self, future: Any, meta: SnapshotMeta) -> None:
         if isinstance(future.exception(), StorageFull):
@@ -244,7 +248,7 @@ class FullNode:
         self.driver.runner.schedule()
 
     def _follow_install(self, meta: SnapshotMeta) -> None:
-        """The state is being replaced: a snapshot of the old one is of no use."""
+        """Abandon any snapshot in progress, because the state is being replaced."""
         self.machine.trace("restores", f"entry {meta.index}")
         if self._snapshot_busy:
             self._abandon()
@@ -262,7 +266,7 @@ class FullNode:
     ) -> None:
         future.add_done_callback(lambda _: self.loop.soon(step, future, meta))
 
-    # -- making
+    # Construction
 
     def _make_engine(self) -> Engine:
         options = self.world.options
@@ -283,7 +287,7 @@ class FullNode:
 
     def _make_driver(self, engine: Engine, writer: Any) -> None:
         self.sockets = SimSockets(self)
-        loop = LoopTwin(self.loop)
+        loop = FakeLoop(self.loop)
         driver = build_driver(
             engine=engine,
             core=self.core,
@@ -296,7 +300,7 @@ class FullNode:
             on_fatal=_raise,
             randint=self.rng.between,
             links=self.links,
-            snapshots=SnapshotsTwin(self),
+            snapshots=FakeSnapshots(self),
             settings=EnsembleSettings(
                 tick_s=TICK_US / 1_000_000,
                 election_ticks=ELECTION_TICKS,
@@ -310,14 +314,14 @@ class FullNode:
         )
         self.driver = driver
         driver.installer.remember(self.data)
-        driver.consistency.on_mismatch = self._on_contradicted
+        driver.consistency.on_mismatch = self._on_divergence
         self.peers = PeerMessageHandler(driver)
         driver.installer.on_replace = self._follow_install
         self.loop.after(self.rng.below(TICK_US), Ticker(driver, loop, self.machine.clock).start)
         self.loop.after(TICK_US, self._maybe_snapshot)
 
-    def _on_contradicted(self, right: frozenset[int]) -> None:
-        self.machine.trace("is wrong", f"say members {sorted(right)}")
+    def _on_divergence(self, right: frozenset[int]) -> None:
+        self.machine.trace("divergence found", f"by members {sorted(right)}")
         self.driver.installer.on_mismatch(right)
         self.world.watch.contradicted(self.machine)
 
@@ -331,7 +335,7 @@ class FullNode:
         )
 
     def _on_wake(self) -> None:
-        """The driver is made after the writer that wakes it."""
+        """Wake the driver. This indirection is needed because the writer is created first."""
         self.driver.runner.guarded(self.driver.on_wake)
 
     def _maybe_snapshot(self) -> None:
@@ -341,5 +345,5 @@ class FullNode:
 
 
 def _raise(error: BaseException) -> None:
-    """What the node calls fatal ends its process, as the machine sees fit."""
+    """Re-raise a fatal error, so that the machine ends the process."""
     raise error

@@ -1,4 +1,4 @@
-"""What clients did and heard, as the checkers of sessions take it. Values only."""
+"""The client history that the session checkers consume."""
 
 from dataclasses import dataclass, field
 from enum import Enum
@@ -6,16 +6,16 @@ from enum import Enum
 from raftkeeper.client.wire import SYSTEM_ERROR, Stat
 
 TIMEOUT_MS = 2_000
-"""Of every simulated session."""
+"""The timeout of every simulated session."""
 
 
 class What(Enum):
-    """What has just happened to an operation or a session."""
+    """The kind of event in an operation or a session."""
 
     ASKED = "asked"
     ANSWERED = "answered"
     UNKNOWN = "unknown"
-    """The connection was lost before its answer: it may have happened, once, or not."""
+    """The connection was lost before the response, so the operation took effect at most once."""
     EVENT = "event"
     EXPIRED = "expired"
 
@@ -25,21 +25,21 @@ class Operation:
     """One request of one session."""
 
     session: int
-    """The session's number in the simulation, not its id."""
+    """The session's number in the simulation, not its session ID."""
     kind: str
-    """create, set, delete, get, sync, children."""
+    """One of create, set, delete, get, sync and children."""
     path: str
     data: bytes = b""
     flags: int = 0
     version: int = -1
     watch: bool = False
     floor: int = 0
-    """The highest zxid that anybody was told of before this was asked."""
+    """The highest zxid of any write that completed before this request was sent."""
     zxid: int = 0
     error: int = 0
     stat: Stat | None = None
     made: str = ""
-    """The path that a create was answered with."""
+    """The path that a create returned."""
     names: list[str] = field(default_factory=list)
 
     @property
@@ -48,22 +48,22 @@ class Operation:
 
     @property
     def is_read(self) -> bool:
-        """It shows somebody's state. A refused write shows nothing, whatever zxid it is answered with."""
+        """Whether the response reflects the state. A rejected write does not, whatever its zxid."""
         return not self.is_write and not self.is_refused
 
     @property
     def is_refused(self) -> bool:
-        """By a node whose disk is full: it was never in any log, and bears nobody's zxid."""
+        """Whether a node with a full disk rejected the write, which then never entered any log."""
         return self.error == SYSTEM_ERROR
 
 
 @dataclass(frozen=True, slots=True)
 class Fact:
-    """One line of the history."""
+    """One event in the client history."""
 
     what: What
     session: int
     operation: Operation | None = None
     path: str = ""
-    """Of an event."""
+    """The path of a watch event."""
     session_id: int = 0

@@ -1,8 +1,10 @@
-"""The links between whole nodes: what TCP connections do, on the simulated network.
+"""Simulated TCP links between full nodes.
 
-One link for each pair. In order and complete while it lives; it ends when a process dies (a reset,
-or silence), when the network is cut for too long, or for no reason. A message of the core may be
-lost on it all the same, because a full queue drops it; a batch may not.
+Each pair of nodes has one link, which is ordered and reliable while it lasts. It ends when a
+process dies (with a reset
+or silently), after a long partition, or at random. Raft messages may still be dropped, as by a full
+send queue, but
+forwarded batches are not.
 """
 
 from collections.abc import Mapping
@@ -20,26 +22,26 @@ if TYPE_CHECKING:
     from harness.sim.machine import Machine
     from harness.sim.world import World
 
-LOOK_US = 20_000
+POLL_US = 20_000
 SILENCE_US = 400_000
-"""A link over which nothing gets for so long is given up."""
+"""The time without any delivery after which a link is closed."""
 FETCH_US = 30_000
 DROP_PER_MILLE = 5
 RESET_PER_MILLE = 1
-"""By each look: a link that ends for no reason."""
+"""The chance, per poll, that a link is reset at random."""
 
 
 @dataclass(slots=True)
 class Link:
-    """Between two processes, by the machines' numbers."""
+    """A connection between two processes."""
 
     ends: tuple["FullNode", "FullNode"]
     free_at_us: dict[int, int] = field(default_factory=dict)
-    """By sender: nothing arrives before what was sent before it."""
+    """The arrival time of each sender's latest message. Later messages cannot overtake it."""
     bulk_free_at_us: dict[int, int] = field(default_factory=dict)
-    """By sender: the same for appends and batches, which other messages overtake under limited bandwidth."""
+    """The arrival time of each sender's latest append or batch. Other messages can overtake these on a slow link."""
     parked: dict[int, list[tuple[str, tuple[Any, ...]]]] = field(default_factory=dict)
-    """By sender: what waits for the network to carry it."""
+    """Each sender's messages that are blocked by a network fault."""
     silent_since_us: int = 0
     alive: bool = True
 
@@ -49,59 +51,59 @@ class Link:
 
 
 class LinkKeeper:
-    """Makes and ends all links."""
+    """Opens and closes all links."""
 
     def __init__(self, world: "World") -> None:
         self._world = world
         self._rng = world.rng.stream("links")
-        self._aside = world.rng.stream("links aside")
+        self._unreliable_rng = world.rng.stream("links aside")
         self._links: dict[tuple[int, int], Link] = {}
 
     def start(self) -> None:
-        self._world.loop.after(LOOK_US, self._look)
+        self._world.loop.after(POLL_US, self._poll)
 
     def find(self, machine: "Machine", other: "Machine") -> Link | None:
         pair = (min(machine.number, other.number), max(machine.number, other.number))
         return self._links.get(pair)
 
-    def end(self, link: Link, *, reset: bool, told: "tuple[FullNode, ...] | None" = None) -> None:
-        """Both sides hear of it, unless their process is gone."""
+    def end(self, link: Link, *, reset: bool, notify: "tuple[FullNode, ...] | None" = None) -> None:
+        """Close a link and notify the `notify` nodes, by default both, if they are still running."""
         if not link.alive:
             return
         link.alive = False
         one, two = link.ends
         self._links.pop((one.machine.number, two.machine.number), None)
         self._world.say("link ends", f"{one.machine.name}-{two.machine.name} reset={reset}")
-        for node in told or link.ends:
+        for node in notify or link.ends:
             peer = link.other(node.machine)
             if cast("Any", node.machine.node) is node:
                 node.loop.after(200, node.link_lost, peer.member, reset)
 
     def process_gone(self, machine: "Machine", *, noticed: bool) -> None:
-        """The other side hears a reset, or nothing for a while."""
+        """Close a dead process's links. Each peer sees either a reset or a timeout."""
         for link in [link for link in self._links.values() if self._is_end(link, machine)]:
             peer = link.other(machine)
             open_to_peer = noticed and self._world.linked(machine, peer.machine)
             if open_to_peer:
-                self.end(link, reset=True, told=(peer,))
+                self.end(link, reset=True, notify=(peer,))
             else:
                 self._links.pop((link.ends[0].machine.number, link.ends[1].machine.number), None)
                 link.alive = False
                 peer.loop.after(SILENCE_US, peer.link_lost, machine.member, False)
 
     def transmit(
-        self, link: Link, sender: "FullNode", what: str, arguments: tuple[Any, ...]
+        self, link: Link, sender: "FullNode", method: str, arguments: tuple[Any, ...]
     ) -> None:
-        """In order, now or when the network carries it again."""
+        """Deliver a message in order, holding it back while the network is blocked."""
         me, peer = sender.machine, link.other(sender.machine)
         parked = link.parked.setdefault(me.number, [])
         if parked or not self._world.network.carries(me.number, peer.machine.number, arguments):
-            parked.append((what, arguments))
+            parked.append((method, arguments))
             return
         options = self._world.network.options
         delay_us = options.delay_min_us + self._rng.below(options.delay_jitter_us)
         if self._rng.happens(options.loss_per_mille):
-            delay_us += 200_000  # sent again by TCP
+            delay_us += 200_000  # TCP retransmission
         now_us = self._world.loop.now_us
         at_us = max(link.free_at_us.get(me.number, 0), now_us + delay_us)
         link.free_at_us[me.number] = at_us
@@ -110,36 +112,40 @@ class LinkKeeper:
             if bytes_per_s := me.link_bytes_per_s or peer.machine.link_bytes_per_s:
                 at_us += len(MESSAGE_CODEC.frame(arguments[-1])) * 1_000_000 // bytes_per_s
             link.bulk_free_at_us[me.number] = at_us
-        self._world.trace.add(now_us, f"{me.name}>{peer.machine.name}", what, arguments[-1])
-        peer.loop.after(at_us - now_us, self._arrive, link, peer, what, arguments)
+        self._world.trace.add(now_us, f"{me.name}>{peer.machine.name}", method, arguments[-1])
+        peer.loop.after(at_us - now_us, self._arrive, link, peer, method, arguments)
 
-    def whisper(
-        self, link: Link, sender: "FullNode", what: str, arguments: tuple[Any, ...]
+    def send_unreliable(
+        self, link: Link, sender: "FullNode", method: str, arguments: tuple[Any, ...]
     ) -> None:
-        """A word on which nothing rests: it may be lost and overtake others. Its chances are its own,
-        so that the lives of seeds that are written down do not change with how often it is said.
+        """Deliver an advisory message, which may be lost or reordered.
+
+        This uses a separate random stream, so that changing how often such messages are sent does
+        not affect pinned seeds.
         """
         me, peer = sender.machine, link.other(sender.machine)
         if self._world.network.carries(me.number, peer.machine.number, arguments):
             options = self._world.network.options
-            delay_us = options.delay_min_us + self._aside.below(options.delay_jitter_us)
-            peer.loop.after(delay_us, self._arrive, link, peer, what, arguments)
+            delay_us = options.delay_min_us + self._unreliable_rng.below(options.delay_jitter_us)
+            peer.loop.after(delay_us, self._arrive, link, peer, method, arguments)
 
-    def _arrive(self, link: Link, peer: "FullNode", what: str, arguments: tuple[Any, ...]) -> None:
+    def _arrive(
+        self, link: Link, peer: "FullNode", method: str, arguments: tuple[Any, ...]
+    ) -> None:
         if link.alive:
-            getattr(peer.peers, what)(*arguments)
+            getattr(peer.peers, method)(*arguments)
 
-    def _look(self) -> None:
+    def _poll(self) -> None:
         world = self._world
-        world.loop.after(LOOK_US, self._look)
+        world.loop.after(POLL_US, self._poll)
         for link in list(self._links.values()):
-            self._tend(link)
+            self._maintain(link)
         nodes = [machine.node for machine in world.machines if machine.node is not None]
         for at, one in enumerate(nodes):
             for two in nodes[at + 1 :]:
                 self._connect(one, two)
 
-    def _tend(self, link: Link) -> None:
+    def _maintain(self, link: Link) -> None:
         one, two = link.ends
         world = self._world
         if world.linked(one.machine, two.machine):
@@ -148,14 +154,14 @@ class LinkKeeper:
                     link.parked.get(node.machine.number, []),
                     [],
                 )
-                for what, arguments in waiting:
-                    self.transmit(link, node, what, arguments)
+                for method, arguments in waiting:
+                    self.transmit(link, node, method, arguments)
             if not self._is_retransmitting(link):
                 link.silent_since_us = world.loop.now_us
         if world.loop.now_us - link.silent_since_us > SILENCE_US:
             self.end(link, reset=False)
-        strangers = not (one.knows(two) or two.knows(one))
-        if strangers or (not world.calming and self._rng.happens(RESET_PER_MILLE)):
+        are_unrelated = not (one.knows(two) or two.knows(one))
+        if are_unrelated or (not world.calming and self._rng.happens(RESET_PER_MILLE)):
             self.end(link, reset=True)
 
     def _is_retransmitting(self, link: Link) -> bool:
@@ -184,7 +190,7 @@ class LinkKeeper:
 
 
 class SimLinks:
-    """One node's view of its links; `server.write_path.interfaces.PeerLinks`."""
+    """One node's view of its links. Implements `server.write_path.interfaces.PeerLinks`."""
 
     def __init__(self, node: "FullNode") -> None:
         self._node = node
@@ -224,24 +230,28 @@ class SimLinks:
     def send_eligibility(self, to: MemberId, term: int, ineligible: str) -> None:
         link = self._link(to)
         if link is not None:
-            said = (self._node.member, term, ineligible)
-            self._keeper.whisper(link, self._node, "on_eligibility", said)
+            arguments = (self._node.member, term, ineligible)
+            self._keeper.send_unreliable(link, self._node, "on_eligibility", arguments)
 
     def send_capacity(self, to: MemberId, report: Capacity) -> None:
         link = self._link(to)
         if link is not None:
-            self._keeper.whisper(link, self._node, "on_capacity", (self._node.member, report))
+            self._keeper.send_unreliable(
+                link, self._node, "on_capacity", (self._node.member, report)
+            )
 
     def send_disk_latency(self, to: MemberId, fsync_us: int) -> None:
         link = self._link(to)
         if link is not None:
-            self._keeper.whisper(link, self._node, "on_disk_latency", (self._node.member, fsync_us))
+            self._keeper.send_unreliable(
+                link, self._node, "on_disk_latency", (self._node.member, fsync_us)
+            )
 
     def send_digest(self, to: MemberId, index: int, zxid: int, digest: int) -> None:
         link = self._link(to)
         if link is not None:
-            said = (self._node.member, index, zxid, digest)
-            self._keeper.whisper(link, self._node, "on_digest", said)
+            arguments = (self._node.member, index, zxid, digest)
+            self._keeper.send_unreliable(link, self._node, "on_digest", arguments)
 
     def send_reconfig_request(self, to: MemberId, number: int, body: bytes) -> None:
         self._transmit(to, "on_reconfig_request", self._node.member, number, body)
@@ -268,8 +278,8 @@ class SimLinks:
     def _fetch(self, number: int, sender: MemberId, covers_index: int) -> None:
         link = self._link(sender)
         peer = link.other(self._node.machine) if link else None
-        gives = peer is not None and not peer.driver.installer.diverged
-        newest = peer.data.snapshots.newest() if peer and gives else None
+        can_send = peer is not None and not peer.driver.installer.diverged
+        newest = peer.data.snapshots.newest() if peer and can_send else None
         if number != self._fetch_number:
             return
         if peer is None or newest is None or newest.index < covers_index:
@@ -279,7 +289,7 @@ class SimLinks:
             return
         data = newest.read(0, newest.size)
         newest.close()
-        # A try that ends in the middle leaves a part, from which the next one goes on.
+        # An interrupted transfer leaves a partial file, which the next attempt resumes.
         whole = not self._rng.happens(200)
         future = self._node.executor.submit(
             receive_snapshot,
@@ -300,10 +310,10 @@ class SimLinks:
         if number == self._fetch_number:
             self._node.peers.on_snapshot(meta)
 
-    def _transmit(self, to: MemberId, what: str, *arguments: Any) -> None:
+    def _transmit(self, to: MemberId, method: str, *arguments: Any) -> None:
         link = self._link(to)
         if link is not None:
-            self._keeper.transmit(link, self._node, what, arguments)
+            self._keeper.transmit(link, self._node, method, arguments)
 
     def _link(self, member: MemberId) -> Link | None:
         machine = self._node.world.by_member.get(member)

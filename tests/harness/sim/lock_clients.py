@@ -22,19 +22,19 @@ class LockClient:
     """Tries to create the lock, and then keeps it. After a disconnect it starts over with a new session."""
 
     def __init__(self, world: "World", name: str, *, competes: bool = True) -> None:
-        """A client that does not compete only pings."""
+        """Create a client. One that does not compete only pings."""
         self._competes = competes
         self._world = world
         self._name = name
         self._rng = world.rng.stream(f"lock client {name}")
         self.machines: list[Machine] = world.machines
-        """Where it may connect."""
+        """The machines to which the client may connect."""
         self.machine = world.machines[0]
-        """Where it connected last."""
+        """The machine of the most recent connection."""
         self.timeout_ms = SESSION_MIN_MS * (self._rng.between(1, 2) if competes else 1)
         self.session = 0
         self.acquired_zxid = 0
-        """0 while it does not hold the lock."""
+        """The zxid at which the client acquired the lock, or 0 if it does not hold it."""
         self.disconnects = 0
         self._connection: SimConnection | None = None
         self._received = bytearray()

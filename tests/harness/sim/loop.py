@@ -1,7 +1,7 @@
-"""Simulated time: one heap of things to come, and what each machine sees of it.
+"""Simulated time: a global event queue, and each machine's view of it.
 
-Nothing here reads a real clock. A machine's view can stall (nothing runs, then everything that is
-due at once), die (what it had planned never runs), and its wall clock can jump.
+A machine can stall (its events are delayed, then run in order), die (its events never run), or have
+its wall clock jump.
 """
 
 from collections.abc import Callable
@@ -11,11 +11,11 @@ from typing import Any
 Step = Callable[..., Any]
 
 WALL_START_MS = 1_700_000_000_000
-"""What wall clocks say at the beginning; any time will do."""
+"""The initial wall clock time. The value is arbitrary."""
 
 
-class Planned:
-    """Something to come."""
+class Timer:
+    """A scheduled callback that can be canceled."""
 
     __slots__ = ("arguments", "step")
 
@@ -28,7 +28,7 @@ class Planned:
 
 
 class SimLoop:
-    """The world's clock."""
+    """The global clock and event queue."""
 
     __slots__ = ("_heap", "_order", "now_us", "steps")
 
@@ -36,36 +36,36 @@ class SimLoop:
         self.now_us = 0
         self.steps = 0
         self._order = 0
-        self._heap: list[tuple[int, int, Planned]] = []
+        self._heap: list[tuple[int, int, Timer]] = []
         """Ordered by due time, then by the order of scheduling."""
 
-    def at(self, when_us: int, step: Step, *arguments: Any) -> Planned:
+    def at(self, when_us: int, step: Step, *arguments: Any) -> Timer:
         return self.after(when_us - self.now_us, step, *arguments)
 
-    def after(self, delay_us: int, step: Step, *arguments: Any) -> Planned:
+    def after(self, delay_us: int, step: Step, *arguments: Any) -> Timer:
         self._order += 1
-        planned = Planned(step, arguments)
+        timer = Timer(step, arguments)
         when_us = self.now_us + delay_us if delay_us > 0 else self.now_us
-        heappush(self._heap, (when_us, self._order, planned))
-        return planned
+        heappush(self._heap, (when_us, self._order, timer))
+        return timer
 
     def run_until(self, until_us: int) -> None:
-        """Everything that is due up to then; the clock stands there afterwards."""
+        """Run all events that are due by `until_us`, and advance the clock to that time."""
         heap = self._heap
         while heap and heap[0][0] <= until_us:
-            when_us, _, planned = heappop(heap)
-            if planned.step is None:
+            when_us, _, timer = heappop(heap)
+            if timer.step is None:
                 continue
             self.now_us = when_us
             self.steps += 1
-            planned.step(*planned.arguments)
+            timer.step(*timer.arguments)
         self.now_us = until_us
 
 
 class MachineLoop:
-    """One life of one machine: what it plans dies with it.
+    """The event loop of one process. Its events are dropped when the process dies.
 
-    `guard` runs each step, so that whatever a step raises ends in one place.
+    Every callback runs through `guard`, which handles all exceptions.
     """
 
     __slots__ = ("_guard", "_loop", "_parked", "alive", "disk_hung_until_us", "stalled_until_us")
@@ -81,27 +81,27 @@ class MachineLoop:
     def now_us(self) -> int:
         return self._loop.now_us
 
-    def soon(self, step: Step, *arguments: Any) -> Planned:
+    def soon(self, step: Step, *arguments: Any) -> Timer:
         return self._loop.after(1, self._run, step, arguments)
 
-    def after(self, delay_us: int, step: Step, *arguments: Any) -> Planned:
+    def after(self, delay_us: int, step: Step, *arguments: Any) -> Timer:
         return self._loop.after(delay_us, self._run, step, arguments)
 
     def _run(self, step: Step, arguments: tuple[Any, ...]) -> None:
         if not self.alive:
             return
         if self._parked or self._loop.now_us < self.stalled_until_us:
-            # In the order they were due, also when one stall follows on another.
+            # Preserve the order of events, even across consecutive stalls.
             if not self._parked:
-                self._loop.at(self.stalled_until_us, self._go_on)
+                self._loop.at(self.stalled_until_us, self._resume)
             self._parked.append((step, arguments))
             return
         self._guard(step, arguments)
 
-    def _go_on(self) -> None:
-        """The stall is over, unless there was another one meanwhile."""
+    def _resume(self) -> None:
+        """Run the delayed events, unless the stall has been extended."""
         if self._loop.now_us < self.stalled_until_us:
-            self._loop.at(self.stalled_until_us, self._go_on)
+            self._loop.at(self.stalled_until_us, self._resume)
             return
         parked, self._parked = self._parked, []
         for step, arguments in parked:
@@ -110,7 +110,7 @@ class MachineLoop:
 
 
 class MachineClock:
-    """What a machine's clocks say: the monotonic one is true, the wall clock may jump."""
+    """A machine's clocks. The monotonic clock is exact, but the wall clock may jump."""
 
     __slots__ = ("_loop", "wall_offset_ms")
 

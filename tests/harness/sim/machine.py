@@ -1,8 +1,4 @@
-"""One machine of the simulation: a disk that outlives processes, and at most one process on it.
-
-It starts, crashes and wipes; what runs on it is a node of the level that was asked for. It must not
-know what the node does.
-"""
+"""A simulated machine: a persistent disk, and at most one node process of either level."""
 
 import traceback
 from typing import TYPE_CHECKING, Any, Protocol
@@ -17,37 +13,37 @@ if TYPE_CHECKING:
     from harness.sim.world import World
 
 
-WAY_OUT = "rejoins without data loss"
-"""A node that cannot read its disk must say what to do: these words are in it."""
-WAY_BACK = "the original log files"
-"""The same of one that is alone and has lost the end of its log."""
+CORRUPTION_HINT_TEXT = "rejoins without data loss"
+"""Text from the corruption hint. A node that rejects corrupt data must include it in its error."""
+TRUNCATION_HINT_TEXT = "the original log files"
+"""Text from the hint that a sole voter with a truncated log must include in its error."""
 
 
 class Node(Protocol):
-    """One process: what the world needs of it, at every level."""
+    """The interface of a simulated process at either level."""
 
     @property
     def core(self) -> RaftCore:
-        """Once it has recovered."""
+        """The Raft core, which is available after recovery."""
 
     def start(self) -> None:
-        """Recovers, and begins to tick."""
+        """Recover from disk and start ticking."""
 
     def receive(self, sender: int, message: Any) -> None:
-        """Something arrived from the machine `sender`."""
+        """Handle a message from the machine numbered `sender`."""
 
     def peer_reset(self, member: int) -> None:
-        """The connection to a member broke: its process is gone."""
+        """Handle a connection reset caused by a peer's exit."""
 
     def take_snapshot(self) -> None:
-        """Now, whatever the moment."""
+        """Take a snapshot immediately."""
 
     def leave(self) -> None:
-        """The process is gone: whoever waits for it is told."""
+        """Notify clients that the process has exited."""
 
 
 class Machine:
-    """`member` is the id that its disk is bound to; 0 while it belongs to nobody."""
+    """A simulated machine. `member` is the ID that its disk is bound to, or 0 if it is unbound."""
 
     def __init__(self, world: "World", number: int) -> None:
         self.world = world
@@ -63,21 +59,21 @@ class Machine:
         self.incarnations = 0
         self.lives = 0
         self.feature_level = BASE_LEVEL
-        """Of the release that is installed on it."""
+        """The highest feature level that the installed release supports."""
         self.disk_may_fail = False
-        """An error of the disk was planned for this life."""
+        """Whether an I/O error was scheduled for the current process."""
         self.rotten = False
-        """A bit of its disk has turned over."""
+        """Whether the disk has been corrupted."""
         self.is_set_back = False
-        """Its folder was put back to an older copy of itself."""
+        """Whether the data directory was rolled back to an older copy."""
         self.files_before_loss: FaultyFiles | None = None
-        """Of a disk that has lost the end of its log, until the member has got it back."""
+        """The files from before a log truncation, kept until the member has recovered the lost entries."""
         self.is_wrong = False
-        """The state that its processes make of this disk is not that of the others."""
+        """Whether the state built from this disk has diverged from the other members."""
         self.refused = False
-        """No process starts on this disk any more: it has to be emptied."""
+        """Whether the node has rejected this disk, so that it must be wiped."""
         self.sync_delay_us = 0
-        """Added to every fsync of the log."""
+        """The delay added to every fsync of the log."""
         self.link_bytes_per_s = 0
         """The bandwidth of each of its links; 0 for unlimited."""
         self.node: Node | None = None
@@ -86,17 +82,17 @@ class Machine:
 
     @property
     def is_incomplete(self) -> bool:
-        """Its disk does not hold what the member has acknowledged, or will be given up once it is read."""
+        """Whether the disk has lost acknowledged entries, or will be discarded once its corruption is detected."""
         return self.rotten or self.files_before_loss is not None
 
     @property
     def is_full(self) -> bool:
         return self.files.capacity_bytes < UNBOUNDED_BYTES
 
-    # -- what happens to it
+    # Lifecycle and faults
 
     def wipe(self) -> None:
-        """An empty disk, in a new incarnation, that belongs to nobody."""
+        """Replace the disk with an empty, unbound one that has a new incarnation."""
         if self.node is not None:
             self._end()
         self.files = FaultyFiles()
@@ -111,19 +107,19 @@ class Machine:
         self.world.by_member[member] = self
 
     def start(self) -> None:
-        """A process on what the disk holds."""
+        """Start a process, unless one is running or the disk is unbound or rejected."""
         if self.node is not None or not self.member or self.refused:
             return
         self.lives += 1
         self.disk_may_fail = False
-        self.trace("starts", f"life {self.lives} as member {self.member}")
+        self.trace("starts", f"run {self.lives} as member {self.member}")
         self.loop = MachineLoop(self.world.loop, self._guard)
         self.node = self.world.make_node(self)
         self.world.network.attach(self.number, self._receive)
         self._guard(self.node.start, ())
 
     def crash(self, survival: Survival, reason: str) -> None:
-        """The process, and perhaps the power, is gone from one step to the next."""
+        """Kill the process immediately. `survival` determines which unsynced data remains."""
         if self.node is None:
             return
         self.trace("crashes", f"{reason}; unsynced: {survival.name.lower()}")
@@ -131,24 +127,22 @@ class Machine:
         self.files = self.files.after_crash(survival, self.rng.twister())
 
     def put_back(self, copy: FaultyFiles) -> None:
-        """Its files are those of a copy. The volume is still the same, and has the room that it has now: somebody may
-        have cleaned up since the copy was made.
-        """
+        """Restore the files from a copy, keeping the volume's current capacity."""
         copy.capacity_bytes = self.files.capacity_bytes
         self.files = copy
 
     def stall(self, duration_us: int) -> None:
-        """Nothing runs for a while, then everything that is due."""
+        """Pause the process for `duration_us`."""
         if self.loop is not None:
             self.trace("stalls", f"for {duration_us // 1000} ms")
             until_us = self.world.loop.now_us + duration_us
-            # Never earlier than before: what waits must run in the order it was planned.
+            # Never shorten a stall, or delayed events could run out of order.
             self.loop.stalled_until_us = max(self.loop.stalled_until_us, until_us)
 
     def trace(self, what: str, details: object = "") -> None:
         self.world.trace.add(self.world.loop.now_us, self.name, what, details)
 
-    # -- inside
+    # Internals
 
     def _receive(self, sender: int, message: Any) -> None:
         if self.loop is not None and self.node is not None:
@@ -166,7 +160,7 @@ class Machine:
         self.world.announce_gone(self)
 
     def _guard(self, step: Step, arguments: tuple[Any, ...]) -> None:
-        """Runs one step of the process; whatever it raises ends here."""
+        """Run one step of the process and handle any exception that it raises."""
         loop = self.loop
         try:
             step(*arguments)
@@ -179,9 +173,9 @@ class Machine:
         except AcknowledgedEntryLost as lost:
             if not self.is_set_back:
                 raise SimFailure(Kind.CRASH, "invariant", f"{self.name}: {lost}") from lost
-            self.trace("refuses", lost)
+            self.trace("rejects data", lost)
             self.refused = True
-            self.crash(Survival.KILLED, "its disk has lost what it acknowledged")
+            self.crash(Survival.KILLED, "its disk lost acknowledged entries")
         except InvariantViolation as broken:
             raise SimFailure(Kind.CRASH, "invariant", f"{self.name}: {broken}") from broken
         except Exception as error:
@@ -193,19 +187,23 @@ class Machine:
                 self.world.watch.step(self)
 
     def _stop_on_disk_error(self, error: Exception) -> None:
-        """A process that stops on an error of the disk does as it should, if there was one.
+        """Stop the process after a storage error, and fail the simulation unless an injected fault explains it.
 
-        A full disk is none, except for a process that only starts.
+        A full disk explains an error only during startup.
         """
         is_starting = getattr(self.node, "core", None) is None
-        if is_starting and self.files_before_loss is not None and WAY_BACK in str(error):
-            self.trace("refuses", error)
+        if (
+            is_starting
+            and self.files_before_loss is not None
+            and TRUNCATION_HINT_TEXT in str(error)
+        ):
+            self.trace("rejects data", error)
             self._end()
             self.put_back(self.files_before_loss)
             self.files_before_loss = None
             return
-        if self.rotten and WAY_OUT in str(error):
-            self.trace("refuses", error)
+        if self.rotten and CORRUPTION_HINT_TEXT in str(error):
+            self.trace("rejects data", error)
             self.refused = is_starting
         elif not self.disk_may_fail and not (self.is_full and is_starting):
             raise SimFailure(Kind.CRASH, "storage", f"{self.name}: {error}") from error

@@ -1,7 +1,6 @@
-"""The simulated network: loses, delays, repeats and reorders, and is cut one way or both.
+"""A simulated network that loses, delays, duplicates and reorders messages, and supports one-way partitions.
 
-Addresses are machine numbers. It carries values and never looks into them; it must not know who
-leads. What is under way when a cut begins is lost.
+Addresses are machine numbers. Messages that are in flight when a partition starts are lost.
 """
 
 from collections.abc import Callable
@@ -17,28 +16,28 @@ Receive = Callable[[int, Any], None]
 
 @dataclass(frozen=True, slots=True)
 class NetworkOptions:
-    """How bad the network is."""
+    """The network's latency and fault rates."""
 
     delay_min_us: int = 100
     delay_jitter_us: int = 400
     loss_per_mille: int = 0
     repeat_per_mille: int = 0
     late_per_mille: int = 0
-    """How many messages take `late_us` more: far behind all that were sent after them."""
+    """The share of messages that are delayed by up to `late_us`, and so arrive far out of order."""
     late_us: int = 100_000
 
 
 class Network:
-    """Between machines."""
+    """The network between all machines."""
 
     def __init__(
         self, loop: SimLoop, rng: RandomStream, options: NetworkOptions, trace: Trace
     ) -> None:
         self.options = options
         self.cuts: set[tuple[int, int]] = set()
-        """(from, to) that carry nothing."""
+        """The (from, to) pairs that are partitioned."""
         self.size_limits: dict[tuple[int, int], int] = {}
-        """(from, to) that carry only messages with fewer payload bytes than this. Connections can still be made."""
+        """The payload size from which messages are blocked, by (from, to). Connections can still be opened."""
         self._loop = loop
         self._rng = rng
         self._trace = trace
@@ -59,7 +58,7 @@ class Network:
         return (machine, to) not in self.cuts and (limit is None or _payload_bytes(message) < limit)
 
     def send(self, machine: int, to: int, message: Any) -> None:
-        """At most twice to the receiver, some time later, or never."""
+        """Deliver a message zero, one or two times, after a random delay."""
         options, rng = self.options, self._rng
         lost = not self.carries(machine, to, message) or rng.happens(options.loss_per_mille)
         arrow = f"m{machine}x>m{to}" if lost else f"m{machine}>m{to}"
@@ -71,7 +70,7 @@ class Network:
             self._loop.after(self._delay_us(), self._deliver, machine, to, message)
 
     def calm(self) -> None:
-        """The end of all faults."""
+        """End all network faults."""
         self.cuts.clear()
         self.size_limits.clear()
         self.options = NetworkOptions()

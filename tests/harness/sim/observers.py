@@ -1,4 +1,4 @@
-"""Thin covers of a whole node's core and engine, through which the checkers see; they change nothing."""
+"""Wrappers through which the checkers observe a full node's core and engine."""
 
 from typing import TYPE_CHECKING, Any
 
@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
 
 class WatchedCore(RaftCore):
-    """Tells the checkers what it hands over and what it is asked."""
+    """A core that reports its Readys and read requests to the checkers."""
 
     machine: "Machine"
 
@@ -33,7 +33,7 @@ class WatchedCore(RaftCore):
 
 
 class WatchedEngine:
-    """The engine, and the checkers hear what is applied."""
+    """An engine proxy that reports applied entries and restored snapshots to the checkers."""
 
     def __init__(self, engine: Engine, machine: "Machine") -> None:
         self._engine = engine
@@ -66,7 +66,7 @@ class WatchedEngine:
         self._machine.world.watch.serves(self._machine)
         return self._engine.connect(address, now_us)
 
-    # As they are: these are where the deliberate bugs go in.
+    # Plain pass-through methods, which mutations replace.
 
     def feed(self, conn: int, data: bytes, now_us: int) -> bytes:
         return self._engine.feed(conn, data, now_us)
@@ -88,6 +88,7 @@ class WatchedEngine:
         index, zxid, digest = self._engine.digest()
         meta = SnapshotMeta(index=index, term=0, zxid=zxid, membership=b"", cluster_id=CLUSTER_ID)
         self._machine.world.watch.restored(self._machine, meta, digest)
-        if hasattr(self._machine.node, "driver"):  # another's; a start takes what lies on its disk
+        # a snapshot from another member, not the one loaded at startup
+        if hasattr(self._machine.node, "driver"):
             self._machine.is_wrong = False
             self._machine.world.watch.replaced(self._machine)

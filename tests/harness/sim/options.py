@@ -1,7 +1,9 @@
-"""What one simulation is like: all of it drawn from the seed, all of it printed.
+"""The parameters of one simulation, all derived from its seed.
 
-Each kind of fault is switched off in about half of the seeds: faults that never stop hide what only
-happens between two of them. `0` as a pause means never.
+Each kind of fault is disabled in about half of the seeds, because constant faults hide bugs that
+need a quiet period.
+Stream names and the order of draws determine what each seed does, so changing them invalidates
+pinned seeds.
 """
 
 from dataclasses import dataclass, fields, replace
@@ -16,12 +18,12 @@ ELECTION_TICKS = 10
 
 SEGMENT_BYTES = 8192
 RECORD_BYTES_MAX = 1500
-"""Small, so that a short life has many segments, snapshots and purges in it."""
+"""Small, so that a short simulation goes through many segments, snapshots and purges."""
 
 
 @dataclass(frozen=True, slots=True)
 class Pauses:
-    """Mean time between two faults of a kind, in milliseconds of simulated time."""
+    """The mean interval between faults of each kind, in simulated milliseconds. 0 disables the fault."""
 
     crash: int = 0
     crash_at_step: int = 0
@@ -35,17 +37,17 @@ class Pauses:
     change: int = 0
     snapshot: int = 0
     leader_fault: int = 0
-    """A crash, cut or stall that picks the leader on purpose."""
+    """A crash, partition or stall that targets the leader."""
     slow: int = 0
     """A slow disk, limited bandwidth or CPU throttling."""
     full_disk: int = 0
     rot: int = 0
     set_back: int = 0
-    """Only where the core is simulated."""
+    """A rollback of a data directory. Core level only."""
     lost_tail: int = 0
-    """The end of a log is gone."""
+    """A truncated log."""
     wrong_state: int = 0
-    """Only where whole nodes are simulated: they compare their states."""
+    """A state divergence. Node level only."""
     one_way_stall: int = 0
     size_loss: int = 0
     hung_disk: int = 0
@@ -53,12 +55,12 @@ class Pauses:
 
 @dataclass(frozen=True, slots=True)
 class Options:
-    """One simulation."""
+    """The parameters of one simulation."""
 
     seed: int
     voters: int
     spares: int
-    """Machines that belong to nobody at the beginning."""
+    """The number of machines that are not members initially."""
     faults_ms: int
     network: NetworkOptions
     disk: DiskOptions
@@ -74,24 +76,24 @@ class Options:
     append_bytes_max: int
     window_count: int
     clients: int
-    """Sessions, where the whole node is simulated."""
+    """The number of client sessions. Node level only."""
     linearizable_reads: bool
     mixed_releases: bool
-    """Some machines begin with the release before and are updated; only where the whole node is simulated."""
+    """Whether some machines start on an older release and are upgraded. Node level only."""
     mark_ticks: int
-    """Of the writer, until it makes sure that the mark of the log's end is durable; 0 for never."""
+    """The interval between syncs of the log mark, in writer ticks. 0 disables them."""
     compare_every: int
-    """Entries between two comparisons of states; 0 for never."""
+    """The number of entries between state comparisons. 0 disables them."""
     apply_steps_max: int
-    """Of the engine. With a small number most entries are applied in several turns of the loop."""
+    """The engine's work limit per loop iteration. A small value splits most entries across iterations."""
 
     @property
     def storage(self) -> StorageOptions:
-        """Where the core is simulated."""
+        """The storage options for the core level."""
         return self.storage_of(SEGMENT_BYTES, RECORD_BYTES_MAX)
 
     def storage_of(self, segment_bytes: int, record_bytes_max: int) -> StorageOptions:
-        """With segments of another size."""
+        """Return the storage options with the given segment and record sizes."""
         return StorageOptions(
             segment_bytes=segment_bytes,
             record_bytes_max=record_bytes_max,
@@ -102,12 +104,12 @@ class Options:
         )
 
     def lines(self) -> list[str]:
-        """All of them, for people."""
+        """Format the options, one per line."""
         return [f"{field.name:<20} {getattr(self, field.name)}" for field in fields(self)]
 
 
 def draw_options(seed: int) -> Options:
-    """The same for the same seed."""
+    """Derive the options from a seed, deterministically."""
     rng = RandomStream(seed).stream("options")
     catching_up = RandomStream(seed).stream("options of catching up")
     compare_every, wrong_state = _draw_comparing(RandomStream(seed).stream("toss of unequal state"))
@@ -133,7 +135,7 @@ def draw_options(seed: int) -> Options:
         payload_bytes_max=rng.pick([20, 200, RECORD_BYTES_MAX]),
         snapshot_every=rng.pick([15, 40, 120]),
         tail_entries=rng.pick([0, 5, 40]),
-        # From a stream of their own, as they came later: the other draws stay as they were.
+        # Options that were added later use separate streams, so that existing seeds are unaffected.
         tail_bytes=catching_up.pick([2_000, 20_000, 1 << 20]),
         catch_up_bytes_per_s=catching_up.pick([0, 1 << 20, 16 << 20]),
         cache_bytes_max=rng.pick([300, 3_000, 1 << 20]),
@@ -141,7 +143,6 @@ def draw_options(seed: int) -> Options:
         window_count=rng.pick([1, 3, 64]),
         clients=rng.between(2, 6),
         linearizable_reads=rng.happens(250),
-        # The same; seeds with a story in regressions.toml live as they did before.
         mixed_releases=RandomStream(seed).stream("draw of neighbouring releases").happens(200),
         mark_ticks=RandomStream(seed).stream("options of quiet logs").pick([0, 0, 1, 4]),
         compare_every=compare_every,
@@ -152,14 +153,14 @@ def draw_options(seed: int) -> Options:
 
 
 def _draw_comparing(rng: RandomStream) -> tuple[int, int]:
-    """Entries between two comparisons, and the pause between two states that go wrong."""
+    """Return the number of entries between state comparisons, and the mean interval between divergences."""
     if not rng.happens(200):
         return 0, 0
     return rng.pick([10, 40]), rng.pick([0, 500, 1_500])
 
 
 def _add_disk_faults(pauses: Pauses, seed: int, voters: int) -> Pauses:
-    """From a stream of their own, as they came later: seeds without them live as they did before."""
+    """Add the disk faults, from separate streams so that seeds without them are unaffected."""
     rng = RandomStream(seed).stream("options of disk faults")
     return replace(
         pauses,
@@ -194,21 +195,21 @@ def _draw_disk(rng: RandomStream) -> DiskOptions:
 
 
 def _draw_pauses(rng: RandomStream, voters: int) -> Pauses:
-    def now_and_then(*means_ms: int) -> int:
+    def maybe(*means_ms: int) -> int:
         mean_ms = rng.pick(means_ms)
         return mean_ms if rng.happens(500) else 0
 
     return Pauses(
-        crash=now_and_then(400, 1_500),
-        crash_at_step=now_and_then(300, 1_000),
-        partition=now_and_then(500, 1_500),
-        one_way=now_and_then(500, 1_500),
-        stall=now_and_then(400, 1_500),
-        wipe=now_and_then(1_000, 2_500) if voters >= 3 else 0,
-        clock_jump=now_and_then(500),
-        disk_error=now_and_then(1_500),
-        transfer=now_and_then(250, 1_000),
-        change=now_and_then(250, 1_000),
-        snapshot=now_and_then(300, 1_000),
-        leader_fault=now_and_then(400, 1_200),
+        crash=maybe(400, 1_500),
+        crash_at_step=maybe(300, 1_000),
+        partition=maybe(500, 1_500),
+        one_way=maybe(500, 1_500),
+        stall=maybe(400, 1_500),
+        wipe=maybe(1_000, 2_500) if voters >= 3 else 0,
+        clock_jump=maybe(500),
+        disk_error=maybe(1_500),
+        transfer=maybe(250, 1_000),
+        change=maybe(250, 1_000),
+        snapshot=maybe(300, 1_000),
+        leader_fault=maybe(400, 1_200),
     )

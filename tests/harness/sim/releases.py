@@ -16,11 +16,11 @@ if TYPE_CHECKING:
 NEXT_LEVEL = FEATURE_LEVEL + 1
 
 DOWN_MAX_US = 300_000
-"""How long an update takes."""
+"""The maximum downtime of an upgrade."""
 
 
 class Releases:
-    """Draws them, and plans the updates."""
+    """Assigns each machine's initial release and schedules the upgrades."""
 
     def __init__(self, world: "World") -> None:
         self._world = world
@@ -38,20 +38,20 @@ class Releases:
             machine.feature_level = FEATURE_LEVEL
 
     def start(self) -> None:
-        """Each is updated at some time before the faults end."""
+        """Schedule each old machine's upgrade for a random time before the faults end."""
         for machine in self._old:
             delay_us = self._rng.below(self._world.options.faults_ms * 1000)
             self._world.loop.after(delay_us, self._update, machine)
 
     def waits_for(self) -> str:
-        """What an update still waits for: the newest level in use, or an address in /zookeeper/config."""
+        """Describe what the upgrade is waiting for, or return '' once the level and addresses are committed."""
         leader = self._world.leader()
         core = leader.node.core if leader is not None and leader.node is not None else None
         if core is None:
             return ""
         membership = core.membership_at(core.commit_index)
         if membership.level < self.newest:
-            return f"everybody speaks feature level {self.newest}, and it is not in use"
+            return f"all members support feature level {self.newest}, but it is not active"
         for member in membership.members:
             machine = self._world.by_member.get(member.id)
             if machine is not None and machine.client_address != member.client_address:

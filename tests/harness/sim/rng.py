@@ -1,7 +1,8 @@
-"""Randomness for the simulator: one seed, many independent streams, integers only.
+"""Reproducible randomness: independent integer streams derived from one seed.
 
-A seed must mean the same for years: only `getrandbits` of the Mersenne Twister is used, and each part
-of the simulation has a stream of its own, so that one more draw here moves nothing there.
+Only the Mersenne Twister's `getrandbits` is used, because it is stable across Python versions. Each
+component has its
+own stream, so an extra draw in one does not affect the others.
 """
 
 import random
@@ -15,7 +16,7 @@ PER_MILLE = 1000
 
 
 class RandomStream:
-    """One stream."""
+    """A deterministic stream of random integers."""
 
     __slots__ = ("_seed", "bits")
 
@@ -24,15 +25,15 @@ class RandomStream:
         self.bits = random.Random(seed).getrandbits
 
     def stream(self, name: str) -> "RandomStream":
-        """An independent stream; the same name gives the same stream again."""
+        """Derive an independent stream. The same name always gives the same stream."""
         return RandomStream((self._seed << 32) ^ zlib.crc32(name.encode()) ^ 0x5EED)
 
     def below(self, count: int) -> int:
-        """0 to `count` - 1."""
+        """Return an integer from 0 to `count` - 1."""
         return self.bits(62) % count
 
     def between(self, low: int, high: int) -> int:
-        """`low` to `high`, both included."""
+        """Return an integer from `low` to `high`, inclusive."""
         return low + self.bits(62) % (high - low + 1)
 
     def happens(self, per_mille: int) -> bool:
@@ -42,7 +43,7 @@ class RandomStream:
         return items[self.below(len(items))]
 
     def sample(self, items: Sequence[T], count: int) -> list[T]:
-        """`count` different ones, in a random order."""
+        """Return up to `count` distinct items in random order."""
         rest = list(items)
         return [rest.pop(self.below(len(rest))) for _ in range(min(count, len(rest)))]
 
@@ -50,5 +51,5 @@ class RandomStream:
         return self.bits(8 * count).to_bytes(count, "little") if count else b""
 
     def twister(self) -> random.Random:
-        """For the faulty files, which tear with `random()`: that one is stable too."""
+        """Return a `random.Random` for `FaultyFiles`, which uses only the equally stable `random()`."""
         return random.Random(self.bits(62))

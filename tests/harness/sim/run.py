@@ -1,4 +1,4 @@
-"""Runs one seed and says how it ended: what tests, the command line and the mutations share."""
+"""Runs the simulation for one seed. Used by the tests and the command line."""
 
 import logging
 import time
@@ -9,9 +9,9 @@ from typing import Any
 
 import structlog
 
-from harness.sim import core_node, full_node  # noqa: F401 - they register themselves
+from harness.sim import core_node, full_node  # noqa: F401 - registers the mutations
 from harness.sim.failure import SimFailure
-from harness.sim.mutations import node, responses  # noqa: F401 - they register themselves
+from harness.sim.mutations import node, responses  # noqa: F401 - registers the mutations
 from harness.sim.mutations.core import MUTATIONS, switched_on
 from harness.sim.options import draw_options
 from harness.sim.world import World
@@ -23,7 +23,7 @@ LEVELS = ("core", "node")
 
 @dataclass(slots=True)
 class Outcome:
-    """How one seed ended."""
+    """The result of one simulation."""
 
     seed: int
     level: str
@@ -48,7 +48,7 @@ def _drop(_logger: object, _method: str, _event: MutableMapping[str, Any]) -> st
 
 @contextmanager
 def _silence() -> Iterator[None]:
-    """The nodes' own log lines say the same as the trace, and cost more than the simulation."""
+    """Suppress the nodes' logs, which duplicate the trace and would dominate the run time."""
     storage = logging.getLogger("raftkeeper.storage")
     before, level = structlog.get_config(), storage.level
     structlog.configure(
@@ -64,7 +64,14 @@ def _silence() -> Iterator[None]:
 
 
 def run_seed(seed: int, *, level: str = "core", mutation: str = "", keep: str = "last") -> Outcome:
-    """`keep`: "none", "last" (the end of the trace, if it fails) or "all"."""
+    """Run one simulation.
+
+    Args:
+        seed: Determines the options and every random event.
+        level: One of LEVELS.
+        mutation: The name of a bug to inject, or ''.
+        keep: How much of the trace to return: "none", "last" (the end, on failure) or "all".
+    """
     options = draw_options(seed)
     began = time.perf_counter()
     failure = None

@@ -1,7 +1,8 @@
-"""Clients with sessions: they speak the wire protocol to whichever node lets them in.
+"""Simulated clients that use the ZooKeeper wire protocol.
 
-Each keeps several requests under way, sets watches, reconnects elsewhere when its connection ends,
-and tells the checkers what it asked and heard. It believes nothing: that is the checkers' work.
+Each client pipelines requests, sets watches, reconnects to a random node after a disconnect, and
+reports its requests
+and responses to the checkers.
 """
 
 from collections import deque
@@ -18,79 +19,81 @@ if TYPE_CHECKING:
     from harness.sim.machine import Machine
     from harness.sim.world import World
 
-ANSWER_US = 700_000
-"""A connection that answers nothing for so long is left for another node."""
-LOOK_US = 40_000
-UNDER_WAY_MAX = 6
+RESPONSE_TIMEOUT_US = 700_000
+"""The time without a response after which a client switches to another node."""
+POLL_US = 40_000
+IN_FLIGHT_MAX = 6
 PATHS = ["/a", "/b", "/c", "/d"]
 QUEUE = "/q"
-CALM_ANSWERS = 8
-"""So many answers each session must get after the last fault."""
+CALM_RESPONSES = 8
+"""The number of responses that each session must receive after the last fault."""
 
 
 class Session:
-    """One client."""
+    """One client and its current session."""
 
     def __init__(self, clients: "SessionClients", number: int) -> None:
         self.number = number
-        self.calm_answers = 0
+        self.calm_responses = 0
         self.expired = 0
         self._clients = clients
         self._world = clients.world
         self._rng = clients.world.rng.stream(f"session {number}")
         self._count = 0
         self._connection: SimConnection | None = None
-        self._begin_anew()
+        self._reset()
 
-    def _begin_anew(self) -> None:
+    def _reset(self) -> None:
         self.id = 0
         self._password = bytes(16)
         self._last_zxid = 0
-        self._greeted = False
+        self._connected = False
         self._xid = 0
         self._received = bytearray()
-        self._under_way: deque[tuple[int, Operation]] = deque()
+        self._in_flight: deque[tuple[int, Operation]] = deque()
         self._watched: set[str] = set()
-        self._heard_us = 0
+        self._received_us = 0
 
     @property
     def is_connected(self) -> bool:
-        return self._greeted
+        return self._connected
 
     @property
     def is_waiting(self) -> bool:
-        return bool(self._under_way)
+        return bool(self._in_flight)
 
-    # -- its life
+    # Sending
 
     def start(self) -> None:
-        self._look()
+        self._poll()
 
-    def _look(self) -> None:
-        """Connects, leaves a silent node, or asks for something."""
+    def _poll(self) -> None:
+        """Connect, abandon an unresponsive node, or send requests. Reschedules itself."""
         world = self._world
-        world.loop.after(1 + self._rng.below(2 * LOOK_US), self._look)
+        world.loop.after(1 + self._rng.below(2 * POLL_US), self._poll)
         now_us = world.loop.now_us
         if self._connection is None:
             self._connect()
-        elif now_us - self._heard_us > ANSWER_US and (self._under_way or not self._greeted):
-            self._leave("answers nothing")
-        elif self._greeted and not self._clients.quiet:
+        elif now_us - self._received_us > RESPONSE_TIMEOUT_US and (
+            self._in_flight or not self._connected
+        ):
+            self._leave("no response")
+        elif self._connected and not self._clients.quiet:
             if self._rng.happens(4) and not world.calming:
-                self._leave("changes its mind")
+                self._leave("random disconnect")
                 return
             for _ in range(self._rng.between(1, 3)):
-                if len(self._under_way) < UNDER_WAY_MAX:
-                    self.ask(self._draw())
+                if len(self._in_flight) < IN_FLIGHT_MAX:
+                    self.send(self._draw())
 
     def _connect(self) -> None:
         machine = self._rng.pick(self._world.machines)
         node = machine.node
         if not isinstance(node, FullNode) or not hasattr(node, "sockets"):
             return
-        self._greeted = False
+        self._connected = False
         self._received.clear()
-        self._heard_us = self._world.loop.now_us
+        self._received_us = self._world.loop.now_us
         self._connection = node.sockets.accept(self)
         self._connection.send(
             wire.connect_frame(TIMEOUT_MS, self.id, self._password, self._last_zxid)
@@ -102,18 +105,18 @@ class Session:
             connection.abandon()
             self.lost(connection, reason)
 
-    def ask(self, operation: Operation) -> None:
-        """Sends it, whatever is under way."""
+    def send(self, operation: Operation) -> None:
+        """Send a request without waiting for earlier ones."""
         if self._connection is None:
             return
         self._xid += 1
-        self._under_way.append((self._xid, operation))
-        self._clients.tell(Fact(What.ASKED, self.number, operation))
+        self._in_flight.append((self._xid, operation))
+        self._clients.record(Fact(What.ASKED, self.number, operation))
         number, body = encode(operation)
         self._connection.send(wire.request_frame(self._xid, number, body))
 
     def _draw(self) -> Operation:
-        """Something to do."""
+        """Return a random operation."""
         rng = self._rng
         self._count += 1
         data = b"%d.%d" % (self.number, self._count)
@@ -138,87 +141,87 @@ class Session:
             return Operation(self.number, "create", QUEUE, b"the queue")
         return Operation(self.number, "get", path, watch=rng.happens(400))
 
-    # -- what comes (sim_sockets.Client)
+    # Receiving (`sockets.Client`)
 
     def received(self, connection: SimConnection, data: bytes) -> None:
         if connection is not self._connection:
             return
-        self._heard_us = self._world.loop.now_us
+        self._received_us = self._world.loop.now_us
         self._received += data
         for frame in wire.take_frames(self._received):
             if connection is not self._connection:
                 return
-            if self._greeted:
-                self._take(wire.parse_response(frame))
+            if self._connected:
+                self._on_response(wire.parse_response(frame))
             else:
-                self._greet(wire.parse_connect_response(frame))
+                self._on_connect_response(wire.parse_connect_response(frame))
 
     def lost(self, connection: SimConnection, reason: str) -> None:
         if connection is not self._connection:
             return
         self._connection = None
-        self._greeted = False
-        for _, operation in self._under_way:
-            self._clients.tell(Fact(What.UNKNOWN, self.number, operation))
-        self._under_way.clear()
+        self._connected = False
+        for _, operation in self._in_flight:
+            self._clients.record(Fact(What.UNKNOWN, self.number, operation))
+        self._in_flight.clear()
         self._world.say(f"c{self.number} lost", reason)
 
-    def _greet(self, connected: wire.ConnectResponse) -> None:
+    def _on_connect_response(self, connected: wire.ConnectResponse) -> None:
         if not connected.session:
             self._world.say(f"c{self.number} expired", f"{self.id:x}")
-            self._clients.tell(Fact(What.EXPIRED, self.number, session_id=self.id))
+            self._clients.record(Fact(What.EXPIRED, self.number, session_id=self.id))
             self.expired += 1
             self._leave("its session has expired")
-            self._begin_anew()
+            self._reset()
             return
         if not self.id:
             self._world.say(f"c{self.number} session", f"{connected.session:x}")
         elif self.id != connected.session:
-            self._broken(f"session {self.id:x} became {connected.session:x}")
+            self._fail(f"session {self.id:x} became {connected.session:x}")
         self.id, self._password = connected.session, connected.password
-        self._greeted = True
+        self._connected = True
         if self._watched and self._connection is not None:
             body = wire.set_watches_body(self._last_zxid, sorted(self._watched))
             self._connection.send(wire.request_frame(wire.XID_SET_WATCHES, wire.SET_WATCHES, body))
 
-    def _take(self, reply: wire.Response) -> None:
-        if reply.xid == wire.XID_EVENT:
-            _, path = wire.parse_event(reply.body)
+    def _on_response(self, response: wire.Response) -> None:
+        if response.xid == wire.XID_EVENT:
+            _, path = wire.parse_event(response.body)
             self._world.say(f"c{self.number} event", path)
             if path not in self._watched:
-                self._broken(f"an event for {path}, which it does not watch any more")
+                self._fail(f"received an event for {path}, which it is not watching")
             self._watched.discard(path)
-            self._clients.tell(Fact(What.EVENT, self.number, path=path))
+            self._clients.record(Fact(What.EVENT, self.number, path=path))
             return
-        if reply.xid == wire.XID_SET_WATCHES:
+        if response.xid == wire.XID_SET_WATCHES:
             return
-        if not self._under_way or self._under_way[0][0] != reply.xid:
-            expected = self._under_way[0][0] if self._under_way else "nothing"
-            self._broken(f"got the answer to {reply.xid}, expected {expected}")
-        _, operation = self._under_way.popleft()
-        decode(operation, reply)
-        if reply.zxid > 0:
-            self._last_zxid = max(self._last_zxid, reply.zxid)
+        if not self._in_flight or self._in_flight[0][0] != response.xid:
+            expected = self._in_flight[0][0] if self._in_flight else "nothing"
+            self._fail(f"received the response to xid {response.xid}, expected {expected}")
+        _, operation = self._in_flight.popleft()
+        decode(operation, response)
+        if response.zxid > 0:
+            self._last_zxid = max(self._last_zxid, response.zxid)
         if operation.kind == "get" and operation.watch and not operation.error:
             self._watched.add(operation.path)
-        self.calm_answers += self._world.calming
-        self._clients.tell(Fact(What.ANSWERED, self.number, operation, session_id=self.id))
+        self.calm_responses += self._world.calming
+        self._clients.record(Fact(What.ANSWERED, self.number, operation, session_id=self.id))
 
-    def _broken(self, sentence: str) -> None:
+    def _fail(self, sentence: str) -> None:
         self._world.fail(Kind.SAFETY, "Session", f"session c{self.number}: {sentence}")
 
 
 class SessionClients:
-    """All of them; and the history that they tell."""
+    """All node-level clients and their shared history."""
 
     def __init__(self, world: "World") -> None:
         self.world = world
         self.sessions = [Session(self, number) for number in range(1, world.options.clients + 1)]
         self.lock_clients = [LockClient(world, f"l{n}", competes=n <= 2) for n in range(1, 5)]
         self.quiet = False
-        """Nobody asks for anything any more."""
-        self._told = 0
-        self._last_look: list[Operation] = []
+        """Whether the clients have stopped sending new requests."""
+        self._completed_zxid = 0
+        self._final_reads: list[Operation] = []
 
     def start(self) -> None:
         for session in self.sessions:
@@ -227,62 +230,62 @@ class SessionClients:
             self.world.loop.after(300_000, client.start)
 
     def calm(self) -> None:
-        """Answers are counted from now on."""
+        """Do nothing: sessions check `world.calming` themselves."""
 
     def waits_for(self) -> str:
         for session in self.sessions:
-            if session.calm_answers < CALM_ANSWERS or not session.is_connected:
+            if session.calm_responses < CALM_RESPONSES or not session.is_connected:
                 return f"session c{session.number} is not served"
         self.quiet = True
-        if not self._last_look and any(session.is_waiting for session in self.sessions):
-            return "some requests are not answered"
-        return self._look_at_the_end()
+        if not self._final_reads and any(session.is_waiting for session in self.sessions):
+            return "some requests have no response"
+        return self._read_final_state()
 
     def node_gone(self, machine: "Machine") -> None:
-        """The connections say it."""
+        """Do nothing: clients notice through their connections."""
 
     def read_done(self, token: int, index: int | None) -> None:
-        """Not asked for by sessions."""
+        """Do nothing: sessions do not use core-level reads."""
 
-    def tell(self, fact: Fact) -> None:
+    def record(self, fact: Fact) -> None:
         operation = fact.operation
         if operation is not None:
             if fact.what is What.ASKED:
-                operation.floor = self._told
+                operation.floor = self._completed_zxid
             elif fact.what is What.ANSWERED:
                 if operation.is_write:
-                    self._told = max(self._told, operation.zxid)
+                    self._completed_zxid = max(self._completed_zxid, operation.zxid)
                 self.world.say(f"c{fact.session} {operation.kind}", describe(operation))
         self.world.watch.client(fact)
 
-    def _look_at_the_end(self) -> str:
-        """One session lists everything that is there, for the checkers to compare."""
+    def _read_final_state(self) -> str:
+        """Read the final state through one session for the checkers. Return '' once that is complete."""
         session = self.sessions[0]
-        if not self._last_look:
+        if not self._final_reads:
             paths = ["/", QUEUE]
-            self._last_look = [Operation(session.number, "sync", "/")]
-            self._last_look += [Operation(session.number, "children", path) for path in paths]
-            for operation in self._last_look:
-                session.ask(operation)
-        if any(operation.zxid == 0 for operation in self._last_look) and not session.is_waiting:
-            self._last_look = []  # its connection was lost
-            return "the last look begins again"
-        root, queue = self._last_look[1:3]
+            self._final_reads = [Operation(session.number, "sync", "/")]
+            self._final_reads += [Operation(session.number, "children", path) for path in paths]
+            for operation in self._final_reads:
+                session.send(operation)
+        if any(operation.zxid == 0 for operation in self._final_reads) and not session.is_waiting:
+            self._final_reads = []  # its connection was lost
+            return "the final read was interrupted"
+        root, queue = self._final_reads[1:3]
         if not root.zxid or not queue.zxid:
-            return "the last look is not answered"
-        if len(self._last_look) == 3:
+            return "the final read has no response"
+        if len(self._final_reads) == 3:
             found = [f"/{name}" for name in root.names if name.startswith("e")]
             found += [f"{QUEUE}/{name}" for name in queue.names]
-            self._last_look += [Operation(session.number, "get", path) for path in found]
-            for operation in self._last_look[3:]:
-                session.ask(operation)
-        if all(operation.zxid for operation in self._last_look):
+            self._final_reads += [Operation(session.number, "get", path) for path in found]
+            for operation in self._final_reads[3:]:
+                session.send(operation)
+        if all(operation.zxid for operation in self._final_reads):
             return ""
-        return "the last look is not answered"
+        return "the final read has no response"
 
 
 def encode(operation: Operation) -> tuple[int, bytes]:
-    """Opcode and body."""
+    """Return an operation's opcode and request body."""
     path = operation.path
     match operation.kind:
         case "create":
@@ -299,25 +302,25 @@ def encode(operation: Operation) -> tuple[int, bytes]:
             return wire.GET_DATA, wire.read_body(path, watch=operation.watch)
 
 
-def decode(operation: Operation, reply: wire.Response) -> None:
-    """Puts the answer into the operation."""
-    operation.zxid, operation.error = reply.zxid, reply.error
-    if reply.error:
+def decode(operation: Operation, response: wire.Response) -> None:
+    """Store the response's fields in the operation."""
+    operation.zxid, operation.error = response.zxid, response.error
+    if response.error:
         return
     match operation.kind:
         case "create":
-            operation.made, operation.stat = wire.parse_created(reply.body)
+            operation.made, operation.stat = wire.parse_created(response.body)
         case "set":
-            operation.stat = wire.parse_stat(reply.body)
+            operation.stat = wire.parse_stat(response.body)
         case "get":
-            operation.data, operation.stat = wire.parse_data_and_stat(reply.body)
+            operation.data, operation.stat = wire.parse_data_and_stat(response.body)
         case "children":
-            operation.names = wire.parse_names(reply.body)
+            operation.names = wire.parse_names(response.body)
         case _:
-            pass  # a sync or a delete has nothing more to say
+            pass  # sync and delete return nothing of interest
 
 
 def describe(operation: Operation) -> str:
-    """For the trace."""
+    """Format an operation for the trace."""
     text = f"{operation.made or operation.path} {operation.data.decode()} zxid {operation.zxid}"
     return f"{text} error {operation.error}" if operation.error else text

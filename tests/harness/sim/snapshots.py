@@ -1,4 +1,4 @@
-"""Taking in another member's snapshot, in one step and without a network: what both levels do alike."""
+"""Snapshot transfer without a network, shared by both levels."""
 
 from raftkeeper.storage import SnapshotMeta, SnapshotStore, StorageError, StorageFailed
 
@@ -6,17 +6,20 @@ from raftkeeper.storage import SnapshotMeta, SnapshotStore, StorageError, Storag
 def receive_snapshot(
     store: SnapshotStore, index: int, term: int, data: bytes, *, whole: bool = True
 ) -> SnapshotMeta | None:
-    """None when it is damaged, there is no room for it, or it is not `whole`: then half of it is left for the next."""
+    """Store a received snapshot and return its metadata, or None if it is corrupt or does not fit.
+
+    If not `whole`, store only half of it for the next attempt to resume, and return None.
+    """
     try:
-        receipt = store.receive(index, term, len(data))
+        incoming = store.receive(index, term, len(data))
         try:
-            receipt.add(data[receipt.offset : len(data) if whole else len(data) // 2])
+            incoming.add(data[incoming.offset : len(data) if whole else len(data) // 2])
             if whole:
-                return receipt.finish()
-            receipt.close()
+                return incoming.finish()
+            incoming.close()
             return None
         except StorageError:
-            receipt.abandon()
+            incoming.abandon()
             raise
     except StorageFailed:
         raise

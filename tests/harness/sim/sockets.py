@@ -1,7 +1,8 @@
-"""The sockets between clients and a whole node, as the node sees them.
+"""Simulated client sockets of a full node.
 
-`SimSockets` is what the driver knows of its clients; a `SimConnection` carries bytes both ways, in
-order and with some delay, until one side closes or the process dies.
+`SimSockets` is the driver's view of its clients. A `SimConnection` delivers bytes in order, with a
+delay, until either
+side closes it or the process dies.
 """
 
 from typing import TYPE_CHECKING, Protocol
@@ -14,17 +15,17 @@ if TYPE_CHECKING:
 DELAY_US = 150
 
 CLOSE, ABORT, STOP_READING, READ_AGAIN = 1, 2, 3, 4
-"""What the engine wants of a connection."""
+"""The actions that the engine can request for a connection."""
 
 
 class Client(Protocol):
-    """The other end."""
+    """The client end of a connection."""
 
     def received(self, connection: "SimConnection", data: bytes) -> None:
-        """Bytes of the node."""
+        """Handle bytes from the node."""
 
     def lost(self, connection: "SimConnection", reason: str) -> None:
-        """It is closed."""
+        """Handle the connection closing."""
 
 
 class SimConnection:
@@ -36,58 +37,58 @@ class SimConnection:
         self._client = client
         self._world = world_loop
         self.open = True
-        self._held = False
+        self._paused = False
         self._is_ending = False
         self._inbox: list[bytes] = []
         self.conn = 0
         self._node.loop.after(DELAY_US, self._accept)
 
-    # -- for the client
+    # Client side
 
     def send(self, data: bytes) -> None:
         if self.open:
             self._node.loop.after(DELAY_US, self._feed, data)
 
     def abandon(self) -> None:
-        """The client is gone, or has enough of this node."""
+        """Close the connection from the client side."""
         if self.open:
             self.open = False
             self._node.loop.after(DELAY_US, self._gone)
 
-    # -- for the node
+    # Node side
 
     def write(self, data: bytes) -> None:
         if not self._is_ending:
             self._world.after(DELAY_US, self._arrive, data)
 
-    def obey(self, action: int, reason: str) -> None:
-        """Does what the engine wants of this connection."""
+    def perform(self, action: int, reason: str) -> None:
+        """Perform an action that the engine requested."""
         if action in {CLOSE, ABORT}:
             self._end(reason)
         elif action == STOP_READING:
-            self._held = True
-            # The engine may have kept input back only because the answers were many.
+            self._paused = True
+            # The engine may have paused with input still buffered, so feed it again.
             self._node.loop.soon(self._feed, b"")
         elif action == READ_AGAIN:
-            self._held = False
+            self._paused = False
             waiting, self._inbox = self._inbox, []
             for data in waiting:
                 self._feed(data)
 
-    def cut(self, reason: str) -> None:
-        """The process is gone."""
+    def reset(self, reason: str) -> None:
+        """Drop the connection abruptly."""
         if self.open:
             self.open = False
             self._world.after(DELAY_US, self._client.lost, self, reason)
 
-    # -- inside
+    # Internals
 
     def _accept(self) -> None:
         driver = self._node.driver
         if not self.open:
             return
         if not driver.serving.is_set():
-            self.cut("refused: not serving")
+            self.reset("refused: not serving")
             return
         self.conn = driver.engine.connect("10.0.0.1", self._node.loop.now_us())
         self._sockets.by_conn[self.conn] = self
@@ -95,7 +96,7 @@ class SimConnection:
     def _feed(self, data: bytes) -> None:
         if self.conn not in self._sockets.by_conn:
             return
-        if self._held and data:
+        if self._paused and data:
             self._inbox.append(data)
             return
         driver = self._node.driver
@@ -106,12 +107,12 @@ class SimConnection:
             self._node.wakeup.notify()
 
     def _end(self, reason: str) -> None:
-        """What is written arrives before the end does."""
+        """Close the connection after the data already written has been delivered."""
         self._is_ending = True
-        self._world.after(DELAY_US, self._tell_lost, reason)
+        self._world.after(DELAY_US, self._notify_lost, reason)
         self._node.loop.soon(self._gone)
 
-    def _tell_lost(self, reason: str) -> None:
+    def _notify_lost(self, reason: str) -> None:
         if self.open:
             self.open = False
             self._client.lost(self, reason)
@@ -149,16 +150,16 @@ class SimSockets:
                 connection.write(data)
         for conn, action, reason in engine.take_actions():
             if (connection := self.by_conn.get(conn)) is not None:
-                connection.obey(action, reason)
+                connection.perform(action, reason)
 
     def admit(self) -> None:
-        """A connection asks the driver whether clients are served."""
+        """Do nothing: each connection checks whether the driver is serving."""
 
     def disconnect_all(self) -> None:
         for connection in tuple(self.by_conn.values()):
-            connection.obey(ABORT, "")
+            connection.perform(ABORT, "")
 
     def process_gone(self) -> None:
         for connection in tuple(self.by_conn.values()):
-            connection.cut("the process is gone")
+            connection.reset("the process is gone")
         self.by_conn.clear()

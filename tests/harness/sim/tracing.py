@@ -1,13 +1,13 @@
-"""What happened in a simulation, in order, as text that is the same for the same seed.
+"""The event trace of a simulation, which is identical for identical seeds.
 
-How to read a line:
+    time (µs)  source  event           details
+      1234567  m2      becomes         leader of term 3, log 17
+      1234890  m2>m1   Append          term=3 prev_index=16 …      (`m2x>m1` if the message was
+      lost)
 
-    time (µs)  who   what            details
-      1234567  m2    becomes         leader of term 3, log up to 17
-      1234890  m2>m1 Append          term=3 prev_index=16 … (sent; `x` behind the arrow: lost)
-
-`m2` is machine 2, whichever member id it has at the time; `--` is the world: network, faults, the
-clients and the operator. Rows are kept as values and become text only when somebody reads them.
+`m2` is machine 2, whatever its member ID. `--` marks network, fault, client and administrator
+events. Rows are
+formatted only when they are read.
 """
 
 import hashlib
@@ -18,7 +18,7 @@ Row = tuple[int, str, str, object]
 
 
 class Trace:
-    """All rows of one simulation."""
+    """The events of one simulation."""
 
     __slots__ = ("_rows", "counts")
 
@@ -26,19 +26,19 @@ class Trace:
         self._rows: list[Row] = []
         self.counts: Counter[str] = Counter()
 
-    def add(self, now_us: int, who: str, what: str, details: object = "") -> None:
-        """`details` must be a value that never changes: text, a number, a message."""
-        self._rows.append((now_us, who, what, details))
-        self.counts[what] += 1
+    def add(self, now_us: int, source: str, event: str, details: object = "") -> None:
+        """Record an event. `details` must be immutable, because it is formatted later."""
+        self._rows.append((now_us, source, event, details))
+        self.counts[event] += 1
 
     def lines(self, last: int | None = None) -> Iterator[str]:
-        """As text, all or the last of them."""
+        """Yield the formatted events, or only the `last` ones."""
         rows = self._rows if last is None else self._rows[-last:]
-        for now_us, who, what, details in rows:
-            yield f"{now_us:>10}  {who:<6} {what:<18} {_text(details)}".rstrip()
+        for now_us, source, event, details in rows:
+            yield f"{now_us:>10}  {source:<6} {event:<18} {_text(details)}".rstrip()
 
     def digest(self) -> str:
-        """Of the whole text."""
+        """Return the SHA-256 of the formatted trace."""
         sha = hashlib.sha256()
         for line in self.lines():
             sha.update(line.encode())

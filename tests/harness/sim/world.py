@@ -1,7 +1,8 @@
-"""The whole simulation: machines, network, clients, operator, faults and checkers, from one seed.
+"""The top level of a simulation: machines, network, clients, administrator, faults and checkers.
 
-`run` plays the faults, then ends them all and waits for progress. It raises SimFailure, or returns
-when everything that was promised holds and the ensemble works again.
+`run` injects faults, ends them, and waits for progress. It raises SimFailure unless every invariant
+holds and the
+ensemble recovers.
 """
 
 from collections.abc import Callable
@@ -33,36 +34,39 @@ from raftkeeper.raft import Membership, Role
 from raftkeeper.raft.membership import Member
 
 CALM_MAX_US = 20_000_000
-"""Progress must come within this much simulated time after the last fault: dozens of elections."""
+"""The time allowed for progress after the last fault: enough for dozens of elections."""
 SLOW_MAX_US = 180_000_000
-"""The same while slow faults last. Simulated segments are tiny, so one large append can take a follower hundreds of
-slow fsyncs, and it is acknowledged only after the last."""
+"""The time allowed for progress under slow faults.
+
+Simulated segments are tiny, so a follower may need hundreds of slow fsyncs to acknowledge one large
+append.
+"""
 CALM_STEP_US = 100_000
 RESET_PER_MILLE = 800
-"""How often the end of a process is noticed by its peers at once (a reset), and not by silence."""
+"""The chance that peers see a process exit as a connection reset rather than a timeout."""
 
 
 class Clients(Protocol):
-    """Whoever uses the ensemble, at either level."""
+    """The client workload at either level."""
 
     def start(self) -> None:
-        """Begins to ask for things."""
+        """Start sending requests."""
 
     def calm(self) -> None:
-        """The faults are over: from now on everything asked for must be answered."""
+        """Start counting the responses received after the last fault."""
 
     def waits_for(self) -> str:
-        """What is still missing for the end, in words; '' when nothing is."""
+        """Describe what the clients are still waiting for, or return '' if they are done."""
 
     def node_gone(self, machine: Machine) -> None:
-        """Its process is gone."""
+        """Handle a process exit."""
 
     def read_done(self, token: int, index: int | None) -> None:
-        """A read through the core was served at `index`, or failed."""
+        """Handle a core-level read that was served at `index`, or that failed if it is None."""
 
 
 class World:
-    """One simulation."""
+    """All state of one simulation."""
 
     def __init__(self, options: Options, *, level: str = "core") -> None:
         self.options = options
@@ -102,7 +106,7 @@ class World:
         self.calming = False
 
     def run(self) -> None:
-        """From the first start to the proof of progress."""
+        """Run the simulation to completion. Raise SimFailure if a check fails."""
         for machine in self.machines:
             machine.start()
         self.clients.start()
@@ -116,17 +120,17 @@ class World:
         self._calm()
         self.watch.at_end()
 
-    # -- what the parts ask
+    # Services for the components
 
     def make_node(self, machine: Machine) -> Node:
         return FullNode(machine) if self.level == "node" else CoreNode(machine)
 
     def bootstraps(self, machine: Machine) -> bool:
-        """Whether it is one of the first, on its first disk: all of these found the same ensemble."""
+        """Return whether the machine is an initial member that still has its original disk."""
         return machine.member in self.founders and machine.incarnations == 1
 
     def leader(self) -> Machine | None:
-        """Of those who think they lead, the one of the newest term."""
+        """Return the leader with the highest term, or None."""
         leaders = [
             machine
             for machine in self.machines
@@ -138,7 +142,7 @@ class World:
         return [machine for machine in self.machines if machine.node is not None]
 
     def linked(self, one: Machine, other: Machine) -> bool:
-        """Both ways."""
+        """Return whether two machines can reach each other in both directions."""
         return self.network.is_open(one.number, other.number) and self.network.is_open(
             other.number, one.number
         )
@@ -147,7 +151,7 @@ class World:
         self.trace.add(self.loop.now_us, "--", what, details)
 
     def announce_gone(self, machine: Machine) -> None:
-        """Peers may notice that its connections broke."""
+        """Reset a dead process's connections, for those peers that notice."""
         if self.level == "node":
             noticed = machine.rng.happens(RESET_PER_MILLE)
             self.links.process_gone(machine, noticed=noticed)
@@ -158,18 +162,18 @@ class World:
                 peer.loop.after(200, peer.node.peer_reset, machine.member)
 
     def fail(self, kind: Kind, checker: str, sentence: str) -> None:
-        """Ends the simulation; the last lines of the trace say how everybody stands."""
+        """Add every machine's state to the trace and raise SimFailure."""
         for machine in self.machines:
-            machine.trace("stands", describe(machine))
+            machine.trace("state", describe(machine))
         raise SimFailure(kind, checker, sentence)
 
-    # -- inside
+    # Internals
 
     def _make_clients(self) -> Clients:
         return SessionClients(self) if self.level == "node" else CoreClients(self)
 
     def _calm(self) -> None:
-        """No more faults; everybody is started; then it must go on."""
+        """End all faults and require the ensemble to make progress."""
         self.calming = True
         self.say("calm", "no more faults from here on")
         self.faults.stop()
@@ -189,19 +193,19 @@ class World:
         while waits := waits_for():
             if self.loop.now_us >= deadline_us:
                 self.fail(Kind.LIVENESS, "progress", waits)
-            # Not only once: the last fault may be one that a process has not noticed yet.
+            # Restart repeatedly, because a process may detect the last fault only later.
             for machine in self.machines:
                 machine.start()
             self.loop.run_until(self.loop.now_us + CALM_STEP_US)
 
     def _waits_for(self) -> str:
-        """What is still missing for the end of the simulation."""
+        """Describe what the simulation is still waiting for, or return '' if it is complete."""
         leader = self.leader()
         if leader is None or leader.node is None:
-            return "nobody leads"
+            return "no leader"
         core = leader.node.core
         if core.membership.is_joint or core.commit_index < core.config_index:
-            return "a change of the membership does not end"
+            return "a membership change has not completed"
         waits = (
             self.operator.waits_for()
             or self.releases.waits_for()
@@ -211,15 +215,15 @@ class World:
         if waits:
             return waits
         for member in sorted(core.membership.member_ids):
-            machine = self.by_member.get(member)  # nobody's yet, if it was added just now
+            machine = self.by_member.get(member)  # None if the member was just added
             node = machine.node if machine is not None and machine.member == member else None
             if node is None or node.core.applied_index < core.commit_index:
-                return f"member {member} does not catch up with entry {core.commit_index}"
+                return f"member {member} has not caught up with entry {core.commit_index}"
         return ""
 
 
 def describe(machine: Machine) -> str:
-    """What there is to know of a member that does not get on."""
+    """Format a machine's Raft state for a failure trace."""
     if machine.node is None or not hasattr(machine.node, "core"):
         return f"member {machine.member or '(none)'}, not running"
     core = machine.node.core
@@ -228,6 +232,6 @@ def describe(machine: Machine) -> str:
         f"member {machine.member}, {core.role.value} of term {core.term}, vote {core.vote}, leader"
         f" {core.leader_id}, log {core.first_index}..{core.last_index} of term"
         f" {core.term_at(core.last_index)}, commit {core.commit_index}, applied {core.applied_index},"
-        f" voters {sorted(membership.voters)}, before {sorted(membership.outgoing)}, learners"
+        f" voters {sorted(membership.voters)}, outgoing {sorted(membership.outgoing)}, learners"
         f" {sorted(membership.learners)}"
     )

@@ -1,4 +1,4 @@
-"""One promise each, checked while a simulation runs. `CHECKERS` are all of them."""
+"""Invariant checkers that run during a simulation. `CHECKERS` lists them all."""
 
 from harness.sim.checkers.feature_levels import FeatureLevels
 from harness.sim.checkers.fresh_reads import FreshReads

@@ -1,4 +1,4 @@
-"""Nobody gets what its release cannot read, and a feature level that is in use stays in use."""
+"""Checks that every member supports the active feature level, and that the level never decreases."""
 
 from typing import TYPE_CHECKING
 
@@ -10,39 +10,39 @@ if TYPE_CHECKING:
 
 
 class FeatureLevels(Checker):
-    """Looks at the bytes of the log, and at what machines run."""
+    """Compares the feature levels in the log with the releases that the machines run."""
 
     def __init__(self) -> None:
         self._committed: dict[int, int] = {}
-        """The level in use from this index on."""
+        """The feature level of each committed membership, by index."""
 
     def ready(self, machine: "Machine", ready: Ready) -> None:
         for entry in ready.entries:
             if entry.kind == EntryKind.CONFIG:
-                self._check_spoken(Membership.decode(entry.payload))
+                self._check_supported(Membership.decode(entry.payload))
         for entry in ready.committed:
             if entry.kind == EntryKind.CONFIG:
-                self._check_kept(entry.index, Membership.decode(entry.payload))
+                self._check_monotonic(entry.index, Membership.decode(entry.payload))
         if ready.snapshot is not None:
-            self._check_kept(ready.snapshot.index, ready.snapshot.membership)
+            self._check_monotonic(ready.snapshot.index, ready.snapshot.membership)
 
-    def _check_spoken(self, membership: Membership) -> None:
+    def _check_supported(self, membership: Membership) -> None:
         for member in membership.member_ids if membership.level > BASE_LEVEL else ():
             other = self.world.by_member.get(member)
             if other is not None and other.feature_level < membership.level:
                 self.broken(
-                    f"feature level {membership.level} is to be in use, but member {member} speaks"
-                    f" {other.feature_level}"
+                    f"feature level {membership.level} is being activated, but member {member} "
+                    f"supports only {other.feature_level}"
                 )
 
-    def _check_kept(self, index: int, membership: Membership) -> None:
+    def _check_monotonic(self, index: int, membership: Membership) -> None:
         for before, level in self._committed.items():
             if (before < index and level > membership.level) or (
                 before > index and level < membership.level
             ):
                 self.broken(
-                    f"feature level {membership.level} is in use at entry {index}, and {level} at"
-                    f" entry {before}: it has fallen"
+                    f"the feature level decreased: it is {membership.level} at entry {index} "
+                    f"and {level} at entry {before}"
                 )
         if membership.level > max(self._committed.values(), default=membership.level):
             self.world.say(

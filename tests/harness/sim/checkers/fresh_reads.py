@@ -1,4 +1,4 @@
-"""Linearizable reads: whoever asks sees everything that anybody knew to be committed before."""
+"""Checks that a linearizable read sees every entry that was known to be committed when it was requested."""
 
 from typing import TYPE_CHECKING
 
@@ -10,29 +10,31 @@ if TYPE_CHECKING:
 
 
 class FreshReads(Checker):
-    """An entry is acknowledged only when some leader knows it committed, so that is the measure."""
+    """Compares each read index with the highest commit index at any member when the read was requested."""
 
     def __init__(self) -> None:
         self._last = 0
-        self._asked: dict[int, int] = {}
+        self._requested: dict[int, int] = {}
         self._granted: dict[int, int] = {}
 
     def committed(self, machine: "Machine", core: RaftCore, before: int) -> None:
         self._last = max(self._last, core.commit_index)
 
     def read_asked(self, token: int) -> None:
-        self._asked.setdefault(token, self._last)  # asked again: the first time counts
+        self._requested.setdefault(
+            token, self._last
+        )  # for a retried read, the first request counts
 
     def granted(self, machine: "Machine", token: int, index: int) -> None:
-        asked = self._asked.get(token, 0)
-        if index < asked:
+        requested = self._requested.get(token, 0)
+        if index < requested:
             self.broken(
-                f"{machine.name} may serve a read at entry {index}, but {asked} was committed when"
-                " it was asked for"
+                f"{machine.name} was granted a read at entry {index}, but entry {requested} was "
+                "already committed when it was requested"
             )
         self._granted[token] = index
 
     def read_served(self, token: int, index: int) -> None:
         granted = self._granted.pop(token, None)
         if granted is None or index < granted:
-            self.broken(f"a read was served at entry {index}, granted was {granted}")
+            self.broken(f"a read was served at entry {index}, but granted at entry {granted}")

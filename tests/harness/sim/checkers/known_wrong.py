@@ -1,4 +1,4 @@
-"""A member that knows its state to be wrong serves nobody, also after a start, until it has another's."""
+"""Checks that a member with diverged state serves no clients, even after a restart, until the state is replaced."""
 
 from typing import TYPE_CHECKING
 
@@ -9,18 +9,20 @@ if TYPE_CHECKING:
 
 
 class KnownWrong(Checker):
-    """What a member was told outlives its process."""
+    """Tracks the members that were notified of their divergence, across restarts."""
 
     def __init__(self) -> None:
-        self._wrong: set[int] = set()
-        """By id, which is another for another disk."""
+        self._diverged: set[int] = set()
+        """Member IDs. A wiped machine gets a new one."""
 
     def contradicted(self, machine: "Machine") -> None:
-        self._wrong.add(machine.member)
+        self._diverged.add(machine.member)
 
     def replaced(self, machine: "Machine") -> None:
-        self._wrong.discard(machine.member)
+        self._diverged.discard(machine.member)
 
     def serves(self, machine: "Machine") -> None:
-        if machine.member in self._wrong:
-            self.broken(f"{machine.name} takes a client and was told that its state is wrong")
+        if machine.member in self._diverged:
+            self.broken(
+                f"{machine.name} accepted a client although it knows that its state has diverged"
+            )

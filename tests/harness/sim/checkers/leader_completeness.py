@@ -1,6 +1,7 @@
-"""Leader completeness (Raft, figure 3): who is elected holds all that earlier terms committed.
+"""Checks leader completeness (Raft, figure 3): a new leader has every entry committed in earlier terms.
 
-And what keeps it so: a leader counts copies of entries of its own term only (5.4.2).
+Also checks the rule that ensures it: a leader counts replicas only for entries from its own term
+(section 5.4.2).
 """
 
 from typing import TYPE_CHECKING
@@ -13,11 +14,11 @@ if TYPE_CHECKING:
 
 
 class LeaderCompleteness(Checker):
-    """The last entry that each term's leader committed is enough: log matching does the rest."""
+    """Checks only the last entry that each leader committed, since log matching covers the earlier ones."""
 
     def __init__(self) -> None:
         self._marks: dict[int, tuple[int, int]] = {}
-        """Term of a leader to the (index, term) of the last entry it committed."""
+        """The (index, term) of the last entry that each term's leader committed."""
         self._elected_at: dict[int, int] = {}
 
     def committed(self, machine: "Machine", core: RaftCore, before: int) -> None:
@@ -29,8 +30,8 @@ class LeaderCompleteness(Checker):
         self._marks[core.term] = (core.commit_index, term)
         if term != core.term and self._elected_at[machine.number] != self.world.loop.steps:
             self.broken(
-                f"{machine.name}, leader of term {core.term}, commits entry {core.commit_index} of"
-                f" term {term} without one of its own behind it"
+                f"{machine.name}, leader of term {core.term}, committed entry "
+                f"{core.commit_index} from term {term} without a later entry from its own term"
             )
 
     def leads(self, machine: "Machine", core: RaftCore) -> None:
@@ -40,6 +41,7 @@ class LeaderCompleteness(Checker):
                 continue
             if core.term_at(index) != term:
                 self.broken(
-                    f"{machine.name} leads term {core.term} with entry {index} of term"
-                    f" {core.term_at(index)}, but term {committed_in} committed it of term {term}"
+                    f"{machine.name} leads term {core.term} with term {core.term_at(index)} at "
+                    f"entry {index}, but the leader of term {committed_in} committed term "
+                    f"{term} there"
                 )

@@ -1,4 +1,4 @@
-"""Log matching (Raft, figure 3): the same index and term is the same entry behind the same entry."""
+"""Checks log matching (Raft, figure 3): entries with the same index and term have identical histories."""
 
 import zlib
 from typing import TYPE_CHECKING
@@ -11,7 +11,7 @@ if TYPE_CHECKING:
 
 
 class LogMatching(Checker):
-    """By induction: each entry that enters any log has the one content and the one predecessor."""
+    """Checks by induction that each (index, term) always has the same content and the same preceding term."""
 
     def __init__(self) -> None:
         self._known: dict[tuple[int, int], tuple[int, int, int]] = {}
@@ -28,7 +28,8 @@ class LogMatching(Checker):
                 known = self._known.setdefault((entry.index, entry.term), content)
                 if known != content:
                     self.broken(
-                        f"{machine.name} has entry {entry.index} of term {entry.term} with (term"
-                        f" before, kind, checksum) {content}, another member had {known}"
+                        f"{machine.name} has entry {entry.index} of term {entry.term} with "
+                        f"(previous term, kind, checksum) {content}, but another member had "
+                        f"{known}"
                     )
             before = entry.term

@@ -1,4 +1,4 @@
-"""Member ids are given out once: a disk that was lost never comes back under its old id."""
+"""Checks that member IDs are never reused, so that a wiped disk cannot rejoin under its old ID."""
 
 from typing import TYPE_CHECKING
 
@@ -11,7 +11,7 @@ if TYPE_CHECKING:
 
 
 class MemberIds(Checker):
-    """One incarnation for each id, in the log and among those who run."""
+    """Requires one incarnation per ID, both in the log and among running members."""
 
     def __init__(self) -> None:
         self._incarnations: dict[int, bytes] = {}
@@ -20,16 +20,16 @@ class MemberIds(Checker):
         self._note(machine.member, machine.incarnation, machine.name)
 
     def ready(self, machine: "Machine", ready: Ready) -> None:
-        # A CONFIG entry that was cut off gave its id to nobody: only committed ones count.
+        # Only committed entries count, because a truncated CONFIG entry assigns no ID.
         for entry in ready.committed:
             if entry.kind == EntryKind.CONFIG:
                 for member in Membership.decode(entry.payload).members:
                     self._note(member.id, member.incarnation, "the log")
 
-    def _note(self, member: int, incarnation: bytes, who: str) -> None:
+    def _note(self, member: int, incarnation: bytes, source: str) -> None:
         known = self._incarnations.setdefault(member, incarnation)
         if known != incarnation:
             self.broken(
-                f"{who} has member {member} in the incarnation {incarnation!r}, but that id was"
-                f" given to {known!r}"
+                f"{source} has member {member} with incarnation {incarnation!r}, but that ID was "
+                f"assigned to {known!r}"
             )

@@ -1,4 +1,4 @@
-"""Committed is never lost, and what a client was told is in everybody's history at the end."""
+"""Checks that committed entries and acknowledged writes are never lost."""
 
 import zlib
 from typing import TYPE_CHECKING
@@ -11,13 +11,13 @@ if TYPE_CHECKING:
 
 
 class NeverLost(Checker):
-    """Every member's committed log agrees with the one history there is."""
+    """Compares every member's committed log with a single global history."""
 
     def __init__(self) -> None:
         self._history: dict[int, int] = {}
-        """Index to term of what anybody took for committed."""
-        self._told: dict[int, tuple[int, int]] = {}
-        """Index to (term, checksum) of what was acknowledged."""
+        """The term of each entry that any member has committed, by index."""
+        self._acknowledged: dict[int, tuple[int, int]] = {}
+        """The (term, checksum) of each acknowledged entry, by index."""
         self._applied: dict[int, tuple[int, int]] = {}
         self.last = 0
 
@@ -29,8 +29,8 @@ class NeverLost(Checker):
             known = self._history.setdefault(index, term)
             if known != term:
                 self.broken(
-                    f"{machine.name} commits entry {index} of term {term}, but it was committed of"
-                    f" term {known}"
+                    f"{machine.name} committed entry {index} with term {term}, but it was "
+                    f"already committed with term {known}"
                 )
         self.last = max(self.last, core.commit_index)
 
@@ -38,18 +38,24 @@ class NeverLost(Checker):
         self._applied[entry.index] = (entry.term, zlib.crc32(entry.payload))
 
     def acknowledged(self, machine: "Machine", entry: Entry) -> None:
-        self._told[entry.index] = (entry.term, zlib.crc32(entry.payload))
+        self._acknowledged[entry.index] = (entry.term, zlib.crc32(entry.payload))
 
     def at_end(self) -> None:
         leader = self.world.leader()
         if leader is None or leader.node is None:
-            self.broken("nobody leads at the end")
+            self.broken("no leader at the end of the simulation")
         core = leader.node.core
         if core.commit_index < self.last:
-            self.broken(f"entry {self.last} was committed, the log ends at {core.commit_index}")
-        for index, told in self._told.items():
-            if self._applied.get(index) != told:
-                self.broken(f"entry {index} was acknowledged as {told} and is not in the history")
+            self.broken(
+                f"entry {self.last} was committed, but the final commit index is {core.commit_index}"
+            )
+        for index, expected in self._acknowledged.items():
+            if self._applied.get(index) != expected:
+                self.broken(
+                    f"entry {index} was acknowledged as {expected} and is not in the history"
+                )
             term = core.term_at(index)
-            if term is not None and index >= core.first_index and term != told[0]:
-                self.broken(f"entry {index} of term {told[0]} was acknowledged, the log has {term}")
+            if term is not None and index >= core.first_index and term != expected[0]:
+                self.broken(
+                    f"entry {index} was acknowledged with term {expected[0]}, but the log has term {term}"
+                )

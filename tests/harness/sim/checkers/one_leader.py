@@ -1,4 +1,4 @@
-"""One leader a term (Raft, figure 3: election safety)."""
+"""Checks election safety (Raft, figure 3): each term has at most one leader."""
 
 from typing import TYPE_CHECKING, Any
 
@@ -10,7 +10,7 @@ if TYPE_CHECKING:
 
 
 class OneLeader(Checker):
-    """Not two members, and not one member in two lives: the second does not know the first's log."""
+    """A restarted member counts as a different leader, because it may have lost part of its log."""
 
     def __init__(self) -> None:
         self._leaders: dict[int, tuple[int, int]] = {}
@@ -25,8 +25,7 @@ class OneLeader(Checker):
         leader = self._leaders.setdefault(core.term, me)
         if leader != me:
             self.broken(
-                f"members {leader[0]} (life {leader[1]}) and {me[0]} (life {me[1]})"
-                f" both lead term {core.term}"
+                f"members {leader[0]} (run {leader[1]}) and {me[0]} (run {me[1]}) both lead term {core.term}"
             )
         # See `Elections.may_campaign` for the one case in which a learner has to lead.
         if me[0] in core.membership.learners - self._counted_as_voters:

@@ -1,6 +1,6 @@
-"""Nothing is promised before it is durable, and what was durable is there after any crash, or its loss is said.
+"""Checks that members acknowledge only durable state, and that durable state survives or is reported as lost.
 
-The bytes that reached the disk are known from the disk itself, so a node cannot deceive this checker.
+The checker observes the bytes that reach the simulated disk, so it does not have to trust the node.
 """
 
 from collections import deque
@@ -26,22 +26,24 @@ if TYPE_CHECKING:
 
 
 @dataclass(slots=True)
-class DiskFacts:
-    """What one member has on its disk."""
+class DiskState:
+    """The durable state of one member's disk."""
 
     vote: tuple[int, int] = (0, 0)
     terms: dict[int, int] = field(default_factory=dict)
-    """Index to term of the entries in the log."""
+    """The term of each log entry, by index."""
     last: int = 0
     base: int = 0
-    """The log begins behind it; everything up to it is in a snapshot."""
+    """The index of the last entry that is covered by a snapshot instead of the log."""
     ever: int = 0
-    """The last index that was ever there."""
+    """The highest index that was ever durable."""
     lost: dict[int, int] = field(default_factory=dict)
-    """What was there and is known to be lost. It counts: the member votes as if it had it."""
+    """Entries that were reported as lost. They still count, because the member votes as if it had them."""
     waiting: deque[tuple[int, int]] = field(default_factory=deque)
-    """(index, term) of what was handed over behind it and is not known to be durable, restarts of the
-    log among them. Any number of the first of them may be found after a crash."""
+    """The (index, term) of entries and log restarts that are not yet known to be durable.
+
+    Any prefix may survive a crash.
+    """
 
     def append(self, positions: list[tuple[int, int]]) -> None:
         first = positions[0][0]
@@ -52,13 +54,13 @@ class DiskFacts:
         self.ever = max(self.ever, self.last)
         for position in positions:
             while self.waiting and self.waiting.popleft() != position:
-                pass  # never written at all: it will be missed when it is asked for
+                pass  # never written; a later check fails if it is needed
 
     def holds(self, index: int, term: int) -> bool:
         return index <= self.base or term in (self.terms.get(index), self.lost.get(index))
 
     def may_be_found(self) -> Iterator[dict[int, int]]:
-        """What a start may find in the log: what is durable, and more and more of what was not yet."""
+        """Yield each log that a restart could find: the durable entries plus each prefix of the pending ones."""
         terms = dict(self.terms)
         yield terms
         last = self.last
@@ -70,24 +72,24 @@ class DiskFacts:
 
 
 class Promises(Checker):
-    """Votes, what is said to get them, acknowledgements, and what a leader takes for committed."""
+    """Checks votes, vote requests, acknowledgements and commits against the disks."""
 
     def __init__(self) -> None:
-        self._disks: dict[int, DiskFacts] = {}
+        self._disks: dict[int, DiskState] = {}
         self._configs: dict[int, list[tuple[int, Membership]]] = {}
-        """By machine: the memberships in its log."""
+        """The memberships in each machine's log."""
         self._before: dict[int, Membership] = {}
-        """By machine: the one that counted at the last look."""
-        self._told: dict[int, tuple[int, int, int]] = {}
-        """By member: term and sequence of the newest heartbeats to it, and the commit in the first."""
+        """Each machine's membership at its previous commit."""
+        self._heartbeats: dict[int, tuple[int, int, int]] = {}
+        """The (term, sequence, commit) of the first heartbeat in the latest round sent to each member."""
 
     def started(self, machine: "Machine", core: RaftCore, recovered: Recovered) -> None:
         old = self._disks.get(machine.member)
-        disk = facts_of(recovered)
+        disk = disk_state_of(recovered)
         if old is not None:
             disk.lost = old.lost
             if recovered.lost is not None:
-                self._admit(machine, old, disk)
+                self._accept_loss(machine, old, disk)
             else:
                 self._compare(machine, old, disk, recovered.restart)
         if recovered.restart is not None:
@@ -106,7 +108,7 @@ class Promises(Checker):
         if ready.snapshot is not None:
             configs[:] = [(ready.snapshot.index, ready.snapshot.membership)]
             disk = self._disks[machine.member]
-            # From here on the snapshot holds it all; the log on disk is to be given up.
+            # The snapshot now covers everything, and the log on disk will be discarded.
             disk.base = max(disk.base, ready.snapshot.index)
             disk.waiting.append((ready.snapshot.index, ready.snapshot.term))
         if ready.entries:
@@ -134,9 +136,9 @@ class Promises(Checker):
         elif isinstance(message, AppendReply) and message.accepted:
             self._check_match(machine, message)
         elif isinstance(message, Heartbeat):
-            told = self._told.get(message.to, (0, 0, 0))
-            if (message.term, message.sequence) > told[:2]:
-                self._told[message.to] = (message.term, message.sequence, message.commit)
+            heartbeat = self._heartbeats.get(message.to, (0, 0, 0))
+            if (message.term, message.sequence) > heartbeat[:2]:
+                self._heartbeats[message.to] = (message.term, message.sequence, message.commit)
         elif isinstance(message, HeartbeatReply):
             self._check_loss(machine, message)
 
@@ -153,35 +155,36 @@ class Promises(Checker):
         if term is None or index <= core.first_index - 1:
             return
         holders = {member for member, disk in self._disks.items() if disk.holds(index, term)}
-        # What counted when it was decided: the newest in the log, before or after this step.
+        # The commit was decided under the latest membership either before or after this step.
         newest = self._configs[machine.number][-1][1]
         if not any(is_quorum(membership, holders) for membership in (newest, previous)):
             self.broken(
-                f"{machine.name}, leader of term {core.term}, takes entry {index} for committed, but"
-                f" only members {sorted(holders)} of {describe(newest)} have it on disk"
+                f"{machine.name}, leader of term {core.term}, committed entry {index}, but only "
+                f"members {sorted(holders)} of {describe(newest)} have it on disk"
             )
 
     def _check_vote(self, machine: "Machine", term: int, vote: int) -> None:
         disk = self._disks[machine.member]
         if disk.vote[0] < term or (disk.vote[0] == term and disk.vote[1] != vote):
             self.broken(
-                f"{machine.name} gives its vote of term {term} to member {vote}, but its disk says"
-                f" term {disk.vote[0]}, vote {disk.vote[1]}"
+                f"{machine.name} voted for member {vote} in term {term}, but its disk has term "
+                f"{disk.vote[0]}, vote {disk.vote[1]}"
             )
 
     def _check_claim(self, machine: "Machine", request: VoteRequest) -> None:
-        """What a candidate says it has decides votes, and votes outlive its crash."""
+        """Check that a candidate's last entry is durable, since the votes that it wins outlive a crash."""
         disk = self._disks[machine.member]
         if not disk.holds(request.last_index, request.last_term):
             self.broken(
-                f"{machine.name} asks for votes with entry {request.last_index} of term"
-                f" {request.last_term}, but its disk ends at {disk.last}"
+                f"{machine.name} requested votes with entry {request.last_index} of term "
+                f"{request.last_term}, but its disk ends at {disk.last}"
             )
 
     def _check_match(self, machine: "Machine", reply: AppendReply) -> None:
         disk = self._disks[machine.member]
         index = reply.match_index
-        # An answer of an earlier term was true when it was made, like one that was long under way.
+        # A reply from an earlier term only had to be true when it was created, like a delayed
+        # message.
         last = disk.last if reply.term == disk.vote[0] else disk.ever
         if index > max(disk.base, last):
             self.broken(
@@ -189,39 +192,39 @@ class Promises(Checker):
             )
         if disk.vote[0] < reply.term:
             self.broken(
-                f"{machine.name} answers in term {reply.term}, but its disk says {disk.vote[0]}"
+                f"{machine.name} replied in term {reply.term}, but its disk has term {disk.vote[0]}"
             )
 
     def _check_loss(self, machine: "Machine", reply: HeartbeatReply) -> None:
-        """Who is told that it had acknowledged what its disk does not have must say nothing more."""
+        """Check that a member stops replying once a heartbeat shows that it lost an acknowledged entry."""
         disk = self._disks[machine.member]
-        term, sequence, commit = self._told.get(machine.member, (0, 0, 0))
+        term, sequence, commit = self._heartbeats.get(machine.member, (0, 0, 0))
         if (reply.term, reply.sequence) == (term, sequence) and commit > max(disk.base, disk.last):
             self.broken(
-                f"{machine.name} follows on, but had acknowledged entry {commit}, and its disk ends at"
-                f" {disk.last}"
+                f"{machine.name} still follows, although it had acknowledged entry {commit} and "
+                f"its disk ends at {disk.last}"
             )
 
-    def _admit(self, machine: "Machine", old: DiskFacts, new: DiskFacts) -> None:
-        """A loss that is said is no broken promise, if it is one."""
+    def _accept_loss(self, machine: "Machine", old: DiskState, new: DiskState) -> None:
+        """Accept a reported log truncation, provided that one was injected."""
         if machine.files_before_loss is None:
-            self.broken(f"{machine.name} says that its log has lost its end, and nothing is lost")
+            self.broken(f"{machine.name} reported a truncated log, but none was injected")
         new.lost = {**old.lost, **old.terms}
 
     def _compare(
         self,
         machine: "Machine",
-        old: DiskFacts,
-        new: DiskFacts,
+        old: DiskState,
+        new: DiskState,
         restart: tuple[int, int] | None,
     ) -> None:
-        """A crash may leave more than was durable, never less."""
+        """Check that everything that was durable before a crash was recovered."""
         if new.vote < old.vote and not (new.vote[0] == old.vote[0] and old.vote[1] == 0):
-            self.broken(f"{machine.name} remembers vote {new.vote} after {old.vote} was durable")
+            self.broken(f"{machine.name} recovered vote {new.vote}, but {old.vote} was durable")
         if new.vote[0] == old.vote[0] and old.vote[1] not in {0, new.vote[1]}:
-            self.broken(f"{machine.name} remembers vote {new.vote} after {old.vote} was durable")
+            self.broken(f"{machine.name} recovered vote {new.vote}, but {old.vote} was durable")
         if restart is not None and old.terms.get(restart[0]) != restart[1]:
-            return  # the log parts from the snapshot, which is of what is committed
+            return  # the log conflicts with the snapshot, which holds committed state
         lost = [find_lost(terms, new) for terms in old.may_be_found()]
         if all(lost):
             index, term = lost[0] or (0, 0)
@@ -231,19 +234,19 @@ class Promises(Checker):
             )
 
 
-def find_lost(terms: dict[int, int], new: DiskFacts) -> tuple[int, int] | None:
-    """An entry that is neither in the log nor in the snapshot any more."""
+def find_lost(terms: dict[int, int], new: DiskState) -> tuple[int, int] | None:
+    """Return the (index, term) of an entry that is in neither the recovered log nor the snapshot, if any."""
     for index, term in terms.items():
         if index > new.base and new.terms.get(index) != term:
             return index, term
     return None
 
 
-def facts_of(recovered: Recovered) -> DiskFacts:
-    """What a start has found."""
+def disk_state_of(recovered: Recovered) -> DiskState:
+    """Return the disk state that recovery found."""
     snapshot = recovered.snapshot.index if recovered.snapshot else 0
     last = recovered.last_index
-    disk = DiskFacts((recovered.term, recovered.vote), base=snapshot, last=last, ever=last)
+    disk = DiskState((recovered.term, recovered.vote), base=snapshot, last=last, ever=last)
     runs = [*recovered.term_starts, (last + 1, 0)]
     for (start, term), (end, _) in pairwise(runs):
         disk.terms.update(dict.fromkeys(range(start, end), term))
@@ -251,13 +254,13 @@ def facts_of(recovered: Recovered) -> DiskFacts:
 
 
 def is_quorum(membership: Membership, members: set[int]) -> bool:
-    """Counted here and not by the core, which may be what is wrong."""
-    halves = (
+    """Return whether `members` are a quorum, independently of the core under test."""
+    voter_sets = (
         [membership.voters, membership.outgoing] if membership.outgoing else [membership.voters]
     )
-    return all(2 * len(half & members) > len(half) for half in halves)
+    return all(2 * len(voters & members) > len(voters) for voters in voter_sets)
 
 
 def describe(membership: Membership) -> str:
     text = f"voters {sorted(membership.voters)}"
-    return text + (f", before {sorted(membership.outgoing)}" if membership.outgoing else "")
+    return text + (f", outgoing {sorted(membership.outgoing)}" if membership.outgoing else "")

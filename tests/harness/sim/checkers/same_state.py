@@ -1,4 +1,4 @@
-"""State machine safety: every member applies the same entry at an index and is then the same."""
+"""Checks state machine safety: all members apply the same entry at each index and reach the same state."""
 
 import zlib
 from typing import TYPE_CHECKING
@@ -12,22 +12,22 @@ if TYPE_CHECKING:
 
 
 class SameState(Checker):
-    """Also the states that come by snapshot."""
+    """Compares applied entries and state digests, including states restored from snapshots."""
 
     def __init__(self) -> None:
         self._entries: dict[int, tuple[int, int, int]] = {}
         self._digests: dict[int, int] = {}
 
     def applied(self, machine: "Machine", entry: Entry, digest: int) -> None:
-        if entry.term < 0:  # compacted by now: only the outcome can be compared
+        if entry.term < 0:  # already compacted, so only the digest can be compared
             self._compare(machine, entry.index, digest)
             return
         content = (entry.term, entry.kind, zlib.crc32(entry.payload))
         known = self._entries.setdefault(entry.index, content)
         if known != content:
             self.broken(
-                f"{machine.name} applies entry {entry.index} with (term, kind, checksum) {content},"
-                f" elsewhere it was {known}"
+                f"{machine.name} applied entry {entry.index} with (term, kind, checksum) "
+                f"{content}, but another member had {known}"
             )
         self._compare(machine, entry.index, digest)
 
@@ -38,5 +38,5 @@ class SameState(Checker):
         known = self._digests.setdefault(index, digest)
         if known != digest:
             self.broken(
-                f"{machine.name} has digest {digest:x} at entry {index}, elsewhere it was {known:x}"
+                f"{machine.name} has digest {digest:x} at entry {index}, but another member had {known:x}"
             )

@@ -1,4 +1,4 @@
-"""What each session may rely on: order, freshness, watches before what they announce."""
+"""Checks ZooKeeper's session guarantees: ordering, freshness, expiry and watch delivery."""
 
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
 
 class SessionOrder(Checker):
-    """Zxids never fall within a session, and each of its writes comes after the one before."""
+    """Checks that zxids never decrease within a session, and that they strictly increase across its writes."""
 
     def __init__(self) -> None:
         self._seen: dict[tuple[int, int], int] = {}
@@ -27,7 +27,7 @@ class SessionOrder(Checker):
         seen = self._seen.get(key, 0)
         if operation.zxid < seen:
             self.broken(
-                f"session c{fact.session} was answered at zxid {operation.zxid} after {seen}"
+                f"session c{fact.session} got a response with zxid {operation.zxid} after zxid {seen}"
             )
         self._seen[key] = operation.zxid
         if operation.is_write:
@@ -37,7 +37,7 @@ class SessionOrder(Checker):
 
 
 class LinearizableWrites(Checker):
-    """Whoever asks after somebody was answered comes later in the one order of writes."""
+    """Checks that a write is ordered after every write that completed before it was sent."""
 
     def __init__(self) -> None:
         self._zxids: dict[int, Operation] = {}
@@ -49,8 +49,8 @@ class LinearizableWrites(Checker):
             return
         if operation.zxid <= operation.floor:
             self.broken(
-                f"{operation.kind} {operation.path} of session c{fact.session} has zxid"
-                f" {operation.zxid}, but {operation.floor} was answered before it was asked"
+                f"{operation.kind} {operation.path} of session c{fact.session} has zxid "
+                f"{operation.zxid}, but zxid {operation.floor} completed before it was sent"
             )
         other = self._zxids.setdefault(operation.zxid, operation)
         if other is not operation:
@@ -58,33 +58,35 @@ class LinearizableWrites(Checker):
 
 
 class SessionLife(Checker):
-    """A session that was answered just now has not expired, whoever leads.
+    """Checks that a session does not expire shortly after a successful response.
 
-    A node that nobody listens to may answer reads a while longer; it closes its connections early
-    enough for the bound here.
+    A partitioned node may serve reads briefly, but closes its connections early enough to satisfy
+    this bound.
     """
 
     def __init__(self) -> None:
-        self._answered_us: dict[tuple[int, int], int] = {}
+        self._responded_us: dict[tuple[int, int], int] = {}
 
     def client(self, what: Any) -> None:
         fact: Fact = what
         now_us = self.world.loop.now_us
         key = (fact.session, fact.session_id)
         if fact.what is What.ANSWERED:
-            self._answered_us[key] = now_us
+            self._responded_us[key] = now_us
         elif fact.what is What.EXPIRED:
-            age_ms = (now_us - self._answered_us.get(key, -TIMEOUT_MS * 1000)) // 1000
+            age_ms = (now_us - self._responded_us.get(key, -TIMEOUT_MS * 1000)) // 1000
             if age_ms < TIMEOUT_MS // 4:
                 self.broken(
-                    f"session {fact.session_id:x} of c{fact.session} was answered {age_ms} ms before"
-                    f" it was told expired; its timeout is {TIMEOUT_MS} ms"
+                    f"session {fact.session_id:x} of c{fact.session} got a response {age_ms} ms "
+                    f"before it was reported as expired; its timeout is {TIMEOUT_MS} ms"
                 )
 
 
 class SessionLease(Checker):
-    """A request gets no response if it was sent after its session's expiry became visible at any member, or after
-    another client acquired its session's lock.
+    """Checks that an expired session gets no more responses.
+
+    This applies to requests sent after the expiry became visible at any member, or after another
+    client acquired the session's lock.
     """
 
     def __init__(self) -> None:
@@ -117,7 +119,7 @@ class SessionLease(Checker):
 
 
 class SyncedReads(Checker):
-    """What follows a sync sees all that was answered before the sync was asked."""
+    """Checks that a read after a sync sees every write that completed before the sync was sent."""
 
     def __init__(self) -> None:
         self._floors: dict[int, int] = {}
@@ -135,8 +137,8 @@ class SyncedReads(Checker):
             floor = max(floor, operation.floor)
         if operation.is_read and operation.zxid < floor:
             self.broken(
-                f"{operation.kind} {operation.path} of session c{fact.session} shows zxid"
-                f" {operation.zxid}, but {floor} was answered before its sync"
+                f"{operation.kind} {operation.path} of session c{fact.session} returned zxid "
+                f"{operation.zxid}, but zxid {floor} completed before its sync"
             )
 
 
@@ -148,7 +150,7 @@ class _Watch:
 
 
 class WatchOrder(Checker):
-    """An event comes before any answer that could show what it announces."""
+    """Checks that a watch event arrives before any response that could reflect the change."""
 
     def __init__(self) -> None:
         self._pending: dict[tuple[int, str], _Watch] = {}
@@ -163,7 +165,7 @@ class WatchOrder(Checker):
             for session, path in [key for key in self._pending if key[0] == fact.session]:
                 self._end(session, path)
         elif fact.what is What.ANSWERED and fact.operation is not None:
-            self._answered(fact.session, fact.operation)
+            self._on_response(fact.session, fact.operation)
 
     def at_end(self) -> None:
         for session, path in list(self._pending):
@@ -172,11 +174,12 @@ class WatchOrder(Checker):
             for zxid in self._changes.get(watch.path, ()):
                 if watch.set_zxid < zxid <= watch.seen_zxid:
                     self.broken(
-                        f"session c{session} watched {watch.path} from zxid {watch.set_zxid} on and"
-                        f" heard of zxid {watch.seen_zxid} before any event for its change {zxid}"
+                        f"session c{session} watched {watch.path} from zxid {watch.set_zxid}, "
+                        f"and saw zxid {watch.seen_zxid} before the event for the change at "
+                        f"zxid {zxid}"
                     )
 
-    def _answered(self, session: int, operation: Operation) -> None:
+    def _on_response(self, session: int, operation: Operation) -> None:
         for (owner, _), watch in self._pending.items():
             if owner == session:
                 watch.seen_zxid = max(watch.seen_zxid, operation.zxid)

@@ -1,6 +1,6 @@
-"""What the tree shows is what was written: each write once, nothing lost, ephemerals with their session.
+"""Checks that the tree reflects each write exactly once, and that ephemeral znodes follow their sessions.
 
-Every write carries data of its own, so whatever is read names the write that made it.
+Every write has unique data, so a read identifies the write that produced it.
 """
 
 from itertools import pairwise
@@ -12,14 +12,14 @@ from raftkeeper.client.wire import EPHEMERAL, NO_NODE, SEQUENTIAL
 
 
 class ExactlyOnce(Checker):
-    """No write has taken effect twice, however often it was sent on to a leader."""
+    """Checks that no write takes effect twice, however often it is forwarded to a leader."""
 
     def __init__(self) -> None:
         self._effects: dict[bytes, tuple[str, int]] = {}
-        """Data to the (path, mzxid) it was seen at."""
+        """The (path, mzxid) at which each data value was observed."""
         self._queued: dict[bytes, str] = {}
         self._sequential: dict[bytes, Operation] = {}
-        self._refused: set[bytes] = set()
+        self._rejected: set[bytes] = set()
 
     def client(self, what: Any) -> None:
         fact: Fact = what
@@ -27,11 +27,13 @@ class ExactlyOnce(Checker):
         if operation is None or fact.what is not What.ANSWERED:
             return
         if operation.is_refused and operation.data:
-            self._refused.add(operation.data)
+            self._rejected.add(operation.data)
         if operation.error:
             return
-        if operation.data in self._refused:
-            self.broken(f"the write {operation.data!r} was refused, and is at {operation.path}")
+        if operation.data in self._rejected:
+            self.broken(
+                f"the write {operation.data!r} was rejected, but is visible at {operation.path}"
+            )
         if operation.kind == "create" and operation.flags == SEQUENTIAL:
             self._sequential[operation.data] = operation
         if operation.stat is None or b"." not in operation.data:
@@ -53,7 +55,7 @@ class ExactlyOnce(Checker):
 
 
 class StateAsOf(Checker):
-    """A read at some zxid shows the last write to its path up to there, and a set counts by one."""
+    """Checks that a read returns the latest write up to its zxid, and that each set increments the version by one."""
 
     def __init__(self) -> None:
         self._writes: dict[str, list[Operation]] = {}
@@ -93,21 +95,21 @@ class StateAsOf(Checker):
             deleted = [op for op in self._unknown.get(read.path, ()) if op.kind == "delete"]
             if last.kind != "delete" and not deleted:
                 self.broken(
-                    f"{read.path} is not there at zxid {read.zxid}, but was written at {last.zxid}"
+                    f"{read.path} does not exist at zxid {read.zxid}, but was written at zxid {last.zxid}"
                 )
         elif read.stat is not None and read.stat.mzxid < last.zxid:
             self.broken(
-                f"{read.path} shows zxid {read.stat.mzxid} at zxid {read.zxid}, but was written at"
-                f" {last.zxid}"
+                f"{read.path} has mzxid {read.stat.mzxid} at zxid {read.zxid}, but was written "
+                f"at zxid {last.zxid}"
             )
 
     @staticmethod
     def expiring(path: str) -> frozenset[str]:
-        """Ephemerals may go at any time."""
+        """Return the path in a set if it is ephemeral, and may therefore disappear at any time."""
         return frozenset({path}) if path.startswith("/e") else frozenset()
 
     def _check_versions(self, path: str, writes: list[Operation]) -> None:
-        """Between two acknowledged sets there is room for the unanswered ones only."""
+        """Check that version gaps between acknowledged sets are explained by sets with an unknown outcome."""
         unknown = sum(operation.kind == "set" for operation in self._unknown.get(path, ()))
         for before, after in pairwise(writes):
             if before.stat is None or after.stat is None or after.kind != "set":
@@ -118,21 +120,19 @@ class StateAsOf(Checker):
             if not 0 <= more <= unknown:
                 self.broken(
                     f"{path} has version {after.stat.version} at zxid {after.zxid} after"
-                    f" {before.stat.version} at {before.zxid}, with {unknown} sets unanswered"
+                    f" {before.stat.version} at {before.zxid}, with {unknown} sets of unknown outcome"
                 )
 
 
 class Ephemerals(Checker):
-    """They are there as long as their session, and no longer."""
+    """Checks that an ephemeral znode exists exactly as long as its session."""
 
     def __init__(self) -> None:
-        self._made: dict[str, tuple[int, Operation]] = {}
-        """Path to the id of the session that made it last, as far as is known."""
+        self._created: dict[str, tuple[int, Operation]] = {}
+        """The session and operation that last created each path."""
         self._expired: set[int] = set()
         self._seen: dict[str, tuple[Operation, bool]] = {}
-        """The last read of each, and whether its owner was told expired before that read: a session may
-        end later, of a client that has nothing more to do.
-        """
+        """The last read of each path, and whether its owner had expired by then. An idle session may expire later."""
 
     def client(self, what: Any) -> None:
         fact: Fact = what
@@ -142,7 +142,7 @@ class Ephemerals(Checker):
         if operation is None or fact.what is not What.ANSWERED or operation.error:
             return
         if operation.kind == "create" and operation.flags == EPHEMERAL:
-            self._made[operation.made] = (fact.session_id, operation)
+            self._created[operation.made] = (fact.session_id, operation)
         elif operation.kind == "get" and operation.path.startswith("/e"):
             gone = operation.stat is not None and operation.stat.owner in self._expired
             self._seen[operation.path] = (operation, gone)
@@ -150,10 +150,10 @@ class Ephemerals(Checker):
     def at_end(self) -> None:
         for path, (read, gone) in self._seen.items():
             if read.stat is not None and gone:
-                self.broken(f"{path} of the expired session {read.stat.owner:x} is still there")
-        for path, (session, operation) in self._made.items():
+                self.broken(f"{path} still exists after its session {read.stat.owner:x} expired")
+        for path, (session, operation) in self._created.items():
             if session not in self._expired and path not in self._seen:
                 self.broken(
-                    f"{path} was made at zxid {operation.zxid}, session {session:x} lives, and it is"
-                    " gone"
+                    f"{path} was created at zxid {operation.zxid} and is missing, although "
+                    f"session {session:x} is alive"
                 )

@@ -1,7 +1,8 @@
-"""Between the simulation and its checkers: facts come in from all sides, each goes to who cares.
+"""The checker base class, and the dispatcher that sends simulation events to the checkers.
 
-`Checker` names every fact. A checker overrides what it needs, keeps books of its own, and raises
-through `broken`; none knows another.
+`Checker` defines a hook for each event. A checker overrides the hooks that it needs, keeps its own
+state, and reports
+violations with `fail`.
 """
 
 from typing import TYPE_CHECKING, Any, NoReturn
@@ -17,79 +18,79 @@ if TYPE_CHECKING:
 
 
 class Checker:
-    """One promise. The hooks say what has just happened."""
+    """The base class for invariant checkers. Each hook is called right after its event."""
 
     world: "World"
 
     def started(self, machine: "Machine", core: RaftCore, recovered: Recovered) -> None:
-        """A process has read its disk."""
+        """Handle a process having recovered from its disk."""
 
     def stopped(self, machine: "Machine") -> None:
-        """A process is gone."""
+        """Handle a process exit."""
 
     def set_back(self, machine: "Machine") -> None:
-        """Its folder is an older copy of itself."""
+        """Handle a data directory being rolled back to an older copy."""
 
     def ready(self, machine: "Machine", ready: Ready) -> None:
-        """The core handed this over; nothing of it is done yet."""
+        """Handle a Ready before the driver processes it."""
 
     def sent(self, machine: "Machine", message: Any) -> None:
-        """A message of the core leaves its machine."""
+        """Handle an outgoing Raft message."""
 
     def durable(self, machine: "Machine", what: DurableVote | DurableEntries) -> None:
-        """These bytes are on the disk from now on."""
+        """Handle a write reaching the disk."""
 
     def leads(self, machine: "Machine", core: RaftCore) -> None:
-        """Takes itself for the leader of its term."""
+        """Handle a member becoming the leader."""
 
     def committed(self, machine: "Machine", core: RaftCore, before: int) -> None:
-        """Its commit index has moved from `before`."""
+        """Handle the commit index advancing from `before`."""
 
     def applied(self, machine: "Machine", entry: Entry, digest: int) -> None:
-        """Its state machine has taken this entry, and is now what `digest` says."""
+        """Handle an applied entry. `digest` describes the resulting state."""
 
     def restored(self, machine: "Machine", meta: SnapshotMeta, digest: int) -> None:
-        """Its state machine was loaded from a snapshot."""
+        """Handle a state machine being loaded from a snapshot."""
 
     def replaced(self, machine: "Machine") -> None:
-        """That state is another member's, and takes the place of the one it had."""
+        """Handle a member's state being replaced by another member's."""
 
     def contradicted(self, machine: "Machine") -> None:
-        """It has been told that its state is wrong."""
+        """Handle a member learning that its state has diverged."""
 
     def serves(self, machine: "Machine") -> None:
-        """It takes a client."""
+        """Handle a member accepting a client connection."""
 
     def read_asked(self, token: int) -> None:
-        """Somebody asks for a linearizable read."""
+        """Handle a request for a linearizable read."""
 
     def granted(self, machine: "Machine", token: int, index: int) -> None:
-        """It may be served at this index."""
+        """Handle a read being granted at `index`."""
 
     def read_served(self, token: int, index: int) -> None:
-        """It was served from a state with everything up to this index."""
+        """Handle a read being served from the state at `index`."""
 
     def acknowledged(self, machine: "Machine", entry: Entry) -> None:
-        """A client was told that this is done."""
+        """Handle a write being acknowledged to a client."""
 
     def client(self, what: Any) -> None:
-        """Something that a client sent or got, where there are clients with sessions."""
+        """Handle an event in a client session. Only the node level has sessions."""
 
     def responded(self, session: int, zxid: int, sent_us: int) -> None:
-        """A lock client got the response to a request sent at `sent_us`. It acquired the lock at `zxid`, if not 0."""
+        """Handle a lock client's response to a request sent at `sent_us`. `zxid` is its lock's, or 0 if it has none."""
 
     def at_end(self) -> None:
-        """All faults are over, and everybody has caught up."""
+        """Run the final checks, after all faults have ended and all members have caught up."""
 
     def broken(self, sentence: str) -> NoReturn:
         raise SimFailure(Kind.SAFETY, type(self).__name__, sentence)
 
 
-_HOOKS = [name for name in vars(Checker) if not name.startswith("_") and name != "broken"]
+_HOOKS = [name for name in vars(Checker) if not name.startswith("_") and name != "fail"]
 
 
 class Watch:
-    """Tells the checkers, and sees by itself when a core has moved."""
+    """Dispatches events to the checkers, and detects role and commit changes after each step."""
 
     def __init__(self, world: "World", checkers: list[Checker]) -> None:
         self.checkers = checkers
@@ -100,27 +101,27 @@ class Watch:
         for name in _HOOKS:
             if name in {"leads", "committed", "applied", "read_served"}:
                 continue
-            setattr(self, name, self._spread(name))
-        self._leads = self._spread("leads")
-        self._committed = self._spread("committed")
-        self._applied = self._spread("applied")
-        self._read_served = self._spread("read_served")
+            setattr(self, name, self._dispatcher(name))
+        self._leads = self._dispatcher("leads")
+        self._committed = self._dispatcher("committed")
+        self._applied = self._dispatcher("applied")
+        self._read_served = self._dispatcher("read_served")
 
     def __getattr__(self, name: str) -> Any:
-        """For the type checker only: every hook is an attribute by now."""
+        """Raise AttributeError. This exists only so that type checkers accept the dynamically bound hooks."""
         raise AttributeError(name)
 
     def applied(self, machine: "Machine", entry: Entry, digest: int) -> None:
         self._applied(machine, entry, digest)
-        told = getattr(self._world.clients, "applied", None)
-        if told is not None:
-            told(machine, entry)
+        on_applied = getattr(self._world.clients, "applied", None)
+        if on_applied is not None:
+            on_applied(machine, entry)
 
     def read_served(self, token: int, index: int) -> None:
         self._read_served(token, index)
 
     def step(self, machine: "Machine") -> None:
-        """A process has done one step."""
+        """Check the core and emit events if its role, term or commit index changed in the last step."""
         node = machine.node
         core = getattr(node, "core", None)
         if core is None:
@@ -145,11 +146,11 @@ class Watch:
             self._committed(machine, core, commit)
 
     def forget(self, machine: "Machine") -> None:
-        """A new life begins with nothing seen."""
+        """Forget a machine's last observed state."""
         self._seen.pop(machine.number, None)
 
-    def _spread(self, name: str) -> Any:
-        """One call to all that override the hook."""
+    def _dispatcher(self, name: str) -> Any:
+        """Return a function that calls the hook on every checker that overrides it."""
         hooks = [
             getattr(checker, name)
             for checker in self.checkers
@@ -158,8 +159,8 @@ class Watch:
         if len(hooks) == 1:
             return hooks[0]
 
-        def spread(*arguments: Any) -> None:
+        def dispatch(*arguments: Any) -> None:
             for hook in hooks:
                 hook(*arguments)
 
-        return spread
+        return dispatch

@@ -1,7 +1,8 @@
-"""What a disk does beside crashing: it fills up for a while, and its bits rot.
+"""Full-disk and bit rot faults.
 
-A rotten disk counts as a lost one, for it has to be given up when it is read: so it is never the
-second of an ensemble. The last block of a log is spared: `sim_lost_ends` has that.
+A corrupt disk counts as lost, because it is discarded once the corruption is detected. So only one
+disk per ensemble is
+corrupted at a time. The last log block is left to `log_truncation`.
 """
 
 from pathlib import Path
@@ -17,67 +18,67 @@ if TYPE_CHECKING:
     from harness.sim.world import World
 
 FULL_MAX_US = 1_200_000
-ROOM_BYTES_MAX = 6_000
-"""What a disk that fills up has left: less than a segment of the log."""
+FREE_BYTES_MAX = 6_000
+"""The maximum free space on a full disk: less than one log segment."""
 _SALT = slice(16, 24)
-"""Of a segment's header: without it a block cannot be told from an old one."""
+"""The position of the salt in a segment header. It is needed to validate blocks."""
 
 
 class DiskFaults:
-    """Has a stream of randomness of its own, so that seeds without these faults live as before."""
+    """Injects the faults from a separate random stream, so that seeds without them are unaffected."""
 
     def __init__(self, world: "World") -> None:
         self._world = world
         self.rng = world.rng.stream("disk faults")
 
     def fill(self) -> None:
-        """No room for a new file, for a while."""
+        """Fill a random machine's disk for a random duration."""
         running = self._world.running()
         if not running:
             return
         machine = self.rng.pick(running)
-        room = self.rng.below(ROOM_BYTES_MAX)
-        machine.trace("fills", f"the disk has room for {room} bytes")
-        machine.files.capacity_bytes = machine.files.used_bytes + room
+        free_bytes = self.rng.below(FREE_BYTES_MAX)
+        machine.trace("disk full", f"{free_bytes} bytes free")
+        machine.files.capacity_bytes = machine.files.used_bytes + free_bytes
         self._world.loop.after(self.rng.below(FULL_MAX_US), make_room, machine)
 
     def rot(self) -> None:
-        """A bit turns over; nobody notices before it is read."""
+        """Silently flip one durable bit on a random machine."""
         running = [machine for machine in self._world.running() if not machine.rotten]
         if not running:
             return
         machine = self.rng.pick(running)
         if not self._world.operator.may_wipe(machine):
             return
-        places = list_places(machine.files)
-        if not places:
+        ranges = list_ranges(machine.files)
+        if not ranges:
             return
-        path, start, end = self.rng.pick(places)
+        path, start, end = self.rng.pick(ranges)
         offset = start + self.rng.below(end - start)
-        machine.trace("rots", f"byte {offset} of {path.name}")
+        machine.trace("bit rot", f"byte {offset} of {path.name}")
         machine.files.rot(path, offset, self.rng.below(8))
         machine.rotten = True
 
 
 def make_room(machine: "Machine") -> None:
-    """Somebody has cleaned up."""
+    """Remove a machine's disk capacity limit."""
     if machine.is_full:
-        machine.trace("has room", "again on its disk")
+        machine.trace("disk freed")
         machine.files.capacity_bytes = UNBOUNDED_BYTES
 
 
-def list_places(files: FaultyFiles) -> list[tuple[Path, int, int]]:
-    """What holds something: (file, first byte, behind the last). Blocks of the log one by one."""
-    places = [
+def list_ranges(files: FaultyFiles) -> list[tuple[Path, int, int]]:
+    """List the byte ranges that may be corrupted, as (path, start, end): whole files, and all but the last log block."""
+    ranges = [
         (path, 0, len(data))
         for path in files.paths()
         if segment_sequence(path.name) is None and (data := files.durable_content(path))
     ]
-    return places + list_blocks(files)[:-1]
+    return ranges + list_blocks(files)[:-1]
 
 
 def list_blocks(files: FaultyFiles) -> list[tuple[Path, int, int]]:
-    """Of the log, in its order."""
+    """List the log's blocks in order, as (path, start, end)."""
     blocks: list[tuple[Path, int, int]] = []
     for path in files.paths():
         if segment_sequence(path.name) is None:

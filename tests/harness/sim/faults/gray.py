@@ -46,7 +46,7 @@ class GrayFaults:
             world.loop.after(duration_us, world.network.size_limits.pop, pair, None)
 
     def hang_disk(self, machine: "Machine", duration_us: int) -> None:
-        """Let no fsync of the machine's current process finish for this long."""
+        """Block all fsyncs of the machine's current process for `duration_us`."""
         if machine.loop is not None:
             machine.trace("disk hangs", f"for {duration_us // 1000} ms")
             machine.loop.disk_hung_until_us = self._world.loop.now_us + duration_us

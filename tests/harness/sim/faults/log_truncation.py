@@ -1,9 +1,10 @@
-"""The end of a log is gone when a machine comes back: its last block has rotted, zeros lie in the place of
-blocks, or segments are missing.
+"""Log truncation faults: on restart, the last block is corrupt, blocks are zeroed, or segments are missing.
 
-Only what the mark beside the hard state knows to have been durable: a power cut takes the mark of the last
-moments back, and nobody can tell then. A member of an ensemble goes on and gets the end from the others. A
-voter that is alone refuses, and the files are put back as they were: what its message advises first.
+Only data that the log mark records as durable is removed, because a node cannot detect any other
+loss. A member of an
+ensemble continues and fetches the lost entries from its peers. A sole voter fails to start, and its
+files are then
+restored, as its error message advises.
 """
 
 from pathlib import Path
@@ -24,33 +25,33 @@ Block = tuple[Path, int, int]
 
 
 class LostEnds:
-    """Has a stream of randomness of its own, so that seeds without these faults live as before."""
+    """Injects the faults from a separate random stream, so that seeds without them are unaffected."""
 
     def __init__(self, world: "World") -> None:
         self._world = world
         self.rng = world.rng.stream("lost ends")
 
     def lose(self) -> None:
-        """Of one that runs, where all others together still hold everything, or where it is alone."""
+        """Truncate the log of a running machine that is the sole voter, or whose entries the others still hold."""
         running = [machine for machine in self._world.running() if self._may_lose(machine)]
         if not running:
             return
         machine = self.rng.pick(running)
-        machine.crash(self.rng.pick(list(Survival)), "without power")
+        machine.crash(self.rng.pick(list(Survival)), "power failure")
         files = machine.files.copy()
         blocks, known = list_blocks(files), find_durable_end(files)
         if not blocks or _end(blocks[-1]) > known:
             return
         machine.files_before_loss = machine.files.copy()
         machine.files = files
-        machine.trace("loses the end", self._cut(files, blocks))
+        machine.trace("log truncated", self._truncate(files, blocks))
 
     def _may_lose(self, machine: "Machine") -> bool:
         if machine.rotten or machine.files_before_loss is not None or machine.node is None:
             return False
         core = machine.node.core
-        # Also by the oldest membership of its log: with what is left it must find itself alone again, and refuse.
-        # Otherwise it waits for voters that are gone.
+        # Check the oldest membership in the log too. After truncation the member must still be the
+        # sole voter and fail to start, or it would wait for voters that no longer exist.
         oldest = core.membership_at(core.first_index - 1)
         is_sole_voter = all(
             known.is_sole_voter(machine.member) for known in (oldest, core.membership)
@@ -58,16 +59,16 @@ class LostEnds:
         alone = is_sole_voter and core.role.value == "leader"
         return alone or self._world.operator.may_wipe(machine)
 
-    def _cut(self, files: FaultyFiles, blocks: list[Block]) -> str:
-        """What was done, in words."""
+    def _truncate(self, files: FaultyFiles, blocks: list[Block]) -> str:
+        """Truncate the log in a random way and return a description."""
         path, start, end = self.rng.pick([at for at in blocks if at[0] == blocks[-1][0]])
         segments = [other for other in files.paths() if segment_sequence(other.name) is not None]
         kind = self.rng.below(3)
         if kind == 0:
             path, start, end = blocks[-1]
             files.rot(path, self.rng.between(start, end - 1), self.rng.below(8))
-            # A torn write in a later segment would make this corruption in the middle of the log, on which a node
-            # refuses to start. That is the rot fault, not this one.
+            # A torn write in a later segment would make this corruption in the middle of the log,
+            # which prevents startup. The bit rot fault covers that case.
             for later in segments[segments.index(path) + 1 :]:
                 if any(files.content(later)[HEADER_BYTES:]):
                     _zero_from(files, later, HEADER_BYTES)
@@ -76,13 +77,13 @@ class LostEnds:
             for other in segments[segments.index(path) :]:
                 files.remove(other)
             files.sync_directory(path.parent)
-            return f"{path.name} and all behind it"
+            return f"{path.name} and all later segments"
         _zero_from(files, path, start)
         return f"{path.name} from byte {start} on"
 
 
 def find_durable_end(files: FaultyFiles) -> LogEnd:
-    """What the mark says to who reads it now."""
+    """Return the durable end of the log according to the current mark."""
     for path in files.paths():
         if path.name == HARD_STATE:
             mark = decode_mark(bytes(files.content(path)[MARK_OFFSET : MARK_OFFSET + SECTOR_BYTES]))
@@ -91,7 +92,7 @@ def find_durable_end(files: FaultyFiles) -> LogEnd:
 
 
 def forget_healed(machines: "list[Machine]") -> None:
-    """Who has got its end back may lose it again."""
+    """Make machines that have recovered their lost entries eligible for truncation again."""
     for machine in machines:
         core = getattr(machine.node, "core", None)
         if machine.files_before_loss is not None and core is not None and not core.has_lost_entries:

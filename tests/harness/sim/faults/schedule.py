@@ -1,7 +1,8 @@
-"""Everything that goes wrong, at random times: one row of events for each kind of fault.
+"""The fault schedule: an independent series of randomly timed events for each kind of fault.
 
-A fault ends by itself after a while, and all of them end with `stop`. What would really lose data
-(a majority of disks) is never done: no ensemble survives that.
+Each fault ends automatically, and `stop` prevents new ones. The schedule never destroys a majority
+of disks, since no
+ensemble could survive that.
 """
 
 import errno
@@ -21,14 +22,14 @@ if TYPE_CHECKING:
     from harness.sim.world import World
 
 DOWN_MAX_US = 600_000
-CUT_MAX_US = 900_000
+PARTITION_MAX_US = 900_000
 STALL_MAX_US = 700_000
 STEPS_MAX = 40
-"""A crash at a step of the disk comes within so many steps from now."""
+"""The maximum number of disk operations before a scheduled crash or I/O error."""
 
 
 class Faults:
-    """Plans them, and does them."""
+    """Schedules and injects faults."""
 
     def __init__(self, world: "World") -> None:
         self._world = world
@@ -42,10 +43,10 @@ class Faults:
             (pauses.crash, self._crash),
             (pauses.crash_at_step, self._crash_at_step),
             (pauses.partition, self._partition),
-            (pauses.one_way, self._cut_one_way),
+            (pauses.one_way, self._partition_one_way),
             (pauses.stall, self._stall),
             (pauses.wipe, self._wipe),
-            (pauses.clock_jump, self._jump),
+            (pauses.clock_jump, self._jump_clock),
             (pauses.disk_error, self._disk_error),
             (pauses.transfer, self._world.operator.transfer),
             (pauses.change, self._world.operator.change_wish),
@@ -54,40 +55,40 @@ class Faults:
         ]
         for pause_ms, fault in kinds:
             if pause_ms:
-                self._plan(self._rng, pause_ms, fault)
+                self._schedule(self._rng, pause_ms, fault)
         for pause_ms, fault in ((pauses.full_disk, disks.fill), (pauses.rot, disks.rot)):
             if pause_ms:
-                self._plan(disks.rng, pause_ms, fault)
+                self._schedule(disks.rng, pause_ms, fault)
         gray = GrayFaults(self._world)
         for pause_ms, fault in gray.enabled():
-            self._plan(gray.rng, pause_ms, fault)
+            self._schedule(gray.rng, pause_ms, fault)
         if pauses.slow:
-            self._plan(self._world.slow.rng, pauses.slow, self._world.slow.inject)
+            self._schedule(self._world.slow.rng, pauses.slow, self._world.slow.inject)
         if pauses.set_back and self._world.level == "core":
-            folders = FolderFaults(self._world)
-            self._plan(folders.rng, pauses.set_back, folders.set_back)
+            directories = FolderFaults(self._world)
+            self._schedule(directories.rng, pauses.set_back, directories.set_back)
         if pauses.lost_tail:
-            ends = LostEnds(self._world)
-            self._plan(ends.rng, pauses.lost_tail, ends.lose)
+            truncations = LostEnds(self._world)
+            self._schedule(truncations.rng, pauses.lost_tail, truncations.lose)
         if pauses.wrong_state and self._world.level == "node":
             states = StateFaults(self._world)
-            self._plan(states.rng, pauses.wrong_state, states.falsify)
+            self._schedule(states.rng, pauses.wrong_state, states.falsify)
         self._world.loop.after(50_000, self._restart)
 
     def stop(self) -> None:
         self._stopped = True
 
-    def _plan(self, rng: RandomStream, pause_ms: int, fault: Callable[[], None]) -> None:
+    def _schedule(self, rng: RandomStream, pause_ms: int, fault: Callable[[], None]) -> None:
         delay_us = rng.below(2_000 * pause_ms)
-        self._world.loop.after(delay_us, self._happen, rng, pause_ms, fault)
+        self._world.loop.after(delay_us, self._inject, rng, pause_ms, fault)
 
-    def _happen(self, rng: RandomStream, pause_ms: int, fault: Callable[[], None]) -> None:
+    def _inject(self, rng: RandomStream, pause_ms: int, fault: Callable[[], None]) -> None:
         if not self._stopped:
             fault()
-            self._plan(rng, pause_ms, fault)
+            self._schedule(rng, pause_ms, fault)
 
     def _restart(self) -> None:
-        """Processes that ended by themselves are started again, as a supervisor does."""
+        """Restart processes that have exited, as a supervisor would."""
         if self._stopped:
             return
         self._world.loop.after(50_000, self._restart)
@@ -102,10 +103,10 @@ class Faults:
     def _crash(self) -> None:
         machine = self._running()
         if machine is not None:
-            self._crash_this(machine)
+            self._crash_machine(machine)
 
-    def _crash_this(self, machine: "Machine") -> None:
-        machine.crash(self._rng.pick(list(Survival)), "killed or without power")
+    def _crash_machine(self, machine: "Machine") -> None:
+        machine.crash(self._rng.pick(list(Survival)), "kill or power failure")
         self._world.loop.after(self._rng.below(DOWN_MAX_US), machine.start)
 
     def _crash_at_step(self) -> None:
@@ -121,30 +122,30 @@ class Faults:
             machine.disk_may_fail = True
 
     def _partition(self) -> None:
-        """Two batches that do not see each other."""
+        """Split the machines into two groups that cannot reach each other."""
         numbers = [machine.number for machine in self._world.machines]
         side = set(self._rng.sample(numbers, self._rng.between(1, len(numbers))))
-        self._cut(
+        self._block(
             f"between {sorted(side)} and the rest",
             {(a, b) for a in numbers for b in numbers if (a in side) != (b in side)},
         )
 
-    def _cut_one_way(self) -> None:
+    def _partition_one_way(self) -> None:
         numbers = [machine.number for machine in self._world.machines]
         if len(numbers) < 2:
             return
         one, other = self._rng.sample(numbers, 2)
         if self._rng.happens(500):
-            self._cut(f"from {one} to {other}", {(one, other)})
+            self._block(f"from {one} to {other}", {(one, other)})
         elif self._rng.happens(500):
-            self._cut(f"whatever {one} sends", {(one, to) for to in numbers if to != one})
+            self._block(f"from {one} to all", {(one, to) for to in numbers if to != one})
         else:
-            self._cut(f"whatever {one} would hear", {(to, one) for to in numbers if to != one})
+            self._block(f"from all to {one}", {(to, one) for to in numbers if to != one})
 
-    def _cut(self, what: str, pairs: set[tuple[int, int]]) -> None:
-        self._world.say("cuts", what)
+    def _block(self, what: str, pairs: set[tuple[int, int]]) -> None:
+        self._world.say("partition", what)
         self._world.network.cuts |= pairs
-        self._world.loop.after(self._rng.below(CUT_MAX_US), self._heal, what, pairs)
+        self._world.loop.after(self._rng.below(PARTITION_MAX_US), self._heal, what, pairs)
 
     def _heal(self, what: str, pairs: set[tuple[int, int]]) -> None:
         self._world.say("heals", what)
@@ -161,7 +162,7 @@ class Faults:
             machine.trace("wiped", f"the disk of member {machine.member} is gone")
             machine.wipe()
 
-    def _jump(self) -> None:
+    def _jump_clock(self) -> None:
         machine = self._rng.pick(self._world.machines)
         machine.clock.wall_offset_ms += self._rng.between(-3_600_000, 3_600_000)
         machine.trace("wall clock", f"is {machine.clock.wall_offset_ms} ms off")
@@ -178,15 +179,15 @@ class Faults:
         numbers = [machine.number for machine in self._world.machines]
         kind = self._rng.below(4)
         if kind == 0:
-            self._crash_this(leader)
+            self._crash_machine(leader)
         elif kind == 1:
             leader.stall(self._rng.below(STALL_MAX_US))
         elif kind == 2:
             me = leader.number
-            self._cut(
-                f"leader {me} off",
+            self._block(
+                f"between leader {me} and the rest",
                 {(me, to) for to in numbers if to != me} | {(to, me) for to in numbers if to != me},
             )
         else:
             me = leader.number
-            self._cut(f"whatever leader {me} would hear", {(to, me) for to in numbers if to != me})
+            self._block(f"from all to leader {me}", {(to, me) for to in numbers if to != me})

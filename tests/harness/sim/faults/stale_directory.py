@@ -1,9 +1,11 @@
-"""A member's folder is put back to an older copy of itself, as from a snapshot of its volume.
+"""Rollback of a member's data directory to an older copy, as when a volume snapshot is restored.
 
-It has forgotten votes and entries that it had acknowledged, and cannot know. What protects the ensemble is the
-leader that had counted them: its word shows the member what is missing, and the member gives its disk up. So the
-fault comes where a leader is followed by all, and all others have what this one forgets: without that it would be
-the loss of a second disk, or of the one leader that knows, which no ensemble survives.
+The member silently forgets votes and acknowledged entries. Only the leader that counted them can
+detect this: its
+heartbeats reveal the gap, and the member then discards its disk. The fault is therefore injected
+only when all members
+follow one leader and hold the forgotten entries. Otherwise it would amount to a loss that no
+ensemble survives.
 """
 
 from typing import TYPE_CHECKING, NamedTuple
@@ -16,7 +18,7 @@ if TYPE_CHECKING:
 
 
 class Copy(NamedTuple):
-    """Of a folder, and where the log in it ends."""
+    """A copy of a data directory, and the position of its last log entry."""
 
     files: FaultyFiles
     last_index: int
@@ -24,44 +26,46 @@ class Copy(NamedTuple):
 
 
 class FolderFaults:
-    """Has a stream of randomness of its own, so that seeds without these faults live as before."""
+    """Injects the faults from a separate random stream, so that seeds without them are unaffected."""
 
     def __init__(self, world: "World") -> None:
         self._world = world
         self.rng = world.rng.stream("folders set back")
         self._copies: dict[bytes, Copy] = {}
-        """By the incarnation of the disk."""
+        """The latest copy of each disk, by incarnation."""
 
     def set_back(self) -> None:
-        """Puts a copy back: at once one that ends with entries which were never committed, for they are
-        the easiest to take for what was; any other now and then. Copies all folders anew but those.
+        """Possibly roll back a directory, then refresh the copies.
+
+        A copy that ends in uncommitted entries is the hardest case to detect, so it is kept and
+        restored as soon as possible. Other copies are restored only occasionally.
         """
-        able = [machine for machine in self._world.running() if self._may_set_back(machine)]
-        worst = [machine for machine in able if self._ends_otherwise(machine)]
-        if worst or (able and self.rng.happens(100)):
-            self._set_back(self.rng.pick(worst or able))
+        eligible = [machine for machine in self._world.running() if self._may_roll_back(machine)]
+        conflicting = [machine for machine in eligible if self._has_conflicting_copy(machine)]
+        if conflicting or (eligible and self.rng.happens(100)):
+            self._roll_back(self.rng.pick(conflicting or eligible))
         for machine in self._world.running():
-            if machine.node is not None and not self._ends_otherwise(machine):
+            if machine.node is not None and not self._has_conflicting_copy(machine):
                 log = machine.node.core.log
                 copy = Copy(machine.files.copy(), log.last_index, log.last_term)
                 self._copies[machine.incarnation] = copy
 
-    def _ends_otherwise(self, machine: "Machine") -> bool:
-        """Whether the leader has another entry where the copy's log ends."""
+    def _has_conflicting_copy(self, machine: "Machine") -> bool:
+        """Return whether the copy's last entry conflicts with the leader's log."""
         leader, copy = self._world.leader(), self._copies.get(machine.incarnation)
         if copy is None or leader is None or leader.node is None:
             return False
         return leader.node.core.term_at(copy.last_index) not in (None, copy.last_term)
 
-    def _set_back(self, machine: "Machine") -> None:
-        machine.trace("is set back", "its folder is an older copy")
-        machine.crash(Survival.KILLED, "its folder is put back")
+    def _roll_back(self, machine: "Machine") -> None:
+        machine.trace("rolled back", "to an older copy of its directory")
+        machine.crash(Survival.KILLED, "directory rollback")
         machine.put_back(self._copies[machine.incarnation].files.copy())
         machine.is_set_back = machine.rotten = True
         self._world.watch.set_back(machine)
         machine.start()
 
-    def _may_set_back(self, machine: "Machine") -> bool:
+    def _may_roll_back(self, machine: "Machine") -> bool:
         leader = self._world.leader()
         if leader is None or leader is machine or self._world.network.cuts:
             return False

@@ -1,8 +1,9 @@
-"""A member's state goes wrong without a word, as by a fault of memory; the others have to tell it.
+"""Silent state divergence, as from a memory fault, which the other members must detect.
 
-What goes wrong is what the member says of its state, over every start, until another's state takes the
-place of its own. What clients read stays right, so that all other checkers keep their ground. Never two
-at a time: the others must be a majority that says the same.
+The fault changes only the digest that the member reports, and lasts across restarts until its state
+is replaced. Client
+reads stay correct, so the other checkers remain valid. Only one member diverges at a time, so the
+rest form a majority.
 """
 
 from typing import TYPE_CHECKING
@@ -14,30 +15,30 @@ if TYPE_CHECKING:
 
 
 class StateFaults:
-    """Has a stream of randomness of its own, so that seeds without these faults live as before."""
+    """Injects the faults from a separate random stream, so that seeds without them are unaffected."""
 
     def __init__(self, world: "World") -> None:
         self._world = world
         self.rng = world.rng.stream("wrong states")
 
     def falsify(self) -> None:
-        """One that runs, if all are right."""
+        """Make a random running member diverge, unless one already has."""
         running = [machine for machine in self._world.running() if hasattr(machine.node, "driver")]
         if running and not any(machine.is_wrong for machine in self._world.machines):
             machine = self.rng.pick(running)
-            machine.trace("goes wrong", f"the state of member {machine.member}")
+            machine.trace("diverges", f"the state of member {machine.member}")
             machine.is_wrong = True
 
 
 def waits_for_healing(core: "RaftCore", machines: "list[Machine]") -> str:
-    """Whose state is still wrong, or not served for it, in words; '' when nobody's is."""
+    """Describe a member whose divergence has not been repaired, or return '' if there is none."""
     voters = core.membership.voters
     for machine in machines:
         installer = getattr(getattr(machine.node, "driver", None), "installer", None)
         if machine.member not in core.membership.member_ids or installer is None:
             continue
-        # Of two voters that differ nobody can tell which is wrong.
+        # With two voters, there is no majority to decide which one has diverged.
         is_known = 2 * len(voters - {machine.member}) > len(voters)
         if (machine.is_wrong and is_known) or installer.diverged:
-            return f"the state of member {machine.member} is wrong and not healed"
+            return f"the diverged state of member {machine.member} has not been repaired"
     return ""

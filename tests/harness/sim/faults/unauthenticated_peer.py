@@ -1,8 +1,10 @@
-"""A stranger in the simulation: it can connect to every peer port, but does not know the members' secret.
+"""An attacker that can connect to every peer port but does not know the ensemble's secret.
 
-It knows everything else: ids, terms, the protocol, and a handshake that it has overheard. It connects to members, and
-it answers in place of a member when another one dials. The handshake is the real one (`server.peers.greeting`). When a
-member takes it for another member, it sends a false message as the leader, which the checkers then notice.
+It knows the IDs, terms and protocol, and has recorded a handshake. It both dials members and
+impersonates the peers that
+they dial, against the real handshake code in `server.peers.authentication`. If a member accepts it,
+it sends a forged
+leader message, which the checkers detect.
 """
 
 from collections import deque
@@ -32,12 +34,12 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 PAUSE_MS_MAX: Final = 800
-NOBODYS_ID: Final = 77
+UNKNOWN_ID: Final = 77
 SECRETS: Final = (b"what the simulated members share",)
 
 
 class _Secret:
-    """`SecretFile` without a file."""
+    """A fake `SecretFile`."""
 
     @staticmethod
     def newest() -> tuple[bytes, ...]:
@@ -47,26 +49,26 @@ class _Secret:
 CREDENTIALS: Final = Credentials(secret_file=cast("SecretFile", _Secret()))
 
 
-class Line:
-    """A member's end of a connection to a stranger, whose frames are given; stands in for `PeerConnection`."""
+class ScriptedConnection:
+    """A fake `PeerConnection` that receives the attacker's scripted frames."""
 
     transport = None
 
-    def __init__(self, *says: Callable[[], bytes]) -> None:
-        self.heard: list[bytes] = []
-        self._says = deque(says)
+    def __init__(self, *frames: Callable[[], bytes]) -> None:
+        self.sent: list[bytes] = []
+        self._frames = deque(frames)
 
     def say(self, body: bytes) -> None:
-        self.heard.append(body)
+        self.sent.append(body)
 
     async def receive(self, _bytes_max: int, _timeout_s: float) -> bytes:
-        if not self._says:
-            raise ConnectionClosed("says nothing more")
-        return self._says.popleft()()
+        if not self._frames:
+            raise ConnectionClosed("no more scripted frames")
+        return self._frames.popleft()()
 
 
 class Strangers:
-    """Tries again and again. It has random numbers of its own, so the rest of a seed runs as it did without it."""
+    """Attacks repeatedly. It uses a separate random stream, so the rest of the simulation is unaffected."""
 
     def __init__(self, world: "World") -> None:
         self._world = world
@@ -84,74 +86,70 @@ class Strangers:
             return
         machine = self._rng.pick(running)
         others = [other.member for other in self._world.machines if other.member]
-        name = self._rng.pick([NOBODYS_ID, *(each for each in others if each != machine.member)])
-        way = self._rng.pick([self._dial, self._answer])
-        if way(machine, name):
-            machine.trace("lets in", f"a stranger as member {name}")
-            self._lie(cast("FullNode", machine.node), name)
+        name = self._rng.pick([UNKNOWN_ID, *(each for each in others if each != machine.member)])
+        attack = self._rng.pick([self._dial, self._impersonate])
+        if attack(machine, name):
+            machine.trace("accepts", f"an attacker as member {name}")
+            self._forge_message(cast("FullNode", machine.node), name)
 
     def _dial(self, machine: "Machine", name: int) -> bool:
-        """Connects to a member with no proof, a random one, or a real one of another connection.
-
-        Returns whether the member accepts it.
-        """
+        """Dial a member with a missing, random or replayed proof, and return whether the member accepts it."""
         hello = encode_hello(self._introduce(name, machine))
-        overheard = Transcript(SECRETS)
-        overheard.add(hello)
-        overheard.add(encode_challenge())
+        recorded = Transcript(SECRETS)
+        recorded.add(hello)
+        recorded.add(encode_challenge())
         proof = self._rng.pick(
             [
                 pack({"nonce": b"", "proofs": []}),
                 pack({"nonce": b"", "proofs": [self._rng.octets(32)]}),
-                overheard.prove(Role.DIALER),
+                recorded.prove(Role.DIALER),
             ]
         )
-        line = Line(lambda: hello, lambda: proof)
-        guest = _finish(accept_handshake(cast("PeerConnection", line), CREDENTIALS))
+        connection = ScriptedConnection(lambda: hello, lambda: proof)
+        guest = _finish(accept_handshake(cast("PeerConnection", connection), CREDENTIALS))
         return guest is not None and guest.refusal is None
 
-    def _answer(self, machine: "Machine", name: int) -> bool:
-        """Answers a member that has dialed another one: without a proof, or with the member's own proof sent back.
-
-        Returns whether the member accepts it.
-        """
+    def _impersonate(self, machine: "Machine", name: int) -> bool:
+        """Impersonate a dialed peer, with no proof or a reflected one, and return whether the member accepts it."""
         welcome = encode_hello(self._introduce(name, machine))
-        line = Line(lambda: welcome)
+        connection = ScriptedConnection(lambda: welcome)
         if self._rng.happens(500):
-            line = Line(encode_challenge, lambda: welcome, lambda: line.heard[-1])
-        hello = Hello.of(_self(machine.member, machine.incarnation), Purpose.MESSAGES, name)
-        answer = _finish(dial_handshake(cast("PeerConnection", line), hello, CREDENTIALS))
-        return answer is not None and isinstance(answer[0], Hello)
+            connection = ScriptedConnection(
+                encode_challenge, lambda: welcome, lambda: connection.sent[-1]
+            )
+        hello = Hello.of(_local_member(machine.member, machine.incarnation), Purpose.MESSAGES, name)
+        response = _finish(dial_handshake(cast("PeerConnection", connection), hello, CREDENTIALS))
+        return response is not None and isinstance(response[0], Hello)
 
     def _introduce(self, name: int, to: "Machine") -> Hello:
         purpose = self._rng.pick(list(Purpose))
-        return Hello.of(_self(name, bytes(16)), purpose, to.member, to.incarnation)
+        return Hello.of(_local_member(name, bytes(16)), purpose, to.member, to.incarnation)
 
-    def _lie(self, node: "FullNode", name: int) -> None:
-        """Speaks as the leader of a newer term, and commits an entry that nobody has, or that nobody proposed."""
+    def _forge_message(self, node: "FullNode", name: int) -> None:
+        """Pose as the leader of a newer term, and commit an entry that does not exist or was never proposed."""
         core, term = node.core, node.core.term + 1
         index = core.last_index + 1
         entry = Entry(index, term, EntryKind.NOOP, b"")
         last_term = core.term_at(core.last_index) or 0
-        lie = self._rng.pick(
+        forged = self._rng.pick(
             [
                 Heartbeat(name, node.member, term, index, 1),
                 Append(name, node.member, term, index - 1, last_term, (entry,), index, 1),
             ]
         )
-        node.loop.soon(node.peers.on_message, lie)
+        node.loop.soon(node.peers.on_message, forged)
 
 
-def _self(member: int, incarnation: bytes) -> LocalMember:
+def _local_member(member: int, incarnation: bytes) -> LocalMember:
     return LocalMember(CLUSTER_ID, member, incarnation, 1, "", "", 1 << 20)
 
 
-def _finish(talk: Coroutine[Any, Any, T]) -> T | None:
-    """The result of a handshake that never suspends; None when it breaks off."""
+def _finish(handshake: Coroutine[Any, Any, T]) -> T | None:
+    """Run a handshake that never suspends, and return its result, or None if it is aborted."""
     try:
-        talk.send(None)
+        handshake.send(None)
     except StopIteration as done:
         return cast("T", done.value)
     except (CodecError, ConnectionClosed):
         return None
-    raise AssertionError("somebody waits")
+    raise AssertionError("the handshake suspended unexpectedly")

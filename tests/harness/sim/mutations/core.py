@@ -1,7 +1,8 @@
-"""Deliberate bugs: each is a patch that the simulator must notice, or the simulator is worth little.
+"""The mutation registry, and injected bugs for the core level.
 
-They are put into the real code by replacing a function, and taken out again. Which seed catches which
-is kept beside the tests (node/tests/sim/mutations.toml). To be used in tests only.
+A mutation temporarily replaces functions in the real code. node/tests/sim/mutations.toml records a
+seed that catches
+each one.
 """
 
 import dataclasses
@@ -11,7 +12,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from harness.faulty_files import FaultyFiles
-from harness.sim import core_node as sim_core_node
+from harness.sim import core_node
 from harness.sim.core_node import CoreNode
 from harness.sim.disk import SimDisk
 from harness.sim.machine import Machine
@@ -44,7 +45,7 @@ Replace = Callable[[Any, str, Any], None]
 
 @dataclass(frozen=True, slots=True)
 class Mutation:
-    """`apply` puts the bug in with the function it is given: (owner, name, replacement)."""
+    """An injected bug. `apply` installs it by calling `replace(owner, name, replacement)`."""
 
     name: str
     story: str
@@ -57,7 +58,7 @@ MUTATIONS: dict[str, Mutation] = {}
 
 @contextmanager
 def switched_on(mutation: Mutation | None) -> Iterator[None]:
-    """The bug is there inside, and gone afterwards."""
+    """Inject a bug for the duration of the block."""
     with ExitStack() as undo:
 
         def replace(owner: Any, name: str, value: Any) -> None:
@@ -70,7 +71,7 @@ def switched_on(mutation: Mutation | None) -> Iterator[None]:
 
 
 def mutation(story: str, level: str = "core") -> Callable[[Callable[[Replace], None]], None]:
-    """Registers a bug under the name of its function."""
+    """Return a decorator that registers a mutation under its function's name."""
 
     def register(apply: Callable[[Replace], None]) -> None:
         name = apply.__name__
@@ -79,27 +80,27 @@ def mutation(story: str, level: str = "core") -> Callable[[Callable[[Replace], N
     return register
 
 
-# -- elections
+# Elections
 
 
-@mutation("term is written, the vote in it is not: after a crash the member votes a second time")
+@mutation("the term is persisted without the vote, so a member can vote twice after a crash")
 def vote_not_persisted(replace: Replace) -> None:
     write = Writer.write
 
-    def forgetful(self: Writer, number: int, hard_state: Any, records: Any, **restart: Any) -> None:
+    def lossy(self: Writer, number: int, hard_state: Any, records: Any, **restart: Any) -> None:
         write(self, number, hard_state and (hard_state[0], 0), records, **restart)
 
-    replace(Writer, "write", forgetful)
+    replace(Writer, "write", lossy)
 
 
-@mutation("a vote is given to anybody, however much its log lacks")
+@mutation("votes are granted regardless of the candidate's log")
 def vote_for_a_shorter_log(replace: Replace) -> None:
     replace(RaftLog, "is_up_to_date", lambda *_: True)
 
 
-@mutation("a member gives its vote in a term to everybody who asks")
+@mutation("a member grants every vote request in a term")
 def two_votes_in_a_term(replace: Replace) -> None:
-    def generous(core: Any, request: VoteRequest) -> None:
+    def grant_always(core: Any, request: VoteRequest) -> None:
         leader_id = core.leader_id
         if core.role is Role.FOLLOWER:
             core.vote = core.leader_id = NO_MEMBER
@@ -107,26 +108,26 @@ def two_votes_in_a_term(replace: Replace) -> None:
         core.leader_id = leader_id
 
     on_vote_request = RaftCore._on_vote_request
-    replace(RaftCore, "_on_vote_request", generous)
+    replace(RaftCore, "_on_vote_request", grant_always)
 
 
-@mutation("a member whose folder was put back goes on, whatever it had acknowledged")
+@mutation("a member whose directory was rolled back ignores its lost acknowledgements")
 def forgotten_entries_ignored(replace: Replace) -> None:
-    def careless(self: Follower, heartbeat: Heartbeat) -> None:
+    def ignore_loss(self: Follower, heartbeat: Heartbeat) -> None:
         commit = min(heartbeat.commit, self._state.last_index)
         on_heartbeat(self, heartbeat._replace(commit=commit))
 
     on_heartbeat = Follower.on_heartbeat
-    replace(Follower, "on_heartbeat", careless)
+    replace(Follower, "on_heartbeat", ignore_loss)
     replace(Follower, "_check_not_acknowledged", lambda *_: None)
 
 
-@mutation("a candidate says that it has entries which are not on its disk yet")
+@mutation("a candidate requests votes with entries that are not durable")
 def undurable_entries_claimed(replace: Replace) -> None:
     replace(RaftState, "is_log_durable", True)
 
 
-@mutation("the id of the newest member is given out again once that is gone")
+@mutation("the highest member ID is reused after that member is removed")
 def id_given_out_twice(replace: Replace) -> None:
     build = membership_change._build
 
@@ -137,7 +138,7 @@ def id_given_out_twice(replace: Replace) -> None:
     replace(membership_change, "_build", forget)
 
 
-@mutation("a member whose disk is gone starts again under its old id, and votes")
+@mutation("a wiped member restarts under its old ID and votes")
 def id_reused_after_a_wipe(replace: Replace) -> None:
     wipe = Machine.wipe
 
@@ -152,10 +153,10 @@ def id_reused_after_a_wipe(replace: Replace) -> None:
     replace(Machine, "wipe", keep_the_id)
 
 
-# -- replication and commit
+# Replication and commit
 
 
-@mutation("an entry of an earlier term is committed by counting its copies (Raft, figure 8)")
+@mutation("an entry from an earlier term is committed by counting replicas (Raft, figure 8)")
 def old_term_committed_by_counting(replace: Replace) -> None:
     def count(self: Leader) -> None:
         advance_commit(self)
@@ -165,16 +166,16 @@ def old_term_committed_by_counting(replace: Replace) -> None:
     replace(Leader, "advance_commit", count)
 
 
-@mutation("learners count for the commit")
+@mutation("learners count toward the commit quorum")
 def learner_counted_in_a_quorum(replace: Replace) -> None:
     def count(membership: Membership, match: Any) -> int:
-        everyone = membership.voters | membership.learners
-        return decide_commit_index(Membership.of(everyone, (), membership.outgoing), match)
+        members = membership.voters | membership.learners
+        return decide_commit_index(Membership.of(members, (), membership.outgoing), match)
 
     replace(leader, "decide_commit_index", count)
 
 
-@mutation("members that were removed go on counting for the commit")
+@mutation("removed members still count toward the commit quorum")
 def removed_member_still_counted(replace: Replace) -> None:
     follow = Leader.update_followers
 
@@ -192,7 +193,7 @@ def removed_member_still_counted(replace: Replace) -> None:
     replace(leader, "decide_commit_index", count)
 
 
-@mutation("while a change of the voters is under way only the new ones are asked")
+@mutation("a joint membership commits with only the new voters")
 def old_voters_not_asked(replace: Replace) -> None:
     def count(membership: Membership, match: Any) -> int:
         return decide_commit_index(Membership.of(membership.voters), match)
@@ -200,56 +201,56 @@ def old_voters_not_asked(replace: Replace) -> None:
     replace(leader, "decide_commit_index", count)
 
 
-@mutation("votes and acknowledgements leave before the disk has what they rest on")
+@mutation("votes and acknowledgements are sent before they are durable")
 def answer_before_the_fsync(replace: Replace) -> None:
     persist = CoreNode._persist
 
-    def hasty(self: CoreNode, ready: Ready) -> None:
+    def premature(self: CoreNode, ready: Ready) -> None:
         for message in ready.messages_after_persist:
             self._send(message)
         ready.messages_after_persist = ()
         persist(self, ready)
 
-    replace(CoreNode, "_persist", hasty)
+    replace(CoreNode, "_persist", premature)
 
 
-@mutation("a follower cuts its log off behind every message, late and repeated ones too")
+@mutation("a follower truncates its log on every append, including stale and duplicate ones")
 def committed_entries_cut_off(replace: Replace) -> None:
     take = Follower._append_entries
 
-    def cut_first(self: Follower, entries: Any) -> None:
+    def truncate_first(self: Follower, entries: Any) -> None:
         if entries[0].index <= self._state.last_index:
             self._state.log.truncate_from(entries[0].index)
             self._state._cap_persisted(entries[0].index - 1)
         take(self, entries)
 
-    replace(Follower, "_append_entries", cut_first)
+    replace(Follower, "_append_entries", truncate_first)
 
 
-@mutation("a follower does not look whether its log and the leader's are the same before an entry")
+@mutation("a follower appends entries without checking the previous term")
 def entries_taken_without_a_match(replace: Replace) -> None:
-    def trusting(self: Follower, append: Append) -> None:
+    def skip_check(self: Follower, append: Append) -> None:
         own = self._state.term_at(append.prev_index)
         on_append(self, append if own is None else append._replace(prev_term=own))
 
     on_append = Follower.on_append
-    replace(Follower, "on_append", trusting)
+    replace(Follower, "on_append", skip_check)
 
 
-# -- reads
+# Reads
 
 
-@mutation("a leader grants reads without asking whether it still leads")
+@mutation("a leader grants reads without confirming its leadership")
 def read_without_a_quorum(replace: Replace) -> None:
     replace(reads, "has_quorum", lambda *_: True)
 
 
-@mutation("a new leader grants reads before an entry of its own term is committed")
+@mutation("a new leader grants reads before committing an entry in its own term")
 def read_before_the_first_commit(replace: Replace) -> None:
     replace(Leader, "has_committed_in_term", True)
 
 
-@mutation("answers to reads of the life before are taken for those of this one")
+@mutation("read request IDs are reused after a restart")
 def read_contexts_start_again(replace: Replace) -> None:
     init = reads.ForwardedReads.__init__
     replace(reads.ForwardedReads, "__init__", lambda self, state, _nonce: init(self, state, 0))
@@ -257,65 +258,67 @@ def read_contexts_start_again(replace: Replace) -> None:
 
 @mutation("a granted read is served before its index is applied")
 def read_before_it_is_applied(replace: Replace) -> None:
-    def hasty(self: CoreNode) -> None:
+    def premature(self: CoreNode) -> None:
         granted, self._reads[:] = list(self._reads), []
         for _, token in granted:
             self.world.clients.read_done(token, self.core.applied_index)
 
-    replace(CoreNode, "_serve_reads", hasty)
+    replace(CoreNode, "_serve_reads", premature)
 
 
-# -- the disk
+# Storage
 
 
-@mutation("new names of files are not synced with their directory")
+@mutation("directories are never synced")
 def directory_not_synced(replace: Replace) -> None:
     replace(FaultyFiles, "sync_directory", lambda *_: None)
 
 
-@mutation("after a snapshot of another member the old log goes on counting")
+@mutation("the log is not restarted after a snapshot is installed")
 def log_not_restarted(replace: Replace) -> None:
     write = Writer.write
 
-    def go_on(self: Writer, number: int, hard_state: Any, records: Any, **_: Any) -> None:
+    def write_without_restart(
+        self: Writer, number: int, hard_state: Any, records: Any, **_: Any
+    ) -> None:
         write(self, number, hard_state, records)
 
-    replace(Writer, "write", go_on)
+    replace(Writer, "write", write_without_restart)
 
 
-@mutation("a bad block in the middle of the log is cut off like a torn one, with all behind it")
+@mutation("a corrupt block in the middle of the log is treated as a torn last block")
 def damage_taken_for_a_torn_block(replace: Replace) -> None:
-    def cut_all(self: LogScan, segment: Segment, data: bytes, offset: int) -> None:
+    def treat_as_torn(self: LogScan, segment: Segment, data: bytes, offset: int) -> None:
         rest = data[offset:].rstrip(b"\0")
         if rest:
             self._image.torn = (segment, offset, offset + len(rest))
 
-    replace(LogScan, "_check_rest", cut_all)
+    replace(LogScan, "_check_rest", treat_as_torn)
 
 
-@mutation("a log whose end is missing is taken for whole, although it was durable further on")
+@mutation("a log that ends before its durable mark is treated as complete")
 def durable_end_not_believed(replace: Replace) -> None:
     replace(LogScan, "_find_early_end", lambda _: None)
 
 
-@mutation("a voter that is alone and has lost the end of its log goes on with what is left")
+@mutation("a sole voter starts with a truncated log")
 def loss_accepted_alone(replace: Replace) -> None:
-    def forgetful(recovered: Recovered) -> InitialState:
+    def lossy(recovered: Recovered) -> InitialState:
         return dataclasses.replace(initial_state_from(recovered), lost_tail=(0, 0))
 
-    replace(sim_core_node, "initial_state_from", forgetful)
-    replace(sim_core_node, "check_not_alone", lambda *_: None)
+    replace(core_node, "initial_state_from", lossy)
+    replace(core_node, "check_not_alone", lambda *_: None)
 
 
-@mutation("the mark of the log's end is written before the block that it speaks of")
+@mutation("the log mark is written before the block that it covers")
 def mark_before_its_block(replace: Replace) -> None:
     write = SimDisk._write
 
-    def hasty(self: SimDisk, delay_us: int) -> None:
+    def premature(self: SimDisk, delay_us: int) -> None:
         note = self._jobs[0][3]
         if note is not None:
             fd, offset, mark = note
             self._files.write(fd, mark, offset)
         write(self, delay_us)
 
-    replace(SimDisk, "_write", hasty)
+    replace(SimDisk, "_write", premature)

@@ -1,6 +1,6 @@
-"""Deliberate bugs of whole nodes: in the driver, or as the engine would behave with one.
+"""Injected bugs for the node level, in the driver or the engine.
 
-The engine is not patched: what it gives and takes is changed on its way. To be used in tests only.
+The engine cannot be patched, so its bugs are emulated by altering its inputs and outputs.
 """
 
 import struct
@@ -19,24 +19,24 @@ from raftkeeper.storage import DataDirectory
 
 _ENTRY_HEADER_BYTES = 9
 _GROUP = struct.Struct(">IIQQ")
-"""How a batch begins: member, run, origin, sequence; a length follows."""
+"""The header of a batch: member, run, origin and sequence. A length follows."""
 _GROUP_LENGTH = struct.Struct(">I")
 _FRAME = struct.Struct(">ii")
-"""How an answer begins: length, xid."""
+"""The start of a response frame: length and xid."""
 _XID_EVENT = -1
 
 
-@mutation("a leader takes a batch that was sent again for a new one", level="node")
+@mutation("a leader treats a retransmitted batch as a new one", level="node")
 def dedupe_table_dropped(replace: Replace) -> None:
     proposed: dict[tuple[int, int, int], int] = {}
-    """(member, run, origin) to the last sequence that any leader has proposed."""
+    """The last sequence that any leader has proposed, by (member, run, origin)."""
 
     def renumber(batch: bytes) -> bytes:
         member, run, origin, sequence = _GROUP.unpack_from(batch)
         if sequence == 0 or sequence > proposed.get((member, run, origin), 0):
             proposed[member, run, origin] = sequence
             return batch
-        # As the first batch of a new run it is taken, whatever was taken before.
+        # The first batch of a new run bypasses deduplication.
         return _GROUP.pack(member, run + 1, origin, 1) + batch[_GROUP.size :]
 
     def propose(self: WatchedEngine, now_ms: int, bytes_max: int) -> tuple[bytes, list[int]] | None:
@@ -45,42 +45,42 @@ def dedupe_table_dropped(replace: Replace) -> None:
             return None
         payload, followers = entry
         return payload[:_ENTRY_HEADER_BYTES] + b"".join(
-            map(renumber, _cut_groups(payload))
+            map(renumber, _split_batches(payload))
         ), followers
 
     replace(WatchedEngine, "next_entry", propose)
 
 
-@mutation("a sync is served by a node that asks nobody whether it is up to date", level="node")
+@mutation("a node serves sync without a read barrier", level="node")
 def stale_node_serves_sync(replace: Replace) -> None:
-    def pass_at_once(self: Barriers, token: int) -> None:
+    def complete_immediately(self: Barriers, token: int) -> None:
         if token > 0:
             self._engine.complete_barrier(token, self._engine.applied_index)
         else:
             self._core.read_index(token)
 
-    replace(Barriers, "_ask", pass_at_once)
+    replace(Barriers, "_ask", complete_immediately)
 
 
-@mutation("a whole node answers before the disk has what the answer rests on", level="node")
+@mutation("a full node sends votes and acknowledgements before they are durable", level="node")
 def node_answers_before_the_fsync(replace: Replace) -> None:
     ready = WatchedCore.ready
 
-    def hasty(self: WatchedCore) -> Ready:
+    def premature(self: WatchedCore) -> Ready:
         taken = ready(self)
         taken.messages += taken.messages_after_persist
         taken.messages_after_persist = ()
         return taken
 
-    replace(WatchedCore, "ready", hasty)
+    replace(WatchedCore, "ready", premature)
 
 
-@mutation("every node takes itself for the one that decides which sessions expire", level="node")
+@mutation("every node expires sessions as if it were the leader", level="node")
 def everybody_expires_sessions(replace: Replace) -> None:
     replace(WatchedEngine, "set_leader", lambda _self, _leading, _now_us: None)
 
 
-@mutation("a snapshot leaves out which batches of each member were applied", level="node")
+@mutation("snapshots omit each member's last applied batch sequence", level="node")
 def sequences_left_out_of_snapshots(replace: Replace) -> None:
     restore_end = WatchedEngine.restore_end
 
@@ -89,12 +89,12 @@ def sequences_left_out_of_snapshots(replace: Replace) -> None:
         self.__dict__["_runs"] = set()
 
     def take(self: WatchedEngine, index: int, payload: bytes, now_us: int) -> bool:
-        """What goes on from a batch that is not known of is a gap, and is not applied."""
+        """Skip batches from unknown runs, which now look like a sequence gap."""
         entry = payload
         runs: set[tuple[int, int, int]] | None = self.__dict__.get("_runs")
         if runs is not None and payload:
             kept = [payload[:_ENTRY_HEADER_BYTES]]
-            for batch in _cut_groups(payload):
+            for batch in _split_batches(payload):
                 *run, sequence = _GROUP.unpack_from(batch)
                 if sequence <= 1:
                     runs.add(tuple(run))
@@ -110,18 +110,18 @@ def sequences_left_out_of_snapshots(replace: Replace) -> None:
     replace(WatchedEngine, "apply", take)
 
 
-@mutation("answers that are ready at the same moment leave in another order", level="node")
+@mutation("responses that are ready together are sent in reverse order", level="node")
 def answers_out_of_order(replace: Replace) -> None:
     def take_replies(self: WatchedEngine) -> list[tuple[int, bytes]]:
         return [
-            (conn, b"".join(reversed(_cut_frames(data))))
+            (conn, b"".join(reversed(_split_frames(data))))
             for conn, data in self._engine.take_replies()
         ]
 
     replace(WatchedEngine, "take_replies", take_replies)
 
 
-@mutation("what watches say leaves behind the answers of the same moment", level="node")
+@mutation("watch events are sent after the responses that are ready with them", level="node")
 def events_behind_answers(replace: Replace) -> None:
     def take_replies(self: WatchedEngine) -> list[tuple[int, bytes]]:
         return [(conn, _put_events_last(data)) for conn, data in self._engine.take_replies()]
@@ -129,12 +129,12 @@ def events_behind_answers(replace: Replace) -> None:
     replace(WatchedEngine, "take_replies", take_replies)
 
 
-@mutation("the feature level is raised without those who are away", level="node")
+@mutation("the feature level is raised without considering unreachable members", level="node")
 def level_raised_without_the_absent(replace: Replace) -> None:
     replace(level_in_use, "level_of_all", lambda own, others: min([own, *filter(None, others)]))
 
 
-@mutation("the end of a joint change forgets the feature level in use", level="node")
+@mutation("leaving a joint membership resets the feature level", level="node")
 def level_forgotten_by_a_change(replace: Replace) -> None:
     def forget(joint: Membership) -> Membership:
         return Membership.of(joint.voters, joint.learners, (), joint.members, joint.next_id)
@@ -154,7 +154,7 @@ def lease_renewed_without_a_grant(replace: Replace) -> None:
     replace(Leases, "tick", tick)
 
 
-def _cut_groups(payload: bytes) -> list[bytes]:
+def _split_batches(payload: bytes) -> list[bytes]:
     batches = []
     at = _ENTRY_HEADER_BYTES
     while at < len(payload):
@@ -166,12 +166,12 @@ def _cut_groups(payload: bytes) -> list[bytes]:
 
 
 def _put_events_last(data: bytes) -> bytes:
-    frames = _cut_frames(data)
+    frames = _split_frames(data)
     events = [frame for frame in frames if _FRAME.unpack_from(frame)[1] == _XID_EVENT]
     return b"".join([frame for frame in frames if frame not in events] + events)
 
 
-def _cut_frames(data: bytes) -> list[bytes]:
+def _split_frames(data: bytes) -> list[bytes]:
     frames = []
     at = 0
     while at < len(data):
@@ -182,29 +182,27 @@ def _cut_frames(data: bytes) -> list[bytes]:
 
 
 @mutation(
-    "that its state is wrong a member knows in memory only: after a start it serves", level="node"
+    "divergence is not persisted, so a diverged member serves clients after a restart", level="node"
 )
 def wrong_state_forgotten(replace: Replace) -> None:
     replace(DataDirectory, "mark_diverged", lambda *_: None)
 
 
-@mutation(
-    "a snapshot that heals is loaded although it is ahead of what the core hands over", level="node"
-)
+@mutation("a repair snapshot is loaded although it is ahead of the applied log", level="node")
 def healed_ahead_of_the_log(replace: Replace) -> None:
-    def restore_at_once(self: SnapshotInstaller) -> None:
+    def restore_immediately(self: SnapshotInstaller) -> None:
         if self._snapshot is not None:
             self._restore(self._snapshot)
 
-    replace(SnapshotInstaller, "_advance", restore_at_once)
+    replace(SnapshotInstaller, "_advance", restore_immediately)
 
 
-@mutation("nobody compares what it hears of other states with its own", level="node")
+@mutation("state digests from other members are never compared", level="node")
 def states_not_compared(replace: Replace) -> None:
     replace(Digests, "_judge", lambda *_: frozenset())
 
 
-@mutation("who gives no proof at all has given no wrong one, and is let in", level="node")
+@mutation("a peer that sends no proof is accepted", level="node")
 def nothing_proves_the_secret(replace: Replace) -> None:
     is_proven = Transcript.is_proven
 
@@ -215,6 +213,6 @@ def nothing_proves_the_secret(replace: Replace) -> None:
     replace(Transcript, "is_proven", trust)
 
 
-@mutation("a proof says nothing of the connection that it was given on", level="node")
+@mutation("authentication proofs are not bound to the connection", level="node")
 def proof_good_for_every_connection(replace: Replace) -> None:
     replace(Transcript, "add", lambda _self, body: body)

@@ -1,7 +1,6 @@
-"""Deliberate bugs in what clients are told: too early, of another moment, or of another's state.
+"""Injected bugs in client responses: premature, with the wrong zxid, or from stale state.
 
-What the members agree on stays right, so these are for the checkers that know only what clients heard. What
-goes into the engine and comes out of it is changed on its way. To be used in tests only.
+The replicated state stays correct, so only the checkers that observe clients can catch these bugs.
 """
 
 import struct
@@ -17,25 +16,25 @@ from raftkeeper.raft import Entry, Ready
 
 _LENGTH = struct.Struct(">i")
 _CONNECT = struct.Struct(">iqiq")
-"""How a connect request begins: version, last zxid seen, timeout, session."""
+"""The start of a connect request: version, last zxid seen, timeout and session ID."""
 _REQUEST = struct.Struct(">ii")
-"""How a request begins: xid, operation."""
+"""A request header: xid and opcode."""
 _REPLY = struct.Struct(">iqi")
-"""How an answer begins: xid, zxid, error. Events have a negative xid, the answer to a connect has 0."""
+"""A response header: xid, zxid and error. The xid is negative for events and 0 for a connect response."""
 _EXPIRED = struct.pack(">iiqi16x?", 0, 0, 0, 16, False)
 _WRITES = (wire.CREATE2, wire.SET_DATA, wire.DELETE)
 
 
-@mutation("a leader answers when its own disk has an entry, and not when a majority has")
+@mutation("a leader acknowledges a write once it is durable locally, before it commits")
 def answered_before_it_is_committed(replace: Replace) -> None:
     persist, persisted = CoreNode._persist, CoreNode.persisted
 
     def remember(self: CoreNode, ready: Ready) -> None:
-        self.__dict__.setdefault("_unanswered", []).append((ready.number, ready.entries))
+        self.__dict__.setdefault("_pending", []).append((ready.number, ready.entries))
         persist(self, ready)
 
-    def answer(self: CoreNode, number: int) -> None:
-        waiting: list[tuple[int, tuple[Entry, ...]]] = self.__dict__["_unanswered"]
+    def response(self: CoreNode, number: int) -> None:
+        waiting: list[tuple[int, tuple[Entry, ...]]] = self.__dict__["_pending"]
         assert isinstance(self.world.clients, CoreClients)
         while waiting and waiting[0][0] <= number:
             for entry in waiting.pop(0)[1]:
@@ -43,10 +42,10 @@ def answered_before_it_is_committed(replace: Replace) -> None:
         persisted(self, number)
 
     replace(CoreNode, "_persist", remember)
-    replace(CoreNode, "persisted", answer)
+    replace(CoreNode, "persisted", response)
 
 
-@mutation("all writes of an entry are answered with the zxid of its last", level="node")
+@mutation("all writes in an entry report the zxid of the last one", level="node")
 def one_zxid_for_an_entry(replace: Replace) -> None:
     def apply(self: WatchedEngine, index: int, payload: bytes, now_us: int) -> bool:
         finished = self._engine.apply(index, payload, now_us)
@@ -68,40 +67,40 @@ def one_zxid_for_an_entry(replace: Replace) -> None:
     replace(WatchedEngine, "take_replies", take_replies)
 
 
-@mutation("a write is answered with the zxid that its node had when it came in", level="node")
+@mutation("a write reports the zxid that its node had when the request arrived", level="node")
 def writes_dated_when_they_came_in(replace: Replace) -> None:
-    _date_when_they_came_in(replace, _WRITES)
+    _report_arrival_zxid(replace, _WRITES)
 
 
-@mutation("a read that waited is answered with the zxid of when it came in", level="node")
+@mutation("a queued read reports the zxid that its node had when the request arrived", level="node")
 def reads_dated_when_they_came_in(replace: Replace) -> None:
-    _date_when_they_came_in(replace, (wire.GET_DATA,))
+    _report_arrival_zxid(replace, (wire.GET_DATA,))
 
 
-@mutation("reads come from a cache that hears only of writes through its own node", level="node")
+@mutation("reads use a cache that only local writes invalidate", level="node")
 def reads_from_a_stale_cache(replace: Replace) -> None:
     def feed(self: WatchedEngine, conn: int, data: bytes, now_us: int) -> bytes:
-        if _is_first(self, conn, data):
+        if _is_connect_request(self, conn, data):
             return self._engine.feed(conn, data, now_us)
         cache: dict[str, bytes] = self.__dict__.setdefault("_cache", {})
-        asked: dict[int, str] = {}
+        requested: dict[int, str] = {}
         for xid, operation, path in _requests(data):
             if operation == wire.GET_DATA:
-                asked[xid] = path
+                requested[xid] = path
             elif operation in _WRITES:
                 cache.pop(path, None)
-        answers = wire.take_frames(bytearray(self._engine.feed(conn, data, now_us)))
-        for at, answer in enumerate(answers):
-            xid, _, error = _REPLY.unpack_from(answer)
-            if xid in asked and not error:
-                cached = cache.setdefault(asked[xid], answer[_REPLY.size :])
-                answers[at] = answer[: _REPLY.size] + cached
-        return _join(answers)
+        responses = wire.take_frames(bytearray(self._engine.feed(conn, data, now_us)))
+        for at, response in enumerate(responses):
+            xid, _, error = _REPLY.unpack_from(response)
+            if xid in requested and not error:
+                cached = cache.setdefault(requested[xid], response[_REPLY.size :])
+                responses[at] = response[: _REPLY.size] + cached
+        return _join(responses)
 
     replace(WatchedEngine, "feed", feed)
 
 
-@mutation("ephemerals go when the connection does, and not when the session does", level="node")
+@mutation("ephemeral znodes are deleted on disconnect instead of on session expiry", level="node")
 def ephemerals_go_with_the_connection(replace: Replace) -> None:
     def disconnect(self: WatchedEngine, conn: int) -> None:
         engine = self._engine
@@ -117,10 +116,10 @@ def ephemerals_go_with_the_connection(replace: Replace) -> None:
     replace(WatchedEngine, "disconnect", disconnect)
 
 
-@mutation("a node takes a session that it has not heard of yet for an expired one", level="node")
+@mutation("a lagging node reports a session that it does not know yet as expired", level="node")
 def unknown_session_told_expired(replace: Replace) -> None:
     def feed(self: WatchedEngine, conn: int, data: bytes, now_us: int) -> bytes:
-        if _is_first(self, conn, data):
+        if _is_connect_request(self, conn, data):
             session = _CONNECT.unpack_from(data, _LENGTH.size)[-1]
             if session and session not in {known for known, _, _ in self._engine.sessions()}:
                 return _join([_EXPIRED])
@@ -129,9 +128,9 @@ def unknown_session_told_expired(replace: Replace) -> None:
     replace(WatchedEngine, "feed", feed)
 
 
-def _date_when_they_came_in(replace: Replace, operations: tuple[int, ...]) -> None:
+def _report_arrival_zxid(replace: Replace, operations: tuple[int, ...]) -> None:
     def feed(self: WatchedEngine, conn: int, data: bytes, now_us: int) -> bytes:
-        if not _is_first(self, conn, data):
+        if not _is_connect_request(self, conn, data):
             known: dict[tuple[int, int], int] = self.__dict__.setdefault("_came_in", {})
             for xid, operation, _ in _requests(data):
                 if operation in operations:
@@ -148,17 +147,17 @@ def _date_when_they_came_in(replace: Replace, operations: tuple[int, ...]) -> No
     replace(WatchedEngine, "take_replies", take_replies)
 
 
-def _is_first(engine: WatchedEngine, conn: int, data: bytes) -> bool:
-    """Whether these bytes are the connect request: a simulated client sends it by itself."""
-    greeted: set[int] = engine.__dict__.setdefault("_greeted", set())
-    if not data or conn in greeted:
+def _is_connect_request(engine: WatchedEngine, conn: int, data: bytes) -> bool:
+    """Return whether `data` is the connect request, which simulated clients always send separately."""
+    connected: set[int] = engine.__dict__.setdefault("_greeted", set())
+    if not data or conn in connected:
         return False
-    greeted.add(conn)
+    connected.add(conn)
     return True
 
 
 def _requests(data: bytes) -> list[tuple[int, int, str]]:
-    """(xid, operation, path) of each that has a path."""
+    """Return the (xid, opcode, path) of each write and getData request."""
     found = []
     for body in wire.take_frames(bytearray(data)):
         xid, operation = _REQUEST.unpack_from(body)
@@ -172,7 +171,7 @@ def _requests(data: bytes) -> list[tuple[int, int, str]]:
 def _change_zxids(
     replies: list[tuple[int, bytes]], change: Callable[[int, int, int], int]
 ) -> list[tuple[int, bytes]]:
-    """`change` of (connection, xid, zxid) in each answer to a request."""
+    """Replace the zxid in each response with `change(connection, xid, zxid)`."""
     changed = []
     for conn, data in replies:
         frames = wire.take_frames(bytearray(data))
