@@ -18,9 +18,9 @@ import argparse
 import sys
 from pathlib import Path
 
-from e2e import provider
-from e2e.home import progress
-from e2e.shell import CommandFailed, MissingTool
+from e2e.framework import provider
+from e2e.framework.cache import progress
+from e2e.framework.shell import CommandFailed, MissingTool
 from harness.polling import WaitTimeoutError
 
 EXIT_MISSING = 3
@@ -55,7 +55,7 @@ def _do(cluster: provider.Provider, command: str, values: list[str]) -> None:
     if command == "check":
         cluster.check()
     elif command == "prepare":
-        from e2e import images
+        from e2e.framework import images
 
         cluster.prepare()
         images.build()
@@ -70,7 +70,7 @@ def _do(cluster: provider.Provider, command: str, values: list[str]) -> None:
         for value in values:
             cluster.load_image(Path(value).resolve())
     elif command == "images":
-        from e2e import images
+        from e2e.framework import images
 
         images.provide(cluster)
     elif command in {"operator", "life", "operator-cost"}:
@@ -82,10 +82,10 @@ def _do(cluster: provider.Provider, command: str, values: list[str]) -> None:
 
 
 def _show(cluster: provider.Provider, command: str) -> None:
-    from e2e import images
-    from e2e.api import api_of
-    from e2e.operator_release import Operator
-    from e2e.shows import cost, life, life_picture
+    from e2e.demos import cost, life, life_picture
+    from e2e.framework import images
+    from e2e.framework.api import api_of
+    from e2e.framework.operator_release import Operator
 
     if command == "operator":
         with api_of(cluster.kubectl, cluster.kubeconfig) as api:

@@ -138,7 +138,7 @@ def test_every_reason_belongs_to_a_condition() -> None:
     assert {reason for reasons in REASONS.values() for reason in reasons} == set(Reason)
 
 
-REFUSED = ROOT / "tests" / "e2e" / "specs" / "refused.yaml"
+REFUSED = ROOT / "tests" / "e2e" / "specs" / "invalid.yaml"
 # Messages of the API server itself, for types and limits.
 GENERIC = ("should ", "Duplicate value", "Required value", "unknown field")
 

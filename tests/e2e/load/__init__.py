@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from e2e.api import Api, ApiError, Object
+from e2e.framework.api import Api, ApiError, Object
 from harness.polling import wait_until
 
 HERE = Path(__file__).resolve().parent

@@ -3,8 +3,8 @@
 import json
 from pathlib import Path
 
-from e2e.api import Api, Object, path_of
-from e2e.images import NODE_IMAGE
+from e2e.framework.api import Api, Object, path_of
+from e2e.framework.images import NODE_IMAGE
 from harness.polling import wait_until
 
 PROGRAM = Path(__file__).resolve().parent / "probe.py"

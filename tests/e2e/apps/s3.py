@@ -1,0 +1,120 @@
+"""An S3-compatible object store (`rclone serve s3`) in one pod. It verifies request signatures."""
+
+from pathlib import Path
+
+from e2e.framework import archive
+from e2e.framework.api import Api, Object
+from e2e.framework.cache import built_once
+from e2e.framework.ensemble import is_ready
+from e2e.providers.local.binaries import binary
+from harness.polling import wait_until
+
+IMAGE = "localhost/s3:rclone"
+POD = "s3"
+PORT = 9000
+BUCKET = "backups"
+CREDENTIALS = "s3-credentials"
+KEY_ID = "AWS_ACCESS_KEY_ID"
+SECRET = "AWS_SECRET_ACCESS_KEY"
+START_TIMEOUT_S = 60
+
+
+def image() -> Path:
+    """Return the image archive."""
+    program = binary("rclone")
+
+    def write(target: Path) -> None:
+        archive.write(target, IMAGE, {"/rclone": program}, ["/rclone"], user="10001")
+
+    return built_once("images", "s3.tar", bytes(program), write)
+
+
+class ObjectStore:
+    """The pod, its Service, and the Secret with its credentials."""
+
+    def __init__(self, api: Api, namespace: str) -> None:
+        self._api = api
+        self._namespace = namespace
+
+    def start(self) -> None:
+        """Start the store and wait until it is ready."""
+        credentials = {KEY_ID: "keeper", SECRET: "not-a-secret-beyond-this-test"}
+        self.make_secret(CREDENTIALS, credentials)
+        self._api.create("pods", self._namespace, _pod())
+        service = {
+            "metadata": {"name": POD},
+            "spec": {"selector": {"app": POD}, "ports": [{"port": PORT}]},
+        }
+        self._api.create("services", self._namespace, service)
+
+        def serves() -> bool:
+            return is_ready(self._api.get("pods", self._namespace, POD))
+
+        wait_until(
+            serves,
+            "the object store to be ready",
+            timeout_s=START_TIMEOUT_S,
+            interval_s=0.25,
+            retry_on=(AssertionError,),
+        )
+
+    def make_secret(self, name: str, values: dict[str, str]) -> None:
+        """Create a credentials Secret."""
+        body = {"metadata": {"name": name}, "stringData": values}
+        self._api.create("secrets", self._namespace, body)
+
+    def destination(self, prefix: str, secret: str = CREDENTIALS) -> Object:
+        """Return a destination for a RaftKeeperBackup."""
+        endpoint = f"http://{POD}.{self._namespace}.svc:{PORT}"
+        return {
+            "s3": {
+                "bucket": BUCKET,
+                "prefix": prefix,
+                "endpoint": endpoint,
+                "credentialsSecret": secret,
+            }
+        }
+
+
+def _pod() -> Object:
+    # Directories under /data are buckets, so the cache must be elsewhere.
+    args = ["serve", "s3", "/data", f"--addr=:{PORT}", "--config=/dev/null", "--cache-dir=/cache"]
+    args.append(f"--auth-key=$({KEY_ID}),$({SECRET})")
+    environment = [
+        {"name": name, "valueFrom": {"secretKeyRef": {"name": CREDENTIALS, "key": name}}}
+        for name in (KEY_ID, SECRET)
+    ]
+    return {
+        "metadata": {"name": POD, "labels": {"app": POD}},
+        "spec": {
+            "terminationGracePeriodSeconds": 1,
+            "automountServiceAccountToken": False,
+            "securityContext": {
+                "runAsNonRoot": True,
+                "runAsUser": 10001,
+                "fsGroup": 10001,
+                "seccompProfile": {"type": "RuntimeDefault"},
+            },
+            "containers": [
+                {
+                    "name": POD,
+                    "image": IMAGE,
+                    "imagePullPolicy": "Never",
+                    "args": args,
+                    "env": environment,
+                    "readinessProbe": {"tcpSocket": {"port": PORT}, "periodSeconds": 1},
+                    "resources": {"requests": {"cpu": "10m", "memory": "64Mi"}},
+                    "securityContext": {
+                        "allowPrivilegeEscalation": False,
+                        "readOnlyRootFilesystem": True,
+                        "capabilities": {"drop": ["ALL"]},
+                    },
+                    "volumeMounts": [
+                        {"name": "bucket", "mountPath": f"/data/{BUCKET}"},
+                        {"name": "cache", "mountPath": "/cache"},
+                    ],
+                }
+            ],
+            "volumes": [{"name": "bucket", "emptyDir": {}}, {"name": "cache", "emptyDir": {}}],
+        },
+    }

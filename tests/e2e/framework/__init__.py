@@ -1,0 +1,1 @@
+"""Cluster-independent building blocks of the end-to-end tests."""

@@ -1,0 +1,35 @@
+"""Builds minimal Debian root file systems, used as base images when no registry is reachable."""
+
+from collections.abc import Sequence
+from pathlib import Path
+
+from e2e.framework.cache import built_once, progress
+from e2e.framework.shell import require, run
+
+RELEASE = "bookworm"
+# Downloading and installing a hundred packages takes two minutes on a slow disk.
+MAKE_TIMEOUT_S = 900
+PACK_TIMEOUT_S = 300
+# Exclude kernel file systems, apt caches and documentation.
+EXCLUDED = (
+    *("./proc/*", "./sys/*", "./dev/*", "./var/cache/apt/*", "./var/lib/apt/lists/*"),
+    *("./usr/share/doc/*", "./usr/share/locale/*", "./usr/share/man/*"),
+)
+
+
+def root(name: str, packages: Sequence[str]) -> Path:
+    """Return a cached tar archive of Debian with these packages. Building it requires root."""
+    inputs = " ".join([RELEASE, *packages, *EXCLUDED]).encode()
+
+    def make(target: Path) -> None:
+        progress(f"building a Debian root file system with {', '.join(packages)}")
+        require(["debootstrap", "tar"], ["debootstrap"])
+        directory = target.with_suffix(".root")
+        run("rm", "-rf", "--one-file-system", directory)
+        args = ["debootstrap", "--variant=minbase", f"--include={','.join(packages)}", RELEASE]
+        run(*args, directory, timeout_s=MAKE_TIMEOUT_S)
+        excluded = [word for pattern in EXCLUDED for word in ("--exclude", pattern)]
+        run("tar", "-c", "-f", target, *excluded, "-C", directory, ".", timeout_s=PACK_TIMEOUT_S)
+        run("rm", "-rf", "--one-file-system", directory)
+
+    return built_once("debian", f"{name}.tar", inputs, make)

@@ -1,0 +1,238 @@
+"""Manages a RaftKeeperCluster as a user would, observing only its status and its pods."""
+
+import threading
+from collections.abc import Callable
+from contextlib import closing
+from dataclasses import dataclass
+from typing import Any, Self, TypeVar
+
+from e2e.framework.api import Api, ApiError, Object
+from harness.polling import wait_until
+
+Found = TypeVar("Found")
+
+CLIENT_PORT = 2181
+CLUSTER_LABEL = "raftkeeper.io/cluster"
+KIND = "raftkeeperclusters"
+# Starting three members can take a minute on two busy CPUs.
+READY_TIMEOUT_S = 180
+# Timeout for adding or restarting one member, including the operator's delays.
+STEP_TIMEOUT_S = 180
+WATCH_INTERVAL_S = 0.3
+# Small resource requests and short delays, to keep the tests fast.
+DEFAULTS: Object = {
+    "replicas": 3,
+    # Allows five members on three nodes.
+    "placement": {"nodeAntiAffinity": "Preferred"},
+    "storage": {"data": {"size": "1Gi"}},
+    "resources": {"requests": {"cpu": "20m", "memory": "64Mi"}},
+    "upgrade": {"minHealthySeconds": 2, "progressDeadline": "60s"},
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Member:
+    """An entry of status.members."""
+
+    id: int
+    pod: str
+    role: str
+    state: str
+    zone: str
+
+
+class Ensemble:
+    """One RaftKeeperCluster."""
+
+    def __init__(self, api: Api, namespace: str, name: str, image: str) -> None:
+        self.api = api
+        self.namespace = namespace
+        self.name = name
+        self.image = image
+
+    def apply(self, **spec: Any) -> None:
+        """Create the cluster, taking omitted fields from DEFAULTS."""
+        repository, _, tag = self.image.rpartition(":")
+        image = {"repository": repository, "tag": tag}
+        body = {
+            "apiVersion": "raftkeeper.io/v1",
+            "kind": "RaftKeeperCluster",
+            "metadata": {"name": self.name},
+            "spec": {**DEFAULTS, "image": image, **spec},
+        }
+        self.api.create(KIND, self.namespace, body)
+
+    def change(self, **spec: Any) -> None:
+        """Apply a merge patch to the spec."""
+        self.api.patch(KIND, self.namespace, self.name, {"spec": spec})
+
+    def annotate(self, **annotations: str | None) -> None:
+        """Set raftkeeper.io/NAME annotations. A value of None removes the annotation."""
+        named = {f"raftkeeper.io/{key.replace('_', '-')}": v for key, v in annotations.items()}
+        body = {"metadata": {"annotations": named}}
+        self.api.patch(KIND, self.namespace, self.name, body)
+
+    def scale(self, replicas: int) -> None:
+        """Scale through the scale subresource, as kubectl and autoscalers do."""
+        body = {"spec": {"replicas": replicas}}
+        self.api.patch(KIND, self.namespace, self.name, body, part="scale")
+
+    def delete(self) -> None:
+        """Delete the cluster and wait for its finalizer to complete."""
+        self.api.delete(KIND, self.namespace, self.name)
+        self.wait(
+            "the cluster to be deleted",
+            lambda: self.api.find(KIND, self.namespace, self.name) is None,
+        )
+
+    def status(self) -> Object:
+        found: Object = self.api.get(KIND, self.namespace, self.name).get("status", {})
+        return found
+
+    def members(self) -> list[Member]:
+        return [
+            Member(item["id"], item["pod"], item["role"], item["state"], item.get("zone", ""))
+            for item in self.status().get("members", [])
+        ]
+
+    def voters(self) -> list[Member]:
+        return [member for member in self.members() if member.role in {"leader", "follower"}]
+
+    def leader(self) -> str:
+        """Return the leader's pod name. Raise AssertionError if there is no leader."""
+        pod = (self.status().get("leader") or {}).get("pod")
+        assert pod, "there is no leader"
+        return str(pod)
+
+    def condition(self, kind: str) -> Object:
+        """Return a status condition. Raise AssertionError if it is not set yet."""
+        for item in self.status().get("conditions", []):
+            if item["type"] == kind:
+                found: Object = item
+                return found
+        raise AssertionError(f"there is no condition {kind} yet")
+
+    def pods(self) -> list[Object]:
+        """Return the member pods that are not terminating, sorted by name."""
+        pods = self.api.list("pods", self.namespace, f"{CLUSTER_LABEL}={self.name}")
+        mine = [pod for pod in pods if "deletionTimestamp" not in pod["metadata"]]
+        members = [pod for pod in mine if owner_kind(pod) == "StatefulSet"]
+        return sorted(members, key=name_of)
+
+    def claims(self) -> dict[str, str]:
+        """Return the UIDs of the members' volume claims by name."""
+        claims = self.api.list(
+            "persistentvolumeclaims", self.namespace, f"{CLUSTER_LABEL}={self.name}"
+        )
+        return {name_of(claim): claim["metadata"]["uid"] for claim in claims}
+
+    def addresses(self, port: int = CLIENT_PORT) -> list[str]:
+        """Return the client address of each pod."""
+        return [f"{pod['status']['podIP']}:{port}" for pod in self.pods()]
+
+    @property
+    def host(self) -> str:
+        """The Service that clients connect to."""
+        return f"{self.name}.{self.namespace}.svc"
+
+    def wait(
+        self, what: str, check: Callable[[], Found | None], timeout_s: float = STEP_TIMEOUT_S
+    ) -> Found:
+        """Wait for a condition. The timeout error includes the cluster's status."""
+        try:
+            return wait_until(
+                check,
+                f"{self.name}: {what}",
+                timeout_s=timeout_s,
+                interval_s=0.5,
+                retry_on=(AssertionError,),
+            )
+        except AssertionError as error:
+            found = self.api.find(KIND, self.namespace, self.name) or {}
+            status = found.get("status", {})
+            summary = {key: status.get(key) for key in ("phase", "ready", "plan", "members")}
+            raise AssertionError(f"{error}\nstatus: {summary}") from error
+
+    def wait_settled(self, replicas: int, timeout_s: float = READY_TIMEOUT_S) -> None:
+        """Wait until `replicas` voters are healthy and up to date, and the operator is idle."""
+        self.wait(f"{replicas} healthy voters", lambda: self.check_settled(replicas), timeout_s)
+
+    def check_settled(self, replicas: int) -> bool:
+        """Return True if the cluster has converged, or raise an AssertionError that explains why not."""
+        cluster = self.api.get(KIND, self.namespace, self.name)
+        status = cluster.get("status", {})
+        seen, current = status.get("observedGeneration", 0), cluster["metadata"]["generation"]
+        assert seen == current, f"observed generation is {seen}, expected {current}"
+        members = self.members()
+        healthy = [m for m in self.voters() if m.state == "Healthy"]
+        assert len(healthy) == len(members) == replicas, f"members: {members}"
+        pods = self.pods()
+        ready = [name_of(pod) for pod in pods if is_ready(pod)]
+        assert len(ready) == len(pods) == replicas, f"Ready: {ready} of {len(pods)} pods"
+        self.leader()
+        plan = status.get("plan") or {}
+        assert not plan.get("action"), f"pending action: {plan}"
+        for kind in ("Ready", "SizeAligned", "Upgraded"):
+            condition = self.condition(kind)
+            assert condition["status"] == "True", f"{kind}: {condition.get('reason')}"
+        return True
+
+
+class AvailabilityWatch:
+    """Records the largest set of pods that are unavailable at the same time.
+
+    A pod that is added by a scale-up is counted only after it has been ready once.
+    """
+
+    def __init__(self, ensemble: Ensemble) -> None:
+        self._ensemble = ensemble
+        self._stop = threading.Event()
+        self._thread = threading.Thread(target=self._watch, daemon=True)
+        self._been_ready: set[str] = set()
+        self.most_unavailable: list[str] = []
+        self.samples = 0
+
+    def __enter__(self) -> Self:
+        self._thread.start()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._stop.set()
+        self._thread.join()
+        assert self.samples > 0, "the watch took no samples"
+
+    def _watch(self) -> None:
+        with closing(self._ensemble.api):
+            while not self._stop.wait(WATCH_INTERVAL_S):
+                self._sample()
+
+    def _sample(self) -> None:
+        try:
+            pods = self._ensemble.pods()
+        except (ApiError, OSError):
+            return  # the API server is restarting
+        self.samples += 1
+        ready = {name_of(pod) for pod in pods if is_ready(pod)}
+        self._been_ready |= ready
+        unavailable = sorted(self._been_ready - ready)
+        if len(unavailable) > len(self.most_unavailable):
+            self.most_unavailable = unavailable
+
+
+def name_of(item: Object) -> str:
+    return str(item["metadata"]["name"])
+
+
+def owner_kind(item: Object) -> str:
+    """Return the kind of the object's owner, or '' if it has none."""
+    owners = item["metadata"].get("ownerReferences") or [{"kind": ""}]
+    return str(owners[0]["kind"])
+
+
+def is_ready(pod: Object) -> bool:
+    conditions = pod.get("status", {}).get("conditions", [])
+    return any(item["type"] == "Ready" and item["status"] == "True" for item in conditions)
+
+
+def image_of(pod: Object) -> str:
+    return str(pod["spec"]["containers"][0]["image"])

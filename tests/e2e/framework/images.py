@@ -1,0 +1,115 @@
+"""Builds the node and operator images as archives that a cluster can load.
+
+Without a registry, the base image is built from Debian packages.
+"""
+
+import hashlib
+import os
+from pathlib import Path
+
+from e2e.framework import archive, debian
+from e2e.framework.cache import REPOSITORY, home, progress
+from e2e.framework.docker import Engine, engine
+from e2e.framework.provider import Provider, choose_name
+from e2e.framework.shell import run
+
+REGISTRY = os.environ.get("RAFTKEEPER_E2E_REGISTRY", "").rstrip("/")
+"""The registry that holds the images, or '' if they are built locally and loaded onto the nodes."""
+LOCAL_REGISTRY = "localhost"
+NODE_IMAGE = f"{REGISTRY or LOCAL_REGISTRY}/raftkeeper:dev"
+NEXT_NODE_IMAGE = f"{REGISTRY or LOCAL_REGISTRY}/raftkeeper:next"
+OPERATOR_IMAGE = f"{REGISTRY or LOCAL_REGISTRY}/raftkeeper-operator:dev"
+TARGETS = {"node": NODE_IMAGE, "operator": OPERATOR_IMAGE}
+
+DEFAULT_BASE = "python:3.11-slim-bookworm"
+LOCAL_BASE = "localhost/raftkeeper-base:bookworm"
+# The packages that the official base image has, and those that the Dockerfile needs.
+BASE_PACKAGES = ("python3", "python3-venv", "ca-certificates", "tini")
+WHEELS_TIMEOUT_S = 1200
+
+
+def provide(provider: Provider) -> None:
+    """Build and load the node and operator images, unless a registry provides them."""
+    if not REGISTRY:
+        for made in build():
+            provider.load_image(made)
+
+
+def provide_next(provider: Provider) -> None:
+    """Build and load the image that the upgrade tests use, unless a registry provides it."""
+    if not REGISTRY:
+        node, _ = build()
+        provider.load_image(next_version(node))
+
+
+def build() -> list[Path]:
+    """Return the archives of both images, rebuilding them if their inputs have changed."""
+    run("make", "wheels", cwd=REPOSITORY, timeout_s=WHEELS_TIMEOUT_S)
+    key = _key()
+    archives = {target: home() / "images" / f"{target}-{key}.tar" for target in TARGETS}
+    if all(path.exists() for path in archives.values()):
+        return list(archives.values())
+    with engine() as docker:
+        base = _base(docker)
+        for target, path in archives.items():
+            _build_one(docker, base, target, path)
+    _delete_stale_archives(set(archives.values()))
+    return list(archives.values())
+
+
+def next_version(node_archive: Path) -> Path:
+    """Return a copy of the node's image named NEXT_NODE_IMAGE."""
+    target = node_archive.with_name(node_archive.name.replace("node-", "next-"))
+    if not target.exists():
+        unfinished = target.with_suffix(".unfinished")
+        archive.renamed(node_archive, unfinished, NEXT_NODE_IMAGE)
+        unfinished.rename(target)
+    return target
+
+
+def _build_one(docker: Engine, base: str, target: str, path: Path) -> None:
+    progress(f"building the image {TARGETS[target]}")
+    path.parent.mkdir(parents=True, exist_ok=True)
+    args = ["build", "--target", target, "--tag", TARGETS[target], "--build-arg", f"BASE={base}"]
+    if base == LOCAL_BASE:
+        args += ["--network", "none"]  # so that the build cannot download anything
+    docker.call(*args, REPOSITORY)
+    unfinished = path.with_suffix(".unfinished")
+    docker.call("save", "--output", unfinished, TARGETS[target])
+    unfinished.rename(path)
+
+
+def _base(docker: Engine) -> str:
+    """Return the configured base image, an available one, or one built from Debian packages."""
+    named = os.environ.get("RAFTKEEPER_E2E_BASE")
+    if named:
+        return named
+    known = docker.call("images", "--format", "{{.Repository}}:{{.Tag}}").split()
+    for image in (LOCAL_BASE, DEFAULT_BASE):
+        if image in known:
+            return image
+    # The local provider is meant for machines that cannot reach a registry.
+    if choose_name() != "local":
+        return DEFAULT_BASE
+    packed = debian.root("base", BASE_PACKAGES)
+    docker.call("import", packed, LOCAL_BASE)
+    return LOCAL_BASE
+
+
+def _key() -> str:
+    """Return a digest of the image inputs: the Dockerfile, the wheels and the base image name."""
+    digest = hashlib.sha256()
+    wheels = sorted((REPOSITORY / "dist" / "wheels").rglob("*.whl"))
+    for path in [REPOSITORY / "Dockerfile", *wheels]:
+        digest.update(path.name.encode())
+        digest.update(hashlib.sha256(path.read_bytes()).digest())
+    digest.update(os.environ.get("RAFTKEEPER_E2E_BASE", "").encode())
+    return digest.hexdigest()[:12]
+
+
+def _delete_stale_archives(kept: set[Path]) -> None:
+    """Delete the archives of earlier builds, which take hundreds of megabytes each."""
+    for target in (*TARGETS, "next"):
+        for path in (home() / "images").glob(f"{target}-*.tar"):
+            if path not in kept:
+                path.unlink()

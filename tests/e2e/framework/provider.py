@@ -1,0 +1,100 @@
+"""The interface between the tests and a Kubernetes cluster, and provider selection."""
+
+import os
+import shutil
+from pathlib import Path
+from typing import Protocol
+
+from e2e.framework.shell import MissingTool, succeeds
+
+CHOICE = "RAFTKEEPER_E2E_PROVIDER"
+NAMES = ("local", "kind", "kubeconfig")
+
+
+class Unsupported(Exception):
+    """The provider does not support an operation. Tests that need it are skipped."""
+
+
+class Provider(Protocol):
+    """A Kubernetes cluster with at least three zones."""
+
+    @property
+    def name(self) -> str: ...
+
+    @property
+    def kubeconfig(self) -> Path:
+        """The kubeconfig of an administrator."""
+
+    @property
+    def kubectl(self) -> list[str]:
+        """A kubectl command that is compatible with the cluster's version."""
+
+    @property
+    def helm(self) -> list[str]:
+        """The command for Helm."""
+
+    @property
+    def storage_class(self) -> str:
+        """A storage class that binds a volume when its pod is scheduled."""
+
+    @property
+    def enforces_policies(self) -> bool:
+        """Whether NetworkPolicies are enforced."""
+
+    @property
+    def zones(self) -> list[str]:
+        """The values of topology.kubernetes.io/zone."""
+
+    def check(self) -> None:
+        """Raise MissingTool, with installation instructions, if a prerequisite is missing."""
+
+    def prepare(self) -> None:
+        """Build everything that `up` needs, without starting it."""
+
+    def up(self) -> bool:
+        """Start the cluster. Return False if it was already running."""
+
+    def down(self) -> None:
+        """Remove everything that `up` created. Idempotent."""
+
+    def load_image(self, archive: Path) -> None:
+        """Load a `docker save` archive onto every node."""
+
+    def stop_zone(self, zone: str) -> None:
+        """Simulate a power failure in a zone. Raise Unsupported for external clusters."""
+
+    def start_zone(self, zone: str) -> None:
+        """Start a stopped zone and wait until its nodes are ready."""
+
+    def collect_logs(self, target: Path) -> None:
+        """Write the logs of the cluster's components to `target`."""
+
+    def status(self) -> str:
+        """Return a human-readable status."""
+
+
+def choose_name() -> str:
+    """Return RAFTKEEPER_E2E_PROVIDER, or else `kind` if it is usable and `local` if it is not."""
+    if name := os.environ.get(CHOICE):
+        return name
+    installed = all(map(shutil.which, ("docker", "kind", "kubectl", "helm")))
+    return "kind" if installed and succeeds("docker", "info", timeout_s=20) else "local"
+
+
+def choose() -> Provider:
+    """Return the provider that `choose_name` selects."""
+    name = choose_name()
+    # Import lazily, because the providers import this module.
+    if name == "local":
+        from e2e.providers.local.cluster import LocalCluster
+
+        return LocalCluster()
+    if name == "kind":
+        from e2e.providers.kind import KindCluster
+
+        return KindCluster()
+    if name == "kubeconfig":
+        from e2e.providers.existing import ExistingCluster
+
+        return ExistingCluster()
+    raise MissingTool(f"unknown provider {name!r} in {CHOICE}: expected one of {', '.join(NAMES)}")

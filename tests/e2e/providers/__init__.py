@@ -1,0 +1,1 @@
+"""The Kubernetes clusters that the end-to-end tests can run on."""

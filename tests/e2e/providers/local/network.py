@@ -1,0 +1,180 @@
+"""Addresses, routes and firewall rules of the local cluster, including network partitions.
+
+Each pod has a point-to-point link to the host (the `ptp` CNI plugin), so all traffic between pods
+passes the host's FORWARD chain. Our rules are in dedicated chains.
+"""
+
+import json
+from ipaddress import ip_address, ip_network
+from pathlib import Path
+
+from e2e.framework.shell import CommandFailed, run, succeeds
+from e2e.providers.local.layout import (
+    CONTROL_PLANE_ADDRESS,
+    NODES,
+    POD_NETWORK,
+    Node,
+    state,
+)
+
+CHAIN = "RAFTKEEPER-E2E"
+# Filters traffic between pods. `policies.py` maintains its rules.
+POLICY_CHAIN = f"{CHAIN}-POLICY"
+# The prefix of kube-proxy's chains. This assumes that no other Kubernetes runs on the host.
+PROXY_CHAINS = ("KUBE-",)
+FORWARDING = Path("/proc/sys/net/ipv4/ip_forward")
+
+
+def up() -> None:
+    """Add the node addresses to the host and enable forwarding for the pod network."""
+    for address in _addresses():
+        run("ip", "address", "replace", f"{address}/32", "dev", "lo")
+    remembered = state() / "ip_forward.before"
+    if not remembered.exists():
+        remembered.write_text(FORWARDING.read_text())
+    FORWARDING.write_text("1\n")
+    for table, parent in (("filter", "FORWARD"), ("filter", "INPUT"), ("filter", "OUTPUT")):
+        _hook(table, parent)
+    if not succeeds("iptables", "-w", "-n", "-L", POLICY_CHAIN):
+        run("iptables", "-w", "-N", POLICY_CHAIN)
+    _ensure("filter", f"{CHAIN}-FORWARD", ["-j", POLICY_CHAIN])
+    # Docker may have set the policy of FORWARD to DROP, so our packets are accepted here.
+    for direction in ("-s", "-d"):
+        _ensure("filter", f"{CHAIN}-FORWARD", [direction, POD_NETWORK, "-j", "ACCEPT"])
+    _hook("nat", "POSTROUTING")
+    outside = ["-s", POD_NETWORK, "!", "-d", "10.0.0.0/8", "-j", "MASQUERADE"]
+    _ensure("nat", f"{CHAIN}-POSTROUTING", outside)
+    for node in NODES:
+        _write_cni(node)
+
+
+def partition(node: Node) -> None:
+    """Silently drop all traffic between the node's pods and everything else."""
+    for rule in _cut_rules(node):
+        for chain in ("INPUT", "OUTPUT", "FORWARD"):
+            if not succeeds("iptables", "-w", "-C", f"{CHAIN}-{chain}", *rule):
+                run("iptables", "-w", "-I", f"{CHAIN}-{chain}", "1", *rule)
+
+
+def reconnect(node: Node) -> None:
+    """Undo `partition`."""
+    for rule in _cut_rules(node):
+        for chain in ("INPUT", "OUTPUT", "FORWARD"):
+            while succeeds("iptables", "-w", "-D", f"{CHAIN}-{chain}", *rule):
+                pass
+
+
+def down() -> None:
+    """Remove everything that `up` and kube-proxy added."""
+    for parent in ("FORWARD", "INPUT", "OUTPUT"):
+        _unhook("filter", parent)
+    if succeeds("iptables", "-w", "-F", POLICY_CHAIN):
+        run("iptables", "-w", "-X", POLICY_CHAIN)
+    _unhook("nat", "POSTROUTING")
+    for table in ("filter", "nat", "mangle"):
+        _remove_proxy_chains(table)
+    _remove_pod_links()
+    present = run("ip", "-o", "address", "show", "dev", "lo")
+    for address in _addresses():
+        if f" {address}/32" in present:
+            run("ip", "address", "del", f"{address}/32", "dev", "lo")
+    remembered = state() / "ip_forward.before"
+    if remembered.exists():
+        FORWARDING.write_text(remembered.read_text())
+        remembered.unlink()
+
+
+def _addresses() -> list[str]:
+    return [CONTROL_PLANE_ADDRESS, *(node.address for node in NODES)]
+
+
+def _cut_rules(node: Node) -> list[list[str]]:
+    inside = node.pod_network
+    return [
+        ["-s", inside, "!", "-d", inside, "-j", "DROP"],
+        ["!", "-s", inside, "-d", inside, "-j", "DROP"],
+    ]
+
+
+def _hook(table: str, parent: str) -> None:
+    """Create our chain and insert it at the top of `parent`."""
+    chain = f"{CHAIN}-{parent}"
+    if not succeeds("iptables", "-w", "-t", table, "-n", "-L", chain):
+        run("iptables", "-w", "-t", table, "-N", chain)
+    if not succeeds("iptables", "-w", "-t", table, "-C", parent, "-j", chain):
+        run("iptables", "-w", "-t", table, "-I", parent, "1", "-j", chain)
+
+
+def _unhook(table: str, parent: str) -> None:
+    chain = f"{CHAIN}-{parent}"
+    while succeeds("iptables", "-w", "-t", table, "-D", parent, "-j", chain):
+        pass
+    if succeeds("iptables", "-w", "-t", table, "-F", chain):
+        run("iptables", "-w", "-t", table, "-X", chain)
+
+
+def _ensure(table: str, chain: str, rule: list[str]) -> None:
+    if not succeeds("iptables", "-w", "-t", table, "-C", chain, *rule):
+        run("iptables", "-w", "-t", table, "-A", chain, *rule)
+
+
+def _remove_pod_links() -> None:
+    """Delete the links of former pods. Their stale routes would break new pods with the same IP."""
+    inside = ip_network(POD_NETWORK)
+    for line in run("ip", "-o", "-4", "route", "show").splitlines():
+        args = line.split()
+        try:
+            ours = ip_address(args[0]) in inside
+        except ValueError:
+            continue  # a network, or `default`
+        if ours and "dev" in args:
+            # The link may already have disappeared with its network namespace.
+            succeeds("ip", "link", "delete", args[args.index("dev") + 1])
+
+
+def _remove_proxy_chains(table: str) -> None:
+    """Remove kube-proxy's chains. Its own `--cleanup` leaves some behind."""
+    try:
+        lines = run("iptables", "-w", "-t", table, "-S").splitlines()
+    except CommandFailed:
+        return  # the kernel has no such table, so there is nothing to remove
+    chains = [
+        line.split()[1]
+        for line in lines
+        if line.startswith("-N ") and line.split()[1].startswith(PROXY_CHAINS)
+    ]
+    if not chains:
+        return
+    for line in lines:
+        args = line.split()
+        jumps_in = any(chain in args[2:] for chain in chains)
+        if args[0] == "-A" and args[1] not in chains and jumps_in:
+            rule = line.replace("-A ", "-D ", 1)
+            # iptables prints comments with shell quoting, so let a shell parse the rule.
+            run("sh", "-c", f"iptables -w -t {table} {rule}")
+    for chain in chains:
+        run("iptables", "-w", "-t", table, "-F", chain)
+    for chain in chains:
+        run("iptables", "-w", "-t", table, "-X", chain)
+
+
+def _write_cni(node: Node) -> None:
+    content = {
+        "cniVersion": "0.4.0",
+        "name": f"raftkeeper-e2e-{node.name}",
+        "plugins": [
+            {
+                "type": "ptp",
+                "ipam": {
+                    "type": "host-local",
+                    "ranges": [[{"subnet": node.pod_network}]],
+                    "routes": [{"dst": "0.0.0.0/0"}],
+                    "dataDir": str(node.directory / "addresses"),
+                },
+            },
+            {"type": "portmap", "capabilities": {"portMappings": True}},
+        ],
+    }
+    directory = node.directory / "cni"
+    directory.mkdir(parents=True, exist_ok=True)
+    (directory / "10-pods.conflist").write_text(json.dumps(content, indent=1))

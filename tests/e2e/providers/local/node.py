@@ -1,0 +1,214 @@
+"""One node of the local cluster: its containerd, kubelet and cgroups."""
+
+import json
+import time
+from pathlib import Path
+
+from e2e.framework.shell import CommandFailed, run
+from e2e.providers.local import network
+from e2e.providers.local.binaries import binary
+from e2e.providers.local.layout import (
+    CGROUPS,
+    DNS_SERVICE_ADDRESS,
+    Node,
+    certificates,
+    kubeconfig,
+)
+from e2e.providers.local.processes import Processes, kill_cgroup
+
+PAUSE_IMAGE = "localhost/pause:1"
+CONTAINERD_TIMEOUT_S = 30.0
+# A path of a Unix socket has at most 107 characters; containerd adds ".ttrpc".
+SOCKET_PATH_MAX = 100
+
+
+def start(node: Node, processes: Processes) -> None:
+    """Start containerd and the kubelet without waiting for the node to register."""
+    start_containerd(node, processes)
+    start_kubelet(node, processes)
+
+
+def start_containerd(node: Node, processes: Processes) -> None:
+    """Start containerd and wait until it responds, so that images can be loaded."""
+    if len(str(node.socket)) > SOCKET_PATH_MAX:
+        raise ValueError(
+            f"{node.socket} is too long for a socket; set RAFTKEEPER_E2E_HOME to a shorter path"
+        )
+    _make_cgroups(node)
+    config = node.directory / "containerd.toml"
+    config.write_text(_containerd_config(node))
+    processes.start(
+        f"{node.name}-containerd",
+        ["containerd", "--config", str(config)],
+        cgroup=node.daemons_cgroup,
+    )
+    deadline = time.monotonic() + CONTAINERD_TIMEOUT_S
+    while True:
+        try:
+            ctr(node, "version", timeout_s=5)
+            return
+        except CommandFailed:
+            if time.monotonic() > deadline or not processes.is_running(f"{node.name}-containerd"):
+                raise
+            time.sleep(0.2)
+
+
+def start_kubelet(node: Node, processes: Processes) -> None:
+    """Start the kubelet. The node's containerd must be running."""
+    config = node.directory / "kubelet.json"
+    config.write_text(json.dumps(_kubelet_config(node), indent=1))
+    node.volumes.mkdir(parents=True, exist_ok=True)
+    processes.start(
+        f"{node.name}-kubelet",
+        [
+            str(binary("kubelet")),
+            f"--config={config}",
+            f"--kubeconfig={kubeconfig(node.name)}",
+            f"--root-dir={node.directory / 'kubelet'}",
+            f"--cert-dir={node.directory / 'kubelet-pki'}",
+            f"--hostname-override={node.name}",
+            f"--node-ip={node.address}",
+            f"--node-labels=topology.kubernetes.io/zone={node.zone}",
+        ],
+        cgroup=node.daemons_cgroup,
+    )
+
+
+def power_off(node: Node, processes: Processes) -> None:
+    """Simulate a power failure: drop the node's traffic and kill its processes with SIGKILL."""
+    network.partition(node)
+    for daemon in ("kubelet", "containerd"):
+        processes.stop(f"{node.name}-{daemon}", force=True)
+    kill_node_processes(node)
+
+
+def kill_node_processes(node: Node) -> None:
+    """Kill the node's containers and their shims."""
+    kill_cgroup(node.daemons_cgroup)
+    kill_cgroup(CGROUPS / "pids" / node.pods_cgroup.lstrip("/"))
+
+
+def remove(node: Node) -> None:
+    """Unmount the node's container and volume mounts, and remove its cgroups."""
+    mounts = [
+        args[1].replace("\\040", " ")
+        for args in map(str.split, Path("/proc/mounts").read_text().splitlines())
+        if Path(args[1]).is_relative_to(node.directory)
+    ]
+    for mount in sorted(mounts, key=len, reverse=True):
+        run("umount", "--lazy", mount)
+    for namespace in (node.directory / "addresses").glob("*/10.*"):
+        namespace.unlink()
+    # In hybrid cgroup mode, the container runtime also creates v2 groups.
+    names = [*hierarchies(), "unified"]
+    groups = [CGROUPS / hierarchy / node.pods_cgroup.lstrip("/") for hierarchy in names]
+    for group in [*groups, node.daemons_cgroup]:
+        _remove_group(group)
+
+
+def ctr(node: Node, *args: str | Path, timeout_s: float = 60) -> str:
+    """Run ctr in the containerd namespace that Kubernetes uses."""
+    return run("ctr", "-a", node.socket, "-n", "k8s.io", *args, timeout_s=timeout_s)
+
+
+def hierarchies() -> list[str]:
+    """Return the names of the host's cgroup v1 hierarchies."""
+    return sorted(
+        path.name
+        for path in CGROUPS.iterdir()
+        if path.is_dir() and not path.is_symlink() and (path / "cgroup.procs").exists()
+        if path.name != "unified"
+    )
+
+
+def _make_cgroups(node: Node) -> None:
+    for hierarchy in hierarchies():
+        group = CGROUPS / hierarchy / node.pods_cgroup.lstrip("/")
+        group.mkdir(parents=True, exist_ok=True)
+        if hierarchy != "cpuset":
+            continue
+        # A new cpuset group accepts no process until it has CPUs and memory nodes.
+        for directory in (group.parent, group):
+            for name in ("cpuset.cpus", "cpuset.mems"):
+                (directory / name).write_text((directory.parent / name).read_text())
+    node.daemons_cgroup.mkdir(parents=True, exist_ok=True)
+
+
+def _remove_group(group: Path) -> None:
+    if not group.exists():
+        return
+    for inner in sorted((path for path in group.rglob("*") if path.is_dir()), reverse=True):
+        inner.rmdir()
+    group.rmdir()
+
+
+def _kubelet_config(node: Node) -> dict[str, object]:
+    return {
+        "apiVersion": "kubelet.config.k8s.io/v1beta1",
+        "kind": "KubeletConfiguration",
+        "address": node.address,
+        "healthzBindAddress": node.address,
+        "authentication": {
+            "anonymous": {"enabled": False},
+            "webhook": {"enabled": True},
+            "x509": {"clientCAFile": str(certificates() / "ca.crt")},
+        },
+        "authorization": {"mode": "Webhook"},
+        "containerRuntimeEndpoint": f"unix://{node.socket}",
+        "cgroupDriver": "cgroupfs",
+        "cgroupRoot": node.pods_cgroup,
+        # The kubelet does not own the host's cgroups and must not enforce limits on them.
+        "enforceNodeAllocatable": [],
+        "failCgroupV1": False,
+        "failSwapOn": False,
+        "clusterDomain": "cluster.local",
+        "clusterDNS": [DNS_SERVICE_ADDRESS],
+        "podLogsDir": str(node.directory / "pod-logs"),
+        "volumePluginDir": str(node.directory / "volume-plugins"),
+        "staticPodPath": "",
+        "nodeStatusUpdateFrequency": "4s",
+        "nodeLeaseDurationSeconds": 12,
+        # The disk is shared with other programs, so high usage must not cause evictions.
+        "imageGCHighThresholdPercent": 100,
+        "evictionHard": {"memory.available": "100Mi", "nodefs.available": "1%"},
+        "serializeImagePulls": False,
+        "registerWithTaints": [],
+        "maxPods": 110,
+        # Restart containers without backoff, because the tests kill them often.
+        "featureGates": {"KubeletCrashLoopBackOffMax": True},
+        "crashLoopBackOff": {"maxContainerRestartPeriod": "1s"},
+        "syncFrequency": "10s",
+    }
+
+
+def _containerd_config(node: Node) -> str:
+    """Return containerd's configuration.
+
+    `restrict_oom_score_adj` is required without CAP_SYS_RESOURCE. Otherwise every sandbox fails
+    with "can't get final child's PID from pipe: EOF".
+    """
+    return f"""version = 2
+root = "{node.directory}/containerd"
+state = "{node.directory}/containerd-state"
+disabled_plugins = ["io.containerd.snapshotter.v1.btrfs", "io.containerd.snapshotter.v1.zfs",
+  "io.containerd.snapshotter.v1.devmapper", "io.containerd.snapshotter.v1.aufs",
+  "io.containerd.tracing.processor.v1.otlp"]
+[grpc]
+  address = "{node.socket}"
+[plugins."io.containerd.internal.v1.opt"]
+  path = "{node.directory}/containerd-opt"
+[plugins."io.containerd.grpc.v1.cri"]
+  sandbox_image = "{PAUSE_IMAGE}"
+  restrict_oom_score_adj = true
+  disable_apparmor = true
+  netns_mounts_under_state_dir = true
+  stream_server_address = "{node.address}"
+  stream_server_port = "0"
+[plugins."io.containerd.grpc.v1.cri".cni]
+  bin_dir = "/usr/lib/cni"
+  conf_dir = "{node.directory}/cni"
+[plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc]
+  runtime_type = "io.containerd.runc.v2"
+[plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc.options]
+  SystemdCgroup = false
+"""

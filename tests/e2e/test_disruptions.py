@@ -1,0 +1,105 @@
+"""Tests of the operator during node drains and in a crowded namespace."""
+
+import threading
+
+from e2e.framework.api import Api, Object
+from e2e.framework.ensemble import AvailabilityWatch, Ensemble, image_of, is_ready, name_of
+from e2e.framework.images import NEXT_NODE_IMAGE, NODE_IMAGE
+from e2e.framework.provider import Provider
+from e2e.framework.shell import run
+from e2e.load import Load
+
+DRAIN_TIMEOUT_S = 240
+ROLLOUT_TIMEOUT_S = 420
+UNRELATED_PODS = 3_000
+CREATORS = 8
+
+
+def test_node_drain_during_an_upgrade_disrupts_one_member_at_a_time(
+    ensemble: Ensemble, load: Load, provider: Provider, next_image: str
+) -> None:
+    # Use a unique name, because the drain's selector applies to all namespaces.
+    ensemble = Ensemble(ensemble.api, ensemble.namespace, "drained", ensemble.image)
+    ensemble.apply()
+    ensemble.wait_settled(3)
+    leader = ensemble.leader()
+    node = next(pod for pod in ensemble.pods() if name_of(pod) == leader)["spec"]["nodeName"]
+    zone = next(member.zone for member in ensemble.members() if member.pod == leader)
+    load.start(ensemble.host, NODE_IMAGE, avoid_zone=zone)
+    kubectl = [*provider.kubectl, f"--kubeconfig={provider.kubeconfig}"]
+    with AvailabilityWatch(ensemble) as watch:
+        ensemble.change(image={"tag": NEXT_NODE_IMAGE.rpartition(":")[2]})
+        try:
+            run(
+                *[*kubectl, "drain", node, f"--pod-selector=raftkeeper.io/cluster={ensemble.name}"],
+                *["--ignore-daemonsets", "--delete-emptydir-data", f"--timeout={DRAIN_TIMEOUT_S}s"],
+                timeout_s=DRAIN_TIMEOUT_S + 30,
+            )
+        finally:
+            run(*kubectl, "uncordon", node)
+
+        def all_upgraded() -> bool:
+            return [image_of(pod) for pod in ensemble.pods() if is_ready(pod)] == [next_image] * 3
+
+        ensemble.wait("every pod to run the new image", all_upgraded, ROLLOUT_TIMEOUT_S)
+        ensemble.wait_settled(3)
+    assert len(watch.most_unavailable) == 1, (
+        f"unavailable at the same time: {watch.most_unavailable}"
+    )
+    report = load.finish(ensemble.addresses())
+    assert report.counts["expired"] == 0, report
+    print(report)
+
+
+def test_cluster_scales_among_three_thousand_unrelated_pods(
+    ensemble: Ensemble, load: Load, api: Api
+) -> None:
+    failures: list[BaseException] = []
+
+    def create(first: int) -> None:
+        try:
+            for number in range(first, UNRELATED_PODS, CREATORS):
+                api.create("pods", ensemble.namespace, unrelated_pod(number))
+        except BaseException as error:
+            failures.append(error)
+        finally:
+            api.close()
+
+    threads = [threading.Thread(target=create, args=(first,)) for first in range(CREATORS)]
+    for thread in threads:
+        thread.start()
+    for thread in threads:
+        thread.join()
+    assert not failures, failures
+    ensemble.apply()
+    ensemble.wait_settled(3)
+    load.start(ensemble.host, NODE_IMAGE)
+    ensemble.scale(5)
+    ensemble.wait_settled(5)
+    left = api.list("pods", ensemble.namespace, "app=foreign")
+    assert len(left) == UNRELATED_PODS, "unrelated pods were deleted"
+    report = load.finish(ensemble.addresses())
+    assert report.counts["expired"] == 0, report
+    print(report)
+
+
+def unrelated_pod(number: int) -> Object:
+    """Return a pod that never runs, because it has a scheduling gate."""
+    return {
+        "metadata": {"name": f"foreign-{number}", "labels": {"app": "foreign"}},
+        "spec": {
+            "schedulingGates": [{"name": "example.com/never"}],
+            "automountServiceAccountToken": False,
+            "securityContext": {"runAsNonRoot": True, "seccompProfile": {"type": "RuntimeDefault"}},
+            "containers": [
+                {
+                    "name": "nothing",
+                    "image": NODE_IMAGE,
+                    "securityContext": {
+                        "allowPrivilegeEscalation": False,
+                        "capabilities": {"drop": ["ALL"]},
+                    },
+                }
+            ],
+        },
+    }

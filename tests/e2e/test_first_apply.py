@@ -1,0 +1,32 @@
+"""Tests that the status explains common mistakes in a spec, and that they can be corrected."""
+
+from e2e.framework.ensemble import Ensemble
+
+
+def test_mistyped_storage_class_can_be_corrected(ensemble: Ensemble) -> None:
+    """A claim that was never bound has no data, so it can be replaced."""
+    ensemble.apply(storage={"data": {"size": "1Gi", "storageClassName": "fst"}})
+
+    def is_named() -> bool:
+        message = ensemble.condition("StorageHealthy")["message"]
+        assert "there is no StorageClass fst" in message, message
+        return True
+
+    ensemble.wait("the status to name the storage class", is_named)
+    ensemble.change(storage={"data": {"storageClassName": None}})
+    ensemble.wait_settled(3)
+
+
+def test_status_explains_why_five_members_do_not_fit_on_three_nodes(ensemble: Ensemble) -> None:
+    ensemble.apply(placement={})
+    ensemble.wait_settled(3)
+    ensemble.scale(5)
+
+    def is_named() -> bool:
+        message = ensemble.status()["plan"]["message"]
+        assert "placement.nodeAntiAffinity is Required" in message, message
+        return True
+
+    ensemble.wait("the status to name the field", is_named)
+    ensemble.change(placement={"nodeAntiAffinity": "Preferred"})
+    ensemble.wait_settled(5, timeout_s=240)

@@ -1,0 +1,36 @@
+"""Tests of scaling under load."""
+
+import pytest
+
+from e2e.framework.ensemble import Ensemble
+from e2e.framework.images import NODE_IMAGE
+from e2e.load import Load
+
+
+@pytest.mark.ci
+def test_scaling_to_five_and_back_loses_no_session_or_write(ensemble: Ensemble, load: Load) -> None:
+    scale_there_and_back(ensemble, load, 5)
+
+
+def test_scaling_to_one_and_back_loses_no_session_or_write(ensemble: Ensemble, load: Load) -> None:
+    scale_there_and_back(ensemble, load, 1)
+
+
+def scale_there_and_back(ensemble: Ensemble, load: Load, replicas: int) -> None:
+    """Scale from three members to `replicas` and back, under load."""
+    ensemble.apply()
+    ensemble.wait_settled(3)
+    used = {member.id for member in ensemble.members()}
+    load.start(ensemble.host, NODE_IMAGE)
+    before = used
+    for wanted in (replicas, 3):
+        ensemble.scale(wanted)
+        ensemble.wait_settled(wanted, timeout_s=300)
+        load.wait_for_progress()
+        now = {member.id for member in ensemble.members()}
+        assert not (now - before) & used, f"a member ID was reused: {now}, used {used}"
+        before, used = now, used | now
+    assert len(used) == 3 + max(replicas - 3, 3 - replicas), f"more ids than members: {used}"
+    report = load.finish(ensemble.addresses())
+    assert report.counts["expired"] == 0, report
+    print(report)
