@@ -101,7 +101,7 @@ impl StateImport {
     }
 
     fn require_zxid(&mut self, zxid: i64) {
-        self.state.need(zxid);
+        self.state.require_zxid(zxid);
     }
 
     fn finish(&mut self, py: Python<'_>) -> PyResult<()> {
@@ -210,6 +210,6 @@ fn no_file() -> PyErr {
     PyValueError::new_err("no file is open")
 }
 
-fn to_engine_error(error: zookeeper_format::Damaged) -> PyErr {
+fn to_engine_error(error: zookeeper_format::Corrupt) -> PyErr {
     EngineError::new_err(error.to_string())
 }

@@ -12,7 +12,7 @@ impl AuthId {
     ///
     /// It matches no client, but makes `sasl` entries valid in ACLs, as on a ZooKeeper with that provider. Carrying it
     /// in the log entry keeps the result deterministic when members are configured differently.
-    pub fn knows_sasl() -> Self {
+    pub fn sasl_marker() -> Self {
         Self { scheme: "sasl".into(), id: "".into() }
     }
 }

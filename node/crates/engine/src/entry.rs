@@ -22,7 +22,7 @@ pub const FORMAT: u8 = 2;
 pub const FORMAT_MAX: u8 = FORMAT + ENFORCES_QUOTAS;
 const ENFORCES_QUOTAS: u8 = 1;
 /// Capacity that a builder keeps between batches: enough for ordinary ones, and less than a large write needs.
-const KEPT_BYTES_MAX: usize = 4 << 20;
+const RETAINED_BYTES_MAX: usize = 4 << 20;
 
 /// Options for applying an entry's requests. They are stored in the entry, so that members with different
 /// configurations or versions reach the same state.
@@ -51,13 +51,13 @@ const BATCH_HEADER_BYTES: usize = 4 + 4 + 8 + 8 + 4 + 2;
 
 /// An error in decoding an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum NoEntry {
+pub enum DecodeError {
     Malformed,
     /// The format byte is not supported by this version.
     Format(u8),
 }
 
-impl From<Malformed> for NoEntry {
+impl From<Malformed> for DecodeError {
     fn from(_: Malformed) -> Self {
         Self::Malformed
     }
@@ -116,10 +116,10 @@ impl<'a> Entry<'a> {
     ///
     /// # Errors
     /// Fails if the payload is malformed or has an unsupported format.
-    pub fn decode(payload: &'a [u8]) -> Result<Self, NoEntry> {
+    pub fn decode(payload: &'a [u8]) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(payload);
         let format = reader.u8()?;
-        let rules = Rules::of(format).ok_or(NoEntry::Format(format))?;
+        let rules = Rules::of(format).ok_or(DecodeError::Format(format))?;
         let time_ms = reader.i64()?;
         let mut batches = Vec::new();
         while !reader.is_empty() {
@@ -270,7 +270,7 @@ impl BatchBuilder {
         out.put_u16(self.auth_count);
         out.append(&mut self.auth);
         out.append(&mut self.requests);
-        self.requests.shrink_to(KEPT_BYTES_MAX);
+        self.requests.shrink_to(RETAINED_BYTES_MAX);
         let length = (out.len() - length_at - 4) as i32;
         patch_i32(out, length_at, length);
         self.auth_count = 0;
@@ -334,10 +334,10 @@ mod tests {
         let mut payload = begin_entry(77, Rules::default(), 0);
         for other in [0, 1, 4, 255] {
             payload[0] = other;
-            assert_eq!(Entry::decode(&payload).err(), Some(NoEntry::Format(other)));
+            assert_eq!(Entry::decode(&payload).err(), Some(DecodeError::Format(other)));
         }
-        assert_eq!(Entry::decode(&[]).err(), Some(NoEntry::Malformed));
-        assert_eq!(Entry::decode(&[FORMAT, 0]).err(), Some(NoEntry::Malformed));
+        assert_eq!(Entry::decode(&[]).err(), Some(DecodeError::Malformed));
+        assert_eq!(Entry::decode(&[FORMAT, 0]).err(), Some(DecodeError::Malformed));
     }
 
     #[test]

@@ -23,7 +23,7 @@ use crate::auth::AuthId;
 use crate::entry::{Batch, BatchId, Entry, Request};
 use crate::jute::Malformed;
 use crate::machine::{
-    CannotApply, ClusterIdentity, Effects, EventKind, Published, STEPS_PER_EVENT,
+    ApplyError, ClusterIdentity, Effects, EventKind, Published, STEPS_PER_EVENT,
     STEPS_PER_EVENT_SENT, Turn, Verdict,
 };
 use crate::ops;
@@ -145,11 +145,11 @@ impl Front {
             Some(progress) if index == self.machine.applied_index() => progress,
             Some(_) => {
                 let expected = self.machine.applied_index();
-                return Err(CannotApply::NotNext { expected, got: index }.into());
+                return Err(ApplyError::OutOfOrder { expected, got: index }.into());
             }
             None => {
                 self.begin(index, Some(entry.time_ms))?;
-                self.machine.follow(entry.rules);
+                self.machine.set_rules(entry.rules);
                 Progress::default()
             }
         };

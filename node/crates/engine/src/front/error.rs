@@ -2,32 +2,31 @@
 
 use std::borrow::Cow;
 
-use crate::entry::{FORMAT, FORMAT_MAX, NoEntry};
+use crate::entry::{DecodeError, FORMAT, FORMAT_MAX};
 use crate::jute::Malformed;
-use crate::machine::{CannotApply, Damaged, NoSuccessor};
+use crate::machine::{ApplyError, Corrupt, ForkError};
 
 /// The log and the state do not fit: the node must stop.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FatalError(pub Cow<'static, str>);
 
-impl From<CannotApply> for FatalError {
-    fn from(why: CannotApply) -> Self {
+impl From<ApplyError> for FatalError {
+    fn from(why: ApplyError) -> Self {
         Self(why.to_string().into())
     }
 }
 
-impl From<Damaged> for FatalError {
-    fn from(damaged: Damaged) -> Self {
-        let Damaged { offset, what } = damaged;
-        Self(format!("the snapshot is damaged at byte {offset}: {what}").into())
+impl From<Corrupt> for FatalError {
+    fn from(error: Corrupt) -> Self {
+        Self(error.to_string().into())
     }
 }
 
-impl From<NoSuccessor> for FatalError {
-    fn from(why: NoSuccessor) -> Self {
+impl From<ForkError> for FatalError {
+    fn from(why: ForkError) -> Self {
         match why {
-            NoSuccessor::NotBegun => Self("there is no cluster in this state".into()),
-            NoSuccessor::LastEpoch => Self("the highest epoch of zxids is in use".into()),
+            ForkError::NotBootstrapped => Self("there is no cluster in this state".into()),
+            ForkError::LastEpoch => Self("the highest epoch of zxids is in use".into()),
         }
     }
 }
@@ -38,11 +37,11 @@ impl From<Malformed> for FatalError {
     }
 }
 
-impl From<NoEntry> for FatalError {
-    fn from(why: NoEntry) -> Self {
+impl From<DecodeError> for FatalError {
+    fn from(why: DecodeError) -> Self {
         match why {
-            NoEntry::Malformed => Malformed.into(),
-            NoEntry::Format(format) => Self(
+            DecodeError::Malformed => Malformed.into(),
+            DecodeError::Format(format) => Self(
                 format!(
                     "the log entry has format {format}, and this program reads formats {FORMAT} \
                      to {FORMAT_MAX}: start the version of RaftKeeper that wrote it"

@@ -3,7 +3,7 @@
 use super::config::Config;
 use crate::error::ErrorCode;
 use crate::jute::{Malformed, Reader};
-use crate::machine::asks_for_ttl;
+use crate::machine::requests_ttl;
 use crate::ops;
 
 /// Who answers an operation that a client asks for.
@@ -91,7 +91,7 @@ pub fn disabled(config: &Config, op: i32, body: &[u8]) -> Option<ErrorCode> {
     if op == ops::RECONFIG && !config.reconfig_enabled {
         return Some(ErrorCode::RECONFIG_DISABLED);
     }
-    (!config.ttl_enabled && asks_for_ttl(op, body)).then_some(ErrorCode::UNIMPLEMENTED)
+    (!config.ttl_enabled && requests_ttl(op, body)).then_some(ErrorCode::UNIMPLEMENTED)
 }
 
 pub fn split_header(frame: &[u8]) -> Result<(i32, i32, &[u8]), Malformed> {

@@ -14,7 +14,7 @@ use crate::meter::Meter;
 use crate::store::{Version, Versions};
 
 use super::acl_index::AclIndex;
-use super::acl_list::{Entries, RawAcl, fix, is_world, matches};
+use super::acl_list::{Entries, RawAcl, is_world, matches, normalize};
 use super::digest;
 
 pub const READ: i32 = 1;
@@ -83,7 +83,7 @@ pub struct AclTable {
     lists_max: usize,
     /// Number of permission lookups, for tests.
     #[cfg(test)]
-    pub looks: core::cell::Cell<usize>,
+    pub lookups: core::cell::Cell<usize>,
 }
 
 impl AclTable {
@@ -100,7 +100,7 @@ impl AclTable {
             meter: Meter::default(),
             lists_max: LISTS_MAX,
             #[cfg(test)]
-            looks: core::cell::Cell::default(),
+            lookups: core::cell::Cell::default(),
         };
         table.insert(OPEN, OPEN_BYTES, 1);
         table
@@ -130,13 +130,17 @@ impl AclTable {
     }
 
     /// Validates the ACL of a request, expands `auth` entries, and returns its ID.
-    pub fn fix_up(&mut self, raw: RawAcl<'_>, auth: &[AuthId]) -> Result<u32, ErrorCode> {
+    pub fn validate_and_intern(
+        &mut self,
+        raw: RawAcl<'_>,
+        auth: &[AuthId],
+    ) -> Result<u32, ErrorCode> {
         let encoded = raw.encoded.ok_or(ErrorCode::INVALID_ACL)?;
         if encoded == OPEN_BYTES {
             return Ok(OPEN);
         }
         self.meter.charge(encoded.len() / 2);
-        let normalized = fix(encoded, auth)?;
+        let normalized = normalize(encoded, auth)?;
         self.meter.charge(normalized.len() / 2);
         self.intern(&normalized)
     }
@@ -284,7 +288,7 @@ impl AclTable {
             return ALL;
         }
         #[cfg(test)]
-        self.looks.set(self.looks.get() + 1);
+        self.lookups.set(self.lookups.get() + 1);
         let Some(list) = self.list_at(version, id) else { return ALL };
         if let Some(index) = &list.index {
             self.meter.charge(4 * index.sizes() + 10 * auth.len());
@@ -351,7 +355,7 @@ mod tests {
         let bytes = encode(entries);
         let mut table = AclTable::new();
         let raw = RawAcl::read(&mut Reader::new(&bytes)).map_err(ErrorCode::from)?;
-        table.fix_up(raw, auth).map(|id| table.encoded(id).to_vec())
+        table.validate_and_intern(raw, auth).map(|id| table.encoded(id).to_vec())
     }
 
     #[test]
@@ -360,7 +364,7 @@ mod tests {
         assert_eq!(bytes, OPEN_BYTES);
         let mut table = AclTable::new();
         let raw = RawAcl::read(&mut Reader::new(&bytes)).unwrap_or_else(|_| unreachable!());
-        assert_eq!(table.fix_up(raw, &[]), Ok(OPEN));
+        assert_eq!(table.validate_and_intern(raw, &[]), Ok(OPEN));
     }
 
     #[test]

@@ -78,7 +78,7 @@ pub fn matches(identity: &AuthId, entry: &Entry<'_>) -> bool {
 fn is_authenticated(identity: &AuthId) -> bool {
     match &*identity.scheme {
         "ip" | "world" | "super" => false,
-        "sasl" => !identity.id.is_empty(), // see `AuthId::knows_sasl`
+        "sasl" => !identity.id.is_empty(), // see `AuthId::sasl_marker`
         _ => true,
     }
 }
@@ -103,7 +103,7 @@ fn is_digest(id: &str) -> bool {
 pub const LIST_BYTES_MAX: usize = 64 * 1024;
 
 /// Validates an ACL, removes duplicate entries, expands `auth`, and returns the encoded result.
-pub fn fix(encoded: &[u8], auth: &[AuthId]) -> Result<Vec<u8>, ErrorCode> {
+pub fn normalize(encoded: &[u8], auth: &[AuthId]) -> Result<Vec<u8>, ErrorCode> {
     let mut seen = BTreeSet::new();
     let mut out = Vec::with_capacity(encoded.len());
     let mut count = 0;

@@ -20,7 +20,7 @@ pub struct Context<'a> {
     /// Whether writes that exceed a hard quota are rejected.
     pub enforces_quotas: bool,
     /// Whether TTL znodes are disabled on the member that received the request.
-    pub refuses_ttl: bool,
+    pub rejects_ttl: bool,
     /// Cache of the permissions granted to `auth`, by ACL ID. One multi can check the same ACL 45,000 times. ACL IDs
     /// are not reused within a request.
     pub granted: RefCell<BTreeMap<u32, i32>>,

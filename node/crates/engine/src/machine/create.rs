@@ -91,12 +91,12 @@ impl<'a> Create<'a> {
     }
 
     /// Returns whether the flags request a TTL. As in ZooKeeper, the opcode is ignored here.
-    pub const fn asks_for_ttl(&self) -> bool {
+    pub const fn requests_ttl(&self) -> bool {
         matches!(self.flags, TTL | TTL_SEQUENTIAL)
     }
 
     /// Returns whether the response includes a `Stat`.
-    pub const fn answers_stat(&self) -> bool {
+    pub const fn returns_stat(&self) -> bool {
         !matches!(self.op, ops::CREATE | ops::CREATE_IF_NOT_EXISTS)
     }
 
@@ -106,7 +106,7 @@ impl<'a> Create<'a> {
         context: &Context<'_>,
         effects: &mut Effects,
     ) -> Result<(), ErrorCode> {
-        if context.refuses_ttl && self.asks_for_ttl() {
+        if context.rejects_ttl && self.requests_ttl() {
             return Err(ErrorCode::UNIMPLEMENTED);
         }
         self.check_mode()?;
@@ -157,7 +157,7 @@ impl<'a> Create<'a> {
         };
         tree.create(parent, path, self.data, &meta)?;
         effects.body.put_string(path);
-        if self.answers_stat() {
+        if self.returns_stat() {
             // Return the initial Stat, even for a quota statistics znode that has already been updated.
             stat::put(&meta, self.data.map_or(0, <[u8]>::len), 0, &mut effects.body);
         }

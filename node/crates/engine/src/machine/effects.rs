@@ -9,12 +9,12 @@ use crate::error::ErrorCode;
 use crate::store::NodeId;
 
 /// Capacity that a buffer keeps between requests. One large request must not hold memory permanently.
-const KEPT_BYTES_MAX: usize = 64 * 1024;
+const RETAINED_BYTES_MAX: usize = 64 * 1024;
 
 /// Empties a buffer for reuse, and releases its excess capacity.
 pub(super) fn reset<T>(buffer: &mut Vec<T>) {
     buffer.clear();
-    buffer.shrink_to(KEPT_BYTES_MAX / size_of::<T>());
+    buffer.shrink_to(RETAINED_BYTES_MAX / size_of::<T>());
 }
 
 /// The type of a watch event. The values match the wire protocol.
@@ -110,7 +110,7 @@ impl Effects {
         self.zxid = 0;
         self.error = ErrorCode::OK;
         reset(&mut self.body);
-        self.forget_events();
+        self.clear_events();
         self.sessions_closed.clear();
         self.session_opened = None;
         self.attached = None;
@@ -123,14 +123,14 @@ impl Effects {
         self.error = error;
         self.moved = error == ErrorCode::SESSION_MOVED;
         reset(&mut self.body);
-        self.forget_events();
+        self.clear_events();
     }
 
-    pub(super) fn forget_events(&mut self) {
+    pub(super) fn clear_events(&mut self) {
         reset(&mut self.events);
         reset(&mut self.detached);
         self.paths.clear();
-        self.paths.shrink_to(KEPT_BYTES_MAX);
+        self.paths.shrink_to(RETAINED_BYTES_MAX);
     }
 
     /// Stores a path for later events and returns its range in `paths`.

@@ -37,6 +37,7 @@ mod describe;
 mod digest;
 mod effects;
 mod estimate;
+mod fork;
 mod import;
 mod ip;
 mod list_cache;
@@ -51,7 +52,6 @@ mod set;
 mod snapshot;
 mod stat;
 mod state_import;
-mod successor;
 #[cfg(test)]
 mod tests;
 mod tree;
@@ -78,6 +78,7 @@ pub use capacity::Capacity;
 pub use create::Create;
 pub use describe::describe;
 pub use effects::{Attached, Effects, Event, EventKind, SessionOpened};
+pub use fork::ForkError;
 pub use lists::Listing;
 pub use multi::{put_end, put_error, put_header, read_header};
 pub use path::CONFIG as CONFIG_PATH;
@@ -85,13 +86,12 @@ pub use publish::Published;
 pub use reads::{Query, Read, ReadRequest, Viewer, Zxids};
 pub use sessions::{CLUSTER_ID_BYTES, ClusterIdentity, SECRET_BYTES, SessionView};
 pub use set::SetAcl;
-pub use snapshot::Damaged;
+pub use snapshot::Corrupt;
 pub use stat::{Kind, put as put_stat};
 pub use state_import::{StateImport, ZnodeHash, no_hash};
-pub use successor::NoSuccessor;
 #[cfg(test)]
 pub use tests::import::record as import_record;
-pub use ttl::asks_for_ttl;
+pub use ttl::requests_ttl;
 pub use work::{
     EVENT as STEPS_PER_EVENT, EVENT_SENT as STEPS_PER_EVENT_SENT, PATH as STEPS_PER_PATH, Turn,
     WRITE_BYTES_MAX, WRITE_ZNODES_MAX,
@@ -105,22 +105,22 @@ pub const BEHIND_MS_MAX: i64 = 60 * 60 * 1000;
 
 /// A fatal error in applying an entry. The node must stop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum CannotApply {
+pub enum ApplyError {
     /// The entry's index does not follow the applied index.
-    NotNext { expected: u64, got: u64 },
+    OutOfOrder { expected: u64, got: u64 },
     /// A failed multi could not be rolled back because the store is full.
-    Stuck,
+    RollbackFailed,
     /// A restore was started but has not completed.
     Restoring,
 }
 
-impl fmt::Display for CannotApply {
+impl fmt::Display for ApplyError {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::NotNext { expected, got } => {
+            Self::OutOfOrder { expected, got } => {
                 write!(formatter, "cannot apply entry {got}: expected entry {expected}")
             }
-            Self::Stuck => {
+            Self::RollbackFailed => {
                 formatter.write_str("cannot roll back a failed multi: the store is full")
             }
             Self::Restoring => {
@@ -151,7 +151,7 @@ pub struct Machine {
     time_ms: i64,
     /// The rules of the current entry.
     rules: Rules,
-    is_stuck: bool,
+    rollback_failed: bool,
     phase: Phase,
     /// The zxid before the current request.
     zxid_before: i64,
@@ -184,7 +184,7 @@ impl Machine {
             zxid: 0,
             time_ms: 0,
             rules: Rules::default(),
-            is_stuck: false,
+            rollback_failed: false,
             phase: Phase::Idle,
             zxid_before: 0,
             multi: multi::Multi::default(),
@@ -209,16 +209,16 @@ impl Machine {
     ///
     /// # Errors
     /// Fails if `index` is out of order, a restore is in progress, or an earlier rollback failed.
-    pub fn begin(&mut self, index: u64, time_ms: Option<i64>) -> Result<(), CannotApply> {
+    pub fn begin(&mut self, index: u64, time_ms: Option<i64>) -> Result<(), ApplyError> {
         let expected = self.index.saturating_add(1);
-        if self.is_stuck {
-            return Err(CannotApply::Stuck);
+        if self.rollback_failed {
+            return Err(ApplyError::RollbackFailed);
         }
         if self.reading.is_some() {
-            return Err(CannotApply::Restoring);
+            return Err(ApplyError::Restoring);
         }
         if index != expected {
-            return Err(CannotApply::NotNext { expected, got: index });
+            return Err(ApplyError::OutOfOrder { expected, got: index });
         }
         self.index = index;
         if let Some(time_ms) = time_ms
@@ -226,12 +226,12 @@ impl Machine {
         {
             self.time_ms = time_ms;
         }
-        self.follow(Rules::default());
+        self.set_rules(Rules::default());
         Ok(())
     }
 
     /// Sets the rules for the requests of the current entry.
-    pub const fn follow(&mut self, rules: Rules) {
+    pub const fn set_rules(&mut self, rules: Rules) {
         self.rules = rules;
     }
 
@@ -324,7 +324,7 @@ impl Machine {
             session: self.sessions.check(request.session, owner),
             auth,
             enforces_quotas: self.rules.enforces_quotas,
-            refuses_ttl: request.op == ops::MULTI_WITHOUT_TTL,
+            rejects_ttl: request.op == ops::MULTI_WITHOUT_TTL,
             granted: RefCell::default(),
         };
         let (tree, body) = (&mut self.tree, &mut Reader::new(request.body));
@@ -343,9 +343,9 @@ impl Machine {
                 let multi = &mut self.multi;
                 return match multi.resume(tree, request.body, &context, effects, turn) {
                     Ok(finished) => Ok(finished),
-                    Err(multi::Failure::Refused(error)) => Err(error),
-                    Err(multi::Failure::Stuck) => {
-                        self.is_stuck = true;
+                    Err(multi::Failure::Rejected(error)) => Err(error),
+                    Err(multi::Failure::RollbackFailed) => {
+                        self.rollback_failed = true;
                         Err(ErrorCode::SYSTEM_ERROR)
                     }
                 };
@@ -385,7 +385,7 @@ impl Machine {
             None => import::Import::begin(request.body, &context, self.zxid_before)?,
         };
         if self.importers.insert(request.session) {
-            self.forget_ended_importers();
+            self.remove_closed_importers();
         }
         if import.decode(&self.tree, request.body, turn)? {
             self.zxid = self.zxid.max(import.zxid_floor);
@@ -398,7 +398,7 @@ impl Machine {
         Ok(false)
     }
 
-    fn forget_ended_importers(&mut self) {
+    fn remove_closed_importers(&mut self) {
         self.importers.retain(|session| self.sessions.live.contains_key(session));
     }
 
@@ -463,7 +463,7 @@ impl Machine {
         unused_ms: i64,
         budget: &mut usize,
     ) -> Option<(String, i64)> {
-        self.forget_ended_importers();
+        self.remove_closed_importers();
         if !self.importers.is_empty() {
             return None;
         }

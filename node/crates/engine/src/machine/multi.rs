@@ -52,7 +52,7 @@ impl<'a> Operation<'a> {
     /// Returns the opcode for the header of this operation's result.
     const fn result_op(&self) -> i32 {
         match self {
-            Self::Create(create) if create.answers_stat() => ops::CREATE2,
+            Self::Create(create) if create.returns_stat() => ops::CREATE2,
             Self::Create(create) => create.op,
             Self::Delete(_) => ops::DELETE,
             Self::SetData(_) => ops::SET_DATA,
@@ -91,7 +91,7 @@ impl<'a> Operation<'a> {
 }
 
 /// Returns the error of the operation that failed, given a multi response, or `None` if the multi succeeded.
-pub fn failure_in(response: &[u8]) -> Option<ErrorCode> {
+pub fn first_error(response: &[u8]) -> Option<ErrorCode> {
     let mut reader = Reader::new(response);
     while reader.i32().ok()? == ops::ERROR && !reader.bool().ok()? {
         let (error, _again) = (ErrorCode(reader.i32().ok()?), reader.i32().ok()?);
@@ -105,9 +105,9 @@ pub fn failure_in(response: &[u8]) -> Option<ErrorCode> {
 /// An error that aborts a multi as a whole.
 pub enum Failure {
     /// The client gets this error instead of per-operation results.
-    Refused(ErrorCode),
+    Rejected(ErrorCode),
     /// The rollback failed. The node must stop.
-    Stuck,
+    RollbackFailed,
 }
 
 /// The state of a multi in progress, which may span several turns.
@@ -147,7 +147,7 @@ impl Multi {
         let Progress { count, done, failed, .. } = progress;
         let is_finished = match failed {
             None => done == count && quota::resume(tree, turn),
-            Some(_) => tree.roll_back(turn).map_err(|_| Failure::Stuck)?,
+            Some(_) => tree.roll_back(turn).map_err(|_| Failure::RollbackFailed)?,
         };
         if !is_finished {
             self.0 = Some(progress);
@@ -159,11 +159,11 @@ impl Multi {
                 put_end(&mut effects.body);
             }
             Some(ErrorCode::SESSION_MOVED) => {
-                return Err(Failure::Refused(ErrorCode::SESSION_MOVED));
+                return Err(Failure::Rejected(ErrorCode::SESSION_MOVED));
             }
             Some(error) => {
                 effects.body.clear();
-                effects.forget_events();
+                effects.clear_events();
                 put_errors(done, error, count, &mut effects.body);
             }
         }
@@ -173,7 +173,7 @@ impl Multi {
 
 fn begin(tree: &mut Tree, body: &[u8]) -> Result<Progress, Failure> {
     let count =
-        count_operations(body).map_err(|_| Failure::Refused(ErrorCode::MARSHALLING_ERROR))?;
+        count_operations(body).map_err(|_| Failure::Rejected(ErrorCode::MARSHALLING_ERROR))?;
     tree.begin();
     tree.store.meter().charge_processing(body.len());
     Ok(Progress { count, done: 0, done_bytes: 0, subtree: None, failed: None })
@@ -221,10 +221,10 @@ impl Progress {
 }
 
 /// Returns whether any operation creates a TTL znode. A malformed multi is rejected later, when it is applied.
-pub fn asks_for_ttl(body: &[u8]) -> bool {
+pub fn requests_ttl(body: &[u8]) -> bool {
     let mut reader = Reader::new(body);
     while let Ok(Some(operation)) = next_operation(&mut reader) {
-        if matches!(operation, Operation::Create(create) if create.asks_for_ttl()) {
+        if matches!(operation, Operation::Create(create) if create.requests_ttl()) {
             return true;
         }
     }

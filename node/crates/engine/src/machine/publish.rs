@@ -132,7 +132,7 @@ impl Machine {
         publisher.next_ephemeral = id.0 + 1;
         let (path, is_second_pass) = (tree.path_of(id), publisher.sessions >= count);
         if is_second_pass || !quota::is_definition(&path) {
-            effects.forget_events();
+            effects.clear_events();
             (publisher.events, publisher.detached) = (0, 0);
             tree.quotas.is_paused = is_second_pass;
             if let Err(error) = delete::remove(tree, id, &path, *zxid, effects) {

@@ -79,14 +79,16 @@ impl Sessions {
     /// Returns `None` if the client has seen a later zxid than the import includes.
     pub fn zookeeper_password(&self, session: i64, last_zxid_seen: i64) -> Option<[u8; 16]> {
         let (origin, zxid) = self.get(session)?.owner;
-        let is_kept = origin == FOREIGN && session > 0 && zxid != 0;
+        let is_kept = origin == IMPORTED_ORIGIN && session > 0 && zxid != 0;
         (is_kept && last_zxid_seen <= zxid as i64).then(|| java_random(session ^ PASSWORD_SEED))
     }
 
     /// Lets clients resume imported sessions if their last seen zxid is at most `zxid`. With 0, none can be resumed.
-    pub(super) fn keep_foreign(&mut self, zxid: i64) {
+    pub(super) fn allow_imported_resume(&mut self, zxid: i64) {
         let mut digest = self.digest;
-        for (session, view) in self.live.iter_mut().filter(|(_, view)| view.owner.0 == FOREIGN) {
+        for (session, view) in
+            self.live.iter_mut().filter(|(_, view)| view.owner.0 == IMPORTED_ORIGIN)
+        {
             digest = digest.wrapping_sub(digest_of(*session, *view));
             view.owner.1 = zxid as u64;
             digest = digest.wrapping_add(digest_of(*session, *view));
@@ -175,14 +177,14 @@ impl Sessions {
     }
 
     /// Inserts or replaces an imported session.
-    pub(super) fn put_in(&mut self, session: i64, view: SessionView) {
-        self.take_out(session);
+    pub(super) fn insert_imported(&mut self, session: i64, view: SessionView) {
+        self.remove_imported(session);
         self.digest = self.digest.wrapping_add(digest_of(session, view));
         self.live.insert(session, view);
     }
 
     /// Removes an imported session.
-    pub(super) fn take_out(&mut self, session: i64) {
+    pub(super) fn remove_imported(&mut self, session: i64) {
         if let Some(view) = self.live.remove(&session) {
             self.digest = self.digest.wrapping_sub(digest_of(session, view));
         }
@@ -219,7 +221,7 @@ impl Sessions {
 }
 
 /// The origin of imported sessions that have not reconnected yet. No process has this origin.
-pub(super) const FOREIGN: u64 = 0;
+pub(super) const IMPORTED_ORIGIN: u64 = 0;
 /// The `superSecret` constant from which ZooKeeper derives session passwords.
 const PASSWORD_SEED: i64 = 0xB341_5C00;
 

@@ -42,14 +42,14 @@ const FRAME_BYTES_MAX: usize = 1 << 30;
 
 /// The byte offset and the reason at which restoring a snapshot failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Damaged {
+pub struct Corrupt {
     pub offset: u64,
-    pub what: &'static str,
+    pub reason: &'static str,
 }
 
-impl fmt::Display for Damaged {
+impl fmt::Display for Corrupt {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "corrupt snapshot at content offset {}: {}", self.offset, self.what)
+        write!(formatter, "corrupt snapshot at content offset {}: {}", self.offset, self.reason)
     }
 }
 
@@ -107,7 +107,7 @@ pub(super) struct SnapshotReader {
     /// The counts and the digest from the trailer.
     trailer: Option<(Counts, u64)>,
     verified: Verified,
-    failed: Option<Damaged>,
+    failed: Option<Corrupt>,
 }
 
 /// Progress of the verification after the last chunk.
@@ -190,7 +190,7 @@ impl Machine {
 
     pub fn snapshot_abort(&mut self) {
         if self.writing.take().is_some() {
-            self.tree.store.walk_abandon();
+            self.tree.store.walk_abort();
         }
     }
 
@@ -205,9 +205,9 @@ impl Machine {
     ///
     /// # Errors
     /// Fails if the snapshot is corrupt. The error persists until the next `restore_begin`.
-    pub fn restore_chunk(&mut self, data: &[u8]) -> Result<(), Damaged> {
+    pub fn restore_chunk(&mut self, data: &[u8]) -> Result<(), Corrupt> {
         let Some(mut reading) = self.reading.take() else {
-            return Err(Damaged { offset: 0, what: "no restore is in progress" });
+            return Err(Corrupt { offset: 0, reason: "no restore is in progress" });
         };
         let result = match reading.failed {
             Some(error) => Err(error),
@@ -218,15 +218,16 @@ impl Machine {
         result
     }
 
-    fn restore_frames(&mut self, reading: &mut SnapshotReader, data: &[u8]) -> Result<(), Damaged> {
+    fn restore_frames(&mut self, reading: &mut SnapshotReader, data: &[u8]) -> Result<(), Corrupt> {
         let mut pending = core::mem::take(&mut reading.pending);
         pending.extend_from_slice(data);
         let mut used = 0;
         while let Some(rest) = pending.get(used..) {
             let offset = reading.offset + used as u64;
-            let frame = next_frame(rest).map_err(|what| Damaged { offset, what })?;
+            let frame = next_frame(rest).map_err(|reason| Corrupt { offset, reason })?;
             let Some((tag, payload)) = frame else { break };
-            self.restore_frame(reading, tag, payload).map_err(|what| Damaged { offset, what })?;
+            self.restore_frame(reading, tag, payload)
+                .map_err(|reason| Corrupt { offset, reason })?;
             used += FRAME_HEADER_BYTES + payload.len();
         }
         pending.drain(..used);
@@ -239,15 +240,15 @@ impl Machine {
     ///
     /// # Errors
     /// Fails if the snapshot is incomplete or inconsistent.
-    pub fn restore_step(&mut self, znodes: u32) -> Result<bool, Damaged> {
+    pub fn restore_step(&mut self, znodes: u32) -> Result<bool, Corrupt> {
         let Some(mut reading) = self.reading.take() else {
-            return Err(Damaged { offset: 0, what: "no restore is in progress" });
+            return Err(Corrupt { offset: 0, reason: "no restore is in progress" });
         };
         let result = match reading.failed {
             Some(error) => Err(error),
             None => self
                 .verify_step(&mut reading, znodes)
-                .map_err(|what| Damaged { offset: reading.offset, what }),
+                .map_err(|reason| Corrupt { offset: reading.offset, reason }),
         };
         reading.failed = result.err();
         self.reading = Some(reading);
@@ -258,7 +259,7 @@ impl Machine {
     ///
     /// # Errors
     /// Fails if the snapshot is incomplete or inconsistent. The machine then rejects all entries.
-    pub fn restore_end(&mut self) -> Result<(), Damaged> {
+    pub fn restore_end(&mut self) -> Result<(), Corrupt> {
         while self.restore_step(u32::MAX)? {}
         self.reading = None;
         Ok(())
@@ -282,7 +283,7 @@ impl Machine {
                 Ok(true) => Verified::Nothing,
                 Ok(false) => Verified::Store(0),
             },
-            Verified::Store(from) => match self.tree.know_some(from, znodes) {
+            Verified::Store(from) => match self.tree.register_restored(from, znodes) {
                 Err(_) => return Err("a znode has an ACL that is not in the snapshot"),
                 Ok(Some(next)) => Verified::Store(next),
                 Ok(None) => {

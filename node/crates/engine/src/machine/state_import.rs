@@ -16,7 +16,7 @@ use crate::store::{Meta, NodeId, ROOT, Znode};
 use super::acl_list::RawAcl;
 use super::effects::Effects;
 use super::path::CONFIG;
-use super::sessions::{ClusterIdentity, FOREIGN, SessionView};
+use super::sessions::{ClusterIdentity, IMPORTED_ORIGIN, SessionView};
 use super::tree::Tree;
 use super::{CLUSTER_ID_BYTES, Machine, Published, SECRET_BYTES, Turn, acl, multi, quota};
 
@@ -119,7 +119,7 @@ impl StateImport {
             Some(id) if self.placeholders.remove(&id) => {
                 let tree = &mut self.machine.tree;
                 tree.store.set_data(id, data, meta).map_err(|_| STORE_FULL)?;
-                tree.know(id, meta, "");
+                tree.register(id, meta, "");
                 id
             }
             Some(_) => return Err("duplicate znode"),
@@ -130,7 +130,7 @@ impl StateImport {
             }
         };
         self.digest = self.digest.wrapping_add((self.hash)(path.as_bytes(), data, meta));
-        self.follow_time(meta.mtime);
+        self.advance_time(meta.mtime);
         Ok(id)
     }
 
@@ -140,8 +140,8 @@ impl StateImport {
     }
 
     pub fn put_session(&mut self, session: i64, timeout_ms: i32) {
-        let view = SessionView { timeout_ms, former_timeout_ms: 0, owner: (FOREIGN, 0) };
-        self.machine.sessions.put_in(session, view);
+        let view = SessionView { timeout_ms, former_timeout_ms: 0, owner: (IMPORTED_ORIGIN, 0) };
+        self.machine.sessions.insert_imported(session, view);
     }
 
     // ---- replaying a log of results
@@ -220,7 +220,7 @@ impl StateImport {
 
     /// Ends a session, and deletes its ephemeral znodes.
     pub fn end_session(&mut self, session: i64, zxid: i64) {
-        self.machine.sessions.take_out(session);
+        self.machine.sessions.remove_imported(session);
         let tree = &self.machine.tree;
         let owned = tree.ephemerals.get(&session).into_iter().flatten();
         let paths: Vec<String> = owned.map(|id| tree.path_of(*id)).collect();
@@ -230,7 +230,7 @@ impl StateImport {
     }
 
     /// Advances the state's time to at least `time_ms`.
-    pub fn follow_time(&mut self, time_ms: i64) {
+    pub fn advance_time(&mut self, time_ms: i64) {
         self.machine.time_ms = self.machine.time_ms.max(time_ms);
     }
 
@@ -251,7 +251,7 @@ impl StateImport {
         while machine.next_event(&mut effects, Turn::UNLIMITED) != Published::Finished {}
         (self.zxid, self.transactions) = (zxid, self.transactions + 1);
         match request.op {
-            ops::MULTI => multi::failure_in(&effects.body).unwrap_or(effects.error),
+            ops::MULTI => multi::first_error(&effects.body).unwrap_or(effects.error),
             _ => effects.error,
         }
     }
@@ -264,7 +264,7 @@ impl StateImport {
     }
 
     /// Makes `finish` fail unless the log reaches this zxid.
-    pub fn need(&mut self, zxid: i64) {
+    pub fn require_zxid(&mut self, zxid: i64) {
         self.required_zxid = self.required_zxid.max(zxid);
     }
 
@@ -273,7 +273,7 @@ impl StateImport {
     /// # Errors
     /// Same as [`Self::check_digest`].
     pub fn expect_digest(&mut self, zxid: i64, digest: u64) -> Result<(), ImportError> {
-        self.need(zxid);
+        self.require_zxid(zxid);
         self.check.expected = Some((zxid, digest));
         self.check_digest(None)
     }
@@ -341,7 +341,7 @@ impl StateImport {
         }
         quota::count_all(tree);
         machine.tree.acls.sweep();
-        machine.tree.digest = machine.tree.count_digest();
+        machine.tree.digest = machine.tree.compute_digest();
         (machine.zxid, machine.index) = (self.zxid, 1);
         machine.sessions.begin_after(ClusterIdentity {
             cluster_id: [0; CLUSTER_ID_BYTES],
@@ -353,7 +353,7 @@ impl StateImport {
     /// Lets clients resume their sessions, unless they have seen a later zxid. Call after `Machine::fork_cluster`,
     /// which makes all sessions unresumable.
     pub fn keep_sessions(&mut self) {
-        self.machine.sessions.keep_foreign(self.zxid);
+        self.machine.sessions.allow_imported_resume(self.zxid);
     }
 
     pub const fn machine(&mut self) -> &mut Machine {

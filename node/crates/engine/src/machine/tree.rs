@@ -89,7 +89,7 @@ impl Tree {
     pub fn fresh(seed: u64) -> Self {
         let mut tree = Self::bare(seed);
         let _ = tree.add_special();
-        tree.digest = tree.count_digest();
+        tree.digest = tree.compute_digest();
         tree
     }
 
@@ -140,7 +140,7 @@ impl Tree {
     /// Validates and expands the ACL of a request, and returns its id. A new ACL adds to the size of the write.
     pub fn intern_acl(&mut self, raw: RawAcl<'_>, auth: &[AuthId]) -> Result<u32, ErrorCode> {
         let count = self.acls.count();
-        let id = self.acls.fix_up(raw, auth)?;
+        let id = self.acls.validate_and_intern(raw, auth)?;
         if self.acls.count() > count {
             self.write_size.bytes += self.acls.encoded(id).len();
         }
@@ -248,7 +248,7 @@ impl Tree {
         // The extra use keeps an unchanged ACL from counting as released.
         self.acls.add_use(meta.acl);
         self.unregister(id, &before);
-        self.know(id, meta, "");
+        self.register(id, meta, "");
         self.acls.drop_use(meta.acl);
         self.charge_quota(path, growth);
         Ok(())
@@ -337,7 +337,7 @@ impl Tree {
     }
 
     /// Recomputes the digest from all znodes.
-    pub fn count_digest(&self) -> u64 {
+    pub fn compute_digest(&self) -> u64 {
         let mut path = Vec::new();
         let parts = self.store.ids().map(|id| self.digest_at(id, &mut path));
         parts.fold(0, u64::wrapping_add)
@@ -361,12 +361,12 @@ impl Tree {
         let id =
             self.store.insert(parent, name, data, meta).map_err(|_| ErrorCode::SYSTEM_ERROR)?;
         self.lists.get_mut().invalidate(parent);
-        self.know(id, meta, name);
+        self.register(id, meta, name);
         Ok(id)
     }
 
     /// Adds a stored znode to the derived indexes.
-    pub(super) fn know(&mut self, id: NodeId, meta: &Meta, name: &str) {
+    pub(super) fn register(&mut self, id: NodeId, meta: &Meta, name: &str) {
         self.acls.add_use(meta.acl);
         match Kind::of(meta.owner) {
             Kind::Persistent => {}
@@ -421,7 +421,7 @@ impl Tree {
 
     /// Registers up to `znodes` restored znodes, starting at ID `from`. Returns the next ID, or `None` when all are
     /// registered.
-    pub fn know_some(&mut self, from: u32, znodes: u32) -> Result<Option<u32>, UnknownAcl> {
+    pub fn register_restored(&mut self, from: u32, znodes: u32) -> Result<Option<u32>, UnknownAcl> {
         let (mut next, mut path) = (from, Vec::new());
         for _ in 0..znodes {
             let Some(id) = self.store.next_id(next) else {
@@ -434,7 +434,7 @@ impl Tree {
                 return Err(UnknownAcl);
             }
             let is_limits = self.store.name_bytes(id) == quota::LIMITS.as_bytes();
-            self.know(id, &meta, if is_limits { quota::LIMITS } else { "" });
+            self.register(id, &meta, if is_limits { quota::LIMITS } else { "" });
             self.add_to_digest(self.digest_at(id, &mut path));
         }
         Ok(Some(next))
@@ -469,7 +469,7 @@ impl Tree {
                     let top = detached.top;
                     let name =
                         if self.store.name(top) == quota::LIMITS { quota::LIMITS } else { "" };
-                    self.know(top, &self.store.meta(top), name);
+                    self.register(top, &self.store.meta(top), name);
                 }
                 Undo::Data { id, data, meta } => {
                     self.store

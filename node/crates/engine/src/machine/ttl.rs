@@ -24,12 +24,12 @@ pub enum Round {
 }
 
 /// Returns whether a request, or an operation in a multi, creates a TTL znode.
-pub fn asks_for_ttl(op: i32, body: &[u8]) -> bool {
+pub fn requests_ttl(op: i32, body: &[u8]) -> bool {
     match op {
         ops::CREATE | ops::CREATE2 | ops::CREATE_CONTAINER | ops::CREATE_TTL => {
-            Create::read(op, &mut Reader::new(body)).is_ok_and(|create| create.asks_for_ttl())
+            Create::read(op, &mut Reader::new(body)).is_ok_and(|create| create.requests_ttl())
         }
-        ops::MULTI => multi::asks_for_ttl(body),
+        ops::MULTI => multi::requests_ttl(body),
         _ => false,
     }
 }

@@ -112,7 +112,7 @@ pub(super) fn encode(
 }
 
 /// Returns how many bytes the znode's first update typically adds, or 0 if it was already updated.
-pub(super) fn room_to_change(block: &[u8]) -> usize {
+pub(super) fn update_slack(block: &[u8]) -> usize {
     if block.first().is_some_and(|flags| flags & CHANGED != 0) { 0 } else { CHANGE_BYTES }
 }
 

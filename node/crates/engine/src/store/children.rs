@@ -4,7 +4,7 @@
 //! the first child's `prev` points to the last. Linking or unlinking a child touches at most three slots.
 
 use super::block::{self, Links};
-use super::slots::{AWAITED, NIL};
+use super::slots::{NIL, PLACEHOLDER};
 use super::{Change, NodeId, Store};
 
 /// An iterator over a znode's children, in creation order.
@@ -66,7 +66,7 @@ impl Store {
         let slot = self.slots.get(id);
         match slot.block {
             NIL => Links::NONE,
-            AWAITED => Links { first: slot.next, count: slot.prev },
+            PLACEHOLDER => Links { first: slot.next, count: slot.prev },
             handle => block::links(self.arena.get(handle)).unwrap_or(Links::NONE),
         }
     }
@@ -127,8 +127,8 @@ impl Store {
     pub(super) fn set_links(&mut self, id: u32, links: Links) {
         let handle = self.slots.get(id).block;
         if handle == NIL {
-            self.await_record(id, links);
-        } else if handle == AWAITED {
+            self.add_placeholder(id, links);
+        } else if handle == PLACEHOLDER {
             self.slots.edit(id, |slot| (slot.next, slot.prev) = (links.first, links.count));
         } else if block::links(self.arena.get(handle)).is_some() {
             block::set_links(self.arena.get_mut(handle), links);

@@ -85,7 +85,7 @@ pub struct Full;
 
 /// A snapshot's records are malformed or do not form a tree.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Damaged;
+pub struct Corrupt;
 
 /// A borrowed view of one znode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -376,7 +376,7 @@ impl Store {
     fn store_scratch(&mut self, old: u32) -> u32 {
         self.meter.charge(CHANGE_STEPS);
         self.meter.charge_copy(2 * self.scratch.len());
-        let slack = block::room_to_change(&self.scratch);
+        let slack = block::update_slack(&self.scratch);
         let handle = self.arena.store(old, &self.scratch, slack);
         if self.scratch.capacity() > SCRATCH_BYTES_MAX {
             self.scratch = Vec::new();

@@ -7,15 +7,15 @@
 
 use super::block::{self, Links};
 use super::children::Step;
-use super::slots::{AWAITED, NIL, NODES_MAX, Slot};
-use super::{Damaged, NodeId, ROOT, Store};
+use super::slots::{NIL, NODES_MAX, PLACEHOLDER, Slot};
+use super::{Corrupt, NodeId, ROOT, Store};
 use crate::jute::Reader;
 
 /// Progress of a restore.
 #[derive(Default)]
 pub(super) struct Restore {
     /// Number of placeholder slots, which have children but no record yet.
-    awaited: u32,
+    placeholders: u32,
     has_root: bool,
     stage: Stage,
 }
@@ -58,15 +58,15 @@ impl Store {
     ///
     /// # Errors
     /// Fails if the record is malformed or conflicts with another. Discard the store afterwards.
-    pub fn restore(&mut self, record: &mut Reader) -> Result<(), Damaged> {
+    pub fn restore(&mut self, record: &mut Reader) -> Result<(), Corrupt> {
         if self.restoring.is_none() {
             if self.slots.live() != 1 || self.num_children(ROOT) != 0 {
-                return Err(Damaged);
+                return Err(Corrupt);
             }
-            self.walk_abandon();
+            self.walk_abort();
             self.restoring = Some(Restore::default());
         }
-        let decoded = block::parse_record(record).map_err(|_| Damaged)?;
+        let decoded = block::parse_record(record).map_err(|_| Corrupt)?;
         self.content_bytes +=
             (decoded.view.name.len() + decoded.view.data.map_or(0, <[u8]>::len)) as u64;
         let links = self.links(decoded.slot);
@@ -90,10 +90,10 @@ impl Store {
     ///
     /// # Errors
     /// Fails unless the records form one tree of `count` znodes, including the root.
-    pub fn restore_step(&mut self, count: u64, znodes: u32) -> Result<bool, Damaged> {
-        let restore = self.restoring.as_ref().ok_or(Damaged)?;
-        if !restore.has_root || restore.awaited != 0 || self.node_count() != count {
-            return Err(Damaged);
+    pub fn restore_step(&mut self, count: u64, znodes: u32) -> Result<bool, Corrupt> {
+        let restore = self.restoring.as_ref().ok_or(Corrupt)?;
+        if !restore.has_root || restore.placeholders != 0 || self.node_count() != count {
+            return Err(Corrupt);
         }
         let stage = match restore.stage {
             Stage::Order(pass, from) => Some(self.order_step(pass, from, znodes)?),
@@ -107,7 +107,7 @@ impl Store {
             return Ok(true);
         }
         self.restoring = None;
-        self.slots.thread_free();
+        self.slots.build_free_list();
         Ok(false)
     }
 
@@ -115,7 +115,7 @@ impl Store {
     ///
     /// # Errors
     /// Same as [`Self::restore_step`].
-    pub fn restore_end(&mut self, count: u64) -> Result<(), Damaged> {
+    pub fn restore_end(&mut self, count: u64) -> Result<(), Corrupt> {
         while self.restore_step(count, u32::MAX)? {}
         Ok(())
     }
@@ -126,7 +126,7 @@ impl Store {
         pass: OrderPass,
         mut from: u32,
         znodes: u32,
-    ) -> Result<Stage, Damaged> {
+    ) -> Result<Stage, Corrupt> {
         for _ in 0..znodes {
             let Some(id) = self.slots.next_live(from) else {
                 return Ok(match pass {
@@ -151,7 +151,7 @@ impl Store {
                 OrderPass::LinkSiblings if previous != NIL => {
                     let sibling = self.slots.get(previous);
                     if sibling.parent != parent || sibling.next != NIL {
-                        return Err(Damaged);
+                        return Err(Corrupt);
                     }
                     self.slots.edit(previous, |slot| slot.next = id);
                 }
@@ -165,13 +165,13 @@ impl Store {
         Ok(Stage::Order(pass, from))
     }
 
-    fn reach_step(&mut self, mut reach: Reach, count: u64, znodes: u32) -> Result<Stage, Damaged> {
+    fn reach_step(&mut self, mut reach: Reach, count: u64, znodes: u32) -> Result<Stage, Corrupt> {
         let until = reach.znodes + u64::from(znodes);
         let mut ended = true;
         while let Some(step) = self.at(None).next_step(ROOT, reach.last) {
             reach.last = step;
             match step {
-                Step::Enter(_) if reach.znodes == count => return Err(Damaged),
+                Step::Enter(_) if reach.znodes == count => return Err(Corrupt),
                 Step::Enter(id) => {
                     reach.znodes += 1;
                     reach.path_bytes += 1 + self.name_len(id);
@@ -189,7 +189,7 @@ impl Store {
             return Ok(Stage::Reach(reach));
         }
         if reach.znodes != count {
-            return Err(Damaged);
+            return Err(Corrupt);
         }
         self.data_bytes = reach.bytes + self.data_len(ROOT.0);
         self.index.reserve(self.slots.live());
@@ -197,18 +197,18 @@ impl Store {
     }
 
     /// Stores child links in a placeholder slot until the parent's record arrives.
-    pub(super) fn await_record(&mut self, id: u32, links: Links) {
+    pub(super) fn add_placeholder(&mut self, id: u32, links: Links) {
         let Some(restore) = &mut self.restoring else { return };
-        restore.awaited += 1;
+        restore.placeholders += 1;
         self.slots.edit(id, |slot| {
-            (slot.block, slot.next, slot.prev) = (AWAITED, links.first, links.count);
+            (slot.block, slot.next, slot.prev) = (PLACEHOLDER, links.first, links.count);
         });
     }
 
     /// Inserts znodes into the index and detects duplicate names. Returns the next slot, or `None` when finished.
     ///
     /// The index is sized in advance, which is three times faster than growing it.
-    fn index_step(&mut self, from: u32, znodes: u32) -> Result<Option<u32>, Damaged> {
+    fn index_step(&mut self, from: u32, znodes: u32) -> Result<Option<u32>, Corrupt> {
         let mut next = from;
         for _ in 0..znodes {
             let Some(id) = self.slots.next_live(next) else { return Ok(None) };
@@ -218,7 +218,7 @@ impl Store {
                 let other = self.slots.get(at);
                 let same_hash = other.tag == slot.tag && other.parent == slot.parent;
                 if same_hash && self.name_bytes(NodeId(at)) == self.name_bytes(NodeId(id)) {
-                    return Err(Damaged);
+                    return Err(Corrupt);
                 }
                 at = other.chain;
             }
@@ -228,10 +228,10 @@ impl Store {
         Ok(Some(next))
     }
 
-    fn restore_root(&mut self, parent: u32, name: &[u8]) -> Result<(), Damaged> {
-        let restore = self.restoring.as_mut().ok_or(Damaged)?;
+    fn restore_root(&mut self, parent: u32, name: &[u8]) -> Result<(), Corrupt> {
+        let restore = self.restoring.as_mut().ok_or(Corrupt)?;
         if parent != NIL || !name.is_empty() || restore.has_root {
-            return Err(Damaged);
+            return Err(Corrupt);
         }
         restore.has_root = true;
         let old = self.slots.get(ROOT.0).block;
@@ -240,20 +240,20 @@ impl Store {
         Ok(())
     }
 
-    fn restore_znode(&mut self, id: u32, parent: u32, name: &[u8]) -> Result<(), Damaged> {
+    fn restore_znode(&mut self, id: u32, parent: u32, name: &[u8]) -> Result<(), Corrupt> {
         let is_name = !name.is_empty() && !name.contains(&b'/') && str::from_utf8(name).is_ok();
         if id >= NODES_MAX || parent >= NODES_MAX || id == parent || !is_name {
-            return Err(Damaged);
+            return Err(Corrupt);
         }
         let before = self.slots.get(id);
         if before.is_live() {
-            return Err(Damaged);
+            return Err(Corrupt);
         }
         let tag = self.index.tag(parent, name);
-        if before.block == AWAITED
+        if before.block == PLACEHOLDER
             && let Some(restore) = &mut self.restoring
         {
-            restore.awaited -= 1;
+            restore.placeholders -= 1;
         }
         let block = self.store_scratch(NIL);
         self.slots.reach(parent);

@@ -9,7 +9,7 @@ use super::chunked::Chunked;
 /// The null value for slot numbers and block handles.
 pub(super) const NIL: u32 = u32::MAX;
 /// The block handle of a placeholder slot.
-pub(super) const AWAITED: u32 = u32::MAX - 1;
+pub(super) const PLACEHOLDER: u32 = u32::MAX - 1;
 /// Maximum number of znodes. That many need at least 40 GB, far more than an ensemble holds in practice. It also limits
 /// the memory that a corrupt slot number can allocate.
 pub(super) const NODES_MAX: u32 = 1 << 28;
@@ -18,7 +18,7 @@ pub(super) const CHUNK: usize = 1024;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Slot {
-    /// Handle of the znode's block, or `NIL` (free), or `AWAITED`.
+    /// Handle of the znode's block, or `NIL` (free), or `PLACEHOLDER`.
     pub block: u32,
     pub parent: u32,
     /// The next sibling, or `NIL` for the last.
@@ -35,7 +35,7 @@ const FREE: Slot = Slot { block: NIL, parent: NIL, next: NIL, prev: NIL, chain: 
 
 impl Slot {
     pub(super) const fn is_live(&self) -> bool {
-        self.block < AWAITED
+        self.block < PLACEHOLDER
     }
 }
 
@@ -143,7 +143,7 @@ impl Slots {
         true
     }
 
-    /// Fills slot `id` without updating the free list. A restore calls `thread_free` afterwards.
+    /// Fills slot `id` without updating the free list. A restore calls `build_free_list` afterwards.
     pub(super) fn put(&mut self, id: u32, slot: Slot) {
         self.reach(id);
         self.live += 1;
@@ -175,7 +175,7 @@ impl Slots {
     }
 
     /// Builds the free list after a restore. Absent chunks are allocated only when it runs empty.
-    pub(super) fn thread_free(&mut self) {
+    pub(super) fn build_free_list(&mut self) {
         (self.free, self.absent_from) = (NIL, 0);
         for first in (0..self.end).step_by(CHUNK).rev() {
             if self.table.get(first).is_none() {

@@ -123,7 +123,7 @@ impl Store {
     }
 
     /// Aborts the walk and frees its backlog.
-    pub fn walk_abandon(&mut self) {
+    pub fn walk_abort(&mut self) {
         self.walk = None;
     }
 

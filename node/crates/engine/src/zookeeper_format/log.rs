@@ -14,7 +14,7 @@
 
 use super::checksums::Adler32;
 use super::transaction::{self as transaction, Header};
-use super::{Format, RECORD_BYTES_MAX, Stop};
+use super::{Format, ParseError, RECORD_BYTES_MAX};
 use crate::jute::Reader;
 use crate::machine::StateImport;
 
@@ -49,15 +49,15 @@ pub struct LogFormat {
 }
 
 impl Format for LogFormat {
-    fn next(&mut self, bytes: &[u8], state: &mut StateImport) -> Result<usize, Stop> {
+    fn next(&mut self, bytes: &[u8], state: &mut StateImport) -> Result<usize, ParseError> {
         match self.stage {
             Stage::Header => {
                 let mut reader = Reader::new(bytes);
                 if reader.take(4)? != MAGIC {
-                    return Err(Stop::Damaged("not a ZooKeeper transaction log"));
+                    return Err(ParseError::Corrupt("not a ZooKeeper transaction log"));
                 }
                 if reader.i32()? != VERSION {
-                    return Err(Stop::Damaged("unsupported log format version"));
+                    return Err(ParseError::Corrupt("unsupported log format version"));
                 }
                 reader.i64()?;
                 self.stage = Stage::Entries;
@@ -65,7 +65,7 @@ impl Format for LogFormat {
             }
             Stage::Entries => self.read_entry(bytes, state),
             Stage::Zeros if is_zero(bytes) => Ok(bytes.len()),
-            Stage::Zeros => Err(Stop::Damaged("unexpected data after the zero padding")),
+            Stage::Zeros => Err(ParseError::Corrupt("unexpected data after the zero padding")),
         }
     }
 
@@ -80,19 +80,19 @@ impl Format for LogFormat {
         Ok(())
     }
 
-    fn remark(&self) -> Option<String> {
+    fn warning(&self) -> Option<String> {
         (!self.warnings.is_empty()).then(|| self.warnings.join("; "))
     }
 }
 
 impl LogFormat {
-    fn read_entry(&mut self, bytes: &[u8], state: &mut StateImport) -> Result<usize, Stop> {
+    fn read_entry(&mut self, bytes: &[u8], state: &mut StateImport) -> Result<usize, ParseError> {
         let mut reader = Reader::new(bytes);
         let checksum = reader.i64()?;
         let length = Reader::new(reader.rest()).i32()?;
         let is_length = usize::try_from(length).is_ok_and(|length| length <= RECORD_BYTES_MAX);
         if checksum >> u32::BITS != 0 || !is_length {
-            return Err(Stop::Damaged("invalid entry header"));
+            return Err(ParseError::Corrupt("invalid entry header"));
         }
         let entry = reader.buf()?.unwrap_or_default();
         if entry.is_empty() {
@@ -104,20 +104,20 @@ impl LogFormat {
         }
         match reader.u8()? {
             END_OF_ENTRY if checksum == Adler32::of(entry) => {}
-            END_OF_ENTRY => return Err(Stop::Damaged("entry checksum mismatch")),
+            END_OF_ENTRY => return Err(ParseError::Corrupt("entry checksum mismatch")),
             0 if contains_valid_entry(bytes, state.zxid) => {
-                return Err(Stop::Damaged(NOT_THE_LAST));
+                return Err(ParseError::Corrupt(NOT_THE_LAST));
             }
             0 => {
                 self.stage = Stage::Zeros;
                 self.warnings.push(TORN);
                 return Ok(bytes.len() - reader.rest().len());
             }
-            _ => return Err(Stop::Damaged("missing end-of-entry marker")),
+            _ => return Err(ParseError::Corrupt("missing end-of-entry marker")),
         }
         let is_epoch_open = replay_transaction(entry, state).map_err(|stop| match stop {
-            Stop::Short => Stop::Damaged("malformed transaction"),
-            corrupt @ Stop::Damaged(_) => corrupt,
+            ParseError::Incomplete => ParseError::Corrupt("malformed transaction"),
+            corrupt @ ParseError::Corrupt(_) => corrupt,
         })?;
         if is_epoch_open && !self.warnings.contains(&OPEN_EPOCH) {
             self.warnings.push(OPEN_EPOCH);
@@ -127,18 +127,18 @@ impl LogFormat {
 }
 
 /// Replays a transaction. Returns true if it starts an epoch without a digest to verify the previous one.
-fn replay_transaction(entry: &[u8], state: &mut StateImport) -> Result<bool, Stop> {
+fn replay_transaction(entry: &[u8], state: &mut StateImport) -> Result<bool, ParseError> {
     let mut reader = Reader::new(entry);
     let header = Header::read(&mut reader)?;
     if header.zxid <= state.zxid {
         return Ok(false);
     }
     if !follows(header.zxid, state.zxid) {
-        return Err(Stop::Damaged("transactions before this one are missing"));
+        return Err(ParseError::Corrupt("transactions before this one are missing"));
     }
     let begins_epoch = state.zxid != 0 && header.zxid != state.zxid + 1;
-    let digest = transaction::carry_out(&header, &mut reader, state)?;
-    state.follow_time(header.time_ms);
+    let digest = transaction::apply(&header, &mut reader, state)?;
+    state.advance_time(header.time_ms);
     state.zxid = header.zxid;
     state.transactions += 1;
     state.check_digest(digest)?;

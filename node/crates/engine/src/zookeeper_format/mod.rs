@@ -33,34 +33,34 @@ const RECORD_BYTES_MAX: usize = 256 << 20;
 
 /// The byte offset and the reason at which reading a file failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Damaged {
+pub struct Corrupt {
     pub offset: u64,
-    pub what: &'static str,
+    pub reason: &'static str,
 }
 
-impl fmt::Display for Damaged {
+impl fmt::Display for Corrupt {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "at byte {}: {}", self.offset, self.what)
+        write!(formatter, "at byte {}: {}", self.offset, self.reason)
     }
 }
 
 /// Why a record could not be parsed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Stop {
+pub enum ParseError {
     /// The record is incomplete.
-    Short,
-    Damaged(&'static str),
+    Incomplete,
+    Corrupt(&'static str),
 }
 
-impl From<Malformed> for Stop {
+impl From<Malformed> for ParseError {
     fn from(_: Malformed) -> Self {
-        Self::Short
+        Self::Incomplete
     }
 }
 
-impl From<&'static str> for Stop {
-    fn from(what: &'static str) -> Self {
-        Self::Damaged(what)
+impl From<&'static str> for ParseError {
+    fn from(reason: &'static str) -> Self {
+        Self::Corrupt(reason)
     }
 }
 
@@ -70,7 +70,7 @@ pub trait Format: Send {
     ///
     /// # Errors
     /// Fails if the record is incomplete or corrupt.
-    fn next(&mut self, bytes: &[u8], state: &mut StateImport) -> Result<usize, Stop>;
+    fn next(&mut self, bytes: &[u8], state: &mut StateImport) -> Result<usize, ParseError>;
 
     /// Handles the end of the file. `rest` holds the bytes after the last complete record.
     ///
@@ -79,7 +79,7 @@ pub trait Format: Send {
     fn end(&mut self, rest: &[u8], state: &mut StateImport) -> Result<(), &'static str>;
 
     /// Returns a warning for the operator about a file that was read successfully.
-    fn remark(&self) -> Option<String> {
+    fn warning(&self) -> Option<String> {
         None
     }
 }
@@ -119,7 +119,7 @@ impl FileReader {
     ///
     /// # Errors
     /// Fails if the file is corrupt. Discard the import afterwards.
-    pub fn feed(&mut self, chunk: &[u8], state: &mut StateImport) -> Result<(), Damaged> {
+    pub fn feed(&mut self, chunk: &[u8], state: &mut StateImport) -> Result<(), Corrupt> {
         self.pending.extend_from_slice(chunk);
         let mut used = 0;
         let result = loop {
@@ -129,24 +129,26 @@ impl FileReader {
             }
             match self.format.next(rest, state) {
                 Ok(length) => used += length,
-                Err(Stop::Short) if rest.len() > RECORD_BYTES_MAX => break Err(TOO_LONG),
-                Err(Stop::Short) => break Ok(()),
-                Err(Stop::Damaged(what)) => break Err(what),
+                Err(ParseError::Incomplete) if rest.len() > RECORD_BYTES_MAX => {
+                    break Err(TOO_LONG);
+                }
+                Err(ParseError::Incomplete) => break Ok(()),
+                Err(ParseError::Corrupt(reason)) => break Err(reason),
             }
         };
         self.pending.drain(..used);
         self.offset += used as u64;
-        result.map_err(|what| Damaged { offset: self.offset, what })
+        result.map_err(|reason| Corrupt { offset: self.offset, reason })
     }
 
     /// Finishes the file and returns a warning about it, if any.
     ///
     /// # Errors
     /// Fails if the file is truncated or its trailer is corrupt.
-    pub fn end(mut self, state: &mut StateImport) -> Result<Option<String>, Damaged> {
+    pub fn end(mut self, state: &mut StateImport) -> Result<Option<String>, Corrupt> {
         let ended = self.format.end(&self.pending, state);
-        ended.map_err(|what| Damaged { offset: self.offset, what })?;
-        Ok(self.format.remark())
+        ended.map_err(|reason| Corrupt { offset: self.offset, reason })?;
+        Ok(self.format.warning())
     }
 }
 

@@ -15,7 +15,7 @@
 use std::collections::BTreeMap;
 
 use super::checksums::{Adler32, DIGEST_VERSION};
-use super::{Format, Stop};
+use super::{Format, ParseError};
 use crate::jute::{Malformed, Reader};
 use crate::machine::{OPEN_ACL, StateImport};
 use crate::store::Meta;
@@ -52,7 +52,7 @@ pub struct SnapshotFormat {
 }
 
 impl Format for SnapshotFormat {
-    fn next(&mut self, bytes: &[u8], state: &mut StateImport) -> Result<usize, Stop> {
+    fn next(&mut self, bytes: &[u8], state: &mut StateImport) -> Result<usize, ParseError> {
         let mut reader = Reader::new(bytes);
         self.stage = self.read(&mut reader, state)?;
         let length = bytes.len() - reader.rest().len();
@@ -66,25 +66,29 @@ impl Format for SnapshotFormat {
         }
         let mut reader = Reader::new(rest);
         self.read_trailer(&mut reader, state).map_err(|stop| match stop {
-            Stop::Short => "malformed snapshot trailer",
-            Stop::Damaged(what) => what,
+            ParseError::Incomplete => "malformed snapshot trailer",
+            ParseError::Corrupt(reason) => reason,
         })
     }
 }
 
 impl SnapshotFormat {
     /// Reads one record and returns the next stage.
-    fn read(&mut self, reader: &mut Reader<'_>, state: &mut StateImport) -> Result<Stage, Stop> {
+    fn read(
+        &mut self,
+        reader: &mut Reader<'_>,
+        state: &mut StateImport,
+    ) -> Result<Stage, ParseError> {
         let left = |count: i32, stage: fn(i32) -> Stage, then: Stage| {
             if count > 0 { stage(count) } else { then }
         };
         Ok(match self.stage {
             Stage::Header => {
                 if reader.take(4)? != MAGIC {
-                    return Err(Stop::Damaged("not a ZooKeeper snapshot"));
+                    return Err(ParseError::Corrupt("not a ZooKeeper snapshot"));
                 }
                 if reader.i32()? != VERSION {
-                    return Err(Stop::Damaged("unsupported snapshot format version"));
+                    return Err(ParseError::Corrupt("unsupported snapshot format version"));
                 }
                 reader.i64()?;
                 Stage::SessionCount
@@ -107,13 +111,17 @@ impl SnapshotFormat {
                 Stage::Trailer
             }
             Stage::Trailer if reader.rest().len() > DIGEST_BYTES + LAST_ZXID_BYTES => {
-                return Err(Stop::Damaged("unexpected data after the end of the snapshot"));
+                return Err(ParseError::Corrupt("unexpected data after the end of the snapshot"));
             }
-            Stage::Trailer => return Err(Stop::Short),
+            Stage::Trailer => return Err(ParseError::Incomplete),
         })
     }
 
-    fn read_znode(&self, reader: &mut Reader<'_>, state: &mut StateImport) -> Result<Stage, Stop> {
+    fn read_znode(
+        &self,
+        reader: &mut Reader<'_>,
+        state: &mut StateImport,
+    ) -> Result<Stage, ParseError> {
         let path = reader.string()?;
         if path == "/" {
             return Ok(Stage::Checksum);
@@ -144,12 +152,12 @@ impl SnapshotFormat {
         Ok(Stage::Znodes)
     }
 
-    fn read_checksum(&self, reader: &mut Reader<'_>) -> Result<(), Stop> {
+    fn read_checksum(&self, reader: &mut Reader<'_>) -> Result<(), ParseError> {
         let (checksum, end) = (reader.i64()?, reader.string()?);
         if checksum == self.checksum.value() && end == "/" {
             Ok(())
         } else {
-            Err(Stop::Damaged("snapshot checksum mismatch"))
+            Err(ParseError::Corrupt("snapshot checksum mismatch"))
         }
     }
 
@@ -157,10 +165,10 @@ impl SnapshotFormat {
         &mut self,
         reader: &mut Reader<'_>,
         state: &mut StateImport,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), ParseError> {
         let length = reader.rest().len();
         if ![0, DIGEST_BYTES, LAST_ZXID_BYTES, DIGEST_BYTES + LAST_ZXID_BYTES].contains(&length) {
-            return Err(Stop::Damaged("the snapshot trailer is truncated"));
+            return Err(ParseError::Corrupt("the snapshot trailer is truncated"));
         }
         if length >= DIGEST_BYTES {
             let before = *reader;
@@ -173,7 +181,7 @@ impl SnapshotFormat {
         }
         if length != DIGEST_BYTES && length > 0 {
             let before = *reader;
-            state.need(reader.i64()?);
+            state.require_zxid(reader.i64()?);
             self.verify_trailer_part(before, reader)?;
         }
         Ok(())
@@ -184,7 +192,7 @@ impl SnapshotFormat {
         &mut self,
         before: Reader<'_>,
         reader: &mut Reader<'_>,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), ParseError> {
         let part = before.rest().len() - reader.rest().len();
         self.checksum.add(before.rest().get(..part).unwrap_or_default());
         let stored = reader.rest();

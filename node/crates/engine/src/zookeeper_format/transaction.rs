@@ -7,7 +7,7 @@
 //! advances the parent's counter only for plain creates. Here all kinds of create do, so that no sequential name is
 //! reused.
 
-use super::Stop;
+use super::ParseError;
 use super::checksums::DIGEST_VERSION;
 use super::snapshot::read_list;
 use crate::jute::{Malformed, Reader};
@@ -35,11 +35,11 @@ impl Header {
 }
 
 /// Applies a transaction. Returns the tree digest that it records, if any.
-pub fn carry_out(
+pub fn apply(
     header: &Header,
     reader: &mut Reader<'_>,
     state: &mut StateImport,
-) -> Result<Option<u64>, Stop> {
+) -> Result<Option<u64>, ParseError> {
     match header.kind {
         ops::CREATE_SESSION => state.put_session(header.session, reader.i32()?),
         ops::CLOSE_SESSION => {
@@ -52,7 +52,7 @@ pub fn carry_out(
         _ => apply_operation(header, reader, state)?,
     }
     if reader.rest().len() != DIGEST_BYTES {
-        return if reader.is_empty() { Ok(None) } else { Err(Stop::Short) };
+        return if reader.is_empty() { Ok(None) } else { Err(ParseError::Incomplete) };
     }
     let (version, digest) = (reader.i32()?, reader.u64()?);
     Ok(Some(digest).filter(|_| version == DIGEST_VERSION))
@@ -70,7 +70,11 @@ fn paths_to_delete<'a>(reader: &mut Reader<'a>) -> Result<Vec<&'a str>, Malforme
 }
 
 /// Applies a multi. It has no effect if any of its operations is an error.
-fn multi(header: &Header, reader: &mut Reader<'_>, state: &mut StateImport) -> Result<(), Stop> {
+fn multi(
+    header: &Header,
+    reader: &mut Reader<'_>,
+    state: &mut StateImport,
+) -> Result<(), ParseError> {
     let count = reader.vec_len()?.unwrap_or(0);
     let parts = (0..count).map(|_| Ok((reader.i32()?, reader.buf()?.unwrap_or_default())));
     let parts = parts.collect::<Result<Vec<_>, Malformed>>()?;
@@ -81,7 +85,7 @@ fn multi(header: &Header, reader: &mut Reader<'_>, state: &mut StateImport) -> R
         let mut body = Reader::new(body);
         apply_operation(&Header { kind, ..*header }, &mut body, state)?;
         if !body.is_empty() {
-            return Err(Stop::Short);
+            return Err(ParseError::Incomplete);
         }
     }
     Ok(())
@@ -92,7 +96,7 @@ fn apply_operation(
     header: &Header,
     reader: &mut Reader<'_>,
     state: &mut StateImport,
-) -> Result<(), Stop> {
+) -> Result<(), ParseError> {
     match header.kind {
         ops::CREATE | ops::CREATE2 | ops::CREATE_CONTAINER | ops::CREATE_TTL => {
             create(header, reader, state)
@@ -125,11 +129,15 @@ fn apply_operation(
             reader.i32()?;
             Ok(())
         }
-        _ => Err(Stop::Damaged("unknown transaction type")),
+        _ => Err(ParseError::Corrupt("unknown transaction type")),
     }
 }
 
-fn create(header: &Header, reader: &mut Reader<'_>, state: &mut StateImport) -> Result<(), Stop> {
+fn create(
+    header: &Header,
+    reader: &mut Reader<'_>,
+    state: &mut StateImport,
+) -> Result<(), ParseError> {
     let (path, data) = (reader.string()?, reader.buf()?);
     let acl = state.acl(read_list(reader)?)?;
     let is_ephemeral = matches!(header.kind, ops::CREATE | ops::CREATE2) && reader.bool()?;
@@ -141,7 +149,7 @@ fn create(header: &Header, reader: &mut Reader<'_>, state: &mut StateImport) -> 
         _ if is_ephemeral => Kind::Ephemeral(header.session),
         _ => Kind::Persistent,
     };
-    let (parent_path, name) = path.rsplit_once('/').ok_or(Stop::Short)?;
+    let (parent_path, name) = path.rsplit_once('/').ok_or(ParseError::Incomplete)?;
     let Some(parent) = state.find(parent_path) else { return Ok(()) };
     let before = state.read(parent).meta;
     let counter = if counter == -1 { before.creates.wrapping_add(1) } else { counter };

@@ -7,7 +7,7 @@ members may have acknowledged it. What they acknowledged without this one is los
 The successor has an id of its own, so that no member of the old ensemble can ever vote in it or be believed by it.
 Its state may be older than what clients have already seen. So it never uses a zxid or session id of the old one
 again, and tells every old client that its session has expired: what that client saw, or a lock that it holds, may
-be lost (`crates/engine/src/machine/successor.rs`).
+be lost (`crates/engine/src/machine/fork.rs`).
 """
 
 import os

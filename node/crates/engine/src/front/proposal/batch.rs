@@ -43,12 +43,12 @@ pub struct Batches {
     bytes_max: usize,
     backlog_bytes: usize,
     pub clients: PromptClients,
-    /// Each auth list says so: see `AuthId::knows_sasl`.
-    knows_sasl: bool,
+    /// Each auth list says so: see `AuthId::sasl_marker`.
+    sasl_marker: bool,
 }
 
 impl Batches {
-    pub fn new(bytes_max: usize, knows_sasl: bool) -> Self {
+    pub fn new(bytes_max: usize, sasl_marker: bool) -> Self {
         Self {
             backlog: FairQueue::default(),
             filling: BatchBuilder::default(),
@@ -56,7 +56,7 @@ impl Batches {
             bytes_max,
             backlog_bytes: 0,
             clients: PromptClients::new(),
-            knows_sasl,
+            sasl_marker,
         }
     }
 
@@ -96,7 +96,7 @@ impl Batches {
         if let Some(index) = sets.index_in(set, self.epoch) {
             return Some(index);
         }
-        let also = self.knows_sasl.then(AuthId::knows_sasl);
+        let also = self.sasl_marker.then(AuthId::sasl_marker);
         let index = self.filling.add_auth(sets.ids(set), also.as_ref())?;
         sets.set_index(set, self.epoch, index);
         Some(index)

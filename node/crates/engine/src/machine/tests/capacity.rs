@@ -97,7 +97,7 @@ fn sessions_are_bounded_separately() {
     let mut world = full();
     let view = SessionView { timeout_ms: 5000, former_timeout_ms: 0, owner: (1, 1) };
     for session in 1..SESSIONS_MIN {
-        world.machine.sessions.put_in(session as i64, view);
+        world.machine.sessions.insert_imported(session as i64, view);
     }
     assert_eq!(world.send(ops::CREATE_SESSION, &5000_i32.to_be_bytes()), FULL);
     assert_eq!(world.send(ops::CLOSE_SESSION, &[]), OK);

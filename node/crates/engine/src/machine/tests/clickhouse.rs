@@ -114,7 +114,7 @@ fn remove_recursive_is_atomic() {
     for path in ["/t/a", "/t/a/x", "/t/a/y", "/t/b"] {
         assert!(world.events().contains(&deleted(path)), "{path}");
     }
-    assert_eq!(digest(&world), world.machine.tree.count_digest());
+    assert_eq!(digest(&world), world.machine.tree.compute_digest());
 }
 
 #[test]
@@ -146,7 +146,7 @@ fn failed_multi_rolls_back_recursive_delete_across_turns() {
         assert_eq!(world.send(ops::MULTI, &framed(&operations)), ErrorCode::OK);
         assert_eq!(world.events(), []);
         assert_eq!(world.machine.tree.digest, before);
-        assert_eq!(world.machine.tree.count_digest(), before);
+        assert_eq!(world.machine.tree.compute_digest(), before);
         assert_eq!(world.children("/t/a"), Ok(vec!["x".into(), "y".into()]));
 
         operations.pop();
@@ -161,7 +161,7 @@ fn failed_multi_rolls_back_recursive_delete_across_turns() {
         assert_eq!((body.i32(), body.bool()), (Ok(-1), Ok(true)));
         assert_eq!(world.children("/t"), Ok(Vec::new()));
         assert_eq!(world.turns > 0, steps != usize::MAX);
-        assert_eq!(world.machine.tree.digest, world.machine.tree.count_digest());
+        assert_eq!(world.machine.tree.digest, world.machine.tree.compute_digest());
     }
 }
 

@@ -75,7 +75,7 @@ struct Outcome {
 
 fn import(world: &mut World, records: &[Vec<u8>]) -> Vec<Outcome> {
     assert_eq!(world.send(ops::IMPORT, &request(EPOCH, records)), OK);
-    assert_eq!(world.machine.tree.digest, world.machine.tree.count_digest());
+    assert_eq!(world.machine.tree.digest, world.machine.tree.compute_digest());
     let mut reader = Reader::new(&world.effects.body);
     let next = || {
         let (error, change) = (ErrorCode(reader.i32().ok()?), reader.u8().ok()?);

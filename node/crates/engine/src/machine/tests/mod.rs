@@ -2,6 +2,7 @@
 
 mod capacity;
 mod clickhouse;
+mod fork;
 pub mod import;
 mod multi;
 mod quota;
@@ -9,7 +10,6 @@ mod random;
 mod reads;
 mod sessions;
 mod snapshots;
-mod successor;
 mod ttl;
 mod write_size;
 mod writes;
@@ -119,7 +119,7 @@ impl World {
         let index = self.machine.applied_index() + 1;
         assert_eq!(self.machine.begin(index, Some(self.time_ms)), Ok(()));
         if self.rules != Rules::default() {
-            self.machine.follow(self.rules);
+            self.machine.set_rules(self.rules);
         }
         let (conn, session) = (self.conn, self.session);
         let request = Request { origin: 1, conn, session, xid: 1, op, auth: 0, body };

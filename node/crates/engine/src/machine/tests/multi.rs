@@ -171,10 +171,10 @@ fn acl_is_evaluated_once_per_multi() {
     let mut steps = vec![(ops::CHECK, versioned("/a", 0)); 100];
     steps.extend((0..100).map(|at| (ops::CREATE, create(&format!("/a/{at}"), b"", &only, 0))));
     steps.extend((0..100).map(|at| (ops::DELETE, versioned(&format!("/a/{at}"), 0))));
-    let before = world.machine.tree.acls.looks.get();
+    let before = world.machine.tree.acls.lookups.get();
     assert_eq!(world.send(ops::MULTI, &framed(&steps)), ErrorCode::OK);
     assert_eq!(results(&world).last(), Some(&(ops::DELETE, 0, 0)));
-    assert_eq!(world.machine.tree.acls.looks.get() - before, 1);
+    assert_eq!(world.machine.tree.acls.lookups.get() - before, 1);
     world.auth = vec![id("ip", "127.0.0.2")];
     assert_eq!(world.send(ops::MULTI, &framed(&steps[..1])), ErrorCode::OK);
     assert_eq!(

@@ -66,7 +66,7 @@ fn request(rng: &mut Rng, session: i64) -> (i32, Vec<u8>) {
 fn observe(world: &mut World) -> String {
     let effects = &world.effects;
     let mut text = format!("{effects:?}");
-    assert_eq!(world.machine.tree.digest, world.machine.tree.count_digest());
+    assert_eq!(world.machine.tree.digest, world.machine.tree.compute_digest());
     // ACL IDs are local to each machine, so mask them.
     for event in &effects.events {
         text = text.replace(&format!("acl: {}", event.acl), "acl");

@@ -15,7 +15,7 @@ pub fn snapshot(machine: &mut Machine, bytes_max: usize) -> Vec<Vec<u8>> {
     }
 }
 
-pub fn restore(bytes: &[u8], chunk_bytes: usize) -> Result<Machine, Damaged> {
+pub fn restore(bytes: &[u8], chunk_bytes: usize) -> Result<Machine, Corrupt> {
     let mut machine = Machine::new(1);
     machine.restore_begin();
     for chunk in bytes.chunks(chunk_bytes) {
@@ -123,19 +123,22 @@ fn records(znodes: &[u8]) -> Vec<Vec<u8>> {
 fn corrupt_snapshot_is_rejected_with_a_specific_reason() {
     let mut world = populated();
     let bytes = snapshot(&mut world.machine, 256).concat();
-    let what = |bytes: &[u8]| restore(bytes, 512).err().map(|error| error.what);
-    assert_eq!(what(&bytes), None);
-    assert_eq!(what(b""), Some("truncated: the trailer is missing"));
+    let reason = |bytes: &[u8]| restore(bytes, 512).err().map(|error| error.reason);
+    assert_eq!(reason(&bytes), None);
+    assert_eq!(reason(b""), Some("truncated: the trailer is missing"));
     for length in [1, bytes.len() / 3, bytes.len() / 2, bytes.len() - 1] {
-        assert_eq!(what(&bytes[..length]), Some("truncated: the trailer is missing"), "{length}");
+        assert_eq!(reason(&bytes[..length]), Some("truncated: the trailer is missing"), "{length}");
     }
-    assert_eq!(what(&[&bytes[..], &b"x"[..]].concat()), Some("unexpected data after the trailer"));
     assert_eq!(
-        what(&[&bytes[..], &bytes[..]].concat()),
+        reason(&[&bytes[..], &b"x"[..]].concat()),
+        Some("unexpected data after the trailer")
+    );
+    assert_eq!(
+        reason(&[&bytes[..], &bytes[..]].concat()),
         Some("unexpected frame after the trailer")
     );
-    assert_eq!(what(b"\x09\0\0\0\0"), Some("invalid frame header"));
-    assert_eq!(what(b"\x01\0\0\0\x02\0\x63"), Some("unsupported snapshot version"));
+    assert_eq!(reason(b"\x09\0\0\0\0"), Some("invalid frame header"));
+    assert_eq!(reason(b"\x01\0\0\0\x02\0\x63"), Some("unsupported snapshot version"));
     let mut without_session = Vec::new();
     let mut reader = Reader::new(&bytes);
     while let (Ok(tag), Ok(length)) = (reader.u8(), reader.u32()) {
@@ -147,14 +150,14 @@ fn corrupt_snapshot_is_rejected_with_a_specific_reason() {
         }
     }
     assert_eq!(
-        what(&without_session),
+        reason(&without_session),
         Some("the number of ACLs, sessions or members does not match the trailer")
     );
     // Flip a bit in znode data, which only the digest can detect.
     let mut changed = bytes.clone();
     let data_at = changed.windows(5).position(|window| window == b"/c=52" || window == b"bytes");
     changed[data_at.unwrap_or_default()] ^= 1;
-    assert_eq!(what(&changed), Some("state digest mismatch"));
+    assert_eq!(reason(&changed), Some("state digest mismatch"));
 }
 
 #[test]
@@ -186,11 +189,11 @@ fn batch(sequence: u64) -> BatchId {
 fn entries_are_rejected_after_a_failed_restore() {
     let mut machine = Machine::new(1);
     machine.restore_begin();
-    assert_eq!(machine.begin(1, None), Err(CannotApply::Restoring));
+    assert_eq!(machine.begin(1, None), Err(ApplyError::Restoring));
     assert!(machine.restore_chunk(b"\x09\0\0\0\0").is_err());
     assert!(machine.restore_chunk(b"").is_err(), "the error persists");
     assert!(machine.restore_end().is_err());
-    assert_eq!(machine.begin(1, None), Err(CannotApply::Restoring));
+    assert_eq!(machine.begin(1, None), Err(ApplyError::Restoring));
 }
 
 #[test]
@@ -205,12 +208,12 @@ fn incremental_verification_matches_a_single_pass() {
         let mut slices = 0;
         while machine.restore_step(znodes) == Ok(true) {
             slices += 1;
-            assert_eq!(machine.begin(1, None), Err(CannotApply::Restoring));
+            assert_eq!(machine.begin(1, None), Err(ApplyError::Restoring));
         }
         assert!(slices as u64 >= 3 * whole.tree.store.node_count() / u64::from(znodes));
         assert_eq!(
             machine.begin(1, None),
-            Err(CannotApply::Restoring),
+            Err(ApplyError::Restoring),
             "restore_end is still required"
         );
         assert_eq!(machine.restore_end(), Ok(()));
@@ -233,7 +236,7 @@ fn incremental_verification_error_persists() {
     while machine.restore_step(1) == Ok(true) {}
     assert!(machine.restore_step(1).is_err());
     assert!(machine.restore_end().is_err());
-    assert_eq!(machine.begin(1, None), Err(CannotApply::Restoring));
+    assert_eq!(machine.begin(1, None), Err(ApplyError::Restoring));
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! The size limit of an atomic write, and the undo of large deletions.
 
 use super::*;
-use crate::machine::multi::failure_in;
+use crate::machine::multi::first_error;
 use crate::store::{Meta, ROOT};
 
 fn remove(path: &str) -> (i32, Vec<u8>) {
@@ -10,7 +10,7 @@ fn remove(path: &str) -> (i32, Vec<u8>) {
 
 fn failure(world: &mut World, operations: &[(i32, Vec<u8>)]) -> Option<ErrorCode> {
     assert_eq!(world.send(ops::MULTI, &framed(operations)), ErrorCode::OK);
-    failure_in(&world.effects.body)
+    first_error(&world.effects.body)
 }
 
 #[test]

@@ -229,7 +229,7 @@ fn failed_write_consumes_a_zxid() {
 fn out_of_order_entry_is_rejected() {
     let mut world = World::new();
     let next = world.machine.applied_index() + 1;
-    let gap = Err(CannotApply::NotNext { expected: next, got: next + 1 });
+    let gap = Err(ApplyError::OutOfOrder { expected: next, got: next + 1 });
     assert_eq!(world.machine.begin(next + 1, None), gap);
     assert_eq!(world.machine.begin(next, None), Ok(()));
     assert_eq!(world.create("/a"), ErrorCode::OK);

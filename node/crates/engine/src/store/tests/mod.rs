@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use super::{Damaged, Meta, NodeId, ROOT, Store};
+use super::{Corrupt, Meta, NodeId, ROOT, Store};
 use crate::jute::Reader;
 
 mod compaction;
-mod damage;
+mod corruption;
 
 type Model = BTreeMap<String, (Meta, Option<Vec<u8>>)>;
 
@@ -113,7 +113,7 @@ fn records(mut snapshot: &[u8]) -> Vec<Vec<u8>> {
     found
 }
 
-fn restored(records: &[Vec<u8>]) -> Result<Store, Damaged> {
+fn restored(records: &[Vec<u8>]) -> Result<Store, Corrupt> {
     let mut store = Store::new(99);
     for record in records {
         store.restore(&mut Reader::new(record))?;
@@ -123,13 +123,13 @@ fn restored(records: &[Vec<u8>]) -> Result<Store, Damaged> {
 }
 
 /// A store and a model that receive the same changes.
-struct Twins {
+struct ModelPair {
     store: Store,
     model: Model,
     random: Random,
 }
 
-impl Twins {
+impl ModelPair {
     fn new(seed: u64) -> Self {
         let store = Store::new(seed);
         let model = dump(&store);
@@ -196,7 +196,7 @@ impl Twins {
 #[test]
 fn random_changes_agree_with_a_map() {
     for seed in 1..=3 {
-        let mut pair = Twins::new(seed);
+        let mut pair = ModelPair::new(seed);
         for round in 0..30 {
             for _ in 0..200 {
                 pair.change(if round % 10 < 7 { 6 } else { 1 });
@@ -209,7 +209,7 @@ fn random_changes_agree_with_a_map() {
 #[test]
 fn walk_returns_the_initial_state_despite_concurrent_changes() {
     for seed in 100..106 {
-        let mut pair = Twins::new(seed);
+        let mut pair = ModelPair::new(seed);
         for round in 0..8 {
             for _ in 0..150 {
                 pair.change(if round % 4 == 3 { 2 } else { 6 });
@@ -239,7 +239,7 @@ fn walk_returns_the_initial_state_despite_concurrent_changes() {
 
 #[test]
 fn restored_store_reuses_free_slots_and_accepts_changes() {
-    let mut pair = Twins::new(7);
+    let mut pair = ModelPair::new(7);
     (0..3000).for_each(|_| pair.change(6));
     (0..500).for_each(|_| pair.change(0));
     let Ok(copy) = restored(&records(&walk_all(&mut pair.store))) else { unreachable!() };
@@ -259,13 +259,13 @@ fn restored_store_reuses_free_slots_and_accepts_changes() {
 
 #[test]
 fn aborted_walk_does_not_affect_the_next_one() {
-    let mut pair = Twins::new(8);
+    let mut pair = ModelPair::new(8);
     (0..2000).for_each(|_| pair.change(6));
     pair.store.walk_begin();
     let mut out = Vec::new();
     assert!(pair.store.walk_next(&mut out, 10));
     (0..500).for_each(|_| pair.change(6));
-    pair.store.walk_abandon();
+    pair.store.walk_abort();
     assert!(!pair.store.walk_next(&mut out, 10));
     let copy = restored(&records(&walk_all(&mut pair.store))).map(|store| dump(&store));
     assert_eq!(copy, Ok(pair.model));

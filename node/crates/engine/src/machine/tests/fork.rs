@@ -81,10 +81,10 @@ fn forked_state_survives_a_snapshot() {
 #[test]
 fn fork_fails_before_bootstrap_and_in_the_last_epoch() {
     let mut machine = Machine::new(1);
-    assert_eq!(machine.fork_cluster(OTHER, NOW_MS), Err(NoSuccessor::NotBegun));
+    assert_eq!(machine.fork_cluster(OTHER, NOW_MS), Err(ForkError::NotBootstrapped));
     let mut world = populated();
     world.machine.zxid = i64::MAX;
     let digest = world.machine.digest();
-    assert_eq!(world.machine.fork_cluster(OTHER, NOW_MS), Err(NoSuccessor::LastEpoch));
+    assert_eq!(world.machine.fork_cluster(OTHER, NOW_MS), Err(ForkError::LastEpoch));
     assert_eq!(world.machine.digest(), digest, "a failed fork changes nothing");
 }

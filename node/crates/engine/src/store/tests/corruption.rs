@@ -2,15 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use super::{Twins, dump, records, restored, walk_all};
+use super::{ModelPair, dump, records, restored, walk_all};
 use crate::jute::Writer;
 use crate::store::slots::{NIL, NODES_MAX, Slot, Slots};
-use crate::store::{Damaged, NodeId};
+use crate::store::{Corrupt, NodeId};
 
 /// A flipped bit may also produce a different valid tree, but must never cause a panic.
 #[test]
 fn corrupt_records_are_rejected() {
-    let mut pair = Twins::new(9);
+    let mut pair = ModelPair::new(9);
     (0..25).for_each(|_| pair.change(6));
     let good = records(&walk_all(&mut pair.store));
     assert!(restored(&good).is_ok());
@@ -33,7 +33,7 @@ fn corrupt_records_are_rejected() {
             flipped[at][bit / 8] ^= 1 << (bit % 8);
             match restored(&flipped) {
                 Ok(store) => assert_eq!(dump(&store).len(), good.len()),
-                Err(Damaged) => rejected += 1,
+                Err(Corrupt) => rejected += 1,
             }
         }
     }
@@ -91,7 +91,7 @@ fn slots_skipped_by_a_restore_are_reused() {
     for id in live {
         slots.put(id, slot);
     }
-    slots.thread_free();
+    slots.build_free_list();
     let mut seen = BTreeSet::from(live);
     for _ in 0..10_000 {
         let id = slots.add(slot);

@@ -26,9 +26,9 @@ use super::sessions::{ClusterIdentity, id_at};
 
 /// Why a state cannot be forked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum NoSuccessor {
+pub enum ForkError {
     /// The cluster has not been bootstrapped.
-    NotBegun,
+    NotBootstrapped,
     /// The highest zxid epoch is already in use.
     LastEpoch,
 }
@@ -52,19 +52,19 @@ impl Machine {
         &mut self,
         identity: ClusterIdentity,
         now_ms: i64,
-    ) -> Result<(), NoSuccessor> {
+    ) -> Result<(), ForkError> {
         if !self.bootstrapped() {
-            return Err(NoSuccessor::NotBegun);
+            return Err(ForkError::NotBootstrapped);
         }
         let by_clock = now_ms.saturating_sub(FIRST_EPOCH_MS) / 1000;
         let next = (self.zxid >> COUNT_BITS) + 1;
         let epoch = next.max(by_clock.min(i64::from(i32::MAX)));
         if epoch > i64::from(i32::MAX) {
-            return Err(NoSuccessor::LastEpoch);
+            return Err(ForkError::LastEpoch);
         }
         self.zxid = epoch << COUNT_BITS;
         let sessions = &mut self.sessions;
-        sessions.keep_foreign(0);
+        sessions.allow_imported_resume(0);
         sessions.identity = Some(identity);
         let by_clock = id_at(sessions.next_id, now_ms);
         sessions.next_id = if by_clock > sessions.next_id {
