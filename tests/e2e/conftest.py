@@ -1,7 +1,6 @@
 """Fixtures for the end-to-end tests: the cluster, the operator and a namespace per test."""
 
 import fcntl
-import json
 import os
 import re
 from collections.abc import Iterator
@@ -10,22 +9,20 @@ from pathlib import Path
 import pytest
 
 from e2e.framework import images
-from e2e.framework.api import Api, ApiError, api_of
+from e2e.framework.api import Api, api_of
 from e2e.framework.cache import REPOSITORY, home, progress
 from e2e.framework.diagnostics import collect, outline
 from e2e.framework.ensemble import Ensemble
+from e2e.framework.namespaces import fresh_namespace
 from e2e.framework.operator_release import NAMESPACE as OPERATOR_NAMESPACE
 from e2e.framework.operator_release import Operator
 from e2e.framework.provider import Provider, choose
 from e2e.framework.skipping import pytest_runtest_call, pytest_runtest_setup
 from e2e.load import Load
-from harness.polling import wait_until
 
 __all__ = ["pytest_runtest_call", "pytest_runtest_setup"]
 
 DIAGNOSTICS = REPOSITORY / "build" / "e2e"
-NAMESPACE_TIMEOUT_S = 120
-RESTRICTED = {"pod-security.kubernetes.io/enforce": "restricted"}
 
 
 @pytest.fixture(scope="session")
@@ -84,12 +81,10 @@ def namespace(request: pytest.FixtureRequest, api: Api, provider: Provider) -> I
     """Yield a new namespace that enforces the restricted Pod Security Standard."""
     slug = re.sub(r"[^a-z0-9]+", "-", request.node.name.removeprefix("test_").lower())[:50]
     name = f"e2e-{slug.strip('-')}"
-    _remove(api, name)
-    api.create("namespaces", None, {"metadata": {"name": name, "labels": RESTRICTED}})
-    yield name
-    if getattr(request.node, "failed", False):
-        _save_diagnostics(api, provider, [name, OPERATOR_NAMESPACE], DIAGNOSTICS / name)
-    _remove(api, name)
+    with fresh_namespace(api, name):
+        yield name
+        if getattr(request.node, "failed", False):
+            _save_diagnostics(api, provider, [name, OPERATOR_NAMESPACE], DIAGNOSTICS / name)
 
 
 @pytest.fixture
@@ -120,29 +115,3 @@ def _save_diagnostics(api: Api, provider: Provider, namespaces: list[str], targe
         progress(line)
     collect(api, namespaces, target)
     provider.collect_logs(target / "nodes")
-
-
-def _remove(api: Api, name: str) -> None:
-    """Delete a namespace, starting with its clusters so that their finalizers can run."""
-    if api.find("namespaces", None, name) is None:
-        return
-    try:
-        for cluster in api.list("raftkeeperclusters", name):
-            api.delete("raftkeeperclusters", name, cluster["metadata"]["name"])
-    except ApiError as error:
-        if error.status != 404:  # the CRDs are not installed yet
-            raise
-    api.delete("namespaces", None, name)
-
-    def gone() -> bool:
-        left = api.find("namespaces", None, name)
-        assert left is None, json.dumps(left["status"] if left else {})[:500]
-        return True
-
-    wait_until(
-        gone,
-        f"namespace {name} to be deleted",
-        timeout_s=NAMESPACE_TIMEOUT_S,
-        interval_s=0.25,
-        retry_on=(AssertionError,),
-    )

@@ -55,9 +55,9 @@ def check_case(api: Api, namespace: str, number: int, case: dict[str, Any]) -> s
         else:
             api.create(kind, namespace, body)
     except ApiError as error:
-        if case["says"] in error.message:
+        if case["message"] in error.message:
             return ""
-        return f"{case['case']}: got {error.message!r}, expected {case['says']!r}"
+        return f"{case['case']}: got {error.message!r}, expected {case['message']!r}"
     finally:
         api.delete(kind, namespace, name)
     return f"{case['case']}: unexpectedly accepted"

@@ -152,9 +152,9 @@ def test_every_rule_has_a_spec_that_it_refuses() -> None:
         for rule in node.get("x-kubernetes-validations", ())
     }
     said = [
-        case["says"]
+        case["message"]
         for case in yaml.safe_load(REFUSED.read_text(encoding="utf-8"))
-        if not case["says"].startswith(GENERIC)
+        if not case["message"].startswith(GENERIC)
     ]
     assert [says for says in said if not any(says in message for message in messages)] == []
     untried = [text for text in messages if not any(says in text for says in said)]

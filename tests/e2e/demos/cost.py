@@ -135,6 +135,7 @@ class _Meter:
 
 
 def _page(costs: list[Cost]) -> str:
+    kernel = platform.release().split("-")[0]
     today = dt.datetime.now(dt.UTC).date().isoformat()
     rows = "\n".join(
         f"| {cost.clusters} | {cost.rss_mib:.0f} MiB | {cost.peak_mib:.0f} MiB | {cost.threads} "
@@ -143,7 +144,7 @@ def _page(costs: list[Cost]) -> str:
     )
     return f"""# Operator resource usage
 
-Measured on {today} with `python -m e2e operator-cost`, on {os.cpu_count()} CPUs and Linux {platform.release().split("-")[0]}.
+Measured on {today} with `python -m e2e operator-cost`, on {os.cpu_count()} CPUs and Linux {kernel}.
 The figures are for the replica that holds the Lease, restarted before the first cluster was created. Each row covers
 {MEASURED_S} s without changes, after a pause of {SETTLE_S} s. One cluster has three members; the others are hibernated.
 

@@ -20,7 +20,6 @@ from e2e.framework.namespaces import fresh_namespace
 from e2e.framework.provider import Provider
 from e2e.framework.shell import run
 from e2e.load import Load
-from harness.polling import wait_until
 
 NAMESPACE = "life"
 RECORDING = REPOSITORY / "build" / "e2e" / "life.json"

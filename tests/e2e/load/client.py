@@ -10,7 +10,6 @@ RESPONSE_TIMEOUT_S = 4.0
 CONNECT_TIMEOUT_S = 2.0
 SESSION_TIMEOUT_MS = 15_000
 FRAME_BYTES_MAX = 16 * 1024 * 1024
-NO_PASSWORD = bytes(16)
 
 
 class Unknown(Exception):
@@ -27,7 +26,7 @@ class Client:
     def __init__(self, host: str, port: int, tls: tuple[ssl.SSLContext, str] | None = None) -> None:
         self._address = (host, port)
         self._tls = tls
-        self._session, self._password, self._zxid, self._xid = 0, NO_PASSWORD, 0, 0
+        self._session, self._password, self._zxid, self._xid = 0, wire.NO_PASSWORD, 0, 0
         self._reader: asyncio.StreamReader | None = None
         self._writer: asyncio.StreamWriter | None = None
 
@@ -47,7 +46,7 @@ class Client:
             raise OSError(str(error) or type(error).__name__) from error
         if response.timeout_ms <= 0:
             self._disconnect()
-            self._session, self._password = 0, NO_PASSWORD
+            self._session, self._password = 0, wire.NO_PASSWORD
             raise Expired
         self._session, self._password = response.session, response.password
 

@@ -1,261 +1,261 @@
-# Specs that the API server must refuse, and what the message must say. Data for two: the story that tries
-# them on a real API server (tests/e2e), and the unit test that compares them with the rules of the CRDs.
+# Specs that the API server must reject, and a substring of the expected message. test_validation.py applies them
+# to a real API server, and the operator's unit tests check that every CRD rule has a case.
 #
-# `from`: a spec that is applied first, where the change is what is wrong; `bootstrapped`: it is so once there is an ensemble,
-# and until then the change must be accepted. `name`: of the object, where it matters.
+# `from` is a valid spec that is applied first, for rules about changes. `bootstrapped` marks a change that is
+# rejected only after bootstrap. `name` overrides the object's name.
 
-- case: an even number of replicas
+- case: even replica count
   kind: RaftKeeperCluster
   spec: {replicas: 4}
-  says: must be odd
-- case: more replicas than make sense
+  message: must be odd
+- case: too many replicas
   kind: RaftKeeperCluster
   spec: {replicas: 11}
-  says: should be less than or equal to 9
-- case: a name that is too long
+  message: should be less than or equal to 9
+- case: name too long
   kind: RaftKeeperCluster
   name: a-name-that-goes-on-for-more-than-forty-characters
   spec: {}
-  says: at most 40 characters
-- case: a name that begins with a digit
+  message: at most 40 characters
+- case: name starts with a digit
   kind: RaftKeeperCluster
   name: 3zoo
   spec: {}
-  says: must begin with a letter
-- case: a name that is another Service's
+  message: must begin with a letter
+- case: name collides with the headless Service
   kind: RaftKeeperCluster
   name: zoo-members
   spec: {}
-  says: cannot end in -members
-- case: a zone whose name is too long beside the cluster's
+  message: cannot end in -members
+- case: cluster and zone name too long together
   kind: RaftKeeperCluster
   name: a-name-of-thirty-characters-ok
   spec: {placement: {zones: [a-zone-of-many-characters]}}
-  says: at most 51 characters together
-- case: a zone twice
+  message: at most 51 characters together
+- case: duplicate zone
   kind: RaftKeeperCluster
   spec: {placement: {zones: [a, b, a]}}
-  says: Duplicate value
-- case: a zone called default
+  message: Duplicate value
+- case: zone named default
   kind: RaftKeeperCluster
   spec: {placement: {zones: [default]}}
-  says: cannot be called default
-- case: a leader where no member is
+  message: cannot be called default
+- case: leader zone without members
   kind: RaftKeeperCluster
   spec: {placement: {zones: [a, b, c], leaderZones: [d]}}
-  says: must be among placement.zones
-- case: a smaller volume
+  message: must be among placement.zones
+- case: data volume shrinks
   kind: RaftKeeperCluster
   bootstrapped: true
   from: {storage: {data: {size: 10Gi}}}
   spec: {storage: {data: {size: 5Gi}}}
-  says: volumes can only grow
-- case: a certificate from two sources
+  message: volumes can only grow
+- case: certificate with two sources
   kind: RaftKeeperCluster
   spec: {tls: {peer: {secretName: cert, issuerRef: {name: ours}}}}
-  says: give secretName or issuerRef, not both
-- case: an issuer that nobody asks
+  message: give secretName or issuerRef, not both
+- case: issuer while TLS is disabled
   kind: RaftKeeperCluster
   spec: {tls: {client: {issuerRef: {name: ours}}}}
-  says: has no effect while mode is Disabled
-- case: another CA under running members
+  message: has no effect while mode is Disabled
+- case: peer CA changes
   kind: RaftKeeperCluster
   bootstrapped: true
   from: {tls: {peer: {}}}
   spec: {tls: {peer: {issuerRef: {name: ours}}}}
-  says: would not trust each other
-- case: another issuer under running members
+  message: would not trust each other
+- case: peer issuer changes
   kind: RaftKeeperCluster
   bootstrapped: true
   from: {tls: {peer: {issuerRef: {name: ours}}}}
   spec: {tls: {peer: {issuerRef: {name: theirs}}}}
-  says: would not trust each other
-- case: an issuer of the same name and another kind
+  message: would not trust each other
+- case: peer issuer kind changes
   kind: RaftKeeperCluster
   bootstrapped: true
   from: {tls: {peer: {issuerRef: {name: ours}}}}
   spec: {tls: {peer: {issuerRef: {name: ours, kind: ClusterIssuer}}}}
-  says: would not trust each other
-- case: another Secret under running members
+  message: would not trust each other
+- case: peer Secret changes
   kind: RaftKeeperCluster
   bootstrapped: true
   from: {tls: {peer: {secretName: cert}}}
   spec: {tls: {peer: {secretName: other}}}
-  says: would not trust each other
-- case: a Secret in an issuer's place
+  message: would not trust each other
+- case: peer issuer replaced by a Secret
   kind: RaftKeeperCluster
   bootstrapped: true
   from: {tls: {peer: {issuerRef: {name: ours}}}}
   spec: {tls: {peer: {secretName: cert, issuerRef: null}}}
-  says: would not trust each other
-- case: a log volume that comes later
+  message: would not trust each other
+- case: log volume added
   kind: RaftKeeperCluster
   bootstrapped: true
   from: {storage: {data: {size: 1Gi}}}
   spec: {storage: {data: {size: 1Gi}, log: {size: 1Gi}}}
-  says: a log does not move between volumes
-- case: a log volume that is taken away
+  message: a log does not move between volumes
+- case: log volume removed
   kind: RaftKeeperCluster
   bootstrapped: true
   from: {storage: {data: {size: 1Gi}, log: {size: 1Gi}}}
   spec: {storage: {data: {size: 1Gi}, log: null}}
-  says: a log does not move between volumes
-- case: a smaller log volume
+  message: a log does not move between volumes
+- case: log volume shrinks
   kind: RaftKeeperCluster
   bootstrapped: true
   from: {storage: {log: {size: 2Gi}}}
   spec: {storage: {log: {size: 1Gi}}}
-  says: volumes can only grow
-- case: a log volume that is too small
+  message: volumes can only grow
+- case: log volume too small
   kind: RaftKeeperCluster
   spec: {storage: {log: {size: 100Mi}}}
-  says: the log keeps several segments
-- case: a volume that is too small
+  message: the log keeps several segments
+- case: data volume too small
   kind: RaftKeeperCluster
   spec: {storage: {data: {size: 100Mi}}}
-  says: must be at least 256Mi
-- case: a size that is none
+  message: must be at least 256Mi
+- case: invalid size
   kind: RaftKeeperCluster
   spec: {storage: {data: {size: 10GB}}}
-  says: should match
-- case: an election timeout of two heartbeats
+  message: should match
+- case: election timeout too short
   kind: RaftKeeperCluster
   spec: {raft: {heartbeatInterval: 100ms, electionTimeout: 200ms}}
-  says: must be 4 to 100 times heartbeatInterval
-- case: heartbeats that are too far apart
+  message: must be 4 to 100 times heartbeatInterval
+- case: heartbeat interval too long
   kind: RaftKeeperCluster
   spec: {raft: {heartbeatInterval: 2s, electionTimeout: 10s}}
-  says: must be between 5ms and 1s
-- case: snapshots for every few bytes
+  message: must be between 5ms and 1s
+- case: snapshot interval too small
   kind: RaftKeeperCluster
   spec: {raft: {snapshotEveryLogBytes: 1Ki}}
-  says: must be between 64Ki and 1Ti
-- case: session timeouts the wrong way round
+  message: must be between 64Ki and 1Ti
+- case: minimum session timeout above the maximum
   kind: RaftKeeperCluster
   spec: {keeper: {minSessionTimeout: 1m, maxSessionTimeout: 30s}}
-  says: must not be above maxSessionTimeout
-- case: sessions of a week
+  message: must not be above maxSessionTimeout
+- case: session timeout too long
   kind: RaftKeeperCluster
   spec: {keeper: {maxSessionTimeout: 168h}}
-  says: session timeouts must be between 100ms and 24h
-- case: a duration without a unit
+  message: session timeouts must be between 100ms and 24h
+- case: duration without a unit
   kind: RaftKeeperCluster
   spec: {upgrade: {progressDeadline: "600"}}
-  says: should match
-- case: a setting that is the operator's
+  message: should match
+- case: operator-managed setting
   kind: RaftKeeperCluster
   spec: {keeper: {extra: {ensemble.bootstrap: "true"}}}
-  says: belongs to the operator
-- case: a port that is the operator's
+  message: belongs to the operator
+- case: operator-managed port
   kind: RaftKeeperCluster
   spec: {keeper: {extra: {client.port: "3000"}}}
-  says: belongs to the operator
-- case: a setting without a section
+  message: belongs to the operator
+- case: setting without a section
   kind: RaftKeeperCluster
   spec: {keeper: {extra: {outstanding_max: "10"}}}
-  says: keys have the form section.key
-- case: certificates of clients beside an open plain port
+  message: keys have the form section.key
+- case: required client certificates with a plaintext port
   kind: RaftKeeperCluster
   spec: {tls: {client: {mode: Permissive, clientAuth: Need}}}
-  says: Need requires mode Required
-- case: clients that must show a certificate that nobody signs
+  message: Need requires mode Required
+- case: required client certificates without a client CA
   kind: RaftKeeperCluster
   spec: {tls: {client: {mode: Required, clientAuth: Need}}}
-  says: signs members only
-- case: clients that are asked for a certificate that nobody signs
+  message: signs members only
+- case: optional client certificates without a client CA
   kind: RaftKeeperCluster
   spec: {tls: {client: {mode: Permissive, clientAuth: Want}}}
-  says: signs members only
-- case: a certificate that nothing uses
+  message: signs members only
+- case: certificate while TLS is disabled
   kind: RaftKeeperCluster
   spec: {tls: {client: {secretName: cert}}}
-  says: has no effect while mode is Disabled
-- case: tag and digest
+  message: has no effect while mode is Disabled
+- case: both tag and digest
   kind: RaftKeeperCluster
   spec:
     image:
       tag: "1.0"
       digest: sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
-  says: give either tag or digest
-- case: a traffic policy without a load balancer
+  message: give either tag or digest
+- case: traffic policy without a load balancer
   kind: RaftKeeperCluster
   spec: {services: {client: {externalTrafficPolicy: Local}}}
-  says: can be used only with type LoadBalancer or NodePort
-- case: two minor versions at once
+  message: can be used only with type LoadBalancer or NodePort
+- case: upgrade by two minor versions
   kind: RaftKeeperCluster
   bootstrapped: true
   from: {version: 1.2.0}
   spec: {version: 1.4.0}
-  says: by one minor version at a time
-- case: two minor versions back
+  message: by one minor version at a time
+- case: downgrade by two minor versions
   kind: RaftKeeperCluster
   bootstrapped: true
   from: {version: 1.4.1}
   spec: {version: 1.2.0}
-  says: by one minor version at a time
-- case: a version that is none
+  message: by one minor version at a time
+- case: invalid version
   kind: RaftKeeperCluster
   spec: {version: latest}
-  says: should match
-- case: another size while asleep
+  message: should match
+- case: scaling while hibernated
   kind: RaftKeeperCluster
   bootstrapped: true
   from: {hibernate: true, replicas: 3}
   spec: {hibernate: true, replicas: 5}
-  says: cannot be changed while the cluster is hibernated
-- case: a restore into a running cluster
+  message: cannot be changed while the cluster is hibernated
+- case: restore into a running cluster
   kind: RaftKeeperCluster
   bootstrapped: true
   from: {}
   spec: {bootstrap: {restore: {backupName: nightly}}}
-  says: a backup is restored only when a cluster is created
-- case: a restore from two places
+  message: a backup is restored only when a cluster is created
+- case: restore with two sources
   kind: RaftKeeperCluster
   spec:
     bootstrap:
       restore:
         backupName: nightly
         source: {volume: {claimName: backups}, file: nightly}
-  says: give either backupName or source
-- case: a forced quorum without acknowledgement
+  message: give either backupName or source
+- case: forced recovery without acknowledgment
   kind: RaftKeeperCluster
   spec: {recovery: {forceQuorum: {epoch: 1}}}
-  says: may lose acknowledged writes
-- case: a recovery epoch that goes back
+  message: may lose acknowledged writes
+- case: recovery epoch decreases
   kind: RaftKeeperCluster
   from: {recovery: {forceQuorum: {epoch: 2, acknowledgeDataLoss: true}}}
   spec: {recovery: {forceQuorum: {epoch: 1, acknowledgeDataLoss: true}}}
-  says: can only increase
-- case: the network of the node
+  message: can only increase
+- case: host network
   kind: RaftKeeperCluster
   spec: {podTemplate: {spec: {hostNetwork: true}}}
-  says: hostNetwork belongs to the operator
-- case: a container without a name
+  message: hostNetwork belongs to the operator
+- case: container without a name
   kind: RaftKeeperCluster
   spec: {podTemplate: {spec: {containers: [{image: x}]}}}
-  says: Required value
-- case: a field that does not exist
+  message: Required value
+- case: unknown field
   kind: RaftKeeperCluster
   spec: {replica: 3}
-  says: unknown field "spec.replica"
-- case: a backup of nothing
+  message: unknown field "spec.replica"
+- case: backup without a cluster
   kind: RaftKeeperBackup
   spec: {destination: {volume: {claimName: backups}}}
-  says: Required value
-- case: a backup to two places
+  message: Required value
+- case: backup with two destinations
   kind: RaftKeeperBackup
   spec: {cluster: zoo, destination: {volume: {claimName: backups}, s3: {bucket: backups, credentialsSecret: s3}}}
-  says: give exactly one of volume and s3
-- case: a backup to a place outside its volume
+  message: give exactly one of volume and s3
+- case: backup path outside its volume
   kind: RaftKeeperBackup
   spec: {cluster: zoo, destination: {volume: {claimName: backups, path: ../etc}}}
-  says: should match
-- case: a backup that becomes another
+  message: should match
+- case: backup spec changes
   kind: RaftKeeperBackup
   from: {cluster: zoo, destination: {volume: {claimName: backups}}}
   spec: {cluster: zoo, destination: {volume: {claimName: other}}}
-  says: a backup cannot be changed
-- case: a schedule that is no cron
+  message: a backup cannot be changed
+- case: invalid cron expression
   kind: RaftKeeperBackupSchedule
   spec: {cluster: zoo, schedule: every night, destination: {volume: {claimName: backups}}}
-  says: should match
+  message: should match
