@@ -10,7 +10,10 @@ import pytest
 from e2e.framework import provider
 from e2e.framework.cache import REPOSITORY
 
-NAMES = "from e2e.framework.images import NODE_IMAGE, NEXT_NODE_IMAGE, OPERATOR_IMAGE as o; print(NODE_IMAGE, NEXT_NODE_IMAGE, o)"
+NAMES = """
+from e2e.framework import images
+print(images.NODE_IMAGE, images.NEXT_NODE_IMAGE, images.OPERATOR_IMAGE)
+"""
 PROVIDE = """
 from e2e.framework import images
 
@@ -58,7 +61,7 @@ def python(*args: str, registry: str = "") -> str:
 
 
 @pytest.mark.parametrize(
-    ("registry", "before"),
+    ("registry", "prefix"),
     [
         ("", "localhost"),
         ("localhost", "localhost"),
