@@ -1,5 +1,5 @@
-# Every night at three a backup to a bucket; the last fourteen are kept. Below, a new cluster made from one.
-# Secret s3-credentials has AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+# Back up to S3 every night at 03:00 UTC, and keep the last 14 backups.
+# The Secret s3-credentials must contain AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
 apiVersion: raftkeeper.io/v1
 kind: RaftKeeperBackupSchedule
 metadata:
@@ -11,14 +11,14 @@ spec:
     s3:
       bucket: backups
       prefix: zoo
-      # Without an endpoint: Amazon's.
+      # Omit the endpoint to use Amazon S3.
       endpoint: https://s3.example.com
       region: eu-central-1
       credentialsSecret: s3-credentials
   retention:
     keepLast: 14
 ---
-# One backup now, to a volume.
+# An on-demand backup to a volume.
 apiVersion: raftkeeper.io/v1
 kind: RaftKeeperBackup
 metadata:
@@ -30,8 +30,8 @@ spec:
       claimName: backups
       path: zoo
 ---
-# A new ensemble that begins with what the backup holds. Sessions of then, and their ephemeral znodes, live on
-# until they expire.
+# A new cluster restored from that backup. Sessions in the backup, and their ephemeral znodes, remain until they
+# expire.
 apiVersion: raftkeeper.io/v1
 kind: RaftKeeperCluster
 metadata:

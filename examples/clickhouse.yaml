@@ -1,5 +1,5 @@
-# ClickHouse replicates tables through RaftKeeper as it would through ZooKeeper. It wants a list of servers, so
-# that a connection finds another one at once: give it the members by name, and let it choose at random.
+# RaftKeeper as the coordination service for ClickHouse replication. Listing each member lets ClickHouse fail
+# over to another one immediately.
 apiVersion: raftkeeper.io/v1
 kind: RaftKeeperCluster
 metadata:
@@ -16,7 +16,7 @@ spec:
     limits:
       memory: 2Gi
 ---
-# For /etc/clickhouse-server/config.d. Names of members never change; the Service's name would do as well.
+# Mount this in /etc/clickhouse-server/config.d. Member hostnames are stable. The client Service also works.
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -1,4 +1,4 @@
-# HBase finds its master and region servers through RaftKeeper.
+# RaftKeeper as the coordination service for HBase.
 apiVersion: raftkeeper.io/v1
 kind: RaftKeeperCluster
 metadata:
@@ -6,10 +6,10 @@ metadata:
 spec:
   replicas: 3
   keeper:
-    # HBase asks for 90 seconds; without this it would get 40.
+    # HBase requests a 90s session timeout, which exceeds the default maximum of 40s.
     maxSessionTimeout: 2m
 ---
-# To be merged into HBase's hbase-site.xml.
+# Merge these properties into hbase-site.xml.
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -1,7 +1,7 @@
-"""Three members agree on a log, in one process: no network, no disk, no clock.
+"""A three-member Raft cluster in one process, with no network, disk or clock.
 
-A `RaftCore` does nothing by itself: messages and ticks go in, and a `Ready` says what is to be done. A real node does
-that in `raftkeeper/server/write_path/driver.py`. The whole contract is in `raftkeeper/raft/__init__.py`.
+A `RaftCore` is passive: it takes messages and ticks, and returns a `Ready` with the work to perform. A real node
+does this in `raftkeeper/server/write_path/driver.py`. The contract is in `raftkeeper/raft/__init__.py`.
 """
 
 import random
@@ -15,24 +15,24 @@ network: deque[Message] = deque()
 
 
 def work(member: int) -> None:
-    """Does what a core has ready, in the order that `Ready` asks for."""
+    """Process a core's pending work in the order that `Ready` requires."""
     core = cores[member]
     while core.may_have_ready:
         ready = core.ready()
         network.extend(ready.messages)
-        core.persisted(ready.number)  # a real node first writes hard state and entries, and syncs
+        core.persisted(ready.number)  # a real node fsyncs the hard state and entries first
         network.extend(ready.messages_after_persist)
         for entry in ready.committed:
             if entry.kind == EntryKind.BATCH:
                 name, value = entry.payload.decode().split("=")
                 states[member][name] = value
             core.applied(entry.index)
-        if ready.reset_election_timeout:  # so that not all campaign at the same moment
+        if ready.reset_election_timeout:  # randomized to avoid split votes
             core.set_election_timeout(random.randint(10, 18))
 
 
 def deliver(sender: int) -> None:
-    """Passes messages on until nobody has anything to say. A member that is gone hears nothing."""
+    """Deliver messages until none are left, dropping those addressed to a stopped member."""
     work(sender)
     while network:
         if (message := network.popleft()).to in cores:
@@ -41,7 +41,7 @@ def deliver(sender: int) -> None:
 
 
 def write(payload: bytes) -> int:
-    """Time goes by until somebody leads and takes the write. Returns that member."""
+    """Tick until a leader is elected, propose the payload, and return the leader's ID."""
     while True:
         for member, core in cores.items():
             core.tick()

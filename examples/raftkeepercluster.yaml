@@ -1,4 +1,4 @@
-# Three members with all defaults: one a node, spread over zones where there are some, 10 GiB each.
+# Three members with default settings: one per node, spread across zones if there are any, with 10 GiB each.
 # Clients connect to zoo:2181.
 apiVersion: raftkeeper.io/v1
 kind: RaftKeeperCluster

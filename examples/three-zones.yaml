@@ -1,5 +1,5 @@
-# One member in each of three zones. Any one of them may fail. Write the zones' names as your nodes bear them
-# in the label topology.kubernetes.io/zone.
+# One member in each of three zones, which tolerates the loss of any zone. The zone names must match the
+# topology.kubernetes.io/zone label of your nodes.
 apiVersion: raftkeeper.io/v1
 kind: RaftKeeperCluster
 metadata:
@@ -8,7 +8,7 @@ spec:
   replicas: 3
   placement:
     zones: [zone-1, zone-2, zone-3]
-    # Where most writers are.
+    # Keep the leader close to the clients that write the most.
     leaderZones: [zone-1]
   resources:
     requests:
@@ -19,11 +19,11 @@ spec:
   storage:
     data:
       size: 20Gi
-    # A disk of its own for the log: writes wait for nothing else. Only a new cluster can have it.
+    # A dedicated log volume, so that writes do not compete with snapshots. It can only be set at creation.
     log:
       size: 8Gi
     retention:
-      # What a removed member leaves is kept for a week.
+      # Keep the volumes of removed members for a week.
       whenScaled: Quarantine
       quarantineFor: 168h
       whenDeleted: Retain
@@ -31,5 +31,5 @@ spec:
     onFailure: Rollback
     progressDeadline: 10m
   disruption:
-    # A volume that hangs on a node that is gone is given up after this.
+    # Replace a member whose volume is bound to a node that was deleted this long ago.
     replaceAfter: 30m

@@ -1,6 +1,6 @@
-# Clients come over TLS only (port 2281) and must bring a certificate. Members talk to each other over TLS in
-# any case. Secret zoo-clients has tls.crt, tls.key and ca.crt. With cert-manager in the Kubernetes there need be none: in the
-# place of secretName write
+# Require TLS and client certificates on port 2281. Traffic between members always uses TLS.
+# The Secret zoo-clients must contain tls.crt, tls.key and ca.crt. To use cert-manager instead, replace
+# secretName with:
 #
 #   issuerRef: {name: my-issuer}
 apiVersion: raftkeeper.io/v1
@@ -15,7 +15,7 @@ spec:
       secretName: zoo-clients
       clientAuth: Need
   auth:
-    # user:base64(sha1(user:password)) of the one who passes every ACL.
+    # Digest of the superuser, who bypasses all ACLs: user:base64(sha1(user:password)).
     superDigest:
       name: zoo-super
       key: digest

@@ -1,7 +1,8 @@
-# The CustomResourceDefinitions, in a chart of their own: Helm never upgrades those in a folder crds/.
+# The CRDs have their own chart because Helm never upgrades CRDs in a chart's crds/ directory.
+# templates/ is a symlink to the repository's crds/.
 apiVersion: v2
 name: raftkeeper-crds
-description: CustomResourceDefinitions of RaftKeeper. Install before raftkeeper-operator, upgrade before it too.
+description: RaftKeeper CustomResourceDefinitions. Install and upgrade this chart before raftkeeper-operator.
 type: application
 version: 0.1.0
 appVersion: 0.1.0

@@ -1,4 +1,5 @@
-# Values of the operator's chart. All have defaults. Clusters are described in RaftKeeperClusters, not here.
+# Default values for the operator chart. Clusters are configured through RaftKeeperCluster
+# resources.
 
 image:
   repository: raftkeeper/raftkeeper-operator
@@ -7,18 +8,21 @@ image:
   pullPolicy: IfNotPresent
   pullSecrets: []
 
-# Repository of the members' image, for clusters whose spec names none. The tag is spec.version, or else the
+# Default image repository for RaftKeeper nodes. The tag is the cluster's spec.version, or else the
 # operator's version.
 nodeImage: raftkeeper/raftkeeper
 
-# One replica works. If it fails, the other one takes over within seconds. A Lease decides which one works.
+# Number of operator replicas. One is elected leader, and a standby takes over within seconds if it
+# fails.
 replicas: 2
 
-# Namespaces whose clusters the operator runs. Empty: all namespaces, with a ClusterRole. Otherwise the operator has
-# a Role in each of them, and a ClusterRole that only allows it to read nodes, volumes and storage classes.
+# Namespaces to watch. If empty, the operator watches all namespaces through a ClusterRole.
+# Otherwise it gets a Role in each namespace, and a ClusterRole that can only read nodes, volumes
+# and storage classes.
 namespaces: []
 
-# The Kubernetes cluster's DNS domain. It is part of the members' addresses, so never change it.
+# DNS domain of the Kubernetes cluster. It is part of the members' addresses, so it must not change
+# once clusters exist.
 clusterDomain: cluster.local
 
 logging:
@@ -32,22 +36,21 @@ resources:
   limits:
     memory: 384Mi
 
-# Extends Kubernetes' own roles view, edit and admin: people with these roles may then view or edit RaftKeeper's
-# resources too.
+# Grant access to the RaftKeeper resources through the built-in view, edit and admin roles.
 aggregateRoles: true
 
 metrics:
-  # A Service for Prometheus.
+  # Create a Service for the metrics endpoint.
   service: true
-  # A ServiceMonitor and a PrometheusRule. They need the Prometheus operator.
+  # Create a ServiceMonitor and a PrometheusRule. Both require the Prometheus Operator.
   serviceMonitor: false
   prometheusRule: false
-  # A ConfigMap with the Grafana dashboard. Its label is the one that Grafana's sidecar looks for.
+  # Create a ConfigMap with the Grafana dashboard, labeled for discovery by the Grafana sidecar.
   dashboard: false
   labels: {}
 
-# URL where the folder docs/ of this release can be read, for instance the page of its tag in a repository. Alerts then
-# have an annotation runbook_url with a link to their page. Without it they only name the file.
+# Base URL under which this release's docs/ directory is published. If set, alerts get a runbook_url
+# annotation. Otherwise they contain only the page's path.
 runbookBase: ""
 
 podAnnotations: {}
@@ -57,10 +60,10 @@ tolerations: []
 affinity: {}
 priorityClassName: ""
 
-# Only for tests, never in production: stops the operator at a certain place, to see how the next one continues.
+# Fault injection for tests. Do not enable in production.
 testing:
-  # The action after or before which the operator stops, such as after:PromoteLearner.
+  # Crash the operator before or after an action, for example after:PromoteLearner.
   failpoint: ""
-  # Whether the annotation raftkeeper.io/failpoint of a cluster can do the same. Everybody who may edit one cluster can
-  # then stop the operator of all clusters.
+  # Honor the raftkeeper.io/failpoint annotation on clusters. This lets anyone who can edit a
+  # cluster crash the operator.
   clusterFailpoints: false

@@ -1,18 +1,18 @@
-# Values of the chart for one cluster.
+# Default values for the cluster chart.
 
-# Name of the RaftKeeperCluster, with at most 40 characters. Default: the name of the release.
+# Name of the RaftKeeperCluster, at most 40 characters. Defaults to the release name.
 name: ""
 labels: {}
 annotations: {}
 
-# The spec of the RaftKeeperCluster, see `kubectl explain raftkeepercluster.spec`.
+# Spec of the RaftKeeperCluster. See `kubectl explain raftkeepercluster.spec`.
 spec:
   replicas: 3
 
-# Also creates a RaftKeeperBackupSchedule.
+# Optional RaftKeeperBackupSchedule for the cluster.
 backup:
   enabled: false
-  # See `kubectl explain raftkeeperbackupschedule.spec`. The field cluster is set by the chart.
+  # See `kubectl explain raftkeeperbackupschedule.spec`. The chart sets the `cluster` field.
   spec:
     schedule: "@daily"
     destination: {}

@@ -1,14 +1,14 @@
-# Alerts about the operator, and about clusters from the operator's metrics.
+# Alerts based on the operator's metrics.
 - alert: RaftKeeperOperatorDown
   expr: sum(raftkeeper_operator_leader) == 0 or absent(raftkeeper_operator_leader)
   for: 5m
   labels:
     severity: warning
   annotations:
-    summary: no operator holds the Lease, so nothing is scaled, upgraded or repaired; clusters keep running
+    summary: no operator holds the Lease, so clusters keep running but are not scaled, upgraded or repaired
     runbook: docs/operating/kubernetes.md
 - alert: RaftKeeperClusterNotReady
-  # A hibernated cluster has no quorum on purpose.
+  # A hibernated cluster intentionally has no quorum.
   expr: >-
     raftkeeper_operator_cluster_ready == 0
     unless on (namespace, cluster) raftkeeper_operator_cluster_hibernated == 1
@@ -23,7 +23,7 @@
   labels:
     severity: warning
   annotations:
-    summary: "{{ $labels.namespace }}/{{ $labels.cluster }} has been waiting for 30 minutes: {{ $labels.reason }}"
+    summary: "{{ $labels.namespace }}/{{ $labels.cluster }} has been blocked for 30 minutes: {{ $labels.reason }}"
     runbook: docs/runbook/blocked.md
 - alert: RaftKeeperSizeMismatch
   expr: raftkeeper_operator_cluster_voters != raftkeeper_operator_cluster_voters_desired
@@ -31,7 +31,7 @@
   labels:
     severity: warning
   annotations:
-    summary: "{{ $labels.namespace }}/{{ $labels.cluster }} has {{ $value }} voters, which is not the number in its spec"
+    summary: "{{ $labels.namespace }}/{{ $labels.cluster }} has {{ $value }} voters, which differs from spec.replicas"
     runbook: docs/runbook/member-down.md
 - alert: RaftKeeperOperatorFailing
   expr: sum by (action) (rate(raftkeeper_operator_actions_total{result="failed"}[15m])) > 0.02
@@ -39,5 +39,5 @@
   labels:
     severity: warning
   annotations:
-    summary: "the operator's action {{ $labels.action }} fails again and again"
+    summary: "operator action {{ $labels.action }} is failing repeatedly"
     runbook: docs/operating/kubernetes.md

@@ -1,4 +1,4 @@
-{{/* Names and labels that all templates share. */}}
+{{/* Names and labels shared by all templates. */}}
 {{- define "operator.labels" -}}
 app.kubernetes.io/name: raftkeeper-operator
 app.kubernetes.io/instance: {{ .Release.Name }}
@@ -11,17 +11,17 @@ app.kubernetes.io/name: raftkeeper-operator
 app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end }}
 
-{{/* Names of cluster-wide roles contain the namespace of the release, so that two releases can exist together. */}}
+{{/* Cluster-scoped names include the release namespace, so that several releases can coexist. */}}
 {{- define "operator.clusterName" -}}
 {{ .Release.Name }}-{{ .Release.Namespace }}
 {{- end }}
 
-{{/* Permissions of the operator in the namespaces of its clusters. A test makes sure that each of them is needed. */}}
+{{/* Permissions in the watched namespaces. A test verifies that each one is used. */}}
 {{- define "operator.rules" -}}
 - apiGroups: [raftkeeper.io]
   resources: [raftkeeperclusters]
   verbs: [get, list, watch, patch]
-# The operator creates the backups of schedules, and deletes old ones.
+# The operator creates and prunes scheduled backups.
 - apiGroups: [raftkeeper.io]
   resources: [raftkeeperbackups]
   verbs: [get, list, watch, create, delete]
@@ -47,8 +47,8 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 - apiGroups: [""]
   resources: [persistentvolumeclaims]
   verbs: [get, list, watch, patch, delete]
-# A server-side apply of a new object needs create and patch. When the cluster is deleted, Kubernetes deletes
-# these objects, because the cluster owns them.
+# Server-side apply of a new object requires both create and patch. No delete is needed, because
+# these objects are garbage-collected with the cluster.
 - apiGroups: [""]
   resources: [services, serviceaccounts]
   verbs: [get, list, watch, create, patch]
@@ -78,7 +78,7 @@ app.kubernetes.io/instance: {{ .Release.Name }}
   verbs: [create]
 {{- end }}
 
-{{/* Objects of Kubernetes itself that the operator reads. They belong to no namespace. */}}
+{{/* Read-only permissions on cluster-scoped resources. */}}
 {{- define "operator.clusterRules" -}}
 - apiGroups: [""]
   resources: [nodes]

@@ -1,4 +1,4 @@
-# The operator: two replicas, and the one that holds the Lease works.
+# The operator Deployment. Only the replica that holds the Lease is active.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -23,7 +23,7 @@ spec:
     spec:
       serviceAccountName: {{ .Release.Name }}
       enableServiceLinks: false
-      # Enough time for the running steps to end. The next operator finishes what was interrupted.
+      # Allow in-flight reconciles to finish. The next leader resumes any interrupted work.
       terminationGracePeriodSeconds: 30
       {{- with .Values.image.pullSecrets }}
       imagePullSecrets:
@@ -82,8 +82,8 @@ spec:
         - name: http
           containerPort: 8080
           protocol: TCP
-        # A replica that waits for the Lease is ready too.
-        # Python starts slowly on a busy machine. The liveness probe begins after that.
+        # Standby replicas also report ready. The startup probe allows for slow starts on busy
+        # nodes.
         startupProbe:
           httpGet:
             path: /health/live

@@ -1,4 +1,4 @@
-# Metrics of the operator, alerts about it, and the dashboard of all clusters.
+# The operator's metrics Service, alerts and Grafana dashboard.
 {{- if .Values.metrics.service }}
 apiVersion: v1
 kind: Service

@@ -1,4 +1,4 @@
-# Permissions of the operator. It has them only in the namespaces of its clusters.
+# RBAC for the operator. Write access is limited to the watched namespaces.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -6,7 +6,7 @@ metadata:
   namespace: {{ .Release.Namespace }}
   labels: {{- include "operator.labels" . | nindent 4 }}
 ---
-# The Lease decides which replica works.
+# Leader election.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -89,7 +89,7 @@ subjects:
 {{- end }}
 {{- if .Values.aggregateRoles }}
 ---
-# For people: Kubernetes' own roles view, edit and admin include RaftKeeper's resources.
+# Aggregate access to the RaftKeeper resources into the built-in view, edit and admin roles.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

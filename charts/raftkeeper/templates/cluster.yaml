@@ -1,4 +1,3 @@
-# The cluster. The operator creates everything else.
 apiVersion: raftkeeper.io/v1
 kind: RaftKeeperCluster
 metadata:

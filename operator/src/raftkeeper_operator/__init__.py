@@ -1,7 +1,7 @@
-"""The Kubernetes operator of RaftKeeper: turns a cluster's description into pods and members.
+"""The RaftKeeper Kubernetes operator.
 
-It talks to nodes over their documented network interfaces only and must never import `raftkeeper`:
-the two are shipped in different images, at different versions.
+The operator talks to nodes only through their documented network interfaces and must never import
+`raftkeeper`. The two ship in separate images and may run at different versions.
 """
 
 __version__ = "0.1.0"

@@ -1,8 +1,8 @@
-"""The operator's process: what starts and ends in which order.
+"""Operator entry point.
 
-Health answers first. Then every replica waits for the Lease, and the one that holds it runs kopf. When the
-Lease is lost the process ends (app/lease.py). When the process is told to end, it finishes its running steps
-and gives the Lease back.
+Every replica starts the health server and then waits for the Lease. The holder runs kopf, and exits
+if it loses the Lease (see app/lease.py). On SIGTERM or SIGINT it finishes in-flight reconciles and
+releases the Lease.
 """
 
 import asyncio
@@ -29,43 +29,43 @@ from raftkeeper_operator.manifests.cluster_context import OperatorContext
 log = structlog.get_logger(__name__)
 
 EXIT_CONFIGURATION = 78
-"""A restart does not help until the configuration is changed (EX_CONFIG)."""
+"""Exit status for a configuration error that a restart will not fix (EX_CONFIG)."""
 
 
 @dataclass(frozen=True, slots=True)
-class _Parts:
+class _Components:
     settings: Settings
     metrics: Metrics
     progress: Progress
 
 
 def main() -> None:
-    """The command `raftkeeper-operator`."""
+    """Run the `raftkeeper-operator` command."""
     settings = read_settings(sys.argv[1:], os.environ)
     set_up_logging(level=settings.log_level, console=settings.log_format == "console")
-    parts = _Parts(settings, Metrics(__version__), Progress())
+    components = _Components(settings, Metrics(__version__), Progress())
     try:
         failpoints = Failpoints(settings.failpoint, obeys_annotations=settings.cluster_failpoints)
         lease_access = KubeAccess.from_environment(settings.kubeconfig, connections=1)
         access = KubeAccess.from_environment(
-            settings.kubeconfig, connections=32, count=parts.metrics.request_done
+            settings.kubeconfig, connections=32, count=components.metrics.request_done
         )
         address = (settings.listen, settings.port)
-        health = HealthServer(address, parts.progress, parts.metrics.page)
+        health = HealthServer(address, components.progress, components.metrics.page)
     except (ValueError, KubeError, OSError) as error:
         log.critical("operator.misconfigured", error=str(error))
         sys.exit(EXIT_CONFIGURATION)
     health.start()
     log.info("operator.started", version=__version__, identity=settings.identity, port=health.port)
-    _lead(parts, access, lease_access, failpoints)
+    _lead(components, access, lease_access, failpoints)
     health.stop()
     log.info("operator.stopped")
 
 
 def _lead(
-    parts: _Parts, access: KubeAccess, lease_access: KubeAccess, failpoints: Failpoints
+    components: _Components, access: KubeAccess, lease_access: KubeAccess, failpoints: Failpoints
 ) -> None:
-    settings = parts.settings
+    settings = components.settings
     name = LeaseName(settings.lease_namespace, settings.lease_name, settings.identity)
     lease = Lease(lease_access, name)
     stop_requested = threading.Event()
@@ -73,7 +73,7 @@ def _lead(
         signal.signal(number, lambda *_: stop_requested.set())
     if not lease.acquire(stop_requested):
         return
-    parts.metrics.leader.set(1)
+    components.metrics.leader.set(1)
     operator = OperatorContext(
         namespace=settings.lease_namespace,
         version=__version__,
@@ -81,7 +81,7 @@ def _lead(
         domain=settings.cluster_domain,
         runbook_base=settings.runbook_base,
     )
-    supervisor = Supervisor(access, settings, operator, parts.metrics, parts.progress)
+    supervisor = Supervisor(access, settings, operator, components.metrics, components.progress)
     try:
         asyncio.run(supervisor.run(failpoints, stop_requested))
     finally:

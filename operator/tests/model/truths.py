@@ -10,7 +10,7 @@ from raftkeeper_operator.decide.facts import Facts, quorum
 from raftkeeper_operator.decide.plan import Plan
 from raftkeeper_operator.observe.ensemble import Member
 from raftkeeper_operator.observe.observed_state import ObservedState
-from raftkeeper_operator.report.cluster_conditions import judge
+from raftkeeper_operator.report.cluster_conditions import evaluate_cluster
 
 if TYPE_CHECKING:
     from tests.model.world import World
@@ -20,7 +20,7 @@ C = ConditionType
 
 def check_truths(world: "World", state: ObservedState, plan: Plan) -> None:
     """Checks a state that was just observed. A condition with the value Unknown claims nothing."""
-    for kind, status, reason, message in judge(state, plan)[1]:
+    for kind, status, reason, message in evaluate_cluster(state, plan)[1]:
         known = TRUTHS.get(ConditionType(kind))
         # Another ensemble may serve clients, although Ready is False.
         if known is None or status == "Unknown" or reason == Reason.CLUSTER_ID_MISMATCH:

@@ -34,7 +34,7 @@ from raftkeeper_operator.api.conditions import REASONS, ConditionType, Reason
 from raftkeeper_operator.decide.rules import decide
 from raftkeeper_operator.observe.members import read_status
 from raftkeeper_operator.observe.observed_state import Certificate, DisruptionBudget, ObservedState
-from raftkeeper_operator.report.cluster_conditions import judge
+from raftkeeper_operator.report.cluster_conditions import evaluate_cluster
 from raftkeeper_operator.report.verdict import merge_conditions
 
 FOREIGN = change_ensemble(well(), cluster_id="f" * 32)
@@ -252,7 +252,7 @@ def test_condition_says_what_is_there(
     kind: str, state: ObservedState, status: str, reason: str
 ) -> None:
     """For each reason of each condition there is a state that causes it."""
-    _, verdicts = judge(state, decide(state))
+    _, verdicts = evaluate_cluster(state, decide(state))
     found = {verdict[0]: verdict[1:] for verdict in verdicts}
     assert found[kind][:2] == (status, reason)
     assert found[kind][2], "a condition has a message"
@@ -269,7 +269,7 @@ def test_reasons_are_those_with_a_page() -> None:
         Reason.CHANGE_IN_PROGRESS,
     }
     for _, state, _, _ in CASES:
-        for kind, status, reason, _ in judge(state, decide(state))[1]:
+        for kind, status, reason, _ in evaluate_cluster(state, decide(state))[1]:
             allowed = why_unknown if status == "Unknown" else set(REASONS[ConditionType(kind)])
             assert Reason(reason) in allowed, kind
 
@@ -294,7 +294,7 @@ PHASES = [
 @pytest.mark.parametrize(("state", "phase"), PHASES, ids=[phase for _, phase in PHASES])
 def test_phase_is_one_word_for_it(state: ObservedState, phase: str) -> None:
     """The phase is a column of `kubectl get`."""
-    assert judge(state, decide(state))[0] == phase
+    assert evaluate_cluster(state, decide(state))[0] == phase
 
 
 def test_a_certificate_that_waits_for_the_end_of_a_pause_says_so() -> None:
@@ -304,7 +304,7 @@ def test_a_certificate_that_waits_for_the_end_of_a_pause_says_so() -> None:
         (due, "is being renewed"),
         (want(due, paused=True), "not renewed while"),
     ):
-        verdicts = {v[0]: v for v in judge(state, decide(state))[1]}
+        verdicts = {v[0]: v for v in evaluate_cluster(state, decide(state))[1]}
         assert verdicts["CertificatesValid"][2] == "RenewalDue"
         assert words in verdicts["CertificatesValid"][3]
         assert "expire" in verdicts["CertificatesValid"][3]
@@ -314,7 +314,7 @@ def test_skewed_message_names_zone_and_numbers() -> None:
     """The reader learns which zone must not fail, and why."""
     state = change_member(well(zones=("a", "b", "c")), 3, zone="a")
     state = drop_member(add_member(state, make_member(4, "x-d-0", zone="d")), 9)
-    verdicts = {v[0]: v for v in judge(state, decide(state))[1]}
+    verdicts = {v[0]: v for v in evaluate_cluster(state, decide(state))[1]}
     assert "a (2 of 4 voters)" in verdicts["ZoneFaultTolerant"][3]
 
 
@@ -341,5 +341,5 @@ def test_memory_alarm_names_the_field_to_change() -> None:
         {"identity": {"member_id": 1}, "memory": {"level": "alarm", "reason": "it is full"}}
     )
     state = change_pod(well(), "x-0", node=node)
-    messages = {kind: message for kind, _, _, message in judge(state, decide(well()))[1]}
+    messages = {kind: message for kind, _, _, message in evaluate_cluster(state, decide(well()))[1]}
     assert "it is full: raise spec.resources.limits.memory" in messages["MemoryHealthy"]

@@ -1,1 +1,1 @@
-"""One function for each action. Each checks the action's precondition, and is safe to repeat."""
+"""Execution of actions. Each handler checks its action's precondition and is idempotent."""

@@ -1,6 +1,4 @@
-"""What the functions that carry out actions are given, what they raise when they did nothing, and the rule that
-they only touch objects that the operator has created for this cluster.
-"""
+"""Context, exceptions and ownership checks shared by all action handlers."""
 
 import time
 from collections.abc import Callable
@@ -17,18 +15,16 @@ from raftkeeper_operator.observe.observer import Observation
 
 
 class PreconditionFailed(Exception):
-    """The precondition of the action does not hold any more, so nothing was done. The cluster is observed again."""
+    """The action was skipped because its precondition no longer holds."""
 
 
 class NameConflict(PreconditionFailed):
-    """The cluster needs an object of this name, and there is one that belongs to somebody else. A person must
-    decide.
-    """
+    """An object that the cluster needs already exists with a different owner, and must be resolved manually."""
 
 
 @dataclass(frozen=True, slots=True)
 class Clients:
-    """The clients of the API server and the members, and the versions of applied objects."""
+    """API clients and shared state used by action handlers."""
 
     kube: Kube
     keeper: KeeperClient
@@ -38,7 +34,7 @@ class Clients:
 
 @dataclass(frozen=True, slots=True)
 class ActionContext:
-    """What an action works on: the observation that it was decided from, and the clients."""
+    """The observation on which an action was decided, and the clients to execute it with."""
 
     seen: Observation
     clients: Clients
@@ -49,22 +45,29 @@ class ActionContext:
 
 
 async def get_owned(context: ActionContext, resource: Resource, name: str) -> Object | None:
-    """The object, if it belongs to this cluster; None when there is none. Otherwise an error."""
+    """Return an object that this cluster owns, or None if it does not exist.
+
+    Raises:
+        PreconditionFailed: The object belongs to a previous cluster of the same name.
+        NameConflict: The object has an unrelated owner.
+    """
     found = await context.clients.kube.get(resource, context.namespace, name)
     cluster = context.seen.cluster
     if found is None or is_owned(found, cluster.uid):
         return found
-    what = f"{resource.kind} {name} exists and does not belong to this cluster"
+    conflict = f"{resource.kind} {name} exists and does not belong to this cluster"
     if label(found, labels.CLUSTER) == cluster.name:
-        # The object will be deleted with the former cluster, and with it all that is written to it now.
+        # The object is about to be garbage-collected, along with anything that we would write to
+        # it.
         raise PreconditionFailed(
-            f"{what}, but to a former cluster of this name; delete it if Kubernetes does not"
+            f"{resource.kind} {name} belongs to a previous cluster of the same name; delete it "
+            "if Kubernetes does not garbage-collect it"
         )
-    raise NameConflict(f"{what}; delete it, or give the cluster another name")
+    raise NameConflict(f"{conflict}; delete it, or rename the cluster")
 
 
 async def create_owned(context: ActionContext, body: Object) -> None:
-    """Creates an object. Conflict when this cluster has one already."""
+    """Create an object. Raise Conflict if this cluster already owns one, or as `get_owned` otherwise."""
     try:
         await context.clients.kube.create(body)
     except Conflict:

@@ -1,4 +1,4 @@
-"""Carries out the actions for backups: Jobs, backups of schedules, statuses. Each is safe to repeat."""
+"""Handlers for backup actions."""
 
 from dataclasses import dataclass, field
 from typing import Any
@@ -36,12 +36,12 @@ RESULT_FIELDS = {
     "sha256": "sha256",
     "location": "location",
 }
-"""Fields of the Job's result, and of the status that they are written to."""
+"""Mapping from status fields to the fields of the Job's result."""
 
 
 @dataclass(frozen=True, slots=True)
 class BackupContext:
-    """What the actions for backups work on."""
+    """Inputs shared by the backup action handlers."""
 
     kube: Kube
     seen: Observation
@@ -49,7 +49,7 @@ class BackupContext:
     backups: Bodies
     schedules: Bodies
     scheduled: dict[str, Object] = field(default_factory=dict)
-    """New fields for the status of each schedule for which this step has created a backup."""
+    """Pending status updates for the schedules that created a backup in this reconcile."""
 
     @property
     def now_ms(self) -> int:
@@ -57,7 +57,12 @@ class BackupContext:
 
 
 async def act_on_backup(context: BackupContext, action: BackupAction) -> None:
-    """Carries out one action. Conflict or NotFound: something has changed, so observe again."""
+    """Execute a backup action.
+
+    Raises:
+        Conflict: An object changed since it was observed.
+        NotFound: An object was deleted since it was observed.
+    """
     match action:
         case StartBackup():
             await _start(context, action)
@@ -96,15 +101,15 @@ async def _start(context: BackupContext, action: StartBackup) -> None:
     try:
         await context.kube.create(job)
     except Conflict:
-        # The Job is ours, and the operator stopped before it wrote the status. A Job of somebody else is
-        # ignored when the backup is observed.
+        # The operator created the Job but stopped before writing the status. A Job with a different
+        # owner is ignored by the observer.
         pass
     status = {
         "phase": "Running",
         "jobName": job_name(action.backup),
         "startedAt": timestamp(context.now_ms),
     }
-    verdict = ("Complete", "False", "BackupRunning", "its Job runs")
+    verdict = ("Complete", "False", "BackupRunning", "the backup Job is running")
     await put_status(
         context.kube,
         BACKUPS,
@@ -124,7 +129,7 @@ async def _finish(context: BackupContext, action: FinishBackup) -> None:
         status |= {"phase": "Failed", "message": action.message[:1024]}
         verdict = ("Complete", "False", "BackupFailed", action.message)
     else:
-        found = {key: action.result.get(said) for key, said in RESULT_FIELDS.items()}
+        found = {key: action.result.get(source) for key, source in RESULT_FIELDS.items()}
         status |= {key: value for key, value in found.items() if value is not None}
         status |= {"phase": "Succeeded", "file": file_name(action.backup)}
         if isinstance(action.result.get("zxid"), int):
@@ -135,7 +140,7 @@ async def _finish(context: BackupContext, action: FinishBackup) -> None:
 
 
 async def _create(context: BackupContext, action: CreateBackup) -> None:
-    """Creates the backup. The status of the schedule is written afterwards, perhaps by the next step."""
+    """Create a scheduled backup. The schedule's status is written separately."""
     schedule = next(s for s in context.observed.schedules if s.name == action.schedule)
     spec = schedule.spec.model_dump(mode="json", by_alias=True, exclude_none=True)
     body = {
@@ -154,7 +159,7 @@ async def _create(context: BackupContext, action: CreateBackup) -> None:
     try:
         await context.kube.create(body)
     except Conflict:
-        # It was created before, and the operator stopped before it wrote the status.
+        # The operator created the backup but stopped before writing the status.
         pass
     context.scheduled[action.schedule] = {
         "lastScheduledAt": timestamp(action.due_ms),
@@ -171,7 +176,7 @@ async def put_status(
     *,
     now_ms: int,
 ) -> None:
-    """Writes a status with its one condition, if anything in it has changed."""
+    """Write a status with a single condition, unless it is unchanged."""
     before = part(body, "status") or {}
     generation = int(part(body, "metadata", "generation") or 0)
     status = status | {
@@ -189,7 +194,7 @@ async def put_status(
             "metadata": {
                 "namespace": part(body, "metadata", "namespace"),
                 "name": name_of(body),
-                # A new object with the same name has its own status.
+                # The UID prevents writing to a new object of the same name.
                 "uid": uid_of(body),
             },
             "status": status,

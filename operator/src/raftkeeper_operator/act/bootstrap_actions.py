@@ -1,6 +1,4 @@
-"""Carries out actions on the bootstrap ConfigMap. It is created once, and replaced only in the version that was
-observed.
-"""
+"""Handlers for actions on the bootstrap ConfigMap. Updates are conditional on the observed version."""
 
 from dataclasses import replace
 
@@ -28,35 +26,43 @@ from raftkeeper_operator.observe.volume_claims import is_member_claim
 
 
 async def create_bootstrap_config(context: ActionContext, action: CreateBootstrapConfig) -> None:
-    """Conflict when the ConfigMap exists already."""
+    """Create the bootstrap ConfigMap. Raise Conflict if it already exists."""
     now_ms = context.clients.clock_ms()
-    made = build_bootstrap_config(context.seen.cluster, action.members, now_ms, action.recovery)
-    await create_owned(context, made)
+    config_map = build_bootstrap_config(
+        context.seen.cluster, action.members, now_ms, action.recovery
+    )
+    await create_owned(context, config_map)
 
 
 async def open_bootstrap(context: ActionContext, action: OpenBootstrap) -> None:
-    """Replaces the ConfigMap, if it is still in the observed version."""
-    made = build_bootstrap_config(context.seen.cluster, action.members, context.clients.clock_ms())
-    await _replace(context, made, action.resource_version)
+    """Open the bootstrap for the given initial members."""
+    config_map = build_bootstrap_config(
+        context.seen.cluster, action.members, context.clients.clock_ms()
+    )
+    await _replace(context, config_map, action.resource_version)
 
 
 async def close_bootstrap(context: ActionContext, action: CloseBootstrap) -> None:
-    """Nothing opens it again."""
-    made = build_closed_bootstrap_config(context.seen.cluster, action.cluster_id, action.recovery)
-    await _replace(context, made, action.resource_version)
+    """Close the bootstrap."""
+    config_map = build_closed_bootstrap_config(
+        context.seen.cluster, action.cluster_id, action.recovery
+    )
+    await _replace(context, config_map, action.resource_version)
 
 
 async def start_recovery(context: ActionContext, action: StartRecovery) -> None:
-    """Starts a forced recovery. It cannot be undone, so everything that it was decided on is checked again now."""
-    await _refuse_if_more_is_there(context, action)
-    await _refuse_if_alive(context)
+    """Write the recovery order, after rechecking its preconditions because it is irreversible."""
+    await _check_no_new_objects(context, action)
+    await _check_majority_is_lost(context)
     order = RecoveryOrder(action.epoch, action.survivor)
-    made = build_recovery_config(context.seen.cluster, action.cluster_id, order.text, action.pods)
-    await _replace(context, made, action.resource_version)
+    config_map = build_recovery_config(
+        context.seen.cluster, action.cluster_id, order.text, action.pods
+    )
+    await _replace(context, config_map, action.resource_version)
 
 
-async def _refuse_if_more_is_there(context: ActionContext, action: StartRecovery) -> None:
-    """A pod or volume that is new since the observation may hold data that were believed to be lost."""
+async def _check_no_new_objects(context: ActionContext, action: StartRecovery) -> None:
+    """Fail if a pod or volume appeared after the observation, since it may hold data presumed lost."""
     selector = f"{labels.CLUSTER}={context.seen.cluster.name}"
     kube, namespace = context.clients.kube, context.namespace
     pods = await kube.list_objects(PODS, namespace, labels=selector)
@@ -68,19 +74,19 @@ async def _refuse_if_more_is_there(context: ActionContext, action: StartRecovery
         raise PreconditionFailed(f"{', '.join(sorted(new))} appeared since the observation")
 
 
-async def _refuse_if_alive(context: ActionContext) -> None:
+async def _check_majority_is_lost(context: ActionContext) -> None:
     access, state = context.seen.access, context.seen.state
     if access is None:
-        raise PreconditionFailed("no member can be asked for the leader")
-    answers = await ask_members(context.clients.keeper, access, context.seen.endpoints)
-    pods = tuple(replace(pod, node=answers.nodes.get(pod.name)) for pod in state.pods)
-    facts = Facts(replace(state, pods=pods, ensemble=answers.ensemble))
+        raise PreconditionFailed("cannot query the members to check for a leader")
+    responses = await ask_members(context.clients.keeper, access, context.seen.endpoints)
+    pods = tuple(replace(pod, node=responses.nodes.get(pod.name)) for pod in state.pods)
+    facts = Facts(replace(state, pods=pods, ensemble=responses.ensemble))
     if facts.state.ensemble is not None:
-        raise PreconditionFailed("there is a leader")
+        raise PreconditionFailed("the ensemble has a leader")
     if not majority_is_lost(facts):
-        raise PreconditionFailed("a majority of the voters can come back")
+        raise PreconditionFailed("a majority of the voters can still recover")
 
 
-async def _replace(context: ActionContext, made: Object, resource_version: str) -> None:
-    made["metadata"]["resourceVersion"] = resource_version
-    await context.clients.kube.replace(made)
+async def _replace(context: ActionContext, config_map: Object, resource_version: str) -> None:
+    config_map["metadata"]["resourceVersion"] = resource_version
+    await context.clients.kube.replace(config_map)

@@ -1,7 +1,6 @@
-"""Carries out one action and reports the result. Failpoints are checked before and after it.
+"""The executor, which runs one action between its failpoints and classifies the result.
 
-An action that comes too late, because something has changed, is no error: the next decision is made from the
-new state.
+A stale action is not an error: the next decision is based on a fresh observation.
 """
 
 from collections.abc import Awaitable, Callable
@@ -36,32 +35,32 @@ log = structlog.get_logger(__name__)
 
 
 class Result(Enum):
-    """How an action ended."""
+    """The outcome of an action."""
 
     DONE = "done"
     STALE = "stale"
-    """Nothing was done, because something has changed since the observation. Observe again at once."""
-    REFUSED = "refused"
-    """Nothing was done, and it has to wait. The message says for what."""
+    """Not executed, because the state changed after the observation. Reconcile again immediately."""
+    REFUSED = "rejected"
+    """Not executed, and cannot succeed yet. The message gives the reason."""
     FAILED = "failed"
-    """It is not known whether anything was done. The next observation shows it."""
+    """The outcome is unknown until the next observation."""
 
 
 @dataclass(frozen=True, slots=True)
 class Report:
-    """The result of one action."""
+    """The outcome of an action, with an error message."""
 
     result: Result
     message: str = ""
     foreign: bool = False
-    """REFUSED, because an object with a name that the cluster needs belongs to somebody else."""
+    """Whether the action was rejected because of a name conflict with another owner's object."""
 
 
 Effect = Callable[[ActionContext, Any], Awaitable[None]]
 
 
-async def _nothing(_context: ActionContext, _action: Action) -> None:
-    """FinishDeletion: there is nothing left to do."""
+async def _no_op(_context: ActionContext, _action: Action) -> None:
+    pass
 
 
 EFFECTS: dict[type, Effect] = {
@@ -97,11 +96,11 @@ EFFECTS: dict[type, Effect] = {
     plans.TransferLeadership: member_actions.transfer,
     plans.DrainMember: member_actions.drain,
     plans.UndrainMember: member_actions.undrain,
-    plans.FinishDeletion: _nothing,
+    plans.FinishDeletion: _no_op,
 }
 
 STALE_CODES = frozenset({"CONFIG_INDEX_STALE", "NOT_LEADER", "UNKNOWN_MEMBER"})
-"""Error codes of a member: the action was decided on an old state."""
+"""Admin API error codes that mean the action was based on stale state."""
 WAIT_CODES = frozenset(
     {
         "CHANGE_IN_PROGRESS",
@@ -116,22 +115,22 @@ WAIT_CODES = frozenset(
         "LAST_VOTER",
     }
 )
-"""Error codes of a member: not possible now."""
+"""Admin API error codes that mean the action should be retried later."""
 
 
 class Executor:
-    """One action at a time."""
+    """Dispatcher of actions to their handlers."""
 
     def __init__(self, clients: Clients, failpoints: Failpoints) -> None:
         self._clients = clients
         self._failpoints = failpoints
 
     async def act(self, seen: Observation, action: Action) -> Report:
-        """Carries out the action, if its precondition holds."""
+        """Execute an action, reporting API and admin API errors in the result instead of raising them."""
         name = type(action).__name__
         failpoint = annotation(seen.body, ANNOTATION)
         self._failpoints.check("before", name, failpoint)
-        report = await self._try(seen, action)
+        report = await self._execute(seen, action)
         self._failpoints.check("after", name, failpoint)
         log.info(
             "reconcile.action_executed",
@@ -143,7 +142,7 @@ class Executor:
         )
         return report
 
-    async def _try(self, seen: Observation, action: Action) -> Report:
+    async def _execute(self, seen: Observation, action: Action) -> Report:
         try:
             await EFFECTS[type(action)](ActionContext(seen, self._clients), action)
         except NameConflict as error:
@@ -155,11 +154,11 @@ class Executor:
         except KubeError as error:
             return Report(Result.FAILED, str(error))
         except KeeperError as error:
-            return _judge(error)
+            return _classify(error)
         return Report(Result.DONE)
 
 
-def _judge(error: KeeperError) -> Report:
+def _classify(error: KeeperError) -> Report:
     message = f"{error.code}: {error}" + (f" ({error.hint})" if error.hint else "")
     if error.code in STALE_CODES:
         return Report(Result.STALE, message)

@@ -1,7 +1,7 @@
-"""Carries out actions on the ensemble.
+"""Handlers for actions on the ensemble.
 
-Changes of the membership are sent to the leader that was observed. They name the config index and an operation
-id. So neither a repetition nor a second operator can carry them out twice.
+Membership changes are sent to the observed leader with a config index and an operation ID, so
+neither a retry nor a second operator can apply them twice.
 """
 
 from raftkeeper_operator.act.action_context import ActionContext, PreconditionFailed
@@ -22,7 +22,7 @@ from raftkeeper_operator.observe.fields import part, uid_of
 
 
 async def add_learner(context: ActionContext, action: AddLearner) -> None:
-    """Adds the waiting node, if its disk still has the same incarnation."""
+    """Add a waiting node as a learner, provided that its incarnation is unchanged."""
     access, leader = _leader(context)
     await context.clients.keeper.add_learner(
         access,
@@ -60,7 +60,7 @@ async def update(context: ActionContext, action: UpdateMember) -> None:
 
 
 async def transfer(context: ActionContext, action: TransferLeadership) -> None:
-    """Does nothing if `leaving` is not the leader any more."""
+    """Transfer leadership, unless `leaving` is no longer the leader."""
     if action.leaving == action.to:
         return
     access, leader = _leader(context)
@@ -74,7 +74,7 @@ async def transfer(context: ActionContext, action: TransferLeadership) -> None:
 
 
 async def drain(context: ActionContext, action: DrainMember) -> None:
-    """Drains this pod only. A new pod of the same name serves clients that have just connected."""
+    """Drain the pod with the observed UID, never a replacement of the same name."""
     access, endpoint = _pod(context, action.pod, action.uid)
     await context.clients.keeper.drain(access, endpoint)
 
@@ -94,9 +94,9 @@ def _leader(context: ActionContext) -> tuple[KeeperAccess, str]:
 
 def _pod(context: ActionContext, pod: str, uid: str) -> tuple[KeeperAccess, str]:
     access, endpoint = context.seen.access, context.seen.endpoints.get(pod, "")
-    seen = context.seen.state.pod(pod)
-    if access is None or not endpoint or seen is None or seen.uid != uid:
-        raise PreconditionFailed(f"{pod} cannot be asked")
+    observed = context.seen.state.pod(pod)
+    if access is None or not endpoint or observed is None or observed.uid != uid:
+        raise PreconditionFailed(f"the admin API of {pod} is unavailable")
     return access, endpoint
 
 

@@ -1,4 +1,4 @@
-"""Carries out actions on supporting objects, Secrets, certificates and the disruption budget."""
+"""Handlers for actions on supporting objects, Secrets, certificates and the PodDisruptionBudget."""
 
 import secrets as randomness
 
@@ -17,40 +17,40 @@ from raftkeeper_operator.observe.secret_data import decode, missing_secrets
 from raftkeeper_operator.tls.rotation import renew_authority, renew_leaf
 
 SECRET_BYTES = 32
-"""Random bytes of a token or secret, 256 bits: nobody has to type it."""
+"""Entropy of generated tokens and secrets (256 bits)."""
 
 
 async def apply_object(context: ActionContext, action: ApplyObject) -> None:
-    """Applies the object, or deletes it if the spec does not ask for it any more."""
+    """Apply a supporting object, or delete it if the spec no longer requires it."""
     resource = resource_of(action.kind)
     if action.unwanted:
         await _remove(context, resource, action.name)
     elif (resource, action.name) == (SECRETS, context.seen.cluster.names.admin_secret):
-        await _make_secrets(context)
+        await _ensure_admin_secret(context)
     else:
         for desired in find_wanted(context.seen.cluster, context.seen.objects):
             if (desired["kind"], name_of(desired)) == (action.kind, action.name):
                 await apply_owned(context, desired)
                 return
-        raise PreconditionFailed(f"{action.kind} {action.name} is not wanted any more")
+        raise PreconditionFailed(f"{action.kind} {action.name} is no longer required")
 
 
 async def apply_owned(context: ActionContext, desired: Object) -> None:
-    """Applies an object, unless there is one of its name that belongs to somebody else."""
+    """Apply an object, unless an object of that name has a different owner."""
     resource, name = resource_of(desired["kind"]), name_of(desired)
     await get_owned(context, resource, name)
     context.clients.applied.remember(await context.clients.kube.apply(with_digest(desired)))
 
 
 async def set_budget(context: ActionContext, action: SetDisruptionBudget) -> None:
-    """Writes the budget, if the existing one is still in the observed version."""
+    """Apply or delete the PodDisruptionBudget, provided that it is unchanged since the observation."""
     cluster, version = context.seen.cluster, action.resource_version
     name = cluster.names.disruption_budget
     if action.min_available is None:
         await _remove(context, BUDGETS, name, version)
         return
     if version_of(await get_owned(context, BUDGETS, name) or {}) != version:
-        raise PreconditionFailed(f"PodDisruptionBudget {name} has been replaced since")
+        raise PreconditionFailed(f"PodDisruptionBudget {name} changed since it was observed")
     desired = with_digest(build_disruption_budget(cluster, action.min_available))
     if version:
         desired["metadata"]["resourceVersion"] = version
@@ -58,9 +58,7 @@ async def set_budget(context: ActionContext, action: SetDisruptionBudget) -> Non
 
 
 async def renew_certificate(context: ActionContext, action: RenewCertificate) -> None:
-    """Makes the next step in the life of the CA or of the members' certificate, from the Secrets as they are
-    now.
-    """
+    """Advance the rotation of the CA or the members' certificate by one step, based on the current Secrets."""
     cluster, kube = context.seen.cluster, context.clients.kube
     names, now_ms = cluster.names, context.clients.clock_ms()
     authority_now = await get_owned(context, SECRETS, names.ca_secret)
@@ -68,34 +66,35 @@ async def renew_certificate(context: ActionContext, action: RenewCertificate) ->
     if action.secret == names.ca_secret:
         common_name = f"{cluster.name}.{cluster.namespace} CA"
         leaf = decode(await get_owned(context, SECRETS, names.tls_secret))
-        made = renew_authority(authority, leaf, common_name, now_ms)
-        desired = build_authority_secret(cluster, made)
+        data = renew_authority(authority, leaf, common_name, now_ms)
+        desired = build_authority_secret(cluster, data)
         before = authority_now
     elif action.secret == names.tls_secret:
         before = await get_owned(context, SECRETS, names.tls_secret)
-        made = renew_leaf(decode(before), authority, names.certificate_names(), now_ms)
-        desired = build_certificate_secret(cluster, made)
+        data = renew_leaf(decode(before), authority, names.certificate_names(), now_ms)
+        desired = build_certificate_secret(cluster, data)
     else:
-        raise PreconditionFailed(f"the operator makes no certificate for Secret {action.secret}")
+        raise PreconditionFailed(
+            f"Secret {action.secret} does not hold an operator-issued certificate"
+        )
     if before is None:
-        # Created, not applied: if two operators make a CA at the same time, one of them must win as a whole.
+        # Create instead of apply, so that two operators generating a CA concurrently cannot mix
+        # their fields.
         await kube.create(desired)
-    elif decode(before) != made:
+    elif decode(before) != data:
         desired["metadata"]["resourceVersion"] = version_of(before)
         await kube.replace(desired)
 
 
-async def _make_secrets(context: ActionContext) -> None:
-    """Creates the admin token and the members' secret where they are missing. Existing ones are in use, and
-    stay.
-    """
+async def _ensure_admin_secret(context: ActionContext) -> None:
+    """Generate the admin token and the peer secret if they are missing, keeping existing values."""
     cluster, kube = context.seen.cluster, context.clients.kube
     before = await get_owned(context, SECRETS, cluster.names.admin_secret)
-    made = {key: randomness.token_urlsafe(SECRET_BYTES) for key in missing_secrets(before)}
-    desired = build_admin_secret(cluster, decode(before) | made)
+    data = {key: randomness.token_urlsafe(SECRET_BYTES) for key in missing_secrets(before)}
+    desired = build_admin_secret(cluster, decode(before) | data)
     if before is None:
         await kube.create(desired)
-    elif made:
+    elif data:
         desired["metadata"]["resourceVersion"] = version_of(before)
         await kube.replace(desired)
 

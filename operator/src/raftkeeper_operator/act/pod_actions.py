@@ -1,6 +1,4 @@
-"""Carries out actions on pods and volume claims. They are named by UID, so a new object of the same name is
-never meant.
-"""
+"""Handlers for actions on pods and volume claims. Objects are identified by UID, never by name alone."""
 
 from raftkeeper_operator.act.action_context import ActionContext, PreconditionFailed
 from raftkeeper_operator.api import labels
@@ -24,17 +22,17 @@ from raftkeeper_operator.observe.volume_claims import is_unbound, stateful_set_o
 
 
 async def evict(context: ActionContext, action: EvictPod) -> None:
-    """Respects the disruption budget. It is no error if the pod is gone, or if a new pod has its name."""
+    """Evict a pod, subject to the PodDisruptionBudget."""
     await context.clients.kube.evict(context.namespace, action.pod, uid=action.uid)
 
 
 async def delete_pod(context: ActionContext, action: DeletePod) -> None:
-    """Does not ask the disruption budget, because the pod serves no clients."""
+    """Delete a pod, bypassing the PodDisruptionBudget."""
     await context.clients.kube.delete(PODS, context.namespace, action.pod, uid=action.uid)
 
 
 async def retire_volume(context: ActionContext, action: RetireVolume) -> None:
-    """Only sets labels and annotations."""
+    """Mark a claim as retired with a label and timestamps."""
     retention = context.seen.cluster.spec.storage.retention
     now_s = context.clients.clock_ms() // 1000
     annotations = {labels.RETIRED_AT: str(now_s)}
@@ -49,7 +47,7 @@ async def retire_volume(context: ActionContext, action: RetireVolume) -> None:
 
 
 async def adopt_volume(context: ActionContext, action: AdoptVolume) -> None:
-    """Marks the volume as this cluster's, and as in use."""
+    """Label a claim with this cluster's UID and clear its retirement."""
     await _patch(
         context,
         action.volume,
@@ -62,7 +60,7 @@ async def adopt_volume(context: ActionContext, action: AdoptVolume) -> None:
 
 
 async def remove_volume_owner(context: ActionContext, action: RemoveVolumeOwner) -> None:
-    """Removes the StatefulSet and the pod from the owners. Other owners were added by somebody else, and stay."""
+    """Remove a claim's StatefulSet and pod owner references, keeping any others."""
     claim = await _claim(context, action.volume, action.uid)
     owners, tied = part(claim, "metadata", "ownerReferences") or [], stateful_set_owners(claim)
     rest = [owner for owner in owners if owner not in tied]
@@ -70,7 +68,7 @@ async def remove_volume_owner(context: ActionContext, action: RemoveVolumeOwner)
 
 
 async def expand_volume(context: ActionContext, action: ExpandVolume) -> None:
-    """Requests the new size. The storage does the rest."""
+    """Raise a claim's storage request."""
     claim = await _claim(context, action.volume, action.uid)
     await context.clients.kube.patch(
         VOLUME_CLAIMS,
@@ -84,14 +82,13 @@ async def expand_volume(context: ActionContext, action: ExpandVolume) -> None:
 
 
 async def delete_volume(context: ActionContext, action: DeleteVolume) -> None:
-    """Deletes a volume with its data. Whether a member uses it is checked again now.
+    """Delete a volume and its data, after confirming with the current leader that no member uses it.
 
-    The current leader is asked for the membership. Only when the whole cluster is being deleted is this not
-    needed.
+    The check is skipped when the whole cluster is being deleted.
     """
     claim = await _claim(context, action.volume, action.uid)
     if not context.seen.state.deleting:
-        _refuse_if_in_use(claim, await _membership(context))
+        _check_not_in_use(claim, await _membership(context))
     await context.clients.kube.delete(
         VOLUME_CLAIMS,
         context.namespace,
@@ -102,10 +99,10 @@ async def delete_volume(context: ActionContext, action: DeleteVolume) -> None:
 
 
 async def delete_empty_volume(context: ActionContext, action: DeleteEmptyVolume) -> None:
-    """Checks again now that the volume is empty, and deletes it in the version that was checked."""
+    """Confirm that the volume is still empty, then delete exactly the version that was checked."""
     claim = await _claim(context, action.volume, action.uid)
     if not is_unbound(claim):
-        await _refuse_if_written(context, action.volume.partition("-")[2])
+        await _check_disk_is_empty(context, action.volume.partition("-")[2])
     await context.clients.kube.delete(
         VOLUME_CLAIMS,
         context.namespace,
@@ -115,40 +112,41 @@ async def delete_empty_volume(context: ActionContext, action: DeleteEmptyVolume)
     )
 
 
-async def _refuse_if_written(context: ActionContext, pod: str) -> None:
-    """Its pod must have started when no pod could create an ensemble, and must still be waiting to be added to
-    one.
-    """
+async def _check_disk_is_empty(context: ActionContext, pod: str) -> None:
+    """Fail unless the bootstrap is provisionally closed and the pod's node is still waiting to be added."""
     names = context.seen.cluster.names
     bootstrap = read_bootstrap_config(
         await context.clients.kube.get(CONFIG_MAPS, context.namespace, names.bootstrap_config)
     )
     if bootstrap is None or bootstrap.open or bootstrap.cluster_id or context.seen.access is None:
-        raise PreconditionFailed(f"{pod} may be a member of an ensemble by now")
-    answers = await ask_members(context.clients.keeper, context.seen.access, context.seen.endpoints)
-    node = answers.nodes.get(pod)
-    if node is None or node.state != "waiting" or node.member_id or answers.ensemble is not None:
-        raise PreconditionFailed(f"{pod} does not say that its disk is empty")
+        raise PreconditionFailed(f"{pod} may have joined an ensemble since it was observed")
+    responses = await ask_members(
+        context.clients.keeper, context.seen.access, context.seen.endpoints
+    )
+    node = responses.nodes.get(pod)
+    if node is None or node.state != "waiting" or node.member_id or responses.ensemble is not None:
+        raise PreconditionFailed(f"{pod} does not report an empty disk")
 
 
 async def _membership(context: ActionContext) -> Ensemble:
     access = context.seen.access
     if access is None:
-        raise PreconditionFailed("no member can be asked which member uses this volume")
+        raise PreconditionFailed("cannot query the members to check whether the volume is in use")
     try:
-        answers = await ask_members(context.clients.keeper, access, context.seen.endpoints)
+        responses = await ask_members(context.clients.keeper, access, context.seen.endpoints)
     except KeeperError as error:
         raise PreconditionFailed(
-            f"no member can be asked which member uses this volume: {error}"
+            f"cannot query the members to check whether the volume is in use: {error}"
         ) from error
-    if answers.ensemble is None:
-        raise PreconditionFailed("there is no leader to ask which member uses this volume")
-    return answers.ensemble
+    if responses.ensemble is None:
+        raise PreconditionFailed("cannot check whether the volume is in use: there is no leader")
+    return responses.ensemble
 
 
-def _refuse_if_in_use(claim: Object, ensemble: Ensemble) -> None:
-    """The label of the volume names its member. A volume without label counts by its slot, because a member may
-    just be starting on it.
+def _check_not_in_use(claim: Object, ensemble: Ensemble) -> None:
+    """Fail if the claim's labeled member is in the membership.
+
+    An unlabeled claim is checked by its slot, because a member may be starting on it.
     """
     name = claim["metadata"]["name"]
     member = label(claim, labels.MEMBER)
@@ -163,7 +161,7 @@ def _refuse_if_in_use(claim: Object, ensemble: Ensemble) -> None:
 async def _claim(context: ActionContext, name: str, uid: str) -> Object:
     claim = await context.clients.kube.get(VOLUME_CLAIMS, context.namespace, name)
     if claim is None or uid_of(claim) != uid:
-        raise PreconditionFailed(f"volume {name} has been replaced since")
+        raise PreconditionFailed(f"volume {name} was deleted or replaced since it was observed")
     return claim
 
 

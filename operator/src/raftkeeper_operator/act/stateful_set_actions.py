@@ -1,7 +1,7 @@
-"""Carries out actions on StatefulSets, and on the ConfigMap that records their templates.
+"""Handlers for actions on StatefulSets and the revisions ConfigMap.
 
-A StatefulSet is read, changed in one respect, and replaced in the version that was observed. So changes that
-somebody else has made in between are never lost.
+Updates are read-modify-write, conditional on the observed resource version, so concurrent changes
+are never lost.
 """
 
 import json
@@ -41,13 +41,13 @@ from raftkeeper_operator.observe.stored_state import (
 
 RETENTION_POLICY = "persistentVolumeClaimRetentionPolicy"
 MUTABLE = ("template", "updateStrategy", "minReadySeconds", RETENTION_POLICY)
-"""Fields of a StatefulSet's spec that can be changed, beside its replicas."""
+"""Mutable fields of a StatefulSet's spec, other than `replicas`."""
 
 
 async def create_stateful_set(context: ActionContext, action: CreateStatefulSet) -> None:
-    """Conflict when there is one of this name already."""
-    template = await _keep_template(context, action.revision)
-    made = build_stateful_set(
+    """Create a StatefulSet. Raise Conflict if it already exists."""
+    template = await _ensure_template_recorded(context, action.revision)
+    manifest = build_stateful_set(
         context.seen.cluster,
         action.zone or None,
         replicas=action.replicas,
@@ -56,24 +56,24 @@ async def create_stateful_set(context: ActionContext, action: CreateStatefulSet)
         data_bytes=action.storage_bytes,
         log_bytes=action.log_bytes,
     )
-    await create_owned(context, made)
+    await create_owned(context, manifest)
 
 
 async def update_stateful_set(context: ActionContext, action: UpdateStatefulSet) -> None:
-    """Updates everything but the replicas, the claim templates and the revision of the pod template."""
-    seen = context.seen.state.stateful_set(action.stateful_set)
-    if seen is None:
-        raise PreconditionFailed(f"there is no StatefulSet {action.stateful_set}")
-    template = await _keep_template(context, seen.revision)
+    """Update everything except the replica count, the claim templates and the pod template's revision."""
+    observed = context.seen.state.stateful_set(action.stateful_set)
+    if observed is None:
+        raise PreconditionFailed(f"StatefulSet {action.stateful_set} does not exist")
+    template = await _ensure_template_recorded(context, observed.revision)
 
     def change(body: Object) -> None:
         zone = zone_of_label(label(body, labels.ZONE))
         wanted = build_stateful_set(
-            context.seen.cluster, zone, replicas=0, template=template, revision=seen.revision
+            context.seen.cluster, zone, replicas=0, template=template, revision=observed.revision
         )
         for kind in ("labels", "annotations"):
-            mine = wanted["metadata"].get(kind) or {}
-            body["metadata"][kind] = {**(body["metadata"].get(kind) or {}), **mine}
+            desired = wanted["metadata"].get(kind) or {}
+            body["metadata"][kind] = {**(body["metadata"].get(kind) or {}), **desired}
         body["metadata"]["ownerReferences"] = wanted["metadata"]["ownerReferences"]
         for name in MUTABLE:
             body["spec"][name] = wanted["spec"][name]
@@ -82,7 +82,7 @@ async def update_stateful_set(context: ActionContext, action: UpdateStatefulSet)
 
 
 async def set_replicas(context: ActionContext, action: ScaleStatefulSet) -> None:
-    """More pods or fewer."""
+    """Scale a StatefulSet."""
 
     def change(body: Object) -> None:
         body["spec"]["replicas"] = action.replicas
@@ -91,7 +91,7 @@ async def set_replicas(context: ActionContext, action: ScaleStatefulSet) -> None
 
 
 async def retain_volumes(context: ActionContext, action: RetainVolumes) -> None:
-    """Changes only this policy. The recorded template is not needed: the cluster may be in deletion."""
+    """Set the retention policy to Retain. Needs no recorded template, which may be gone during deletion."""
 
     def change(body: Object) -> None:
         before = body["spec"].get(RETENTION_POLICY) or {}
@@ -101,29 +101,29 @@ async def retain_volumes(context: ActionContext, action: RetainVolumes) -> None:
 
 
 async def set_template(context: ActionContext, action: SetPodTemplate) -> None:
-    """Restarts no pod, because the update strategy is OnDelete."""
-    template = await _keep_template(context, action.revision)
+    """Set the pod template. No pod restarts, because the update strategy is OnDelete."""
+    template = await _ensure_template_recorded(context, action.revision)
 
     def change(body: Object) -> None:
         zone = zone_of_label(label(body, labels.ZONE))
-        made = for_stateful_set(context.seen.cluster, template, action.revision, zone)
-        body["spec"]["template"] = made
+        manifest = for_stateful_set(context.seen.cluster, template, action.revision, zone)
+        body["spec"]["template"] = manifest
 
     await _change(context, action.stateful_set, action.resource_version, change)
 
 
 async def orphan_stateful_set(context: ActionContext, action: OrphanStatefulSet) -> None:
-    """Deletes the StatefulSet and leaves its pods."""
+    """Delete the StatefulSet, leaving its pods running."""
     await context.clients.kube.orphan(
         STATEFUL_SETS, context.namespace, action.stateful_set, uid=action.uid
     )
 
 
 async def delete_stateful_set(context: ActionContext, action: DeleteStatefulSet) -> None:
-    """Deletes an empty StatefulSet, if it is still in the observed version.
+    """Delete an empty StatefulSet, provided that it is unchanged since the observation.
 
-    What it owns stays. With `whenDeleted: Delete` it may own volumes in quarantine, which Kubernetes would
-    delete with it. (Its ControllerRevisions stay too: some kilobytes that nobody reads.)
+    Dependents are orphaned, because with `whenDeleted: Delete` they may include quarantined
+    volumes. This also leaves behind a few small ControllerRevisions.
     """
     await context.clients.kube.orphan(
         STATEFUL_SETS,
@@ -135,9 +135,7 @@ async def delete_stateful_set(context: ActionContext, action: DeleteStatefulSet)
 
 
 async def record_good_revision(context: ActionContext, action: RecordGoodRevision) -> None:
-    """Records the good revision, and perhaps a rejected one. Templates of other revisions are dropped, except
-    the wanted one.
-    """
+    """Record the good and rejected revisions, and prune all other templates except the desired one."""
     wanted = context.seen.template
     kept = {action.revision, action.rejected, wanted.revision}
 
@@ -157,7 +155,7 @@ async def record_good_revision(context: ActionContext, action: RecordGoodRevisio
 
 
 async def reject_revision(context: ActionContext, action: RejectRevision) -> None:
-    """Records a rejected revision. It is not tried again until the spec asks for another one."""
+    """Record a rejected revision, which is not retried until the spec changes."""
 
     def change(data: dict[str, str]) -> None:
         data[REJECTED] = action.revision
@@ -179,8 +177,8 @@ async def _change(
     await context.clients.kube.replace(body)
 
 
-async def _keep_template(context: ActionContext, revision: str) -> Object:
-    """The template of a revision. The spec's own template is recorded before any StatefulSet gets it."""
+async def _ensure_template_recorded(context: ActionContext, revision: str) -> Object:
+    """Return a revision's template, recording the desired one before any StatefulSet uses it."""
     kept = templates_of(await _revisions(context))
     if revision in kept:
         return kept[revision]
@@ -206,11 +204,11 @@ async def _revisions(context: ActionContext) -> Object | None:
 async def _record(
     context: ActionContext, change: Callable[[dict[str, str]], None], version: str | None = None
 ) -> None:
-    """Changes the ConfigMap of revisions: in the version `version`, or in the current one if that is None."""
+    """Update the revisions ConfigMap, conditional on `version` unless that is None."""
     cluster, kube = context.seen.cluster, context.clients.kube
     body = await _revisions(context)
     if version is not None and version_of(body or {}) != version:
-        raise PreconditionFailed("the record of revisions has changed since the decision")
+        raise PreconditionFailed("the revisions ConfigMap has changed since the decision")
     data = dict(part(body or {}, "data") or {})
     before = dict(data)
     change(data)

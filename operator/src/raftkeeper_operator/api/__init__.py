@@ -1,5 +1,5 @@
-"""What a user and the operator say to each other through the Kubernetes API: the resources' models.
+"""Models of the custom resources.
 
-From these models the CRDs are made (`crd.py`), so a field, its default, its bound and its sentence
-stand in one place. Data only: nothing here reads a cluster, a clock or a file.
+The CRDs are generated from these models (see `crd.py`), so each field's default, bounds and
+description are defined once. This package does not access the API server or the clock.
 """

@@ -1,4 +1,4 @@
-"""RaftKeeperBackup and RaftKeeperBackupSchedule: what a backup is, where it is stored, and when it is made."""
+"""Models of RaftKeeperBackup and RaftKeeperBackupSchedule."""
 
 from typing import Annotated, ClassVar, Literal
 
@@ -10,45 +10,45 @@ from raftkeeper_operator.api.scalars import DurationMs, ObjectName, Text
 
 MINUTE_MS = 60_000
 
-FolderPath = Annotated[
+RelativePath = Annotated[
     str,
     Field(
         max_length=512, pattern=r"^([a-zA-Z0-9_-][-._a-zA-Z0-9]*(/[a-zA-Z0-9_-][-._a-zA-Z0-9]*)*)?$"
     ),
 ]
-"""A relative path below a volume, without `..`."""
+"""A path relative to the root of a volume. `..` is not allowed."""
 
 
 class BackupVolume(Part):
-    """A folder of a volume."""
+    """A directory on a persistent volume."""
 
     claim_name: ObjectName
-    """A PersistentVolumeClaim of the namespace."""
-    path: FolderPath = ""
-    """Folder below the volume's root."""
+    """Name of a PersistentVolumeClaim in the same namespace."""
+    path: RelativePath = ""
+    """Directory, relative to the root of the volume."""
 
 
 class BackupBucket(Part):
-    """A bucket that speaks the S3 protocol."""
+    """An S3-compatible bucket."""
 
     bucket: Annotated[str, Field(pattern=r"^[a-z0-9][-.a-z0-9]+[a-z0-9]$", max_length=63)]
     prefix: Annotated[str, Field(max_length=512)] = ""
-    """Prefix of the keys of all backups."""
+    """Key prefix for backup files."""
     endpoint: Annotated[str, Field(max_length=512, pattern=r"^https?://[^ ]+$")] | None = None
-    """Address of the S3 service. Default: Amazon S3."""
+    """URL of the S3 endpoint. Defaults to Amazon S3."""
     region: Annotated[str, Field(max_length=64, pattern=r"^[-a-z0-9]+$")] | None = None
     credentials_secret: ObjectName
-    """Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and AWS_SESSION_TOKEN if needed."""
+    """Name of a Secret containing AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and, optionally, AWS_SESSION_TOKEN."""
 
 
 ONE_STORAGE = Rule(
     "has(self.volume) != has(self.s3)",
-    "give exactly one of volume and s3",
+    "exactly one of volume and s3 must be set",
 )
 
 
 class BackupDestination(Part):
-    """Where backups are written. Each backup is one file there."""
+    """Storage that backups are written to. Each backup is a single file."""
 
     rules: ClassVar[tuple[Rule, ...]] = (ONE_STORAGE,)
 
@@ -57,34 +57,35 @@ class BackupDestination(Part):
 
 
 class BackupSource(Part):
-    """Where a backup is stored."""
+    """Location of an existing backup."""
 
     rules: ClassVar[tuple[Rule, ...]] = (ONE_STORAGE,)
 
     volume: BackupVolume | None = None
     s3: BackupBucket | None = None
     file: Annotated[str, Field(min_length=1, max_length=512, pattern=r"^[^/][^ ]*$")]
-    """Name of the backup's file there: `status.file` of its RaftKeeperBackup."""
+    """Name of the backup file, as reported in `status.file` of its RaftKeeperBackup."""
 
 
 class BackupSpec(Part):
-    """One backup of a cluster. It cannot be changed."""
+    """Specification of a backup. Immutable."""
 
     rules: ClassVar[tuple[Rule, ...]] = (
         Rule(
-            "self == oldSelf", "a backup cannot be changed: create another RaftKeeperBackup instead"
+            "self == oldSelf",
+            "the spec of a backup is immutable; create a new RaftKeeperBackup instead",
         ),
     )
 
     cluster: ObjectName
-    """The RaftKeeperCluster of this namespace."""
+    """Name of the RaftKeeperCluster to back up, in the same namespace."""
     destination: BackupDestination
     timeout_ms: Annotated[DurationMs, Field(alias="timeout")] = 60 * MINUTE_MS
-    """The backup has failed if it takes longer than this."""
+    """Maximum duration of the backup, after which it is marked as failed."""
 
 
 class BackupStatus(Part):
-    """Result of the backup."""
+    """Observed state of the backup."""
 
     observed_generation: int | None = None
     phase: Literal["Pending", "Running", "Succeeded", "Failed"] | None = None
@@ -92,24 +93,24 @@ class BackupStatus(Part):
     started_at: str | None = None
     completed_at: str | None = None
     location: str | None = None
-    """Address of the backup, as `raftkeeper restore` accepts it."""
+    """Path or URL of the backup, in the form that `raftkeeper backup restore` accepts."""
     file: str | None = None
-    """Name of the backup's file at the destination. Use it for bootstrap.restore.source.file."""
+    """Name of the backup file at the destination. Use it in bootstrap.restore.source.file."""
     index: int | None = None
-    """The backup contains all log entries up to this index."""
+    """Index of the last log entry included in the backup."""
     term: int | None = None
     zxid: str | None = None
     znodes: int | None = None
     bytes: int | None = None
     sha256: str | None = None
-    """SHA-256 of the file."""
+    """SHA-256 checksum of the backup file."""
     message: Text | None = None
-    """What went wrong, and what to do."""
+    """Human-readable explanation of a failure or delay."""
     conditions: Conditions = ()
 
 
 class BackupRetention(Part):
-    """Which backups of a schedule are kept. A backup is deleted when it exceeds either limit."""
+    """Retention policy for scheduled backups. A backup is deleted when it exceeds either limit."""
 
     keep_last: Annotated[int, Field(ge=1, le=1_000)] = 7
     """Number of successful backups to keep."""
@@ -123,42 +124,44 @@ CronExpression = Annotated[
 
 
 class BackupScheduleSpec(Part):
-    """When backups of a cluster are made, and how long they are kept."""
+    """Specification of a backup schedule."""
 
     cluster: ObjectName
-    """The RaftKeeperCluster of this namespace."""
+    """Name of the RaftKeeperCluster to back up, in the same namespace."""
     schedule: CronExpression
-    """When to make a backup: the five fields of cron, in UTC, such as `0 3 * * *`. Also @hourly, @daily,
-    @weekly and @monthly."""
+    """Schedule in five-field cron format, in UTC, for example `0 3 * * *`.
+
+    Also accepts @hourly, @daily, @weekly and @monthly.
+    """
     suspend: bool = False
-    """Make no backups while this is true."""
+    """If true, no new backups are created."""
     destination: BackupDestination
     retention: BackupRetention = BackupRetention()
     timeout_ms: Annotated[DurationMs, Field(alias="timeout")] = 60 * MINUTE_MS
-    """A backup has failed if it takes longer than this."""
+    """Maximum duration of each backup, after which it is marked as failed."""
 
 
 class BackupScheduleStatus(Part):
-    """The last and the next backup of the schedule."""
+    """Observed state of the backup schedule."""
 
     observed_generation: int | None = None
     last_scheduled_at: str | None = None
     next_scheduled_at: str | None = None
     last_successful_at: str | None = None
     last_backup: str | None = None
-    """Name of the newest RaftKeeperBackup of this schedule."""
+    """Name of the most recent RaftKeeperBackup created by this schedule."""
     conditions: Conditions = ()
 
 
 class RaftKeeperBackup(Part):
-    """One backup of a RaftKeeperCluster."""
+    """A single backup of a RaftKeeperCluster."""
 
     spec: BackupSpec
     status: BackupStatus | None = None
 
 
 class RaftKeeperBackupSchedule(Part):
-    """Makes backups of a RaftKeeperCluster at regular times, and deletes old ones."""
+    """A schedule that creates backups of a RaftKeeperCluster and prunes old ones."""
 
     spec: BackupScheduleSpec
     status: BackupScheduleStatus | None = None

@@ -1,4 +1,4 @@
-"""RaftKeeperCluster: the resource as a whole, and the rules that concern several of its parts."""
+"""The RaftKeeperCluster model and its cross-field validation rules."""
 
 from typing import Annotated, ClassVar
 
@@ -26,7 +26,7 @@ from raftkeeper_operator.api.status import ClusterStatus
 from raftkeeper_operator.api.storage import StorageSpec
 
 REPLICAS_MAX = 9
-"""Each further voter makes every write slower. Nine voters tolerate four failures."""
+"""Upper limit on voters. Nine tolerate four failures, and every additional voter slows down writes."""
 
 Version = Annotated[str, Field(max_length=32, pattern=r"^[0-9]+\.[0-9]+\.[0-9]+(-[0-9A-Za-z.]+)?$")]
 
@@ -37,17 +37,19 @@ class ClusterSpec(Part):
     rules: ClassVar[tuple[Rule, ...]] = (
         Rule(
             "self.replicas % 2 == 1",
-            "must be odd: 1, 3, 5, 7 or 9. With an even number no more members can fail than with one member less",
+            "must be odd (1, 3, 5, 7 or 9); an even number of members adds no fault tolerance",
             ".replicas",
         ),
     )
 
     replicas: Annotated[int, Field(ge=1, le=REPLICAS_MAX)] = 3
-    """Number of voting members: 1, 3, 5, 7 or 9. Three members tolerate the failure of one, five the failure of
-    two."""
+    """Number of voting members: 1, 3, 5, 7 or 9. Three members tolerate one failure, and five tolerate two."""
     version: Version | None = None
-    """Version of RaftKeeper to run. Default: the operator's own version, so that an upgrade of the operator
-    also upgrades the cluster."""
+    """RaftKeeper version to run.
+
+    Defaults to the operator's version, in which case upgrading the operator also upgrades the
+    cluster.
+    """
     image: ImageSpec = ImageSpec()
     resources: ResourcesSpec = ResourcesSpec()
     storage: StorageSpec = StorageSpec()
@@ -66,30 +68,34 @@ class ClusterSpec(Part):
     hibernate: bool = False
     """Stop all members and keep their volumes. Set it to false to start them again."""
     paused: bool = False
-    """The operator only watches and reports, and changes nothing. One exception: it still makes sure that
-    Kubernetes does not delete volumes that have to be retained."""
+    """Pause reconciliation.
+
+    The operator still updates the status and protects retained volumes from garbage collection, but
+    makes no other changes.
+    """
     bootstrap: BootstrapSpec = BootstrapSpec()
     recovery: RecoverySpec = RecoverySpec()
 
 
 class RaftKeeperCluster(Part):
-    """An ensemble of RaftKeeper, a coordination service that speaks the ZooKeeper protocol."""
+    """A RaftKeeper ensemble. RaftKeeper is a ZooKeeper-compatible coordination service."""
 
     rules: ClassVar[tuple[Rule, ...]] = (
         Rule(
             "self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$') && "
             "size(self.metadata.name) <= 40",
-            "the name of a cluster must begin with a letter, contain only small letters, digits and dashes, "
-            "and have at most 40 characters: it becomes part of the names of pods and Services",
+            "the cluster name must start with a letter, contain only lowercase letters, digits "
+            "and hyphens, and be at most 40 characters long, because it is used in pod and "
+            "Service names",
         ),
         Rule(
             "!self.metadata.name.endsWith('-members')",
-            "the name of a cluster cannot end in -members, because the operator creates a Service with this ending",
+            "the cluster name must not end in -members, which is reserved for the headless Service",
         ),
         Rule(
             "self.spec.placement.zones.all(z, size(self.metadata.name) + size(z) <= 51)",
-            "the names of the cluster and a zone may have at most 51 characters together: "
-            "both become part of the names of pods",
+            "the cluster name and each zone name must not exceed 51 characters combined, "
+            "because both are used in pod names",
             ".spec.placement.zones",
         ),
         *IMMUTABLE_FIELDS,

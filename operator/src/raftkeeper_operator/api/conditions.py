@@ -1,7 +1,7 @@
-"""Conditions of the resources, and all reasons that each can have.
+"""Status condition types and their reasons.
 
-A reason is a stable token: alerts, scripts and the pages in docs/runbook use it. `report` decides which reason
-holds.
+Reasons are a stable API, used by alerts, scripts and docs/runbook. The `report` package computes
+them.
 """
 
 import re
@@ -14,7 +14,7 @@ from raftkeeper_operator.api.part import Part
 
 
 class ConditionType(StrEnum):
-    """What a condition is about. True is the good value, except for RecoveryRequired."""
+    """Condition types. True is the healthy status, except for Progressing and RecoveryRequired."""
 
     READY = "Ready"
     PROGRESSING = "Progressing"
@@ -30,72 +30,72 @@ class ConditionType(StrEnum):
     BACKUP_HEALTHY = "BackupHealthy"
     RECOVERY_REQUIRED = "RecoveryRequired"
     COMPLETE = "Complete"
-    """Of a RaftKeeperBackup."""
+    """Set on RaftKeeperBackup only."""
     SCHEDULED = "Scheduled"
-    """Of a RaftKeeperBackupSchedule."""
+    """Set on RaftKeeperBackupSchedule only."""
 
 
 class Reason(StrEnum):
-    """The reason for a condition's value."""
+    """Machine-readable reasons for a condition's status."""
 
     # Ready
     QUORUM_AVAILABLE = "QuorumAvailable"
-    """There is a leader, and a majority of the voters follows it."""
+    """A leader is elected and a majority of voters is following it."""
     BOOTSTRAPPING = "Bootstrapping"
     """The ensemble is being created."""
     NO_LEADER = "NoLeader"
-    """There is no leader at the moment, but enough voters to elect one."""
+    """No leader is elected, but enough voters are available to elect one."""
     QUORUM_LOST = "QuorumLost"
-    """Too few voters are there to elect a leader."""
+    """Too few voters are available to elect a leader."""
     MEMBERS_UNREACHABLE = "MembersUnreachable"
     """Members are ready in Kubernetes, but the operator cannot reach them."""
     HIBERNATED = "Hibernated"
     """All members are stopped, because spec.hibernate is set."""
     CLUSTER_ID_MISMATCH = "ClusterIdMismatch"
-    """The pods belong to another ensemble than this cluster's."""
+    """The pods belong to a different ensemble."""
     # Progressing
     RECONCILED = "Reconciled"
-    """Everything is as the spec has it."""
+    """The cluster matches its spec."""
     RECONCILING = "Reconciling"
-    """The operator is carrying out status.plan."""
+    """The operator is executing status.plan."""
     BLOCKED = "Blocked"
-    """The next step has to wait: status.plan.blockedBy says for what."""
+    """The next action is blocked. See status.plan.blockedBy."""
     PAUSED = "Paused"
-    """spec.paused is set: nothing is changed."""
+    """Reconciliation is paused by spec.paused."""
     # FullyReplicated
     ALL_VOTERS_CAUGHT_UP = "AllVotersCaughtUp"
     """Every voter has all committed entries."""
     MEMBER_DOWN = "MemberDown"
-    """A voter does not answer."""
+    """A voter is not responding."""
     MEMBER_LAGGING = "MemberLagging"
-    """A voter lacks committed entries."""
+    """A voter is missing committed entries."""
     # SizeAligned
     SIZE_REACHED = "SizeReached"
-    """There are as many voters as spec.replicas, in the right places."""
+    """The number and placement of voters match the spec."""
     SCALING_UP = "ScalingUp"
     """A member is being added."""
     SCALING_DOWN = "ScalingDown"
     """A member is being removed."""
     LEARNER_STALLED = "LearnerStalled"
-    """A new member does not catch up."""
+    """A new member is not catching up with the leader."""
     # Upgraded
     UP_TO_DATE = "UpToDate"
-    """Every pod runs what the spec asks for."""
+    """Every pod runs the current revision."""
     ROLLING_OUT = "RollingOut"
     """Pods are being restarted, one at a time."""
     POD_NOT_RUNNING = "PodNotRunning"
-    """Kubernetes does not run a pod, and the rollout waits for it."""
+    """The rollout is waiting for a pod that is not running."""
     VERSION_SKEW = "VersionSkew"
-    """The version in the spec cannot work with the running members, or cannot read their data."""
+    """The requested version is incompatible with the running members or with their data."""
     UPGRADE_STALLED = "UpgradeStalled"
     """A pod did not become ready with the new template, and the rollout has stopped."""
     ROLLED_BACK = "RolledBack"
-    """Pods did not become ready with the new template, and the previous revision runs again."""
+    """Pods did not become ready with the new template and were rolled back to the previous revision."""
     # DisruptionAllowed
     ALL_VOTERS_HEALTHY = "AllVotersHealthy"
     """All voters are healthy, so one member may be taken down."""
     CHANGE_IN_PROGRESS = "ChangeInProgress"
-    """The membership or the leader is being changed."""
+    """A membership change or leadership transfer is in progress."""
     TOO_FEW_VOTERS = "TooFewVoters"
     """The ensemble is too small to lose a voter."""
     # ZoneFaultTolerant
@@ -104,14 +104,14 @@ class Reason(StrEnum):
     TOO_FEW_ZONES = "TooFewZones"
     """The voters are in fewer than three zones."""
     ZONES_UNBALANCED = "ZonesUnbalanced"
-    """One zone has too many voters: if it fails, the quorum is lost."""
+    """The voters are spread so unevenly that the failure of one zone would break quorum."""
     # StorageHealthy
     VOLUMES_HEALTHY = "VolumesHealthy"
-    """Every member has its volumes, with free space on them."""
+    """All volumes exist and have enough free space."""
     VOLUME_PENDING = "VolumePending"
     """A member's volume has not been created yet."""
     VOLUME_LOST = "VolumeLost"
-    """A member's volume is gone, empty or damaged."""
+    """A member's volume is missing, empty or corrupt."""
     VOLUME_RESIZING = "VolumeResizing"
     """Volumes are being expanded."""
     VOLUME_RESIZE_FAILED = "VolumeResizeFailed"
@@ -119,60 +119,60 @@ class Reason(StrEnum):
     VOLUME_NEARLY_FULL = "VolumeNearlyFull"
     """A volume is nearly full."""
     WRITES_REJECTED = "WritesRejected"
-    """A member refuses writes because its volume is full."""
+    """A member is rejecting writes because its volume is full."""
     STATE_DIVERGED = "StateDiverged"
-    """A member's state was different from the others'. It serves again after it has loaded a snapshot."""
+    """A member's state has diverged from its peers. It resumes serving after installing a snapshot."""
     # MemoryHealthy
     MEMORY_SUFFICIENT = "MemorySufficient"
-    """The data is below 80% of what the members can hold in memory."""
+    """The data uses less than 80% of the members' memory limit."""
     MEMORY_NEARLY_FULL = "MemoryNearlyFull"
-    """The data exceeds 80% of what the members can hold in memory."""
+    """The data uses more than 80% of the members' memory limit."""
     MEMORY_ALARM = "MemoryAlarm"
     """Memory is exhausted, and writes that add data are rejected."""
     # CertificatesValid
     CERTIFICATES_CURRENT = "CertificatesCurrent"
-    """All certificates are valid for a while."""
+    """All certificates are valid and none is due for renewal."""
     RENEWAL_DUE = "RenewalDue"
     """A certificate has passed two thirds of its lifetime and is being renewed."""
     CERTIFICATE_EXPIRED = "CertificateExpired"
     """A certificate has expired."""
     CERTIFICATE_MISSING = "CertificateMissing"
-    """A Secret that the spec names does not exist, or lacks a key."""
+    """A Secret referenced by the spec does not exist or is missing a key."""
     # SpecAccepted
     SPEC_VALID = "SpecValid"
-    """All fields of the spec are in use."""
+    """The spec is valid and no fields are ignored."""
     FIELDS_IGNORED = "FieldsIgnored"
-    """Some fields of the spec have no effect. The message says which and why."""
+    """Some spec fields have no effect. The condition message lists them."""
     SPEC_INVALID = "SpecInvalid"
-    """The spec cannot be used."""
+    """The spec is invalid."""
     NAME_CONFLICT = "NameConflict"
-    """The cluster needs an object of this name, and there is one that belongs to somebody else."""
+    """An object that the cluster needs already exists and has a different owner."""
     # BackupHealthy
     LAST_BACKUP_SUCCEEDED = "LastBackupSucceeded"
-    """The newest backup of the cluster succeeded."""
+    """The most recent backup succeeded."""
     NO_BACKUP = "NoBackup"
     """There is no backup of this cluster."""
     BACKUP_FAILED = "BackupFailed"
     """A backup failed."""
     # RecoveryRequired
     NO_RECOVERY_NEEDED = "NoRecoveryNeeded"
-    """A majority of the voters is there, or can come back by itself."""
+    """A majority of voters is available or can recover automatically."""
     PERMANENT_QUORUM_LOSS = "PermanentQuorumLoss"
-    """A majority of the voters' volumes is permanently lost. A person must decide."""
+    """A majority of the voters' volumes is permanently lost. Manual recovery is required."""
     # Complete (a backup)
     BACKUP_RUNNING = "BackupRunning"
-    """The backup's job runs."""
+    """The backup Job is running."""
     BACKUP_SUCCEEDED = "BackupSucceeded"
-    """The backup is at its destination, and was read back completely."""
+    """The backup was written to its destination and verified."""
     CLUSTER_NOT_FOUND = "ClusterNotFound"
-    """There is no RaftKeeperCluster of the given name in this namespace."""
+    """The referenced RaftKeeperCluster does not exist in this namespace."""
     # Scheduled (a schedule)
     ON_SCHEDULE = "OnSchedule"
-    """Backups are made when they are due."""
+    """Backups are being created on schedule."""
     SUSPENDED = "Suspended"
-    """spec.suspend is set."""
+    """The schedule is suspended by spec.suspend."""
     SCHEDULE_INVALID = "ScheduleInvalid"
-    """The schedule cannot be read."""
+    """The cron expression is invalid."""
 
 
 NORMAL_REASONS: Final = frozenset(
@@ -267,11 +267,11 @@ REASONS: Final[dict[ConditionType, tuple[Reason, ...]]] = {
     C.COMPLETE: (R.BACKUP_RUNNING, R.BACKUP_SUCCEEDED, R.BACKUP_FAILED, R.CLUSTER_NOT_FOUND),
     C.SCHEDULED: (R.ON_SCHEDULE, R.SUSPENDED, R.SCHEDULE_INVALID, R.CLUSTER_NOT_FOUND),
 }
-"""The reasons that each condition can have. The first one is the good one, if there is one."""
+"""Valid reasons for each condition type. The healthy reason, if there is one, comes first."""
 
 
 class Condition(Part):
-    """A condition in the form that Kubernetes uses."""
+    """A standard Kubernetes status condition."""
 
     type: Annotated[str, Field(max_length=316)]
     status: Literal["True", "False", "Unknown"]

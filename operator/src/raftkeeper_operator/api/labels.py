@@ -1,4 +1,4 @@
-"""Labels, annotations and finalizers that the operator writes or reads. Their names are an API."""
+"""Labels, annotations and finalizers used by the operator. Their names are a stable API."""
 
 from typing import Final
 
@@ -18,39 +18,41 @@ COMPONENT: Final = "app.kubernetes.io/component"
 
 CLUSTER: Final = f"{GROUP}/cluster"
 CLUSTER_UID: Final = f"{GROUP}/cluster-uid"
-"""The UID of the cluster that owns an object. A name may be used again, a UID is not."""
+"""UID of the owning cluster. Unlike the name, it is never reused."""
 ZONE: Final = f"{GROUP}/zone"
 """The zone of a pod's StatefulSet; `default` in a cluster without zones."""
 MEMBER: Final = f"{GROUP}/member"
-"""On pods: the member's id. On volume claims: the id of the member whose data they hold."""
+"""Member ID. Set on pods, and on the volume claims that hold the member's data."""
 ENSEMBLE: Final = f"{GROUP}/ensemble"
-"""On volume claims: the id of the ensemble that this member belongs to."""
+"""Ensemble ID of the data in a volume claim."""
 ROLE: Final = f"{GROUP}/role"
-"""On pods: leader, follower or learner; for people."""
+"""Role of a pod's member: leader, follower or learner. Informational only."""
 VOTER: Final = f"{GROUP}/voter"
-"""On pods: `true` while the member votes. The disruption budget selects by it."""
+"""Set to `true` on the pods of voters. The PodDisruptionBudget selects on this label."""
 RETIRED: Final = f"{GROUP}/retired"
-"""On volume claims whose member was removed: `true`."""
+"""Set to `true` on volume claims whose member has been removed."""
 SCHEDULE: Final = f"{GROUP}/schedule"
-"""On backups: the RaftKeeperBackupSchedule that made them."""
+"""Name of the RaftKeeperBackupSchedule that created a backup."""
 BACKUP: Final = f"{GROUP}/backup"
-"""On jobs: the RaftKeeperBackup that they carry out."""
+"""Name of the RaftKeeperBackup that a Job runs."""
 
 # ---- annotations --------------------------------------------------------------------------------
 
 REVISION: Final = f"{GROUP}/revision"
-"""On pod templates and pods: the hash of the template."""
+"""Hash of the pod template. Set on pod templates and pods."""
 STATEFUL_SET_DIGEST: Final = f"{GROUP}/stateful-set-digest"
-"""On StatefulSets: a digest of all fields but their replicas and their revision."""
+"""Digest of a StatefulSet, excluding its replica count and revision."""
 RETIRED_AT: Final = f"{GROUP}/retired-at"
-"""On retired volume claims: since when, in seconds since 1970."""
+"""Unix time in seconds at which a volume claim was retired."""
 DELETE_AFTER: Final = f"{GROUP}/delete-after"
-"""On retired volume claims: when they will be deleted, in seconds since 1970; absent for never."""
+"""Unix time in seconds after which a retired volume claim is deleted. If absent, the claim is kept."""
 RESTART: Final = f"{GROUP}/restart"
-"""On a RaftKeeperCluster: any text. A new one restarts the members one by one."""
+"""Changing this RaftKeeperCluster annotation to any new value triggers a rolling restart."""
 TRANSFER_LEADER: Final = f"{GROUP}/transfer-leader"
-"""On a RaftKeeperCluster: `<token>` or `<token>/<pod or member id>`. A new token transfers leadership once; the
-result is in status.requests."""
+"""RaftKeeperCluster annotation of the form `<token>` or `<token>/<pod or member id>`.
+
+Each new token triggers one leadership transfer, whose result is reported in status.requests.
+"""
 
 FINALIZER: Final = f"{GROUP}/finalizer"
 FIELD_MANAGER: Final = MANAGER

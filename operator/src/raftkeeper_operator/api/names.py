@@ -1,5 +1,6 @@
-"""Names and addresses of everything that belongs to a cluster. They are an API: clients, volumes and
-other members keep them for years.
+"""Names and addresses of a cluster's objects.
+
+These are a stable API: they are stored in client configurations, on volumes and in the membership.
 """
 
 from dataclasses import dataclass
@@ -15,14 +16,14 @@ ADMIN_PORT = 8081
 DEFAULT_ZONE = "default"
 """Value of the zone label in a cluster without zones, because a selector needs a value."""
 DATA_CLAIM = "data"
-"""Name of the volume claim template. Names of claims begin with it."""
+"""Name of the data volume claim template, and therefore the prefix of its claims."""
 LOG_CLAIM = "log"
-"""The same for the log volume, if the spec has one."""
+"""Name of the optional log volume claim template."""
 
 
 @dataclass(frozen=True, slots=True)
 class Names:
-    """Of one cluster."""
+    """Object names and DNS names of one cluster."""
 
     cluster: str
     namespace: str
@@ -51,39 +52,40 @@ class Names:
 
     @property
     def monitor(self) -> str:
-        """ServiceMonitor and PrometheusRule."""
+        """Name of the ServiceMonitor and the PrometheusRule."""
         return self.cluster
 
     @property
     def admin_secret(self) -> str:
-        """The token of the admin API."""
+        """Name of the Secret that holds the admin API token."""
         return f"{self.cluster}-admin"
 
     @property
     def ca_secret(self) -> str:
-        """The cluster's own CA with its key. Only the operator reads it."""
+        """Name of the Secret that holds the cluster CA and its key. Only the operator reads it."""
         return f"{self.cluster}-ca"
 
     @property
     def ca_bundle(self) -> str:
-        """ConfigMap with the CA's certificates, for clients."""
+        """Name of the ConfigMap that publishes the CA certificates to clients."""
         return f"{self.cluster}-ca-bundle"
 
     @property
     def tls_secret(self) -> str:
-        """The members' certificate, for connections between them and for the admin API."""
+        """Name of the Secret that holds the certificate for peer connections and the admin API."""
         return f"{self.cluster}-tls"
 
     @property
     def peer_certificate(self) -> str:
-        """cert-manager's Certificate for the members, and its Secret. No name of another cluster's object ends
-        like this.
+        """Name of the cert-manager Certificate and Secret for peer TLS.
+
+        The suffix is unique, so the name cannot collide with an object of another cluster.
         """
         return f"{self.cluster}-tls-peer"
 
     @property
     def client_certificate(self) -> str:
-        """The same, for the certificate that clients see."""
+        """Name of the cert-manager Certificate and Secret for client TLS."""
         return f"{self.cluster}-tls-client"
 
     @property
@@ -95,31 +97,31 @@ class Names:
         return f"{self.cluster}-revisions"
 
     def node_config(self, digest: str) -> str:
-        """ConfigMap of one revision of the node's configuration."""
+        """Return the name of the ConfigMap for one revision of the node configuration."""
         return f"{self.cluster}-config-{digest}"
 
     def stateful_set(self, zone: str | None) -> str:
-        """Of a zone, or the only one."""
+        """Return the name of a zone's StatefulSet. `zone` is None in a cluster without zones."""
         return f"{self.cluster}-{zone}" if zone else self.cluster
 
     def pod(self, zone: str | None, ordinal: int) -> str:
         return f"{self.stateful_set(zone)}-{ordinal}"
 
     def pod_host(self, pod: str) -> str:
-        """A pod's DNS name. It never changes."""
+        """Return a pod's stable DNS name."""
         return f"{pod}.{self.members_service}.{self.namespace}.svc.{self.domain}"
 
     def peer_address(self, pod: str) -> str:
-        """Address of a pod's member, as it stands in the membership."""
+        """Return the peer address under which a pod appears in the membership."""
         return f"{self.pod_host(pod)}:{PEER_PORT}"
 
     @property
     def tls_server_name(self) -> str:
-        """The name by which members' certificates are checked when a pod is reached by its IP."""
+        """Server name used to verify a member's certificate when connecting by pod IP."""
         return f"{self.members_service}.{self.namespace}.svc"
 
     def certificate_names(self) -> tuple[str, ...]:
-        """Names that the members' certificate is good for."""
+        """Return the subject alternative names of the members' certificate."""
         members, client = self.members_service, self.client_service
         space, domain = self.namespace, self.domain
         return (
@@ -134,36 +136,36 @@ class Names:
         )
 
     def member_patterns(self) -> tuple[str, ...]:
-        """Whoever connects as a member needs a certificate with a name that matches one of these."""
+        """Return the name patterns of which a peer's certificate must match at least one."""
         members = f"{self.members_service}.{self.namespace}.svc"
         return (f"*.{members}", f"*.{members}.{self.domain}", members)
 
     def connection_string(self, port: int = CLIENT_PORT) -> str:
-        """The address that clients connect to."""
+        """Return the address that clients connect to."""
         return f"{self.client_service}.{self.namespace}.svc.{self.domain}:{port}"
 
 
 def zone_label(zone: str | None) -> str:
-    """The value of the zone label."""
+    """Return the zone label value for a zone."""
     return zone or DEFAULT_ZONE
 
 
 def zone_of_label(value: str) -> str | None:
-    """The zone from a zone label; None in a cluster without zones."""
+    """Return the zone for a zone label value, or None in a cluster without zones."""
     return None if value == DEFAULT_ZONE else value
 
 
 MEMBER_COMPONENT = "member"
-"""Value of the component label of members' pods. Pods of backups have another."""
+"""Component label value that distinguishes member pods from backup pods."""
 
 
 def selector(cluster: str) -> dict[str, str]:
-    """Labels that select the pods of a cluster's members."""
+    """Return the label selector for a cluster's member pods."""
     return {labels.CLUSTER: cluster, labels.COMPONENT: MEMBER_COMPONENT}
 
 
 def owned_labels(cluster: str, uid: str) -> dict[str, str]:
-    """Labels of everything that the operator makes for a cluster."""
+    """Return the labels set on every object that the operator creates for a cluster."""
     return {
         labels.NAME: labels.APPLICATION,
         labels.INSTANCE: cluster,

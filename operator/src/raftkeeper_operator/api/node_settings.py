@@ -1,7 +1,7 @@
-"""Settings of the members that a user can choose: consensus, sessions, limits, logs.
+"""User-configurable node settings: consensus, sessions, limits and logging.
 
-The operator itself decides about addresses, ports, paths and the membership. They are not here, and `extra`
-does not accept them.
+Addresses, ports, paths and membership are managed by the operator and cannot be set, even through
+`extra`.
 """
 
 from typing import Annotated, ClassVar, Literal
@@ -12,7 +12,7 @@ from raftkeeper_operator.api.part import Part, Rule
 from raftkeeper_operator.api.scalars import DurationMs, Quantity
 
 OWNED_SECTIONS = ("admin", "ensemble", "http", "peer")
-"""Sections of the node's configuration that belong completely to the operator."""
+"""Node configuration sections that are managed entirely by the operator."""
 OWNED_KEYS = (
     "auth.super_digest",
     "client.listen",
@@ -21,7 +21,7 @@ OWNED_KEYS = (
     "storage.data_dir",
     "storage.log_dir",
 )
-"""Single keys that belong to the operator. So do all that begin with `client.tls_`."""
+"""Individual keys managed by the operator, in addition to all `client.tls_*` keys."""
 
 _OWNED_RULE = " && ".join(
     [f"!k.startsWith('{section}.')" for section in OWNED_SECTIONS]
@@ -31,7 +31,7 @@ _OWNED_RULE = " && ".join(
 
 
 class RaftSpec(Part):
-    """Consensus among the members, and when snapshots are taken."""
+    """Raft timing and snapshot settings."""
 
     rules: ClassVar[tuple[Rule, ...]] = (
         Rule(
@@ -45,8 +45,8 @@ class RaftSpec(Part):
             "4 * duration(self.heartbeatInterval).getMilliseconds() && "
             "duration(self.electionTimeout).getMilliseconds() <= "
             "100 * duration(self.heartbeatInterval).getMilliseconds()",
-            "must be 4 to 100 times heartbeatInterval: with a shorter timeout one late heartbeat "
-            "would cause an election",
+            "must be 4 to 100 times heartbeatInterval; with a shorter timeout, a single late "
+            "heartbeat could trigger an election",
             ".electionTimeout",
         ),
         Rule(
@@ -58,25 +58,26 @@ class RaftSpec(Part):
     )
 
     heartbeat_interval_ms: Annotated[DurationMs, Field(alias="heartbeatInterval")] = 50
-    """Time between two heartbeats of the leader."""
+    """Interval between leader heartbeats."""
     election_timeout_ms: Annotated[DurationMs, Field(alias="electionTimeout")] = 1_000
-    """Members elect a new leader when they have heard nothing from the leader for this long. If the leader's
-    process ends, they notice it at once; this timeout is for nodes and networks that fail silently. Rounded to
-    whole heartbeats."""
+    """Time without contact from the leader after which members start an election.
+
+    Rounded to a whole number of heartbeats. This timeout covers silent node and network failures;
+    an exit of the leader process is detected immediately.
+    """
     snapshot_every_log_bytes: Quantity = "256Mi"
-    """A snapshot is taken after this many bytes of log. This limits how much log a member has to replay when it
-    starts."""
+    """Take a snapshot after this many bytes of log. Bounds the amount of log that a member replays at startup."""
     snapshot_every_entries: Annotated[int, Field(ge=100, le=1_000_000_000)] = 1_000_000
-    """A snapshot is taken after this many log entries. An entry is a batch of requests."""
+    """Take a snapshot after this many log entries. Each entry is a batch of requests."""
     snapshots_retained: Annotated[int, Field(ge=1, le=100)] = 3
-    """Number of snapshots to keep. The log since the oldest of them is kept too."""
+    """Number of snapshots to keep. The log is retained back to the oldest snapshot."""
 
 
 FourLetterWord = Annotated[str, Field(pattern=r"^([a-z]{4}|\*)$", max_length=4)]
 
 
 class KeeperSpec(Part):
-    """Sessions, connections and features for clients."""
+    """Client session, connection and feature settings."""
 
     rules: ClassVar[tuple[Rule, ...]] = (
         Rule(
@@ -86,53 +87,59 @@ class KeeperSpec(Part):
         ),
         Rule(
             "duration(self.minSessionTimeout) <= duration(self.maxSessionTimeout)",
-            "must not be above maxSessionTimeout",
+            "must not exceed maxSessionTimeout",
             ".minSessionTimeout",
         ),
         Rule(
             f"self.extra.all(k, {_OWNED_RULE})",
-            "contains a setting that belongs to the operator: addresses, ports, TLS, paths and "
-            "membership follow from other fields of the spec",
+            "contains a setting that is managed by the operator; addresses, ports, TLS, paths "
+            "and membership are derived from other spec fields",
             ".extra",
         ),
         Rule(
             "self.extra.all(k, k.matches('^[a-z_]+[.][a-z_]+$'))",
-            "keys have the form section.key, for instance client.outstanding_max",
+            "keys must have the form section.key, for example client.outstanding_max",
             ".extra",
         ),
     )
 
     min_session_timeout_ms: Annotated[DurationMs, Field(alias="minSessionTimeout")] = 4_000
-    """Shortest session timeout. A client that asks for less gets this one."""
+    """Minimum session timeout. Shorter timeouts requested by clients are raised to this value."""
     max_session_timeout_ms: Annotated[DurationMs, Field(alias="maxSessionTimeout")] = 40_000
-    """Longest session timeout. A client that asks for more gets this one."""
+    """Maximum session timeout. Longer timeouts requested by clients are lowered to this value."""
     max_connections: Annotated[int, Field(ge=1, le=1_000_000)] = 16_000
-    """Maximum number of client connections to one member."""
+    """Maximum number of client connections per member."""
     linearizable_reads: bool = False
-    """Every read sees all writes that were acknowledged before it, by any member. Each read then costs a round
-    trip to the leader."""
+    """Make every read observe all previously acknowledged writes, on any member.
+
+    Adds a round trip to the leader to each read.
+    """
     read_only_mode: bool = False
-    """While there is no leader, serve clients that accept a read-only server."""
+    """Keep serving clients that allow read-only mode while there is no leader."""
     ttl_nodes: bool = True
     """Whether clients can create znodes with a time to live (TTL)."""
     four_letter_words: Annotated[
         tuple[FourLetterWord, ...],
         Field(max_length=40, json_schema_extra={"x-kubernetes-list-type": "set"}),
     ] = ()
-    """Four-letter words that members answer on the client port; `*` means all. Empty: the default, which leaves
-    out expensive ones."""
+    """Four-letter commands enabled on the client port.
+
+    `*` enables all. If empty, the default set is used, which excludes expensive commands.
+    """
     extra: Annotated[
         dict[str, Annotated[str, Field(max_length=1024)]],
         Field(max_length=32, json_schema_extra={"x-kubernetes-map-type": "granular"}),
     ] = {}
-    """More settings of the members, as `section.key: value` (docs/reference/configuration.md). With an unknown
-    setting the first restarted pod does not start; the rollout then stops, and the condition Upgraded reports
-    it."""
+    """Additional node settings, as `section.key: value` (see docs/reference/configuration.md).
+
+    An unknown setting prevents the first restarted pod from starting, which stops the rollout and
+    is reported in the Upgraded condition.
+    """
 
 
 class LoggingSpec(Part):
-    """What members write to their logs."""
+    """Logging settings for the members."""
 
     level: Literal["debug", "info", "warning", "error"] = "info"
-    """Lowest level of messages that are written."""
+    """Minimum log level."""
     format: Literal["json", "console"] = "json"

@@ -1,4 +1,4 @@
-"""What the operator may do with a cluster: upgrades, disruptions, the restore of a backup, forced recovery."""
+"""Spec fields for upgrades, disruptions, restore and forced recovery."""
 
 from typing import Annotated, ClassVar, Literal
 
@@ -12,65 +12,79 @@ MINUTE_MS = 60_000
 
 
 class UpgradeSpec(Part):
-    """How a new version, image or setting reaches the members."""
+    """Rollout policy for version, image and configuration changes."""
 
     strategy: Literal["Auto", "OnDelete", "Paused"] = "Auto"
-    """Auto: one pod at a time is restarted, followers first, and the leader last, after a transfer of
-    leadership. OnDelete: a pod gets the new template when somebody deletes it. Paused: nothing changes for now."""
+    """Update strategy.
+
+    Auto restarts one pod at a time, followers first, and transfers leadership before restarting the
+    leader. OnDelete updates a pod only when it is deleted. Paused suspends the rollout.
+    """
     min_healthy_seconds: Annotated[int, Field(ge=0, le=3_600)] = 15
     """How long a restarted member must be ready and caught up before the next one is restarted."""
     progress_deadline_ms: Annotated[DurationMs, Field(alias="progressDeadline")] = 10 * MINUTE_MS
-    """The rollout has stalled if a restarted member is not ready within this time."""
+    """Time a restarted member has to become ready before the rollout is considered stalled."""
     on_failure: Literal["Rollback", "Pause"] = "Rollback"
-    """What happens when the rollout has stalled. Rollback: the members go back to the last revision that all of
-    them ran well with. Pause: the rollout waits for you."""
+    """Action to take when the rollout stalls.
+
+    Rollback reverts to the last revision on which all members were healthy. Pause waits for manual
+    intervention.
+    """
 
 
 class DisruptionSpec(Part):
-    """Which disruptions of members are allowed."""
+    """Policy for evicting and replacing members."""
 
     pod_disruption_budget: bool = True
-    """Create a PodDisruptionBudget. A drain of nodes then evicts one member at a time, and none while another
-    member is down."""
+    """Create a PodDisruptionBudget.
+
+    Node drains then evict one member at a time, and none while another member is down.
+    """
     allow_single_node_drain: bool = True
-    """Whether a drain may evict the only member of a cluster with one replica. The cluster is then down until
-    that member runs again."""
+    """Allow a node drain to evict the only member of a single-replica cluster.
+
+    The cluster is unavailable until the member is running again.
+    """
     replace_after_ms: Annotated[DurationMsOrNever, Field(alias="replaceAfter")] = 30 * MINUTE_MS
-    """A member is replaced when its disk has been damaged for this long, or when the Node object that its
-    volume is bound to has been gone for this long. While the Node object exists the operator waits, even if the
-    node is cordoned, full or not ready. Never: the operator does not replace such members."""
+    """Time after which a member with corrupt data, or with a volume bound to a deleted Node, is replaced.
+
+    As long as the Node object exists the operator waits, even if the node is cordoned, full or not
+    ready. Set to Never to disable automatic replacement.
+    """
 
 
 class RestoreSpec(Part):
-    """The backup that a new cluster starts from."""
+    """Backup from which to initialize a new cluster."""
 
     rules: ClassVar[tuple[Rule, ...]] = (
         Rule(
             "has(self.backupName) != has(self.source)",
-            "give either backupName or source: backupName is a RaftKeeperBackup of this namespace, "
-            "and source is the place where a backup is stored",
+            "exactly one of backupName and source must be set",
         ),
     )
 
     backup_name: ObjectName | None = None
-    """A RaftKeeperBackup of this namespace that succeeded."""
+    """Name of a successful RaftKeeperBackup in the same namespace."""
     source: BackupSource | None = None
-    """Where the backup is stored, if there is no RaftKeeperBackup for it."""
+    """Location of a backup that has no RaftKeeperBackup object."""
 
 
 class BootstrapSpec(Part):
-    """How a new ensemble is created. Used only once, at the bootstrap."""
+    """Initialization of a new ensemble. Used only during bootstrap."""
 
     restore: RestoreSpec | None = None
-    """Start with the znodes of a backup."""
+    """Initialize the ensemble from a backup."""
 
 
 class ForceQuorumSpec(Part):
-    """Recovers a cluster that has permanently lost a majority of its volumes. Acknowledged writes may be lost.
+    """Forced recovery of a cluster that has permanently lost a majority of its volumes.
 
-    The data of one member, the survivor, become a new ensemble. All other members join it with empty disks;
-    their old data stay on their volumes, but are not used. The operator refuses this while there is a leader,
-    or while a majority can still come back. See docs/runbook/permanent-quorum-loss.md.
+    Acknowledged writes may be lost.
+
+    A new ensemble is created from the data of one member, the survivor. The other members rejoin
+    with empty state; their old data remains on their volumes but is not used. The operator rejects
+    the request while there is a leader or while a majority can still recover. See
+    docs/runbook/permanent-quorum-loss.md.
     """
 
     rules: ClassVar[tuple[Rule, ...]] = (
@@ -88,15 +102,18 @@ class ForceQuorumSpec(Part):
     )
 
     epoch: Annotated[int, Field(ge=0, le=1_000_000)] = 0
-    """Increase it by one to request one recovery. Do this only after the majority is lost: an epoch that is set
-    while there is a leader has no effect later. 0: no recovery was ever requested."""
+    """Increment to request a recovery.
+
+    Do so only after the majority is lost: an epoch set while there is a leader is ignored, even if
+    quorum is lost later. 0 means that no recovery has been requested.
+    """
     survivor: Annotated[str, Field(max_length=63, pattern=r"^(Auto|[a-z0-9][-a-z0-9]*)$")] = "Auto"
-    """The pod whose data are kept. Auto: the pod with the newest log."""
+    """Name of the pod whose data is kept. Auto selects the pod with the most recent log."""
     acknowledge_data_loss: bool = False
-    """Confirms that you accept the loss of writes that only the lost members had."""
+    """Acknowledge that writes stored only on the lost members will be lost."""
 
 
 class RecoverySpec(Part):
-    """Recovery that the operator does only on request."""
+    """Manually triggered recovery operations."""
 
     force_quorum: ForceQuorumSpec = ForceQuorumSpec()

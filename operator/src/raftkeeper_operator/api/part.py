@@ -1,8 +1,8 @@
-"""The base class of all models of the resources, and the rules that the API server checks.
+"""Base class and CEL validation rules for the resource models.
 
-Python names are snake_case, the API's are camelCase. The docstring below a field is its description in the CRD.
-Unknown fields are ignored: the API server has removed fields that are not in its CRD, and an operator that is
-older than the CRD must not fail because of new ones.
+Fields are snake_case in Python and camelCase in the API. A field's docstring becomes its
+description in the CRD. Unknown fields are ignored, so that an operator keeps working with a newer
+CRD.
 """
 
 from dataclasses import dataclass
@@ -14,20 +14,20 @@ from pydantic.alias_generators import to_camel
 
 @dataclass(frozen=True, slots=True)
 class Rule:
-    """A CEL expression that must be true, and the message for the case that it is not.
+    """A CEL validation rule and its error message.
 
-    A rule with `oldSelf` is about a change. It is skipped when the object is new, or the optional part that the
-    rule belongs to.
+    A rule that uses `oldSelf` is a transition rule. The API server skips it when the object, or the
+    optional field that the rule is attached to, is first created.
     """
 
     expression: str
     message: str
     path: str = ""
-    """Field the message points at, relative to the part, as `.name`; empty for the part itself."""
+    """Relative path of the field that the error is reported on, such as `.name`. Empty for the model itself."""
 
 
 class Part(BaseModel):
-    """A piece of a resource."""
+    """Base class of all resource models."""
 
     model_config = ConfigDict(
         alias_generator=to_camel,
@@ -38,4 +38,4 @@ class Part(BaseModel):
     )
 
     rules: ClassVar[tuple[Rule, ...]] = ()
-    """What the API server checks of this part, beyond types and bounds."""
+    """Validation rules that the API server enforces in addition to types and bounds."""

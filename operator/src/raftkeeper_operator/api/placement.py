@@ -1,4 +1,4 @@
-"""On which Kubernetes nodes and in which zones members run."""
+"""Spec fields for placing members on Kubernetes nodes and zones."""
 
 from typing import Annotated, ClassVar, Literal
 
@@ -9,7 +9,7 @@ from raftkeeper_operator.api.scalars import LabelKey, Zone
 
 DEFAULT_TOPOLOGY_KEY = "topology.kubernetes.io/zone"
 ZONES_MAX = 9
-"""There are at most so many members."""
+"""Maximum number of zones, equal to the maximum number of members."""
 
 Zones = Annotated[
     tuple[Zone, ...],
@@ -18,38 +18,46 @@ Zones = Annotated[
 
 
 class PlacementSpec(Part):
-    """Where members run."""
+    """Placement of members across nodes and zones."""
 
     rules: ClassVar[tuple[Rule, ...]] = (
         Rule(
             "size(self.zones) == 0 || self.leaderZones.all(z, z in self.zones)",
-            "must be among placement.zones, because only a member can lead",
+            "must be a subset of placement.zones",
             ".leaderZones",
         ),
         Rule(
             "!('default' in self.zones)",
-            "a zone cannot be called default: clusters without zones use this name",
+            "the zone name default is reserved for clusters without zones",
             ".zones",
         ),
     )
 
     zones: Zones = ()
-    """Names of the zones where members run. Each zone has its own StatefulSet, and members are spread evenly
-    over the zones. When you remove a zone from the list, its members move to the others, one at a time. Empty:
-    there is one StatefulSet, and the scheduler spreads its pods by `topologyKey`."""
+    """Zones to run members in.
+
+    Each zone has its own StatefulSet, and members are spread evenly across zones. Removing a zone
+    moves its members to the remaining zones, one at a time. If empty, a single StatefulSet is used
+    and the scheduler spreads its pods by `topologyKey`.
+    """
     topology_key: LabelKey = DEFAULT_TOPOLOGY_KEY
-    """Label of the Kubernetes nodes that names their zone."""
+    """Node label that identifies the zone."""
     zone_policy: Literal["Required", "Preferred"] | None = None
-    """Required: a pod stays pending if it cannot run in the right zone. Preferred: it then runs in another
-    zone. Default: Required if `zones` is set, otherwise Preferred, so that a Kubernetes without zones works
-    too."""
+    """Whether zone placement is mandatory.
+
+    With Required, a pod stays pending if it cannot run in its zone. With Preferred, it may run in
+    another zone. Defaults to Required if `zones` is set, and to Preferred otherwise.
+    """
     node_anti_affinity: Literal["Required", "Preferred", "Disabled"] = "Required"
-    """Required: two members never run on the same node. Preferred: they do only if there is no other node.
-    Disabled: for tests on a Kubernetes with one node."""
+    """Whether members may share a node.
+
+    Required forbids it. Preferred allows it only if no other node is available. Disabled is
+    intended for single-node test clusters.
+    """
     leader_zones: Zones = ()
-    """Zones where the leader should run, for example those near the clients that write."""
+    """Preferred zones for the leader, for example those closest to the clients that write."""
 
     @property
     def requires_zones(self) -> bool:
-        """Whether a pod stays pending if it cannot run in the right zone."""
+        """Whether zone placement is mandatory."""
         return (self.zone_policy or ("Required" if self.zones else "Preferred")) == "Required"

@@ -1,6 +1,7 @@
-"""Scalars of the API with their written form, bounds and meaning: durations, quantities, names.
+"""Scalar API types: durations, quantities and names.
 
-Each type carries its JSON schema, so that the API server refuses what Python would not read.
+Each type includes a JSON schema, so that the API server rejects values that the operator could not
+parse.
 """
 
 import re
@@ -13,7 +14,7 @@ DURATION_OR_NEVER_PATTERN: Final = r"^(Never|([0-9]+(ms|s|m|h))+)$"
 _DURATION_PARTS = re.compile(r"([0-9]+)(ms|s|m|h)")
 _UNIT_MS: Final = {"ms": 1, "s": 1_000, "m": 60_000, "h": 3_600_000}
 DURATION_CHARACTERS_MAX: Final = 16
-"""Long enough for every useful duration, and short enough to keep the cost of rules small."""
+"""Maximum length of a duration string. Bounds the estimated cost of CEL rules."""
 
 NEVER: Final = "Never"
 
@@ -27,16 +28,16 @@ _SUFFIX_BYTES: Final[dict[str | None, int]] = {
 
 
 def parse_duration_ms(text: object) -> int:
-    """Milliseconds of `1h30m`, `250ms` and the like."""
+    """Parse a duration such as `1h30m` or `250ms` into milliseconds."""
     if isinstance(text, int):
         return text
     if not isinstance(text, str) or not re.fullmatch(DURATION_PATTERN, text):
-        raise ValueError(f"{text!r} is no duration: write it like 30s, 10m or 1h30m")
+        raise ValueError(f"invalid duration {text!r}: expected a value such as 30s, 10m or 1h30m")
     return sum(int(count) * _UNIT_MS[unit] for count, unit in _DURATION_PARTS.findall(text))
 
 
 def format_duration(milliseconds: int) -> str:
-    """The shortest written form: 5400000 is `1h30m`."""
+    """Format milliseconds in the shortest form, for example 5400000 as `1h30m`."""
     if milliseconds == 0:
         return "0s"
     text = ""
@@ -51,10 +52,10 @@ def _parse_duration_or_never(text: object) -> int | None:
 
 
 def parse_quantity(text: str) -> int:
-    """Bytes of `10Gi`, rounded up to a whole one."""
+    """Parse a quantity such as `10Gi` into bytes, rounding up."""
     match = _QUANTITY.fullmatch(text)
     if match is None:
-        raise ValueError(f"{text!r} is no size: write it like 10Gi or 500Mi")
+        raise ValueError(f"invalid size {text!r}: expected a value such as 10Gi or 500Mi")
     whole, fraction, suffix = match.groups()
     digits = fraction or ""
     scaled = int(whole + digits) * _SUFFIX_BYTES[suffix]
@@ -75,7 +76,7 @@ DurationMs = Annotated[
         {"type": "string", "pattern": DURATION_PATTERN, "maxLength": DURATION_CHARACTERS_MAX}
     ),
 ]
-"""A duration, written `10m`; milliseconds in Python."""
+"""A duration: a string such as `10m` in the API, and milliseconds in Python."""
 
 DurationMsOrNever = Annotated[
     int | None,
@@ -97,7 +98,7 @@ Quantity = Annotated[
     BeforeValidator(_check_quantity),
     WithJsonSchema({"type": "string", "pattern": QUANTITY_PATTERN, "maxLength": 24}),
 ]
-"""A size in bytes as Kubernetes writes it; `parse_quantity` gives the number."""
+"""A size in Kubernetes quantity notation. Use `parse_quantity` to convert it to bytes."""
 
 Amount = Annotated[
     str,
@@ -111,16 +112,16 @@ Amount = Annotated[
         }
     ),
 ]
-"""An amount of a resource (`250m`, `1Gi`, `2`), passed on to Kubernetes as it is."""
+"""A resource quantity (`250m`, `1Gi`, `2`), passed to Kubernetes unchanged."""
 
 Text = Annotated[str, Field(max_length=1024)]
-"""A line that is passed on."""
+"""Free-form text of bounded length."""
 
 ObjectName = Annotated[
     str,
     StringConstraints(pattern=r"^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$", min_length=1, max_length=253),
 ]
-"""Name of another object of the same namespace."""
+"""Name of an object in the same namespace."""
 
 SecretKey = Annotated[
     str, StringConstraints(pattern=r"^[-._a-zA-Z0-9]+$", min_length=1, max_length=253)
@@ -129,7 +130,7 @@ SecretKey = Annotated[
 Zone = Annotated[
     str, StringConstraints(pattern=r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?$", min_length=1, max_length=40)
 ]
-"""A zone's name. It becomes a part of pods' names, hence the narrow alphabet."""
+"""A zone name. The character set is restricted because it is used in pod names."""
 
 LabelKey = Annotated[
     str, StringConstraints(pattern=r"^([a-zA-Z0-9.-]+/)?[-._a-zA-Z0-9]+$", max_length=317)
@@ -145,4 +146,4 @@ RawObject = Annotated[
     dict[str, Any],
     WithJsonSchema({"type": "object", "x-kubernetes-preserve-unknown-fields": True}),
 ]
-"""A piece of a Kubernetes object that is passed on; the API server checks it when it is used."""
+"""Part of a Kubernetes object, passed through unchanged and validated by the API server when it is used."""

@@ -1,4 +1,4 @@
-"""TLS, the super user, and who can connect to members."""
+"""Spec fields for TLS, the superuser and network policy."""
 
 from typing import Annotated, ClassVar, Literal
 
@@ -19,7 +19,7 @@ class IssuerReference(Part):
 
 ONE_SOURCE = Rule(
     "!has(self.secretName) || !has(self.issuerRef)",
-    "give secretName or issuerRef, not both: either you create the Secret, or the issuer does",
+    "secretName and issuerRef are mutually exclusive",
 )
 
 
@@ -29,8 +29,8 @@ class ClientTls(Part):
     rules: ClassVar[tuple[Rule, ...]] = (
         Rule(
             "self.clientAuth != 'Need' || self.mode == 'Required'",
-            "Need requires mode Required: otherwise clients without a certificate could use the port "
-            "without TLS",
+            "Need requires mode Required; otherwise clients without a certificate could use "
+            "the plaintext port",
             ".clientAuth",
         ),
         Rule(
@@ -45,40 +45,49 @@ class ClientTls(Part):
         ),
         Rule(
             "self.clientAuth == 'None' || has(self.secretName) || has(self.issuerRef)",
-            "Want and Need require secretName or issuerRef, whose ca.crt is used to check clients: the "
-            "operator's own CA signs members only, so every client with a certificate would be refused",
+            "Want and Need require secretName or issuerRef to provide a ca.crt for verifying "
+            "clients, because the operator's CA does not issue client certificates",
             ".clientAuth",
         ),
         ONE_SOURCE,
     )
 
     mode: Literal["Disabled", "Permissive", "Required"] = "Disabled"
-    """Disabled: clients use port 2181, without TLS. Required: clients use port 2281, with TLS. Permissive: both
-    ports are open."""
+    """Client TLS mode.
+
+    Disabled serves plaintext on port 2181. Required serves TLS on port 2281. Permissive serves
+    both.
+    """
     secret_name: ObjectName | None = None
-    """Secret of type kubernetes.io/tls with tls.crt and tls.key, and with ca.crt if certificates of clients are
-    checked. cert-manager writes such Secrets. The certificate must be valid for the name of the client Service.
-    Default: the operator issues a certificate from the cluster's own CA, which clients find in ConfigMap
-    <cluster>-ca-bundle."""
+    """Name of a kubernetes.io/tls Secret containing tls.crt, tls.key and, if client certificates are verified, ca.crt.
+
+    The certificate must be valid for the client Service name. By default the operator issues a
+    certificate from the cluster CA, which is published in the ConfigMap <cluster>-ca-bundle.
+    """
     issuer_ref: IssuerReference | None = None
     """cert-manager issuer that signs the certificate. The operator creates the Certificate object."""
     client_auth: Literal["None", "Want", "Need"] = "None"
-    """None: clients need no certificate. Want: the certificate of a client is checked if it sends one. Need:
-    clients without a certificate are refused. Want and Need require secretName or issuerRef, because the
-    operator's own CA signs no clients."""
+    """Client certificate policy.
+
+    None does not request a certificate. Want verifies one if the client presents it. Need rejects
+    clients without one. Want and Need require secretName or issuerRef, because the operator's CA
+    does not issue client certificates.
+    """
 
 
 class PeerTls(Part):
-    """TLS between members, and for the admin API. It is always on."""
+    """TLS for peer connections and the admin API. Always enabled."""
 
     rules: ClassVar[tuple[Rule, ...]] = (ONE_SOURCE,)
 
     secret_name: ObjectName | None = None
-    """Secret with tls.crt, tls.key and ca.crt; cert-manager writes such Secrets. The certificate must be valid
-    as server and as client, for the names *.<cluster>-members.<namespace>.svc,
-    *.<cluster>-members.<namespace>.svc.cluster.local (or your cluster domain) and
-    <cluster>-members.<namespace>.svc. Default: the operator creates a CA, and renews the certificate after 2/3
-    of its lifetime."""
+    """Name of a Secret containing tls.crt, tls.key and ca.crt.
+
+    The certificate must allow both server and client authentication, and be valid for
+    *.<cluster>-members.<namespace>.svc, *.<cluster>-members.<namespace>.svc.cluster.local (or your
+    cluster domain) and <cluster>-members.<namespace>.svc. By default the operator creates a CA and
+    renews the certificate after two thirds of its lifetime.
+    """
     issuer_ref: IssuerReference | None = None
     """cert-manager issuer that signs the members' certificates. The operator creates the Certificate object.
     The issuer must write ca.crt: issuers of kind CA or Vault do, ACME issuers do not."""
@@ -99,25 +108,31 @@ class SecretReference(Part):
 
 
 class AuthSpec(Part):
-    """The super user, who passes every ACL."""
+    """Authentication settings."""
 
     super_digest: SecretReference | None = None
-    """Key of a Secret that holds `user:base64(sha1(user:password))` of the super user."""
+    """Secret key that holds the superuser digest, `user:base64(sha1(user:password))`.
+
+    The superuser bypasses all ACLs.
+    """
 
 
 class NetworkPolicySpec(Part):
     """A NetworkPolicy for the members."""
 
     enabled: bool = False
-    """Accept connections only from other members, the operator, backups, and the sources below."""
+    """Accept connections only from members, the operator, backup Jobs, and the listed sources.
+    """
     clients: Annotated[
         tuple[RawObject, ...],
         Field(max_length=32, json_schema_extra={"x-kubernetes-list-type": "atomic"}),
     ] = ()
-    """Sources that can connect to the client ports, as NetworkPolicyPeers (podSelector, namespaceSelector,
-    ipBlock). Empty: all."""
+    """Sources allowed to connect to the client ports, as NetworkPolicyPeers (podSelector, namespaceSelector, ipBlock).
+
+    If empty, all sources are allowed.
+    """
     monitoring: Annotated[
         tuple[RawObject, ...],
         Field(max_length=32, json_schema_extra={"x-kubernetes-list-type": "atomic"}),
     ] = ()
-    """Sources that can connect to the metrics port, also as NetworkPolicyPeers. Empty: all."""
+    """Sources allowed to connect to the metrics port, as NetworkPolicyPeers. If empty, all sources are allowed."""

@@ -1,4 +1,4 @@
-"""What Kubernetes sees of a cluster: image, Service, pods, monitoring."""
+"""Spec fields for the image, resources, Services, pod template and monitoring."""
 
 from typing import Annotated, Any, ClassVar, Literal
 
@@ -9,41 +9,45 @@ from raftkeeper_operator.api.scalars import Amount, DurationMs, ObjectName, Stri
 
 
 class ImageSpec(Part):
-    """Container image of the members. Default: the operator's default repository, with `version` as the tag."""
+    """Container image of the members. Defaults to the operator's default repository, tagged with `version`."""
 
     rules: ClassVar[tuple[Rule, ...]] = (
-        Rule("!has(self.tag) || !has(self.digest)", "give either tag or digest", ".digest"),
+        Rule(
+            "!has(self.tag) || !has(self.digest)",
+            "tag and digest are mutually exclusive",
+            ".digest",
+        ),
     )
 
     repository: Annotated[str, Field(max_length=255, pattern=r"^[a-zA-Z0-9][-._/:a-zA-Z0-9]*$")] | (
         None
     ) = None
-    """Registry and name, without tag."""
+    """Image repository, without a tag."""
     tag: Annotated[str, Field(max_length=128, pattern=r"^[a-zA-Z0-9_][-._a-zA-Z0-9]*$")] | None = (
         None
     )
     digest: Annotated[str, Field(max_length=71, pattern=r"^sha256:[0-9a-f]{64}$")] | None = None
-    """Digest of the image, instead of a tag."""
+    """Image digest, as an alternative to a tag."""
     pull_policy: Literal["IfNotPresent", "Always", "Never"] = "IfNotPresent"
     pull_secrets: Annotated[
         tuple[ObjectName, ...],
         Field(max_length=8, json_schema_extra={"x-kubernetes-list-type": "set"}),
     ] = ()
-    """Secrets with the credentials for the registry."""
+    """Names of the Secrets that hold registry credentials."""
 
 
 Amounts = Annotated[dict[str, Amount], Field(max_length=8)]
 
 
 class ResourcesSpec(Part):
-    """CPU and memory of each member: requests and limits of its container."""
+    """CPU and memory requests and limits of each member's container."""
 
     requests: Amounts = {"cpu": "250m", "memory": "512Mi"}
     limits: Amounts = {"memory": "1Gi"}
 
 
 class ClientService(Part):
-    """The Service that clients connect to. It sends them to ready members."""
+    """The Service that routes client connections to ready members."""
 
     rules: ClassVar[tuple[Rule, ...]] = (
         Rule(
@@ -77,14 +81,16 @@ FORBIDDEN_POD_FIELDS = {
     "hostNetwork": "boolean",
     "automountServiceAccountToken": "boolean",
 }
-"""Fields of a pod's spec that the members' addresses and safety depend on. They are in the schema only so that
-a rule can refuse them at apply."""
+"""Pod spec fields that users must not set, because member addressing and safety depend on them.
+
+They appear in the schema only so that a validation rule can reject them.
+"""
 
 NAMED_ITEMS = {"containers": 16, "initContainers": 16, "volumes": 64}
-"""Lists of a pod's spec that are merged by name, and their maximum length."""
+"""Maximum length of each pod spec list that is merged by name."""
 
 
-def _named_items(most: int) -> dict[str, Any]:
+def _named_items(max_items: int) -> dict[str, Any]:
     name = {"type": "string", "minLength": 1, "maxLength": 63}
     item = {
         "type": "object",
@@ -92,7 +98,7 @@ def _named_items(most: int) -> dict[str, Any]:
         "properties": {"name": name},
         "x-kubernetes-preserve-unknown-fields": True,
     }
-    return {"type": "array", "maxItems": most, "items": item}
+    return {"type": "array", "maxItems": max_items, "items": item}
 
 
 PodSpecOverlay = Annotated[
@@ -100,14 +106,14 @@ PodSpecOverlay = Annotated[
     WithJsonSchema(
         {
             "type": "object",
-            "description": "Fields of a pod's spec.",
+            "description": "Pod spec fields to merge into the generated pod template.",
             "x-kubernetes-preserve-unknown-fields": True,
             "properties": {name: {"type": kind} for name, kind in FORBIDDEN_POD_FIELDS.items()}
-            | {name: _named_items(most) for name, most in NAMED_ITEMS.items()},
+            | {name: _named_items(max_items) for name, max_items in NAMED_ITEMS.items()},
             "x-kubernetes-validations": [
                 {
                     "rule": f"!has(self.{name})",
-                    "message": f"{name} belongs to the operator and cannot be changed",
+                    "message": f"{name} is managed by the operator and cannot be set",
                     "fieldPath": f".{name}",
                 }
                 for name in FORBIDDEN_POD_FIELDS
@@ -125,11 +131,11 @@ class PodMetadataOverlay(Part):
 
 
 class PodTemplateSpec(Part):
-    """Changes to the members' pods. They are merged like a strategic merge patch of `kubectl patch`.
+    """Overrides for the members' pods, applied like a strategic merge patch.
 
-    Containers, volumes and variables are merged by name; the member's container is called `raftkeeper`. Fields
-    that the operator needs for itself cannot be changed: they are ignored, and the condition SpecAccepted names
-    them.
+    Containers, volumes and environment variables are merged by name. The main container is named
+    `raftkeeper`. Overrides of operator-managed fields are ignored and listed in the SpecAccepted
+    condition.
     """
 
     metadata: PodMetadataOverlay = PodMetadataOverlay()
@@ -137,13 +143,13 @@ class PodTemplateSpec(Part):
 
 
 class MonitoringSpec(Part):
-    """Objects for the Prometheus operator. They are created only if its CRDs are installed."""
+    """Prometheus Operator resources. Created only if its CRDs are installed."""
 
     service_monitor: bool = False
     """Create a ServiceMonitor, so that Prometheus scrapes the members."""
     prometheus_rule: bool = False
     """Create a PrometheusRule with alerts for this cluster."""
     interval_ms: Annotated[DurationMs, Field(alias="interval")] = 30_000
-    """How often members are scraped."""
+    """Scrape interval."""
     labels: StringMap = {}
-    """Labels of both objects, by which Prometheus selects them."""
+    """Labels added to the ServiceMonitor and PrometheusRule, so that Prometheus selects them."""

@@ -1,4 +1,4 @@
-"""The status of a RaftKeeperCluster. It is for people; the operator never relies on it alone."""
+"""The RaftKeeperCluster status model. The operator never bases a decision on the status alone."""
 
 from typing import Annotated, Literal
 
@@ -22,13 +22,13 @@ Phase = Literal[
 ]
 
 MEMBERS_MAX = 32
-"""More than nine voters, their learners and the members that are being removed."""
+"""Maximum length of member lists. Allows for nine voters plus learners and outgoing members."""
 VOLUMES_MAX = 256
-"""Retired volumes that the status lists; there may be more."""
+"""Maximum number of retired volumes listed in the status."""
 
 
 class LeaderStatus(Part):
-    """The leader."""
+    """The current leader."""
 
     id: int
     pod: str
@@ -46,20 +46,20 @@ class MemberStatus(Part):
     state: Literal["Joining", "Healthy", "Lagging", "Unreachable", "VolumeLost", "Retiring"]
     version: str | None = None
     match_index: int | None = None
-    """Last log entry that it is known to have on its disk."""
+    """Index of the last log entry known to be persisted by the member."""
     lag: int | None = None
-    """Number of committed entries that it does not have yet."""
+    """Number of committed entries that the member is missing."""
     clients: int | None = None
     revision: str | None = None
-    """Revision of the pod template that its pod was created from."""
+    """Pod template revision of the member's pod."""
     incarnation: str | None = None
-    """Random id of its disk. A new or emptied disk has another one."""
+    """Random ID of the member's data directory. Changes when the volume is replaced or wiped."""
     last_seen: str | None = None
-    """When the leader last heard from it. Not set while it answers."""
+    """Time of the leader's last contact with the member. Set only while the member is unresponsive."""
 
 
 class ZoneStatus(Part):
-    """A zone, and what happens if it fails."""
+    """Voter count and fault tolerance of a zone."""
 
     name: str
     voters: int
@@ -68,10 +68,10 @@ class ZoneStatus(Part):
 
 
 class PlanStatus(Part):
-    """The operator's next step, or what it waits for."""
+    """The operator's next action, or the reason why it is blocked."""
 
     action: str | None = None
-    """The next step. Not set if there is nothing to do, or if the step has to wait."""
+    """The next action. Unset if there is nothing to do or the action is blocked."""
     target: str | None = None
     reason: str
     message: str
@@ -79,7 +79,7 @@ class PlanStatus(Part):
         tuple[str, ...], Field(json_schema_extra={"x-kubernetes-list-type": "atomic"})
     ] = ()
     since: str | None = None
-    """Since when this is the plan."""
+    """Time at which this plan was first chosen."""
 
 
 class RetiredVolume(Part):
@@ -92,7 +92,7 @@ class RetiredVolume(Part):
 
 
 class BackupReference(Part):
-    """The newest backup that succeeded."""
+    """The most recent successful backup."""
 
     name: str
     at: str | None = None
@@ -100,7 +100,7 @@ class BackupReference(Part):
 
 
 class SurvivorEvidence(Part):
-    """What is known of a member's data while the quorum is lost."""
+    """The log position of a member, reported while quorum is lost."""
 
     pod: str
     member_id: int | None = None
@@ -110,14 +110,18 @@ class SurvivorEvidence(Part):
 
 
 class RecoveryStatus(Part):
-    """Forced recoveries: the last one, and what a new one would do."""
+    """State of forced recovery: the last recovery and the current candidates for survivor."""
 
     observed_epoch: int = 0
-    """Last epoch of spec.recovery.forceQuorum that is finished. An epoch that was set while there was a leader
-    counts as finished."""
+    """Last completed epoch of spec.recovery.forceQuorum.
+
+    An epoch that was set while there was a leader counts as completed.
+    """
     order: str | None = None
-    """The last recovery that was started, as `<epoch>@<address of the survivor>`. It keeps disks of the old
-    ensemble from being used again."""
+    """The last recovery started, as `<epoch>@<survivor address>`.
+
+    Prevents data of the previous ensemble from being reused.
+    """
     proposed_survivor: str | None = None
     evidence: Annotated[
         tuple[SurvivorEvidence, ...],
@@ -126,7 +130,7 @@ class RecoveryStatus(Part):
 
 
 class Endpoints(Part):
-    """Where clients connect."""
+    """Client connection addresses."""
 
     client: str | None = None
     client_tls: str | None = None
@@ -134,14 +138,14 @@ class Endpoints(Part):
         tuple[str, ...],
         Field(max_length=MEMBERS_MAX, json_schema_extra={"x-kubernetes-list-type": "atomic"}),
     ] = ()
-    """Address of each member, for clients that need a list."""
+    """Address of each member, for clients that need a server list."""
 
 
 class RequestStatus(Part):
-    """Result of a request that was made by an annotation."""
+    """Result of a request made through an annotation."""
 
     name: str
-    """The annotation without its prefix."""
+    """Name of the annotation, without its prefix."""
     token: str
     outcome: str
     at: str | None = None
@@ -153,26 +157,28 @@ class ClusterStatus(Part):
     observed_generation: int | None = None
     phase: Phase | None = None
     ready: str | None = None
-    """Ready voters and desired voters: `3/3`."""
+    """Ready and desired voters, for example `3/3`."""
     cluster_id: str | None = None
     config_index: int | None = None
     term: int | None = None
     version: str | None = None
-    """Version that the members run. During an upgrade it is the lowest one."""
+    """Version that the members run. During an upgrade, the lowest running version."""
     target_version: str | None = None
     feature_level: int | None = None
-    """Feature level in use: the format of log and snapshots. Releases that support only a lower level cannot be
-    used any more."""
+    """Active feature level, which determines the log and snapshot formats.
+
+    Releases that support only lower levels can no longer be used.
+    """
     image: str | None = None
     revision: str | None = None
-    """Revision of the pod template that the spec asks for."""
+    """Desired pod template revision."""
     selector: str | None = None
     voters: int | None = None
     learners: int | None = None
     ready_replicas: int | None = None
     updated_replicas: int | None = None
     zones_summary: str | None = None
-    """Voters by zone, as `a:1 b:1 c:1`."""
+    """Number of voters per zone, for example `a:1 b:1 c:1`."""
     leader: LeaderStatus | None = None
     members: Annotated[
         tuple[MemberStatus, ...],

@@ -1,4 +1,4 @@
-"""The members' volumes, and what happens to volumes that no member uses any more."""
+"""Spec fields for member volumes and their retention."""
 
 from typing import Annotated, ClassVar, Literal
 
@@ -11,57 +11,66 @@ HOUR_MS = 3_600_000
 
 
 class DataVolume(Part):
-    """The data volume of each member. It holds the snapshots, and the log if `storage.log` is not set."""
+    """The data volume of each member. Holds snapshots, and also the log unless `storage.log` is set."""
 
     rules: ClassVar[tuple[Rule, ...]] = (
         Rule(
             "quantity(self.size).compareTo(quantity('256Mi')) >= 0",
-            "must be at least 256Mi, to have room for two segments of the log and three snapshots",
+            "must be at least 256Mi, to hold two log segments and three snapshots",
             ".size",
         ),
     )
 
     size: Quantity = "10Gi"
-    """Size of each member's volume. You can increase it later, if the storage class allows volume expansion."""
+    """Size of each data volume. Can be increased later if the storage class allows volume expansion."""
     storage_class_name: ObjectName | None = None
-    """Storage class of new volumes. Default: the default class of the Kubernetes cluster. Existing volumes keep
-    their class until their members are replaced. The class should have the binding mode WaitForFirstConsumer;
-    otherwise a volume may be created in another zone than its pod."""
+    """Storage class for new data volumes.
+
+    Defaults to the cluster's default class. Existing volumes keep their class until their members
+    are replaced. Use a class with binding mode WaitForFirstConsumer, or a volume may be provisioned
+    in a different zone than its pod.
+    """
 
 
 class LogVolume(Part):
-    """A second volume for each member, only for its log. Writes then do not have to share a disk with snapshots."""
+    """A dedicated log volume for each member, so that log writes do not compete with snapshots."""
 
     rules: ClassVar[tuple[Rule, ...]] = (
         Rule(
             "quantity(self.size).compareTo(quantity('256Mi')) >= 0",
-            "must be at least 256Mi: the log keeps several segments, and everything since the last snapshot",
+            "must be at least 256Mi, to hold several log segments and all entries since the last snapshot",
             ".size",
         ),
     )
 
     size: Quantity = "4Gi"
-    """Size of each log volume. It should be several times `raft.snapshotEveryLogBytes`. You can increase it
-    later."""
+    """Size of each log volume. Should be several times `raft.snapshotEveryLogBytes`. Can be increased later."""
     storage_class_name: ObjectName | None = None
-    """Storage class of new log volumes. Default: the default class of the Kubernetes cluster. Choose a fast
-    one, which is available in the same zones as the class of the data volumes."""
+    """Storage class for new log volumes.
+
+    Defaults to the cluster's default class. Choose a fast class that is available in the same zones
+    as the data volumes.
+    """
 
 
 class VolumeRetention(Part):
-    """What happens to volumes that are not needed any more."""
+    """Retention policy for volumes that are no longer in use."""
 
     when_scaled: Literal["Quarantine", "Retain", "Delete"] = "Quarantine"
-    """What happens to the volume of a removed member. Quarantine: it is kept for quarantineFor, but deleted
-    earlier if the cluster grows again and a new member needs its name. Retain: it is kept until you delete it;
-    a new member that needs its name waits for that. Delete: it is deleted at once. A volume is never deleted
-    while its member is in the ensemble."""
+    """Policy for the volumes of a removed member.
+
+    Quarantine keeps them for quarantineFor, or until a new member needs the same claim name. Retain
+    keeps them until you delete them, and blocks a new member that needs the same name. Delete
+    removes them immediately. A volume is never deleted while its member is in the ensemble.
+    """
     quarantine_for_ms: Annotated[DurationMs, Field(alias="quarantineFor")] = 168 * HOUR_MS
-    """How long Quarantine keeps a volume, at most."""
+    """Maximum time that the Quarantine policy keeps a volume."""
     when_deleted: Literal["Retain", "Delete"] = "Retain"
-    """What happens to all volumes when the RaftKeeperCluster is deleted. The value at that moment counts, even
-    if the cluster is paused or hibernated. A new cluster with the same name uses retained volumes again, with
-    their data."""
+    """Policy for all volumes when the RaftKeeperCluster is deleted.
+
+    The value at the time of deletion applies, even if the cluster is paused or hibernated. A new
+    cluster with the same name adopts retained volumes and their data.
+    """
 
 
 class StorageSpec(Part):
@@ -69,6 +78,8 @@ class StorageSpec(Part):
 
     data: DataVolume = DataVolume()
     log: LogVolume | None = None
-    """A separate volume for the log. Default: the log is on the data volume. Both volumes together are the
-    member's disk: a member that has lost one of them is replaced."""
+    """Optional dedicated volume for the log.
+
+    By default the log is stored on the data volume. A member that loses either volume is replaced.
+    """
     retention: VolumeRetention = VolumeRetention()

@@ -1,7 +1,7 @@
-"""From a model to the structural schema that a CRD needs: nothing referenced, nothing nullable, every
-object with its defaults and rules in place.
+"""Conversion of pydantic models to Kubernetes structural schemas.
 
-Must not know which resources there are; that is `crd`.
+References are inlined, nullable types become optional fields, and defaults and validation rules are
+added.
 """
 
 from collections.abc import Iterator
@@ -12,8 +12,8 @@ from raftkeeper_operator.api.scalars import format_duration
 
 Schema = dict[str, Any]
 
-# Words of JSON schema that Kubernetes takes as they are; all others are dropped or translated.
-_KEPT = (
+# JSON Schema keywords that Kubernetes accepts unchanged. All others are dropped or translated.
+_COPIED_KEYWORDS = (
     "type",
     "format",
     "enum",
@@ -30,15 +30,15 @@ _KEPT = (
 
 
 def structural_schema(model: type[Part], *, defaults: bool = True) -> Schema:
-    """The schema of a part, as `openAPIV3Schema` takes it. A status needs no defaults."""
+    """Return the `openAPIV3Schema` of a model. Pass `defaults=False` for a status."""
     document = model.model_json_schema(by_alias=True, mode="validation")
-    models = {found.__name__: found for found in _parts_within(model)}
+    models = {found.__name__: found for found in _nested_models(model)}
     converter = _Converter(document.get("$defs", {}), models, defaults=defaults)
     return converter.convert(document, model)
 
 
-def _parts_within(model: type[Part]) -> Iterator[type[Part]]:
-    """The model and every model in its fields; a model's name is its schema's."""
+def _nested_models(model: type[Part]) -> Iterator[type[Part]]:
+    """Yield the model and every model nested in its fields."""
     seen: set[type[Part]] = set()
     pending: list[Any] = [model]
     while pending:
@@ -52,7 +52,7 @@ def _parts_within(model: type[Part]) -> Iterator[type[Part]]:
 
 
 class _Converter:
-    """Goes through one JSON schema."""
+    """Recursive converter for one JSON schema."""
 
     def __init__(
         self, definitions: dict[str, Schema], models: dict[str, type[Part]], *, defaults: bool
@@ -66,9 +66,9 @@ class _Converter:
         if "$ref" in node:
             name = node["$ref"].rpartition("/")[2]
             target = self.convert(self._definitions[name], self._models.get(name))
-            # What a field says of itself comes before what its type says.
+            # The field's own description takes precedence over that of its type.
             return target | {key: node[key] for key in ("description",) if key in node}
-        result: Schema = {key: node[key] for key in _KEPT if key in node}
+        result: Schema = {key: node[key] for key in _COPIED_KEYWORDS if key in node}
         if "const" in node:
             result["enum"] = [node["const"]]
         if text := node.get("description"):
@@ -76,7 +76,7 @@ class _Converter:
         result |= {key: value for key, value in node.items() if key.startswith("x-kubernetes-")}
         self._convert_children(node, result)
         if owner is not None and owner.rules:
-            result["x-kubernetes-validations"] = [_written(rule) for rule in owner.rules]
+            result["x-kubernetes-validations"] = [_validation_entry(rule) for rule in owner.rules]
         return result
 
     def _convert_children(self, node: Schema, result: Schema) -> None:
@@ -95,16 +95,17 @@ class _Converter:
         converted = self.convert(field)
         default = field.get("default")
         if self._defaults and default is not None:
-            converted["default"] = self._written_default(field, converted, default)
+            converted["default"] = self._serialized_default(field, converted, default)
         return converted
 
-    def _written_default(self, field: Schema, converted: Schema, default: Any) -> Any:
-        """What a user would write for it."""
+    def _serialized_default(self, field: Schema, converted: Schema, default: Any) -> Any:
+        """Return a field's default as it would appear in a manifest."""
         if "$ref" in field:
-            # A part that was left out gets `{}`, and then each of its fields its own default. Where
-            # there are rules it is written in full: they are tried on a default as it stands.
-            part = self._models[field["$ref"].rpartition("/")[2]]
-            full = part().model_dump(by_alias=True, exclude_none=True, mode="json")
+            # An omitted object defaults to `{}`, and its fields then get their own defaults. If it
+            # has rules, spell the default out, because the API server validates a default before
+            # filling in its fields.
+            model = self._models[field["$ref"].rpartition("/")[2]]
+            full = model().model_dump(by_alias=True, exclude_none=True, mode="json")
             return full if _has_rules(converted) else {}
         if isinstance(default, int) and converted.get("type") == "string":
             return format_duration(default)
@@ -118,7 +119,7 @@ def _has_rules(schema: Schema) -> bool:
 
 
 def _without_null(node: Schema) -> Schema:
-    """`X | None` is an optional X: the API server drops nulls, so that none is ever stored."""
+    """Convert `X | None` to an optional X. The API server prunes nulls, so none is ever stored."""
     choices = [choice for choice in node.get("anyOf", ()) if choice.get("type") != "null"]
     if len(choices) == 1:
         outer = {key: value for key, value in node.items() if key != "anyOf"}
@@ -126,8 +127,8 @@ def _without_null(node: Schema) -> Schema:
     return node
 
 
-def _written(rule: Rule) -> Schema:
-    written: Schema = {"rule": rule.expression, "message": rule.message}
+def _validation_entry(rule: Rule) -> Schema:
+    entry: Schema = {"rule": rule.expression, "message": rule.message}
     if rule.path:
-        written["fieldPath"] = rule.path
-    return written
+        entry["fieldPath"] = rule.path
+    return entry

@@ -1,1 +1,1 @@
-"""The process: composition, kopf, the Lease, health, metrics, and what triggers a reconciliation."""
+"""The operator process: wiring, kopf, leader election, health, metrics and reconcile triggers."""

@@ -1,6 +1,6 @@
-"""Reconciles the backups of a cluster, beside the cluster's own plan.
+"""Reconciliation of a cluster's backups, independent of its plan.
 
-An error here never stops the reconciliation of the cluster. It is logged, and tried again in the next step.
+Errors are logged and retried in the next reconcile, and never block the cluster itself.
 """
 
 import time
@@ -24,12 +24,15 @@ log = structlog.get_logger(__name__)
 
 NOTHING_DUE_S = 3_600.0
 RUNNING_S = 5.0
-"""The operator is told when a Job ends. This is for the case that the event gets lost."""
+"""Polling interval while a Job is running, in case its completion event is missed."""
 
 
 async def reconcile_backups(kube: Kube, seen: Observation) -> tuple[Observation, float]:
-    """Carries out what is due. Returns the observation with the backups, and for how many seconds nothing more
-    is due.
+    """Execute all due backup actions.
+
+    Returns:
+        The observation with its backups filled in, and the number of seconds until the next action
+        is due.
     """
     if seen.state.deleting or seen.state.desired.paused:
         return seen, NOTHING_DUE_S
@@ -42,7 +45,7 @@ async def reconcile_backups(kube: Kube, seen: Observation) -> tuple[Observation,
     except KubeError as error:
         log.warning("backups.failed", cluster=seen.cluster.name, error=str(error))
         return seen, RUNNING_S
-    return replace(seen, backups=observed), 0.0 if acted else _rest_s(observed)
+    return replace(seen, backups=observed), 0.0 if acted else _seconds_until_due(observed)
 
 
 async def _act(context: BackupContext) -> bool:
@@ -81,28 +84,33 @@ async def _report_schedules(context: BackupContext) -> None:
         )
 
 
-def _rest_s(observed: ObservedBackups) -> float:
+def _seconds_until_due(observed: ObservedBackups) -> float:
     if any(backup.phase == "Running" or backup.removal is not None for backup in observed.backups):
         return RUNNING_S
     due = [next_due_ms(schedule, observed.now_ms) for schedule in observed.schedules]
-    soonest = min((moment for moment in due if moment), default=0)
+    soonest = min((due_ms for due_ms in due if due_ms), default=0)
     if not soonest:
         return NOTHING_DUE_S
     return min(NOTHING_DUE_S, max(1.0, (soonest - observed.now_ms) / 1000))
 
 
 async def explain_orphans(kube: Kube, namespaces: tuple[str, ...], clusters: set[Key]) -> None:
-    """Writes into the status of backups and schedules that their cluster does not exist."""
+    """Set ClusterNotFound on backups and schedules whose cluster does not exist."""
     now_ms = time.time_ns() // 1_000_000
     for resource, kind in ((BACKUPS, "Complete"), (SCHEDULES, "Scheduled")):
         for namespace in namespaces or ("",):
             for body in await kube.list_objects(resource, namespace):
-                space = str(part(body, "metadata", "namespace"))
+                body_namespace = str(part(body, "metadata", "namespace"))
                 cluster = str(part(body, "spec", "cluster"))
                 status = part(body, "status") or {}
-                if (space, cluster) in clusters or status.get("phase") in {"Succeeded", "Failed"}:
+                if (body_namespace, cluster) in clusters or status.get("phase") in {
+                    "Succeeded",
+                    "Failed",
+                }:
                     continue
-                message = f"there is no RaftKeeperCluster {cluster} in namespace {space}"
+                message = (
+                    f"RaftKeeperCluster {cluster} does not exist in namespace {body_namespace}"
+                )
                 verdict = (kind, "False", "ClusterNotFound", message)
                 try:
                     await put_status(kube, resource, body, dict(status), verdict, now_ms=now_ms)

@@ -1,10 +1,10 @@
-"""Ends the operator before or after an action, as a crash would, for tests.
+"""Failpoints for tests, which crash the operator before or after an action.
 
-A failpoint is written `after:ACTION` or `before:ACTION`. `*` stands for any action, and `#N` at the end means
-the N-th such action of this process. It comes from the command line, or from an annotation of a cluster and
-then counts for this cluster only. Annotations are ignored unless the operator was started with
-`--cluster-failpoints true`: otherwise everybody who may edit one cluster could stop the operator of all.
-Nothing is flushed or released before the end.
+A failpoint has the form `after:ACTION` or `before:ACTION`. `*` matches any action, and a `#N`
+suffix selects the Nth match in this process. Failpoints come from the command line or from a
+cluster annotation, which applies only to that cluster. Annotations are ignored unless
+`--cluster-failpoints true` is set, since they would let anyone who can edit a cluster crash the
+operator. The process exits without flushing or releasing anything.
 """
 
 import os
@@ -21,33 +21,34 @@ _FORM = re.compile(r"(before|after):([A-Za-z]+|\*)(?:#([1-9][0-9]{0,8}))?")
 
 
 class Failpoints:
-    """Counts actions, and ends the process at the one that the failpoint names."""
+    """Action counter that exits the process when a failpoint matches."""
 
     def __init__(
         self,
-        everywhere: str = "",
+        global_failpoint: str = "",
         die: Callable[[], None] | None = None,
         *,
         obeys_annotations: bool = False,
     ) -> None:
-        if everywhere and not _FORM.fullmatch(everywhere):
+        if global_failpoint and not _FORM.fullmatch(global_failpoint):
             raise ValueError(
-                f"{everywhere!r} is no failpoint: write after:PromoteLearner or before:*#3"
+                f"invalid failpoint {global_failpoint!r}: expected a value such as "
+                "after:PromoteLearner or before:*#3"
             )
-        self._everywhere = everywhere
+        self._global_failpoint = global_failpoint
         self._obeys_annotations = obeys_annotations
         self._die = die if die is not None else _exit
-        self._seen: dict[tuple[str, str], int] = {}
+        self._counts: dict[tuple[str, str], int] = {}
 
-    def check(self, place: str, action: str, annotation: str = "") -> None:
-        """Called before and after every action."""
-        for failpoint in (self._everywhere, annotation if self._obeys_annotations else ""):
+    def check(self, position: str, action: str, annotation: str = "") -> None:
+        """Exit if a failpoint matches. `position` is `before` or `after`."""
+        for failpoint in (self._global_failpoint, annotation if self._obeys_annotations else ""):
             match = _FORM.fullmatch(failpoint)
-            if match is None or match[1] != place or match[2] not in {action, "*"}:
+            if match is None or match[1] != position or match[2] not in {action, "*"}:
                 continue
-            key = (failpoint, place)
-            self._seen[key] = self._seen.get(key, 0) + 1
-            if self._seen[key] == int(match[3] or 1):
+            key = (failpoint, position)
+            self._counts[key] = self._counts.get(key, 0) + 1
+            if self._counts[key] == int(match[3] or 1):
                 log.critical("failpoint.reached", failpoint=failpoint, action=action)
                 self._die()
 

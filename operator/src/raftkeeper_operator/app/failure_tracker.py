@@ -1,10 +1,10 @@
-"""Remembers actions that do not help: they fail, or somebody undoes them each time.
+"""Tracking of actions that keep failing or keep being reverted.
 
-The first rule with an action wins, so an action without effect would stop all later rules for ever. After
-several attempts the action is in back-off: the decisions leave it out for a while (`ObservedState.backed_off`),
-then it is tried again.
+The first rule with an action wins, so an ineffective action would starve all later rules. After
+several attempts the action is put in backoff (`ObservedState.backed_off`) and skipped until the
+backoff expires.
 
-This is a memory of the process. Nothing depends on it: a new operator tries every action again.
+This state is in memory only. After a restart, every action is tried again.
 """
 
 import time
@@ -22,28 +22,27 @@ from raftkeeper_operator.observe.observed_state import BackOff
 log = structlog.get_logger(__name__)
 
 FREE_REPEATS = 3
-"""The same action may follow itself this often without a pause, because a conflict is decided again at once."""
+"""Consecutive repeats of an action allowed without delay, so that conflicts are retried immediately."""
 REPEAT_FIRST_S = 1.0
 REPEAT_MAX_S = 30.0
-"""After that each repetition waits longer, and is logged: it does not help, or somebody undoes it."""
+"""Upper bound of the exponential delay between further repeats."""
 
 TRIES = 5
-"""An action may fail this often. A conflict, or a member that is busy, is over by then."""
+"""Failures before an action enters backoff. Enough to outlast a conflict or a busy member."""
 UNDONE_TRIES = 8
-"""An action may succeed and be needed again this often in a row. The operator itself never repeats actions like
-that."""
+"""Consecutive successes of the same action after which it is assumed to be reverted externally."""
 BACK_OFF_FIRST_S = 30.0
 BACK_OFF_MAX_S = 120.0
-"""The length of a back-off, doubled each time. The reason for the failure may disappear without an event."""
+"""Upper bound of the exponential backoff. Kept short, because the cause may clear without an event."""
 FORGET_S = 600.0
-"""A failure that is older than this does not count any more."""
+"""Age after which a failure is no longer counted."""
 FAILURES_MAX = 32
-"""Limit for each cluster. When there are more, the oldest is forgotten, and found again if it persists."""
+"""Maximum number of failing actions tracked per cluster. The oldest is evicted first."""
 
 
 @dataclass
 class _Failures:
-    """The failures of one action."""
+    """Failure history of one action."""
 
     count: int = 0
     failed_at: float = 0.0
@@ -57,34 +56,36 @@ class _Cluster:
     generation: int = -1
     last: str = ""
     in_a_row: int = 0
-    """How often in a row this action was decided."""
+    """Number of consecutive reconciles that chose this action."""
     done_in_a_row: int = 0
     failures: dict[str, _Failures] = field(default_factory=dict)
 
 
 class FailureTracker:
-    """For all clusters."""
+    """Per-cluster failure counts and backoffs."""
 
     def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
         self._clock = clock
         self._clusters: dict[Key, _Cluster] = {}
 
     def of(self, key: Key, generation: int) -> tuple[BackOff, ...]:
-        """Actions that are in back-off now. A change of the spec ends every back-off."""
+        """Return the actions currently in backoff. A spec change clears all backoffs."""
         cluster = self._clusters.setdefault(key, _Cluster())
         if cluster.generation != generation:
             cluster.generation = generation
             cluster.failures.clear()
         now = self._clock()
         return tuple(
-            one.back_off for one in cluster.failures.values() if one.back_off and now < one.until
+            failures.back_off
+            for failures in cluster.failures.values()
+            if failures.back_off and now < failures.until
         )
 
     def forget(self, key: Key) -> None:
         self._clusters.pop(key, None)
 
     def note(self, key: Key, plan: Plan, report: Report | None) -> float:
-        """Records how a step ended. Returns how many seconds the next step has to wait at least."""
+        """Record the result of a reconcile, and return the minimum delay before the next one in seconds."""
         cluster = self._clusters.setdefault(key, _Cluster())
         name = key_of(plan.action) if plan.action is not None else ""
         if name != cluster.last:
@@ -114,9 +115,11 @@ class FailureTracker:
             del cluster.failures[next(iter(cluster.failures))]
         if found.count < TRIES and not is_undone:
             return
-        message = report.message or "it fails"
+        message = report.message or "the action keeps failing"
         if is_undone:
-            message = f"done {cluster.done_in_a_row} times in a row, and undone each time by somebody else"
+            message = (
+                f"applied {cluster.done_in_a_row} times in a row, but reverted externally each time"
+            )
         found.back_off_s = min(BACK_OFF_MAX_S, found.back_off_s * 2 or BACK_OFF_FIRST_S)
         found.until = now + found.back_off_s
         found.back_off = BackOff(name, message, foreign=report.foreign)
@@ -126,14 +129,14 @@ class FailureTracker:
             cluster=key[1],
             action=name,
             error=message,
-            next=f"everything else goes on; this is tried again in {found.back_off_s:g} s",
+            next=f"retrying in {found.back_off_s:g}s; other actions continue",
         )
 
 
 def _pause_s(key: Key, plan: Plan, in_a_row: int) -> float:
-    """The pause after an action that repeats itself; 0 otherwise."""
-    over = in_a_row - FREE_REPEATS
-    if over <= 0:
+    """Return the delay after an action that has been repeated too often, or 0."""
+    excess = in_a_row - FREE_REPEATS
+    if excess <= 0:
         return 0.0
     log.warning(
         "reconcile.repeated",
@@ -141,6 +144,6 @@ def _pause_s(key: Key, plan: Plan, in_a_row: int) -> float:
         cluster=key[1],
         action=repr(plan.action),
         times=in_a_row,
-        next="is another operator at work, or does somebody undo it?",
+        next="check for a second operator, or another controller that reverts this change",
     )
-    return float(min(REPEAT_MAX_S, REPEAT_FIRST_S * 2 ** min(over - 1, 10)))
+    return float(min(REPEAT_MAX_S, REPEAT_FIRST_S * 2 ** min(excess - 1, 10)))

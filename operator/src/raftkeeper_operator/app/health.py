@@ -1,7 +1,7 @@
-"""Whether the operator is alive. This is judged by its progress, so health has a thread of its own.
+"""Liveness checks and the HTTP server for probes and metrics, which runs in its own thread.
 
-The operator counts as dead when its event loop stands still, when a step does not end, or when a cluster has no
-task. (A watch may stop to deliver events without an error.) That the API server cannot be reached does not
+The operator is unhealthy if its event loop stalls, a reconcile hangs, or a cluster has no task,
+which can happen when a watch silently stops delivering events. An unreachable API server does not
 count: a restart would not help, and the operator loses its Lease anyway.
 """
 
@@ -15,23 +15,22 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any, TypeAlias
 
 Key: TypeAlias = tuple[str, str]
-"""A cluster: (namespace, name)."""
+"""A cluster's (namespace, name)."""
 
 LOOP_SILENCE_S = 30.0
-"""Nothing in the event loop computes for longer than a second. Half a minute means a deadlock."""
+"""Time without a heartbeat after which the event loop is considered deadlocked."""
 STEP_S = 300.0
-"""The deadlines of all calls in a step add up to less than this."""
+"""Time after which a reconcile is considered hung. Exceeds the sum of all request timeouts."""
 WITHOUT_TASK_S = 180.0
-"""Time between the first listing of a cluster and the start of its task. Usually a watch event starts it at
-once."""
-NO_VERSION_6 = frozenset({errno.EAFNOSUPPORT, errno.EADDRNOTAVAIL})
-"""Errors of binding to `::` on a machine that has only IPv4."""
+"""Time that a listed cluster may go without a task. Normally a watch event starts one immediately."""
+NO_IPV6_ERRNOS = frozenset({errno.EAFNOSUPPORT, errno.EADDRNOTAVAIL})
+"""Errors from binding to `::` on an IPv4-only host."""
 CLIENT_TIMEOUT_S = 5.0
-"""For kubelets and scrapers; nobody else uses this port."""
+"""Socket timeout for probe and scrape requests."""
 
 
 class Progress:
-    """What the event loop did last. The loop writes it, and the health thread reads it."""
+    """Thread-safe record of the event loop's activity, read by the health server."""
 
     def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
         self._clock = clock
@@ -42,34 +41,34 @@ class Progress:
         self._without_task: dict[Key, float] = {}
 
     def beat(self) -> None:
-        """The event loop is running."""
+        """Record a heartbeat from the event loop."""
         with self._lock:
             self._beat = self._clock()
 
     def task_started(self, key: Key) -> None:
-        """The cluster has a task from now on."""
+        """Record that a cluster's task has started."""
         with self._lock:
             self._with_task.add(key)
             self._without_task.pop(key, None)
 
     def task_ended(self, key: Key) -> None:
-        """The task of the cluster has ended."""
+        """Record that a cluster's task has ended."""
         with self._lock:
             self._with_task.discard(key)
             self._steps.pop(key, None)
 
     def step_started(self, key: Key) -> None:
-        """A step has begun."""
+        """Record that a reconcile has started."""
         with self._lock:
             self._steps[key] = self._clock()
 
     def step_ended(self, key: Key) -> None:
-        """The step has ended, with or without an error."""
+        """Record that a reconcile has ended, successfully or not."""
         with self._lock:
             self._steps.pop(key, None)
 
     def clusters_listed(self, keys: set[Key]) -> None:
-        """These clusters exist. For those without a task, the time since they were first seen counts."""
+        """Record the existing clusters, and start the timer for any that has no task."""
         with self._lock:
             now = self._clock()
             self._without_task = {
@@ -77,22 +76,22 @@ class Progress:
             }
 
     def why_dead(self) -> str:
-        """Why the operator counts as dead; '' when it does not."""
+        """Return why the operator is unhealthy, or '' if it is healthy."""
         with self._lock:
             now = self._clock()
             if self._beat is not None and now - self._beat > LOOP_SILENCE_S:
-                return f"the event loop has stood still for {now - self._beat:.0f} s"
+                return f"the event loop has been stalled for {now - self._beat:.0f}s"
             for (namespace, name), since in self._steps.items():
                 if now - since > STEP_S:
-                    return f"a step of {namespace}/{name} has not ended for {now - since:.0f} s"
+                    return f"the reconcile of {namespace}/{name} has been running for {now - since:.0f}s"
             for (namespace, name), since in self._without_task.items():
                 if now - since > WITHOUT_TASK_S:
-                    return f"{namespace}/{name} has had no task for {now - since:.0f} s"
+                    return f"{namespace}/{name} has had no task for {now - since:.0f}s"
             return ""
 
 
 class HealthServer:
-    """Serves /health/live, /health/ready and /metrics on their own port, in their own thread."""
+    """HTTP server for /health/live, /health/ready and /metrics."""
 
     def __init__(
         self, address: tuple[str, int], progress: Progress, metrics_page: Callable[[], bytes]
@@ -101,7 +100,7 @@ class HealthServer:
             timeout = CLIENT_TIMEOUT_S
 
             def do_GET(self) -> None:
-                status, text = _answer(self.path, progress, metrics_page)
+                status, text = _respond(self.path, progress, metrics_page)
                 self.send_response(status)
                 self.send_header("Content-Type", "text/plain; charset=utf-8")
                 self.send_header("Content-Length", str(len(text)))
@@ -109,7 +108,7 @@ class HealthServer:
                 self.wfile.write(text)
 
             def log_message(self, *_args: Any) -> None:
-                """Probes are not logged."""
+                """Suppress access logging."""
 
         self._server = _Server(bind(*address), Handler)
         self._thread = threading.Thread(
@@ -130,7 +129,7 @@ class HealthServer:
 
 
 class _Server(ThreadingHTTPServer):
-    """With the socket that it is given."""
+    """HTTP server on an already bound socket."""
 
     daemon_threads = True
 
@@ -143,26 +142,26 @@ class _Server(ThreadingHTTPServer):
 
 
 def bind(host: str, port: int) -> socket.socket:
-    """A bound socket. `::` also accepts IPv4; on a machine without IPv6 it means all IPv4 addresses."""
-    version_6 = ":" in host
+    """Return a bound socket. `::` is dual-stack, and falls back to 0.0.0.0 on hosts without IPv6."""
+    ipv6 = ":" in host
     try:
-        sock = socket.socket(socket.AF_INET6 if version_6 else socket.AF_INET)
+        sock = socket.socket(socket.AF_INET6 if ipv6 else socket.AF_INET)
         try:
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-            if version_6:
+            if ipv6:
                 sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
             sock.bind((host, port))
         except BaseException:
             sock.close()
             raise
     except OSError as error:
-        if host == "::" and error.errno in NO_VERSION_6:
+        if host == "::" and error.errno in NO_IPV6_ERRNOS:
             return bind("0.0.0.0", port)
         raise
     return sock
 
 
-def _answer(
+def _respond(
     path: str, progress: Progress, metrics_page: Callable[[], bytes]
 ) -> tuple[HTTPStatus, bytes]:
     match path.partition("?")[0]:
@@ -173,4 +172,4 @@ def _answer(
         case "/metrics":
             return HTTPStatus.OK, metrics_page()
         case _:
-            return HTTPStatus.NOT_FOUND, b"/health/live, /health/ready and /metrics are here\n"
+            return HTTPStatus.NOT_FOUND, b"not found; try /health/live, /health/ready or /metrics\n"

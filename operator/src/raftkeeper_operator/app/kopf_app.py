@@ -1,7 +1,7 @@
-"""The only module that uses kopf. It starts a task for each RaftKeeperCluster, and receives its events.
+"""Integration with kopf, which runs a task for each RaftKeeperCluster. No other module imports kopf.
 
-Two features of kopf are used: a daemon for each cluster, with its finalizer, and raw events. Change handlers,
-timers, indices, patches, peering and posting must not be used; docs/adr/0008 says why.
+Only daemons (with their finalizer) and raw events are used. Do not use change handlers, timers,
+indexes, patches, peering or event posting; see ADR 8.
 """
 
 import asyncio
@@ -19,17 +19,17 @@ from raftkeeper_operator.clients.kube_access import KubeAccess
 from raftkeeper_operator.clients.resources import BACKUPS, CLUSTERS, SCHEDULES
 
 DELETION_POLL_S = 2.0
-"""How often kopf asks whether the task of a deleted cluster has ended."""
+"""Interval at which kopf checks whether a deleted cluster's task has ended."""
 INSTANT_S = 2.0
-"""How long kopf waits at once for the task to end. Usually it has nothing more to do."""
+"""Time that kopf waits for a task to exit before it falls back to polling."""
 
 
 def build_registry(
     access: KubeAccess, loops: ReconcileLoops, wakeups: Wakeups
 ) -> kopf.OperatorRegistry:
-    """The handlers, in a registry of their own."""
+    """Build a registry with the operator's handlers."""
     registry = kopf.OperatorRegistry()
-    at = (labels.GROUP, labels.VERSION)
+    group_version = (labels.GROUP, labels.VERSION)
 
     @kopf.on.startup(registry=registry)
     async def configure(settings: kopf.OperatorSettings, **_: Any) -> None:
@@ -37,15 +37,16 @@ def build_registry(
 
     @kopf.on.login(registry=registry)
     async def log_in(**_: Any) -> kopf.ConnectionInfo:
-        known = dict(access.connection())
-        scheme, _space, token = known.pop("authorization").partition(" ")
+        connection = dict(access.connection())
+        scheme, _space, token = connection.pop("authorization").partition(" ")
         return kopf.ConnectionInfo(
-            **known, scheme=scheme.capitalize() or None, token=token.strip() or None
+            **connection, scheme=scheme.capitalize() or None, token=token.strip() or None
         )
 
-    # No cancellation_timeout: the task of a deleted cluster is never cancelled while it is working.
+    # Without a cancellation_timeout, kopf never cancels a deleted cluster's task in the middle of
+    # its work.
     @kopf.daemon(
-        *at,
+        *group_version,
         CLUSTERS.plural,
         registry=registry,
         cancellation_backoff=None,
@@ -59,19 +60,19 @@ def build_registry(
 
         await loops.run((namespace or "", name or ""), wait_until_stopped)
 
-    @kopf.on.event(*at, CLUSTERS.plural, registry=registry)
+    @kopf.on.event(*group_version, CLUSTERS.plural, registry=registry)
     async def on_cluster_event(
         namespace: str | None, name: str | None, meta: kopf.Meta, **_: Any
     ) -> None:
-        asked = (meta.get("generation"), meta.get("deletionTimestamp"), dict(meta.annotations))
-        wakeups.wake_if_new((namespace or "", name or ""), CLUSTERS.plural, asked)
+        version = (meta.get("generation"), meta.get("deletionTimestamp"), dict(meta.annotations))
+        wakeups.wake_if_new((namespace or "", name or ""), CLUSTERS.plural, version)
 
     async def on_backup_event(namespace: str | None, body: kopf.Body, **_: Any) -> None:
         cluster = (body.get("spec") or {}).get("cluster", "")
         wakeups.wake((namespace or "", cluster), BACKUPS.plural)
 
     for resource in (BACKUPS, SCHEDULES):
-        kopf.on.event(*at, resource.plural, registry=registry)(on_backup_event)
+        kopf.on.event(*group_version, resource.plural, registry=registry)(on_backup_event)
     return registry
 
 
@@ -79,9 +80,9 @@ async def run(
     registry: kopf.OperatorRegistry,
     namespaces: Sequence[str],
     stop: asyncio.Event,
-    leave: Callable[[], None],
+    on_signal: Callable[[], None],
 ) -> None:
-    """Runs until `stop` is set, or until kopf ends. `leave` is called when the process receives a signal to end."""
+    """Run kopf until `stop` is set or kopf exits. Call `on_signal` on SIGTERM or SIGINT."""
     existing = asyncio.all_tasks()
     tasks = await kopf.spawn_tasks(
         registry=registry,
@@ -90,11 +91,11 @@ async def run(
         namespaces=list(namespaces),
         stop_flag=stop,
     )
-    # kopf has installed its own signal handlers by now. They would cancel steps that are running.
+    # Replace kopf's signal handlers, which would cancel in-flight reconciles.
     if threading.current_thread() is threading.main_thread():
         loop = asyncio.get_running_loop()
         for number in (signal.SIGTERM, signal.SIGINT):
-            loop.add_signal_handler(number, leave)
+            loop.add_signal_handler(number, on_signal)
     await kopf.run_tasks(tasks, ignored=existing)
 
 
@@ -111,6 +112,6 @@ def _configure(settings: kopf.OperatorSettings) -> None:
     settings.watching.connect_timeout = 10
     settings.networking.request_timeout = 30
     settings.networking.connect_timeout = 10
-    # kopf gives up after these delays. Then the health check notices a cluster without a task, and the process
-    # is restarted.
+    # kopf stops retrying after these delays. The liveness probe then detects the missing task and
+    # restarts the process.
     settings.queueing.error_delays = (1, 2, 4, 8, 15, 30)

@@ -1,11 +1,11 @@
-"""Leader election among the replicas of the operator. They share one Lease, which a thread renews.
+"""Leader election among operator replicas, using a Lease that a background thread renews.
 
-A process that loses the Lease ends at once, so that its step does not continue beside another operator. (If it
-did, compare-and-swap on the membership and preconditions on objects would still protect the cluster.) The
-thread does not use the event loop, so a blocked loop does not lose the Lease.
+A process that loses the Lease exits immediately, so that it never acts concurrently with its
+successor. (Even if it did, the preconditions on membership changes and objects would protect the
+cluster.) The thread is independent of the event loop, so a blocked loop does not lose the Lease.
 
-Clocks of different machines are not compared. A Lease has expired when *this* process has seen no change of it
-for the length of the Lease.
+Clocks are never compared across machines. A Lease has expired when this process has seen no change
+to it for the lease duration.
 """
 
 import os
@@ -26,20 +26,23 @@ from raftkeeper_operator.clients.resources import LEASES
 log = structlog.get_logger(__name__)
 
 DURATION_S = 15.0
-"""After this long without a renewal another replica takes over."""
+"""Time without a renewal after which another replica may take over."""
 GIVE_UP_S = 8.0
-"""The process ends when it could not renew the Lease for this long. Even with the longest possible attempt on
-top (a wait and two calls that time out), this is before another replica may take over."""
+"""Time without a successful renewal after which the process exits.
+
+Adding the longest possible attempt (one retry interval and two timed-out calls) still stays below
+`DURATION_S`.
+"""
 RETRY_S = 2.0
-"""Between two renewals, and between two checks of a Lease that another replica holds."""
+"""Interval between attempts to acquire or renew the Lease."""
 CALL_DEADLINE_S = 2.0
 EXIT_LOST = 75
-"""Exit code of a process that lost the Lease: try again (EX_TEMPFAIL)."""
+"""Exit status after losing the Lease (EX_TEMPFAIL)."""
 
 
 @dataclass(frozen=True, slots=True)
 class LeaseName:
-    """Which Lease, and who wants to hold it."""
+    """The Lease's namespace and name, and this candidate's identity."""
 
     namespace: str
     name: str
@@ -49,13 +52,13 @@ class LeaseName:
 class _Outcome(Enum):
     HELD = auto()
     TAKEN = auto()
-    """Another holds it."""
+    """Another replica holds the Lease."""
     UNKNOWN = auto()
-    """There was no answer, or another replica was faster."""
+    """The request failed or lost a race."""
 
 
 class Lease:
-    """`acquire` waits until this process holds the Lease. From then on a thread renews it, until `release`."""
+    """A leader election lock, renewed in the background between `acquire` and `release`."""
 
     def __init__(
         self,
@@ -79,20 +82,20 @@ class Lease:
         renewing = self._thread is not None and self._thread.is_alive()
         return renewing and not self._stop.is_set()
 
-    def acquire(self, given_up: threading.Event) -> bool:
-        """Blocks until this process holds the Lease (True), or until `given_up` is set (False)."""
+    def acquire(self, canceled: threading.Event) -> bool:
+        """Block until the Lease is acquired and return True, or return False once `canceled` is set."""
         log.info("lease.waiting", lease=self._wanted.name, identity=self._wanted.identity)
-        while not given_up.is_set():
+        while not canceled.is_set():
             if self._try() is _Outcome.HELD:
                 log.info("lease.acquired", lease=self._wanted.name)
                 self._thread = threading.Thread(target=self._renew, name="lease", daemon=True)
                 self._thread.start()
                 return True
-            given_up.wait(RETRY_S)
+            canceled.wait(RETRY_S)
         return False
 
     def release(self) -> None:
-        """Gives the Lease back, so that another replica does not have to wait until it expires."""
+        """Release the Lease, so that another replica can take over without waiting for it to expire."""
         if self._thread is None:
             return
         self._stop.set()
@@ -104,11 +107,11 @@ class Lease:
                 self._access.request(Call("PUT", self._path(), (), lease), CALL_DEADLINE_S)
             log.info("lease.released", lease=self._wanted.name)
         except KubeError as error:
-            # No harm is done: the Lease expires by itself.
+            # Harmless, because the Lease will expire.
             log.info("lease.release_failed", lease=self._wanted.name, error=str(error))
 
     def _renew(self) -> None:
-        """The renewing thread. If it ends for any reason but `release`, the Lease counts as lost."""
+        """Run the renewal loop, treating any exit other than `release` as loss of the Lease."""
         try:
             self._renew_until_lost()
         except Exception:
@@ -124,7 +127,7 @@ class Lease:
                 return
 
     def _try(self) -> _Outcome:
-        """Takes or renews the Lease if that is allowed now."""
+        """Make one attempt to acquire or renew the Lease."""
         started = self._clock()
         try:
             outcome = _Outcome.HELD if self._take() else _Outcome.TAKEN
@@ -134,8 +137,8 @@ class Lease:
             log.warning("lease.unreachable", lease=self._wanted.name, error=str(error))
             return _Outcome.UNKNOWN
         if outcome is _Outcome.HELD:
-            # Counted from before the request, so that this process never believes to hold the Lease longer than
-            # others do.
+            # Count from before the request, so that the Lease expires locally before it does for
+            # other replicas.
             self._renewed_at = started
         return outcome
 
@@ -144,33 +147,33 @@ class Lease:
             lease = self._access.request(Call("GET", self._path()), CALL_DEADLINE_S)
         except NotFound:
             self._access.request(
-                Call("POST", LEASES.path(self._wanted.namespace), (), self._fresh()),
+                Call("POST", LEASES.path(self._wanted.namespace), (), self._new_lease()),
                 CALL_DEADLINE_S,
             )
             return True
         spec = lease.setdefault("spec", {})
         holder = spec.get("holderIdentity") or ""
         if holder != self._wanted.identity:
-            if holder and not self._ran_out(lease):
+            if holder and not self._has_expired(lease):
                 return False
             spec["leaseTransitions"] = int(spec.get("leaseTransitions") or 0) + 1
             spec["acquireTime"] = _now()
         spec["holderIdentity"] = self._wanted.identity
         spec["leaseDurationSeconds"] = round(DURATION_S)
         spec["renewTime"] = _now()
-        # With its resourceVersion: if two replicas see that the Lease has expired, only one succeeds.
+        # The resourceVersion ensures that only one replica can take over an expired Lease.
         self._access.request(Call("PUT", self._path(), (), lease), CALL_DEADLINE_S)
         return True
 
-    def _ran_out(self, lease: dict[str, Any]) -> bool:
-        """Whether the Lease has expired, by this process's own clock."""
+    def _has_expired(self, lease: dict[str, Any]) -> bool:
+        """Return whether the Lease has expired according to the local monotonic clock."""
         version, now = str(lease["metadata"].get("resourceVersion", "")), self._clock()
         if version != self._seen[0]:
             self._seen = (version, now)
         duration = float(lease["spec"].get("leaseDurationSeconds") or DURATION_S)
         return now - self._seen[1] > duration
 
-    def _fresh(self) -> dict[str, Any]:
+    def _new_lease(self) -> dict[str, Any]:
         now = _now()
         return {
             "apiVersion": LEASES.api_version,
@@ -190,10 +193,10 @@ class Lease:
 
 
 def _now() -> str:
-    """As the API writes a MicroTime."""
+    """Return the current time as a Kubernetes MicroTime."""
     return datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
 
 
 def _exit() -> None:
-    log.critical("lease.lost", next="the process ends; another replica takes over")
+    log.critical("lease.lost", next="exiting so that another replica can take over")
     os._exit(EXIT_LOST)

@@ -1,7 +1,7 @@
-"""Log lines of the operator: one event a line, JSON or console, on standard error.
+"""Structured logging to standard error, as JSON or console lines.
 
-Event names are stable (`reconcile.action_executed`, `lease.lost`). Lines of kopf and of the standard library's loggers
-come out in the same form.
+Event names such as `lease.lost` are stable. Records from kopf and the standard library use the same
+format.
 """
 
 import logging
@@ -11,11 +11,11 @@ from typing import Any
 import structlog
 
 QUIET_LOGGERS = ("aiohttp.access", "kopf", "kubernetes", "urllib3")
-"""Their info messages repeat ours, or are of no use to an administrator."""
+"""Third-party loggers limited to warnings, because their info messages are redundant."""
 
 
 def set_up_logging(*, level: str, console: bool) -> None:
-    """Sends every log line of this process to standard error."""
+    """Configure structlog and the standard library to log to standard error."""
     shared: list[Any] = [
         structlog.stdlib.add_log_level,
         structlog.processors.TimeStamper(fmt="iso", utc=True),

@@ -1,4 +1,4 @@
-"""The operator's own metrics. The parts of the operator count; this module only defines what there is."""
+"""Definitions of the operator's Prometheus metrics."""
 
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram, generate_latest
 
@@ -6,78 +6,88 @@ STEP_BUCKETS_S = (0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0)
 
 
 class Metrics:
-    """All metrics in one registry. /metrics shows them."""
+    """The operator's metrics and their registry."""
 
     def __init__(self, version: str) -> None:
         registry = CollectorRegistry()
         self.registry = registry
         cluster = ["namespace", "cluster"]
         prefix = "raftkeeper_operator_"
-        info = Gauge(f"{prefix}info", "This operator.", ["version"], registry=registry)
+        info = Gauge(
+            f"{prefix}info", "Operator version information.", ["version"], registry=registry
+        )
         info.labels(version).set(1)
         self.leader = Gauge(
-            f"{prefix}leader", "1 while this replica holds the Lease.", registry=registry
+            f"{prefix}leader",
+            "Whether this replica holds the leader election Lease.",
+            registry=registry,
         )
         self.clusters = Gauge(
-            f"{prefix}clusters", "Clusters that this operator runs.", registry=registry
+            f"{prefix}clusters", "Number of clusters that this operator manages.", registry=registry
         )
         self.reconciles = Counter(
             f"{prefix}reconcile_total",
-            "Steps of clusters (observe, decide, act, report), by result.",
+            "Number of reconciles, by result.",
             ["result"],
             registry=registry,
         )
         self.reconcile_seconds = Histogram(
             f"{prefix}reconcile_duration_seconds",
-            "Duration of a step.",
+            "Duration of reconciles.",
             buckets=STEP_BUCKETS_S,
             registry=registry,
         )
         self.actions = Counter(
             f"{prefix}actions_total",
-            "Actions, by kind and result.",
+            "Number of executed actions, by action and result.",
             ["action", "result"],
             registry=registry,
         )
         self.blocked_seconds = Gauge(
             f"{prefix}plan_blocked_seconds",
-            "For how long the next action has been waiting for something; absent when it does not wait.",
+            "Time for which a cluster's plan has been blocked. Absent if it is not blocked.",
             [*cluster, "reason"],
             registry=registry,
         )
         self.ready = Gauge(
-            f"{prefix}cluster_ready", "1 while a quorum serves.", cluster, registry=registry
+            f"{prefix}cluster_ready", "Whether the cluster has quorum.", cluster, registry=registry
         )
         self.hibernated = Gauge(
             f"{prefix}cluster_hibernated",
-            "1 while spec.hibernate is set, so no member serves clients.",
+            "Whether spec.hibernate is set.",
             cluster,
             registry=registry,
         )
         self.voters = Gauge(
-            f"{prefix}cluster_voters", "Committed voters.", cluster, registry=registry
+            f"{prefix}cluster_voters",
+            "Number of voters in the membership.",
+            cluster,
+            registry=registry,
         )
         self.desired_voters = Gauge(
-            f"{prefix}cluster_voters_desired", "spec.replicas.", cluster, registry=registry
+            f"{prefix}cluster_voters_desired",
+            "Desired number of voters (spec.replicas).",
+            cluster,
+            registry=registry,
         )
-        self._count_requests(registry, prefix)
+        self._register_request_metrics(registry, prefix)
 
-    def _count_requests(self, registry: CollectorRegistry, prefix: str) -> None:
+    def _register_request_metrics(self, registry: CollectorRegistry, prefix: str) -> None:
         self.wakeups = Counter(
             f"{prefix}wakeups_total",
-            "Events that started a step early, by source.",
+            "Number of reconcile triggers, by source.",
             ["source"],
             registry=registry,
         )
         self.watch_restarts = Counter(
             f"{prefix}watch_restarts_total",
-            "Watches that ended with an error and were started again.",
+            "Number of watches restarted after an error.",
             ["resource"],
             registry=registry,
         )
         self.requests = Counter(
             f"{prefix}api_requests_total",
-            "Requests to the API server, by verb and result.",
+            "Number of requests to the API server, by method and result.",
             ["method", "result"],
             registry=registry,
         )
@@ -89,16 +99,16 @@ class Metrics:
         )
 
     def request_done(self, method: str, result: str, seconds: float) -> None:
-        """One request to the API server."""
+        """Record a completed request to the API server."""
         self.requests.labels(method, result).inc()
         self.request_seconds.labels(method).observe(seconds)
 
     def forget(self, namespace: str, name: str) -> None:
-        """Removes the series of a cluster that is gone."""
+        """Remove the series of a deleted cluster."""
         for gauge in (self.ready, self.hibernated, self.voters, self.desired_voters):
             gauge.remove_by_labels({"namespace": namespace, "cluster": name})
         self.blocked_seconds.remove_by_labels({"namespace": namespace, "cluster": name})
 
     def page(self) -> bytes:
-        """The text format."""
+        """Render all metrics in the Prometheus text format."""
         return generate_latest(self.registry)

@@ -1,8 +1,7 @@
-"""The task of one cluster: it repeats one step (observe, decide, act, report) for as long as the cluster
-exists.
+"""The per-cluster task, which reconciles the cluster repeatedly for as long as it exists.
 
-Each cluster has exactly one task, so two steps of a cluster never run at the same time. A step that fails is
-repeated, each time after a longer pause. The task never ends before the cluster does.
+Each cluster has exactly one task, so its reconciles never overlap. A failed reconcile is retried
+with exponential backoff.
 """
 
 import asyncio
@@ -20,36 +19,35 @@ from raftkeeper_operator.app.wakeups import Wakeups
 log = structlog.get_logger(__name__)
 
 RECONCILES_AT_ONCE = 8
-"""Steps of all clusters together. The others wait, so that fifty clusters do not use the API server at the same
-time."""
+"""Maximum number of concurrent reconciles across all clusters, to limit load on the API server."""
 STEP_DEADLINE_S = 120.0
-"""Limit for one step. Its calls have shorter deadlines; this is for the unexpected."""
+"""Timeout for one reconcile. A safety net, since each request has a shorter timeout."""
 SPACING_S = 0.25
-"""Pause between two steps, however many events there are: changes come in bursts."""
+"""Minimum interval between reconciles of a cluster, which coalesces bursts of events."""
 BACKOFF_FIRST_S = 1.0
 BACKOFF_MAX_S = 60.0
 
 
 @dataclass(frozen=True, slots=True)
 class ReconcileResult:
-    """How a step ended, and when the next one is due."""
+    """The result of a reconcile, which determines when the next one runs."""
 
     next_s: float
-    """The next step starts after this time, even without an event."""
+    """Delay before the next reconcile if no event arrives."""
     least_s: float = 0.0
-    """The next step starts not earlier than this, even if there are events."""
+    """Minimum delay before the next reconcile, even if events arrive."""
     finished: bool = False
-    """The cluster is gone, or the operator has nothing left to do for it."""
+    """Whether the cluster is deleted and its task should end."""
 
 
 class Reconcile(Protocol):
-    """One step: observe, decide, act once, report."""
+    """A function that performs one reconcile: observe, decide, execute at most one action, and report."""
 
     async def __call__(self, key: Key) -> ReconcileResult: ...
 
 
 class ReconcileLoops:
-    """What the tasks of all clusters share."""
+    """Runner of the per-cluster reconcile tasks."""
 
     def __init__(
         self, reconcile: Reconcile, wakeups: Wakeups, progress: Progress, metrics: Metrics
@@ -58,9 +56,9 @@ class ReconcileLoops:
         self._wakeups = wakeups
         self._progress = progress
         self._metrics = metrics
-        self._turns = asyncio.Semaphore(RECONCILES_AT_ONCE)
+        self._slots = asyncio.Semaphore(RECONCILES_AT_ONCE)
         self._running: set[Key] = set()
-        self._leaving = asyncio.Event()
+        self._shutting_down = asyncio.Event()
         self._empty = asyncio.Event()
         self._empty.set()
 
@@ -68,21 +66,21 @@ class ReconcileLoops:
     def running(self) -> frozenset[Key]:
         return frozenset(self._running)
 
-    async def leave(self, patience_s: float) -> None:
-        """The operator is ending: each task ends after its current step. Waits for them, but not longer than
-        `patience_s`.
-        """
-        self._leaving.set()
+    async def leave(self, timeout_s: float) -> None:
+        """Stop each task after its current reconcile, waiting at most `timeout_s` for them to finish."""
+        self._shutting_down.set()
         for key in self._running:
             self._wakeups.event(key).set()
         try:
-            await asyncio.wait_for(self._empty.wait(), patience_s)
+            await asyncio.wait_for(self._empty.wait(), timeout_s)
         except TimeoutError:
             log.warning("operator.reconciles_canceled", clusters=len(self._running))
 
     async def run(self, key: Key, stopped: Callable[[], Awaitable[object]]) -> None:
-        """Runs until the cluster is gone. `stopped` waits until somebody asks the task to end. Then a step
-        starts at once, and the task ends when there is nothing left to do.
+        """Reconcile a cluster until it is deleted or the operator shuts down.
+
+        `stopped` completes when kopf asks the task to stop. That triggers an immediate reconcile,
+        and the task ends once cleanup is complete.
         """
         wake = self._wakeups.event(key)
         self._running.add(key)
@@ -104,23 +102,23 @@ class ReconcileLoops:
 
     async def _repeat(self, key: Key, wake: asyncio.Event) -> None:
         failures = 0
-        while not self._leaving.is_set():
+        while not self._shutting_down.is_set():
             wake.clear()
-            outcome = await self._try(key)
+            outcome = await self._reconcile_once(key)
             if outcome is not None and outcome.finished:
                 return
             failures = 0 if outcome is not None else failures + 1
             if outcome is not None:
-                await self._rest(wake, outcome.next_s, max(outcome.least_s, SPACING_S))
+                await self._sleep(wake, outcome.next_s, max(outcome.least_s, SPACING_S))
             else:
-                # An event does not shorten the pause after a failure.
+                # Events do not shorten the backoff after a failure.
                 backoff_s = _backoff_s(failures)
-                await self._rest(wake, backoff_s, backoff_s)
+                await self._sleep(wake, backoff_s, backoff_s)
 
-    async def _rest(self, wake: asyncio.Event, pause_s: float, least_s: float) -> None:
-        """Waits for the pause or an event, but at least for `least_s`."""
+    async def _sleep(self, wake: asyncio.Event, pause_s: float, least_s: float) -> None:
+        """Sleep for `pause_s` or until an event arrives, but for at least `least_s`."""
         try:
-            await asyncio.wait_for(self._leaving.wait(), least_s)
+            await asyncio.wait_for(self._shutting_down.wait(), least_s)
             return
         except TimeoutError:
             pass
@@ -129,9 +127,9 @@ class ReconcileLoops:
         except TimeoutError:
             self._metrics.wakeups.labels("clock").inc()
 
-    async def _try(self, key: Key) -> ReconcileResult | None:
-        """None when the step failed."""
-        async with self._turns:
+    async def _reconcile_once(self, key: Key) -> ReconcileResult | None:
+        """Run one reconcile, returning None if it failed."""
+        async with self._slots:
             self._progress.step_started(key)
             try:
                 with self._metrics.reconcile_seconds.time():
@@ -161,6 +159,6 @@ async def _wake_when(stopped: Callable[[], Awaitable[object]], wake: asyncio.Eve
 
 
 def _backoff_s(failures: int) -> float:
-    """Doubles up to a minute. Some randomness keeps clusters from failing all at the same time."""
+    """Return an exponential backoff, with jitter so that clusters do not retry in lockstep."""
     pause_s: float = min(BACKOFF_MAX_S, BACKOFF_FIRST_S * 2 ** min(failures - 1, 10))
     return pause_s * random.uniform(0.8, 1.2)

@@ -1,4 +1,4 @@
-"""One step of one cluster: observe, decide, act once, report. Returns when the next step is due."""
+"""A single reconcile of a cluster: observe, decide, execute at most one action, and report."""
 
 from dataclasses import replace
 
@@ -20,22 +20,22 @@ from raftkeeper_operator.report.reporter import Reporter
 log = structlog.get_logger(__name__)
 
 AT_ONCE_S = 0.0
-"""After an action there is usually another one."""
+"""Delay after a successful action, which is usually followed by another."""
 BLOCKED_S = 2.0
-"""While the operator waits for something that causes no event: members cannot notify it."""
+"""Polling interval while blocked, since member state changes produce no Kubernetes events."""
 REFUSED_S = 3.0
 FAILED_S = 5.0
 IDLE_S = 30.0
-"""When there is nothing to do: for changes without an event, such as a member that has lost its connection."""
+"""Polling interval while idle, to detect changes that produce no event, such as a disconnected member."""
 ASLEEP_S = 60.0
-"""A hibernated or paused cluster does not change by itself, and a change of its spec causes an event."""
+"""Polling interval for a hibernated or paused cluster, which changes only through its spec."""
 UNUSABLE_S = 60.0
 
 QUIET = frozenset({"Hibernated", "Paused"})
 
 
 class ClusterReconciler:
-    """Carries out the steps of all clusters."""
+    """Reconciler shared by all clusters."""
 
     def __init__(
         self, kube: Kube, observer: Observer, executor: Executor, reporter: Reporter
@@ -48,17 +48,17 @@ class ClusterReconciler:
         self._failures = FailureTracker()
 
     async def __call__(self, key: Key) -> ReconcileResult:
-        """One step."""
+        """Reconcile one cluster and return when to do so again."""
         try:
             seen = await self._observer.observe(*key)
         except SpecUnusable as error:
-            return await self._explain(key, error)
+            return await self._handle_invalid_spec(key, error)
         if seen is None:
             self._forget(key)
             return ReconcileResult(AT_ONCE_S, finished=True)
         self._uids[key] = uid_of(seen.body)
-        refused = self._failures.of(key, seen.state.generation)
-        seen = replace(seen, state=replace(seen.state, backed_off=refused))
+        backoffs = self._failures.of(key, seen.state.generation)
+        seen = replace(seen, state=replace(seen.state, backed_off=backoffs))
         plan = decide(seen.state)
         report = None
         if plan.action is not None:
@@ -66,15 +66,15 @@ class ClusterReconciler:
         if isinstance(plan.action, FinishDeletion):
             self._forget(key)
             return ReconcileResult(AT_ONCE_S, finished=True)
-        seen, backups_rest_s = await reconcile_backups(self._kube, seen)
+        seen, backups_due_s = await reconcile_backups(self._kube, seen)
         await self._reporter.report(seen, plan, report)
         least_s = self._failures.note(key, plan, report)
-        return ReconcileResult(max(least_s, min(_pause_s(plan, report), backups_rest_s)), least_s)
+        return ReconcileResult(max(least_s, min(_pause_s(plan, report), backups_due_s)), least_s)
 
-    async def _explain(self, key: Key, error: SpecUnusable) -> ReconcileResult:
+    async def _handle_invalid_spec(self, key: Key, error: SpecUnusable) -> ReconcileResult:
         body = await self._kube.get(CLUSTERS, *key)
         if body is None or body["metadata"].get("deletionTimestamp"):
-            # An unreadable spec must not prevent the deletion of the cluster.
+            # An invalid spec must not block deletion of the cluster.
             self._forget(key)
             return ReconcileResult(AT_ONCE_S, finished=True)
         log.warning("reconcile.spec_invalid", namespace=key[0], cluster=key[1], error=str(error))

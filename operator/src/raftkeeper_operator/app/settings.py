@@ -1,6 +1,6 @@
-"""The operator's settings: flags, each with an environment variable of the same name.
+"""Command-line flags and their environment variables.
 
-For `--lease-name` it is RAFTKEEPER_OPERATOR_LEASE_NAME. A flag wins over the environment.
+For example, `--lease-name` corresponds to RAFTKEEPER_OPERATOR_LEASE_NAME. Flags take precedence.
 """
 
 import argparse
@@ -18,7 +18,7 @@ class Settings:
 
     kubeconfig: str
     namespaces: tuple[str, ...]
-    """Namespaces whose clusters are reconciled; empty for all."""
+    """Namespaces to watch. Empty means all."""
     lease_namespace: str
     lease_name: str
     identity: str
@@ -26,22 +26,23 @@ class Settings:
     port: int
     cluster_domain: str
     node_image: str
-    """Repository of the node's image, for clusters whose spec names none."""
+    """Default image repository for nodes."""
     runbook_base: str
-    """Where the folder `docs` can be read; alerts link to its pages."""
+    """Base URL under which the `docs` directory is published, for links in alerts."""
     log_level: str
     log_format: str
     failpoint: str
     cluster_failpoints: bool
-    """Whether clusters may set failpoints by annotation."""
+    """Whether failpoint annotations on clusters are honored."""
 
 
 def read_settings(arguments: Sequence[str], environment: Mapping[str, str]) -> Settings:
-    """Ends the process with a message when a setting is wrong, as argparse does."""
+    """Parse the flags and environment, exiting with a usage message if a value is invalid."""
     parser = argparse.ArgumentParser(
         prog="raftkeeper-operator",
-        description="Runs RaftKeeper clusters on Kubernetes.",
-        epilog="Every flag has an environment variable, as RAFTKEEPER_OPERATOR_LEASE_NAME.",
+        description="Run the RaftKeeper Kubernetes operator.",
+        epilog="Each flag can also be set through an environment variable, for example "
+        "RAFTKEEPER_OPERATOR_LEASE_NAME for --lease-name.",
     )
 
     def add(flag: str, default: str, text: str) -> None:
@@ -52,42 +53,46 @@ def read_settings(arguments: Sequence[str], environment: Mapping[str, str]) -> S
     add(
         "--kubeconfig",
         environment.get("KUBECONFIG", ""),
-        "path of the kubeconfig; not needed in a pod",
+        "path to a kubeconfig file; not needed when running in a pod",
     )
-    add("--namespaces", "", "namespaces of the clusters, separated by commas; none means all")
-    add("--lease-namespace", environment.get("POD_NAMESPACE", "default"), "namespace of the Lease")
+    add("--namespaces", "", "comma-separated namespaces to watch; all namespaces if empty")
+    add(
+        "--lease-namespace",
+        environment.get("POD_NAMESPACE", "default"),
+        "namespace of the leader election Lease",
+    )
     add(
         "--lease-name",
         "raftkeeper-operator",
-        "name of the Lease, which all replicas of one operator share",
+        "name of the leader election Lease, shared by all replicas",
     )
-    add("--identity", _identity(environment), "name of this replica")
-    add("--listen", "::", "address for health and metrics; :: means all addresses, IPv4 and IPv6")
-    add("--port", "8080", "port for health and metrics")
+    add("--identity", _identity(environment), "identity of this replica in leader election")
+    add("--listen", "::", "listen address for health probes and metrics; :: is dual-stack")
+    add("--port", "8080", "port for health probes and metrics")
     add("--cluster-domain", "cluster.local", "the Kubernetes cluster's DNS domain")
-    add("--node-image", "raftkeeper", "repository of the node's image")
+    add("--node-image", "raftkeeper", "default image repository for RaftKeeper nodes")
     add(
         "--runbook-base",
         "",
-        "URL of the folder that contains docs/ of this release, for links in alerts",
+        "base URL under which this release's docs/ directory is published, for runbook links in alerts",
     )
-    add("--log-level", "info", "debug, info, warning or error")
-    add("--log-format", "json", "json or console")
-    add("--failpoint", "", "for tests: end the process at after:ACTION or before:ACTION")
+    add("--log-level", "info", "log level: debug, info, warning or error")
+    add("--log-format", "json", "log format: json or console")
+    add("--failpoint", "", "crash the process at after:ACTION or before:ACTION (testing only)")
     add(
         "--cluster-failpoints",
         "false",
-        "for tests: true obeys the annotation raftkeeper.io/failpoint of clusters",
+        "if true, honor the raftkeeper.io/failpoint annotation on clusters (testing only)",
     )
     given = parser.parse_args(arguments)
     if not str(given.port).isdecimal() or not 0 <= int(given.port) <= 65535:
-        parser.error(f"--port {given.port}: give a number between 0 (any) and 65535")
+        parser.error(f"--port {given.port}: expected a number between 0 (any) and 65535")
     if given.log_level not in {"debug", "info", "warning", "error"}:
-        parser.error(f"--log-level {given.log_level}: give debug, info, warning or error")
+        parser.error(f"--log-level {given.log_level}: expected debug, info, warning or error")
     if given.log_format not in {"json", "console"}:
-        parser.error(f"--log-format {given.log_format}: give json or console")
+        parser.error(f"--log-format {given.log_format}: expected json or console")
     if given.cluster_failpoints not in {"true", "false"}:
-        parser.error(f"--cluster-failpoints {given.cluster_failpoints}: give true or false")
+        parser.error(f"--cluster-failpoints {given.cluster_failpoints}: expected true or false")
     namespaces = tuple(name.strip() for name in given.namespaces.split(",") if name.strip())
     read = {
         "namespaces": namespaces,
@@ -98,7 +103,5 @@ def read_settings(arguments: Sequence[str], environment: Mapping[str, str]) -> S
 
 
 def _identity(environment: Mapping[str, str]) -> str:
-    """The pod's name: it is unique, and stays when the container restarts. Outside of Kubernetes a random name
-    is made.
-    """
+    """Return the pod name, which is stable across container restarts, or a random name outside Kubernetes."""
     return environment.get("POD_NAME") or f"{socket.gethostname()}-{uuid.uuid4().hex[:8]}"

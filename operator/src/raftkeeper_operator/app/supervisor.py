@@ -1,7 +1,7 @@
-"""The operator's event loop: creates the parts, and runs kopf.
+"""The supervisor, which wires the operator's components together and runs kopf.
 
-Beside the clusters' tasks it does two things: it sends a heartbeat to health, and it lists all clusters
-regularly. So a cluster without a task is noticed, even if a watch has stopped to deliver events.
+It also sends heartbeats to the liveness check and periodically lists all clusters, so that a
+cluster without a task is detected even if a watch has silently stalled.
 """
 
 import asyncio
@@ -40,12 +40,11 @@ BEAT_S = 1.0
 LIST_S = 60.0
 CRD_RETRY_S = 5.0
 EXIT_PATIENCE_S = 15.0
-"""Time for running steps to end when the process is told to end. The next operator finishes what was
-interrupted."""
+"""Grace period for in-flight reconciles at shutdown. The next leader resumes any interrupted work."""
 
 
 class Supervisor:
-    """One run of the operator, while it holds the Lease."""
+    """Owner of the operator's components while this process holds the Lease."""
 
     def __init__(
         self,
@@ -60,10 +59,10 @@ class Supervisor:
         self._operator = operator
         self._metrics = metrics
         self._progress = progress
-        self._leaving = asyncio.Event()
+        self._shutting_down = asyncio.Event()
 
     async def run(self, failpoints: Failpoints, stop_requested: threading.Event) -> None:
-        """Runs until it is told to end."""
+        """Run the operator until shutdown is requested."""
         kube = Kube(self._access)
         session = open_session()
         wakeups = Wakeups(self._metrics)
@@ -99,21 +98,21 @@ class Supervisor:
         stop = asyncio.Event()
         registry = kopf_app.build_registry(self._access, loops, wakeups)
         kopf = asyncio.ensure_future(
-            kopf_app.run(registry, self._settings.namespaces, stop, self._leaving.set)
+            kopf_app.run(registry, self._settings.namespaces, stop, self._shutting_down.set)
         )
-        leaving = asyncio.ensure_future(self._leaving.wait())
-        await asyncio.wait({kopf, leaving}, return_when=asyncio.FIRST_COMPLETED)
-        # The clusters' tasks end first, so that kopf has nothing to cancel.
+        shutting_down = asyncio.ensure_future(self._shutting_down.wait())
+        await asyncio.wait({kopf, shutting_down}, return_when=asyncio.FIRST_COMPLETED)
+        # Stop the cluster tasks first, so that kopf has nothing to cancel.
         await loops.leave(EXIT_PATIENCE_S)
         stop.set()
-        leaving.cancel()
+        shutting_down.cancel()
         await kopf
 
     async def _beat(self, stop_requested: threading.Event) -> None:
         while True:
             self._progress.beat()
             if stop_requested.is_set():
-                self._leaving.set()
+                self._shutting_down.set()
             await asyncio.sleep(BEAT_S)
 
     async def _list_clusters(self, kube: Kube) -> None:
@@ -122,7 +121,7 @@ class Supervisor:
             await asyncio.sleep(LIST_S)
 
     async def check_clusters(self, kube: Kube) -> None:
-        """Lists the clusters, and tells health which of them need a task."""
+        """List the clusters, and tell the liveness check which of them should have a task."""
         try:
             bodies = await self._clusters(kube)
         except KubeError as error:
@@ -144,15 +143,15 @@ class Supervisor:
         return found
 
     async def _wait_for_crds(self, kube: Kube) -> bool:
-        """Kopf looks for the CRDs only once, when it starts."""
-        while not self._leaving.is_set():
+        """Wait until the CRDs are installed, because kopf discovers them only at startup."""
+        while not self._shutting_down.is_set():
             try:
                 await self._clusters(kube)
                 return True
             except NotFound:
                 log.warning(
                     "operator.crds_missing",
-                    next="install the CRDs (crds/ or the chart raftkeeper-crds); waiting for them",
+                    next="waiting for the CRDs; install them from crds/ or the raftkeeper-crds chart",
                 )
             except KubeError as error:
                 log.warning("operator.api_unreachable", error=str(error))
@@ -161,10 +160,10 @@ class Supervisor:
 
 
 def needs_attention(body: Object) -> bool:
-    """Whether the cluster needs a task.
+    """Return whether the cluster should have a task.
 
-    A cluster in deletion without our finalizer needs none: it waits for finalizers of others, for instance with
-    foreground deletion and a pod on a dead node. That may take any time.
+    A terminating cluster without our finalizer does not. It may wait indefinitely for other
+    finalizers, for example during foreground deletion with a pod on a dead node.
     """
     return not is_deleting(body) or labels.FINALIZER in (part(body, "metadata", "finalizers") or ())
 

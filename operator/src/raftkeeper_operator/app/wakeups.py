@@ -1,8 +1,8 @@
-"""Starts a step early when an object of the cluster has changed.
+"""Watches that trigger a reconcile when one of a cluster's objects changes.
 
-The operator has its own watches with a label selector, so that thousands of other Pods in a namespace cost
-nothing. A watch only says that something has changed; the step itself reads everything again. So a watch that
-has stopped costs time and nothing else. Each watch is started again after a while, and after any error.
+The watches use a label selector, so unrelated pods cost nothing. They are only a trigger, since
+each reconcile reads everything again, so a stalled watch causes delay but not incorrect behavior.
+Watches are restarted periodically and after any error.
 """
 
 import asyncio
@@ -22,19 +22,18 @@ from raftkeeper_operator.observe.objects import CORE
 log = structlog.get_logger(__name__)
 
 WATCHED = (*CORE, JOBS)
-"""Kinds of all objects that a cluster needs, so that a deleted Service or Secret is created again at once."""
+"""Kinds to watch, so that a deleted Service or Secret, for example, is recreated immediately."""
 STREAM_S = 240
-"""How long the API server keeps a watch open."""
+"""Server-side timeout of each watch."""
 SILENCE_S = 300.0
-"""A watch that has not ended by then is a dead connection."""
+"""Client-side read timeout, after which the connection is presumed dead."""
 PAUSE_S = 2.0
 PAUSE_MAX_S = 60.0
-"""Pause after an error, doubled after each further one. A server in trouble needs time, and a missing
-permission does not appear within a second."""
+"""Upper bound of the exponential backoff after a watch error."""
 
 
 class Wakeups:
-    """An event for each cluster that has a task. Use it only from the event loop, except for `from_thread`."""
+    """Per-cluster wakeup events. Only `from_thread` is thread-safe."""
 
     def __init__(self, metrics: Metrics) -> None:
         self._metrics = metrics
@@ -43,11 +42,11 @@ class Wakeups:
         self._versions: dict[Key, object] = {}
 
     def attach(self, loop: asyncio.AbstractEventLoop) -> None:
-        """Sets the loop that the events belong to."""
+        """Set the event loop that owns the events."""
         self._loop = loop
 
     def event(self, key: Key) -> asyncio.Event:
-        """The event of a cluster; created on first use."""
+        """Return a cluster's event, creating it on first use."""
         return self._events.setdefault(key, asyncio.Event())
 
     def forget(self, key: Key) -> None:
@@ -55,20 +54,20 @@ class Wakeups:
         self._versions.pop(key, None)
 
     def wake(self, key: Key, source: str) -> None:
-        """Starts a step soon. Does nothing for a cluster without a task."""
+        """Trigger a reconcile, unless the cluster has no task."""
         event = self._events.get(key)
         if event is not None:
             self._metrics.wakeups.labels(source).inc()
             event.set()
 
     def wake_if_new(self, key: Key, source: str, version: object) -> None:
-        """As `wake`, but only for a new version. Our own writes of the status do not change the version."""
+        """Trigger a reconcile only if `version` has changed, which filters out our own status writes."""
         if key in self._events and self._versions.get(key) != version:
             self._versions[key] = version
             self.wake(key, source)
 
     def from_thread(self, key: Key, source: str) -> None:
-        """As `wake`, from another thread. Does nothing after the loop has ended."""
+        """Call `wake` from another thread. Do nothing if the loop is closed."""
         if self._loop is not None and not self._loop.is_closed():
             try:
                 self._loop.call_soon_threadsafe(self.wake, key, source)
@@ -77,7 +76,7 @@ class Wakeups:
 
 
 class Watches:
-    """A thread for each kind of object and namespace. It waits for changes and wakes the clusters."""
+    """Watch threads, one per kind and namespace."""
 
     def __init__(
         self, access: KubeAccess, wakeups: Wakeups, metrics: Metrics, namespaces: Sequence[str]
@@ -102,7 +101,7 @@ class Watches:
             thread.start()
 
     def stop(self) -> None:
-        """Does not wait: a watch ends with its connection, and holds nothing."""
+        """Signal the threads to stop, without joining them. They hold no resources beyond their connection."""
         self._stop.set()
 
     def _run(self, resource: Resource, namespace: str) -> None:
@@ -112,7 +111,7 @@ class Watches:
                 version = self._follow(resource, namespace, version)
                 pause_s = PAUSE_S
             except KubeError as error:
-                # Without a version the next watch begins with all objects.
+                # Restart without a resource version, which replays all existing objects.
                 version = ""
                 self._metrics.watch_restarts.labels(resource.plural).inc()
                 log.warning("watch.failed", resource=resource.plural, error=str(error))
@@ -120,7 +119,7 @@ class Watches:
                 pause_s = min(2 * pause_s, PAUSE_MAX_S)
 
     def _follow(self, resource: Resource, namespace: str, version: str) -> str:
-        """Reads one watch to its end. Returns the version that it has reached."""
+        """Consume one watch stream, and return the last resource version seen."""
         query = [
             ("labelSelector", labels.CLUSTER),
             ("allowWatchBookmarks", "true"),

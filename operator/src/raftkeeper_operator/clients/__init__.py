@@ -1,1 +1,1 @@
-"""Clients for the API server and for the members' admin API. They decide nothing."""
+"""Clients for the Kubernetes API server and the members' admin API."""

@@ -1,10 +1,8 @@
-"""Errors of the API server, as exceptions of ours. Callers of `clients.kube` see no exceptions of the library
-below it.
-"""
+"""Exceptions for failed API server requests. Callers never see the underlying library's exceptions."""
 
 
 class KubeError(Exception):
-    """A request to the API server failed. `status` is 0 when there was no answer."""
+    """A request to the API server failed. `status` is 0 if there was no response."""
 
     def __init__(self, status: int, reason: str, message: str) -> None:
         super().__init__(message)
@@ -13,27 +11,27 @@ class KubeError(Exception):
 
 
 class NotFound(KubeError):
-    """There is no such object (404), or there is none any more (410)."""
+    """The object does not exist (404, 410)."""
 
 
 class Conflict(KubeError):
-    """A precondition does not hold, or the object exists already: observe again (409, 412)."""
+    """A precondition failed or the object already exists (409, 412)."""
 
 
 class Refused(KubeError):
-    """The object is invalid, or the operator has no permission: a person must act (400, 401, 403, 422)."""
+    """The request is invalid or not permitted, and retrying will not help (400, 401, 403, 422)."""
 
 
 class TooManyRequests(KubeError):
-    """The API server is busy, or a disruption budget forbids an eviction now (429)."""
+    """The request was throttled, or a PodDisruptionBudget blocked an eviction (429)."""
 
 
 class Unreachable(KubeError):
-    """There was no answer in time, or a server error: it is not known whether the request was carried out."""
+    """The request timed out or caused a server error, so its outcome is unknown."""
 
 
 def from_status(status: int, reason: str, message: str) -> KubeError:
-    """The exception for an HTTP status."""
+    """Return the exception that corresponds to an HTTP status."""
     kinds: dict[int, type[KubeError]] = {
         400: Refused,
         401: Refused,

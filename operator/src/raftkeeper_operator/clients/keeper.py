@@ -1,8 +1,7 @@
-"""Client for the members' admin API: one request to one member, with a deadline.
+"""Client for the members' admin API.
 
-It decides, stores and repeats nothing. A caller that repeats a request uses the same operation id. Pods are
-reached by IP, so TLS checks the member's certificate for the name of the headless Service, against the
-cluster's CA.
+It does not retry; a caller that retries must reuse the operation ID. Pods are addressed by IP, so
+the certificate is verified against the headless Service name and the cluster's CA.
 """
 
 import json
@@ -14,24 +13,24 @@ from typing import Any
 import aiohttp
 
 STATUS_DEADLINE_S = 2.0
-"""A member answers this from memory. One that needs longer counts as one that does not answer."""
+"""Timeout for status requests, which members serve from memory."""
 OPERATION_DEADLINE_S = 10.0
-"""A member has this long to carry out an operation. It answers by then, even if the result is not known."""
+"""Server-side timeout for operations. The member responds by then, even if the outcome is unknown."""
 GRACE_S = 2.0
-"""For the network, on top of the operation's own deadline."""
-ANSWER_BYTES_MAX = 1024 * 1024
-"""Limit for an answer. Nine members need some kilobytes; a server that is no member may send anything."""
+"""Allowance for network latency on top of the operation timeout."""
+RESPONSE_BYTES_MAX = 1024 * 1024
+"""Maximum response size. Real responses are a few kilobytes, but the peer may not be a RaftKeeper node."""
 CONNECTIONS_MAX = 64
-"""For all clusters together: each step asks at most nine members at once."""
+"""Connection limit across all clusters. Each reconcile queries at most nine members concurrently."""
 
 UNREACHABLE = "UNREACHABLE"
 OUTCOME_UNKNOWN = "OUTCOME_UNKNOWN"
 
-Answer = dict[str, Any]
+JsonObject = dict[str, Any]
 
 
 class KeeperError(Exception):
-    """The member refused (`code` is stable), or did not answer (UNREACHABLE)."""
+    """An admin API request failed. `code` is the member's error code, or UNREACHABLE."""
 
     def __init__(self, code: str, message: str, hint: str = "") -> None:
         super().__init__(message)
@@ -45,50 +44,58 @@ class KeeperAccess:
 
     token: str = field(repr=False)
     tls: ssl.SSLContext | None = None
-    """None: plain HTTP."""
+    """TLS context, or None for plain HTTP."""
     server_name: str = ""
-    """The name that the certificate must bear."""
+    """Name to verify in the member's certificate."""
 
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """Makes a membership change safe to repeat: the config index that it was decided on, and its operation id."""
+    """The precondition and idempotency key of a membership change."""
 
     config_index: int
     operation_id: str
 
 
 def trust(ca_pem: str) -> ssl.SSLContext:
-    """Checks members by the cluster's CA, or by the old and the new one."""
+    """Return a TLS context that trusts the CA certificates in `ca_pem`."""
     context = ssl.create_default_context(cadata=ca_pem)
-    # Python 3.13 made strict checks the default. They refuse a CA without the extension for key usage.
+    # Python 3.13 enables strict verification by default, which rejects a CA without a key usage
+    # extension.
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     return context
 
 
 def open_session() -> aiohttp.ClientSession:
-    """For a KeeperClient. The caller has to close it."""
+    """Create an HTTP session for `KeeperClient`. The caller must close it."""
     connector = aiohttp.TCPConnector(limit=CONNECTIONS_MAX)
     return aiohttp.ClientSession(connector=connector, auto_decompress=False)
 
 
 class KeeperClient:
-    """Requests to members. An endpoint is host:port of an admin port. One for all clusters."""
+    """Admin API client, shared by all clusters.
+
+    Each method takes the cluster's credentials and the `host:port` of a member's admin API, returns
+    the decoded JSON response, and raises `KeeperError` if the member rejects the request or cannot
+    be reached.
+    """
 
     def __init__(self, session: aiohttp.ClientSession) -> None:
         self._session = session
 
     # ---- reading ---------------------------------------------------------------------------------
 
-    async def status(self, access: KeeperAccess, endpoint: str) -> Answer:
-        """The member's status. It answers without a quorum too."""
-        return await self._ask(access, endpoint, "GET", "/v1/status", deadline_s=STATUS_DEADLINE_S)
+    async def status(self, access: KeeperAccess, endpoint: str) -> JsonObject:
+        """Return the member's local status, which is available without quorum."""
+        return await self._request(
+            access, endpoint, "GET", "/v1/status", deadline_s=STATUS_DEADLINE_S
+        )
 
-    async def members(self, access: KeeperAccess, endpoint: str) -> Answer:
-        """The membership from the leader, which first makes sure that it still leads."""
+    async def members(self, access: KeeperAccess, endpoint: str) -> JsonObject:
+        """Return the membership from the leader, after it has confirmed its leadership."""
         path = "/v1/members?linearizable=1"
-        return await self._ask(access, endpoint, "GET", path, deadline_s=STATUS_DEADLINE_S)
+        return await self._request(access, endpoint, "GET", path, deadline_s=STATUS_DEADLINE_S)
 
     # ---- membership ------------------------------------------------------------------------------
 
@@ -102,8 +109,8 @@ class KeeperClient:
         incarnation: str,
         zone: str,
         priority: int = 1,
-    ) -> Answer:
-        """Adds the node that waits at this address, with this incarnation of its disk, as a learner."""
+    ) -> JsonObject:
+        """Add the waiting node with this address and incarnation as a learner."""
         body = {
             "address": address,
             "incarnation": incarnation,
@@ -116,22 +123,22 @@ class KeeperClient:
 
     async def promote(
         self, access: KeeperAccess, endpoint: str, change: Change, member: int
-    ) -> Answer:
-        """Makes a learner that has caught up a voter."""
+    ) -> JsonObject:
+        """Promote a caught-up learner to voter."""
         path = f"/v1/members/{member}/promote"
         return await self._operate(access, endpoint, "POST", path, body={}, change=change)
 
     async def remove(
         self, access: KeeperAccess, endpoint: str, change: Change, member: int
-    ) -> Answer:
-        """Removes a member for ever: its id is never used again."""
+    ) -> JsonObject:
+        """Remove a member permanently. Its ID is never reused."""
         path = f"/v1/members/{member}"
         return await self._operate(access, endpoint, "DELETE", path, body={}, change=change)
 
     async def replace(
         self, access: KeeperAccess, endpoint: str, change: Change, old: int, new: int
-    ) -> Answer:
-        """Replaces a voter by a learner that has caught up, in one joint step."""
+    ) -> JsonObject:
+        """Replace a voter with a caught-up learner in one joint membership change."""
         body = {"old": old, "new": new}
         return await self._operate(
             access, endpoint, "POST", "/v1/members/replace", body=body, change=change
@@ -144,8 +151,8 @@ class KeeperClient:
         change: Change,
         member: int,
         details: Mapping[str, Any],
-    ) -> Answer:
-        """Address, zone or priority of a member."""
+    ) -> JsonObject:
+        """Update a member's address, zone or priority."""
         path = f"/v1/members/{member}"
         return await self._operate(
             access, endpoint, "PATCH", path, body=dict(details), change=change
@@ -155,24 +162,24 @@ class KeeperClient:
 
     async def transfer(
         self, access: KeeperAccess, endpoint: str, *, leaving: int, to: int = 0, operation_id: str
-    ) -> Answer:
-        """Transfers leadership, if `leaving` still leads. 0: to the best member."""
+    ) -> JsonObject:
+        """Transfer leadership if `leaving` is still the leader. If `to` is 0, the leader picks the target."""
         body = {"from": leaving, "to": to}
         change = Change(0, operation_id)
         return await self._operate(
             access, endpoint, "POST", "/v1/leader/transfer", body=body, change=change
         )
 
-    async def drain(self, access: KeeperAccess, endpoint: str) -> Answer:
-        """The member hands leadership over and sends its clients to the others."""
+    async def drain(self, access: KeeperAccess, endpoint: str) -> JsonObject:
+        """Make the member transfer leadership and move its clients to other members."""
         return await self._operate(access, endpoint, "POST", "/v1/drain", body={})
 
-    async def undrain(self, access: KeeperAccess, endpoint: str) -> Answer:
-        """The member accepts clients again."""
+    async def undrain(self, access: KeeperAccess, endpoint: str) -> JsonObject:
+        """Make a drained member accept clients again."""
         return await self._operate(access, endpoint, "DELETE", "/v1/drain")
 
-    async def snapshot(self, access: KeeperAccess, endpoint: str) -> Answer:
-        """Takes a snapshot now."""
+    async def snapshot(self, access: KeeperAccess, endpoint: str) -> JsonObject:
+        """Make the member take a snapshot."""
         return await self._operate(access, endpoint, "POST", "/v1/snapshot", body={})
 
     # ---- one request -----------------------------------------------------------------------------
@@ -184,9 +191,9 @@ class KeeperClient:
         method: str,
         path: str,
         *,
-        body: Answer | None = None,
+        body: JsonObject | None = None,
         change: Change | None = None,
-    ) -> Answer:
+    ) -> JsonObject:
         headers = {}
         if change is not None:
             headers["Op-Id"] = change.operation_id
@@ -194,7 +201,7 @@ class KeeperClient:
                 headers["If-Config-Index"] = str(change.config_index)
         if body is not None:
             body = {**body, "timeout_ms": round(OPERATION_DEADLINE_S * 1000)}
-        return await self._ask(
+        return await self._request(
             access,
             endpoint,
             method,
@@ -204,7 +211,7 @@ class KeeperClient:
             headers=headers,
         )
 
-    async def _ask(
+    async def _request(
         self,
         access: KeeperAccess,
         endpoint: str,
@@ -212,9 +219,9 @@ class KeeperClient:
         path: str,
         *,
         deadline_s: float,
-        body: Answer | None = None,
+        body: JsonObject | None = None,
         headers: Mapping[str, str] | None = None,
-    ) -> Answer:
+    ) -> JsonObject:
         scheme = "http" if access.tls is None else "https"
         try:
             async with self._session.request(
@@ -227,32 +234,35 @@ class KeeperClient:
                 timeout=aiohttp.ClientTimeout(total=deadline_s),
                 allow_redirects=False,
             ) as response:
-                text = await _bounded(response)
+                text = await _read_bounded(response)
                 status = response.status
         except (aiohttp.ClientError, OSError, TimeoutError) as error:
-            why = str(error) or f"no answer in {deadline_s:g} s"
+            why = str(error) or f"no response within {deadline_s:g}s"
             raise KeeperError(UNREACHABLE, f"{endpoint}: {why}") from error
-        return _checked(endpoint, status, text)
+        return _parse_response(endpoint, status, text)
 
 
-async def _bounded(response: aiohttp.ClientResponse) -> bytes:
-    """The body of the answer. A longer one than any member sends is cut, and is then no valid JSON."""
+async def _read_bounded(response: aiohttp.ClientResponse) -> bytes:
+    """Read the response body, truncating an oversized one so that it fails to parse."""
     text = b""
-    while len(text) < ANSWER_BYTES_MAX and (piece := await response.content.readany()):
-        text += piece
+    while len(text) < RESPONSE_BYTES_MAX and (chunk := await response.content.readany()):
+        text += chunk
     return text
 
 
-def _checked(endpoint: str, status: int, text: bytes) -> Answer:
+def _parse_response(endpoint: str, status: int, text: bytes) -> JsonObject:
     try:
-        answer = json.loads(text)
+        body = json.loads(text)
     except ValueError:
-        answer = None
-    if not isinstance(answer, dict):
-        raise KeeperError(UNREACHABLE, f"{endpoint}: what answers is no admin API ({status})")
+        body = None
+    if not isinstance(body, dict):
+        raise KeeperError(
+            UNREACHABLE,
+            f"{endpoint}: the response is not from a RaftKeeper admin API (HTTP status {status})",
+        )
     if status < 300:
-        return answer
-    error = answer.get("error")
+        return body
+    error = body.get("error")
     fields = error if isinstance(error, dict) else {}
     code = str(fields.get("code", UNREACHABLE))
     message = str(fields.get("message", f"HTTP status {status}"))

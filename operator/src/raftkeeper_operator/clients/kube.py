@@ -1,7 +1,7 @@
-"""Client for the API server: objects as JSON. Each call has a deadline, and none blocks the event loop.
+"""Asynchronous API server client that represents objects as plain JSON.
 
-It decides nothing, and reads never come from a cache. Writes are server-side applies of whole objects, or have
-the preconditions that the caller gives.
+Every call has a timeout, and reads are never cached. Writes are either server-side applies or carry
+the caller's preconditions.
 """
 
 import asyncio
@@ -23,25 +23,28 @@ from raftkeeper_operator.clients.resources import PODS, Resource, resource_of
 Object = dict[str, Any]
 
 WORKERS = 8
-"""Number of calls at a time. The API server limits each client, so more calls would only wait there."""
+"""Maximum number of concurrent requests. More would only be throttled by the API server."""
 DEADLINE_S = 10.0
-"""Deadline of a call. The API server answers in milliseconds; if it needs longer, it is in trouble."""
+"""Timeout for one request."""
 THREAD_GRACE_S = 5.0
-"""The loop waits this much longer for the thread, whose own timeouts should have ended the call."""
+"""Extra time that the event loop waits for a worker thread, whose own timeout should fire first."""
 PAGE_OBJECTS = 500
 PAGES_MAX = 200
-"""A list has a limit: 100,000 objects of one cluster would be a bug of ours."""
+"""Maximum number of pages in one list, as a safeguard against unbounded memory use."""
 
 
 class Kube:
-    """Reads and writes of objects. Safe to use from many tasks of one loop."""
+    """API server client, safe for concurrent use by the tasks of one event loop.
+
+    All methods raise a `KubeError` subclass if the request fails.
+    """
 
     def __init__(self, access: KubeAccess) -> None:
         self._access = access
         self._threads = ThreadPoolExecutor(WORKERS, thread_name_prefix="kube")
 
     async def get(self, resource: Resource, namespace: str, name: str) -> Object | None:
-        """The object as it is now; None when there is none."""
+        """Return the object, or None if it does not exist."""
         try:
             return await self._object(Call("GET", resource.path(namespace, name)))
         except NotFound:
@@ -50,7 +53,7 @@ class Kube:
     async def list_objects(
         self, resource: Resource, namespace: str = "", *, labels: str = ""
     ) -> list[Object]:
-        """All that match. '' as namespace is all of them."""
+        """List the objects that match a label selector. An empty namespace means all namespaces."""
         found: list[Object] = []
         async for page in self.pages(resource, namespace, labels=labels):
             found += page
@@ -59,38 +62,40 @@ class Kube:
     async def pages(
         self, resource: Resource, namespace: str = "", *, labels: str = "", objects: int = 0
     ) -> AsyncIterator[list[Object]]:
-        """The same, page by page, for callers that keep little of each object. `objects` is the size of a page."""
+        """Yield the matching objects in pages of size `objects`, to bound memory use."""
         limit = objects or PAGE_OBJECTS
         query = [("limit", str(limit))]
         query += [("labelSelector", labels)] if labels else []
-        path, after = resource.path(namespace), ""
+        path, continue_token = resource.path(namespace), ""
         for _ in range(PAGES_MAX):
-            more = [("continue", after)] if after else []
+            more = [("continue", continue_token)] if continue_token else []
             page = await self._call(Call("GET", path, [*query, *more]))
             yield page.get("items") or []
-            after = page.get("metadata", {}).get("continue", "")
-            if not after:
+            continue_token = page.get("metadata", {}).get("continue", "")
+            if not continue_token:
                 return
         raise Unreachable(0, "TooMany", f"{path} has more than {PAGES_MAX * limit} objects")
 
     async def apply(self, desired: Object, *, subresource: str = "") -> Object:
-        """Server-side apply. Fields that the operator set before and does not set now are removed."""
+        """Apply an object server-side, removing fields that the operator previously set and now omits."""
         resource, (namespace, name) = resource_of(desired["kind"]), _key(desired)
         query = [("fieldManager", FIELD_MANAGER), ("force", "true")]
         path = resource.path(namespace, name, subresource)
         return await self._object(Call("PATCH", path, query, desired, APPLY_PATCH))
 
     async def create(self, desired: Object) -> Object:
-        """Creates an object; Conflict when one of its name exists."""
+        """Create an object. Raise Conflict if it already exists."""
         resource, (namespace, _) = resource_of(desired["kind"]), _key(desired)
         query = [("fieldManager", FIELD_MANAGER)]
         return await self._object(Call("POST", resource.path(namespace), query, desired))
 
     async def replace(self, changed: Object) -> Object:
-        """Replaces the object; Conflict unless its metadata.resourceVersion is still the newest."""
+        """Replace an object. Raise Conflict if its metadata.resourceVersion is stale."""
         resource, (namespace, name) = resource_of(changed["kind"]), _key(changed)
         if not changed["metadata"].get("resourceVersion"):
-            raise ValueError("a replacement without resourceVersion would undo what others did")
+            raise ValueError(
+                "replace requires metadata.resourceVersion, to avoid overwriting concurrent changes"
+            )
         path = resource.path(namespace, name)
         return await self._object(Call("PUT", path, [("fieldManager", FIELD_MANAGER)], changed))
 
@@ -101,7 +106,7 @@ class Kube:
         name: str,
         patch: Mapping[str, Any] | list[Any],
     ) -> Object:
-        """A merge patch (an object), or a JSON patch (a list, which can test values before it changes them)."""
+        """Patch an object with a merge patch (a mapping) or a JSON patch (a list)."""
         kind = JSON_PATCH if isinstance(patch, list) else MERGE_PATCH
         path = resource.path(namespace, name)
         query = [("fieldManager", FIELD_MANAGER)]
@@ -110,19 +115,32 @@ class Kube:
     async def delete(
         self, resource: Resource, namespace: str, name: str, *, uid: str, version: str = ""
     ) -> bool:
-        """Deletes the object with this UID, and with `version` only in that version. Returns whether it
-        existed. What it owns is deleted too.
+        """Delete an object and its dependents.
+
+        Returns:
+            Whether the object existed.
+
+        Raises:
+            Conflict: The object's UID differs from `uid`, or its resource version from a non-empty
+                `version`.
         """
         return await self._delete("Background", resource.path(namespace, name), uid, version)
 
     async def orphan(
         self, resource: Resource, namespace: str, name: str, *, uid: str, version: str = ""
     ) -> bool:
-        """As `delete`, but leaves what the object owns (a StatefulSet's pods and volumes)."""
+        """Delete an object like `delete`, but orphan its dependents."""
         return await self._delete("Orphan", resource.path(namespace, name), uid, version)
 
     async def evict(self, namespace: str, pod: str, *, uid: str) -> bool:
-        """Evicts a pod through the Eviction API. TooManyRequests when the disruption budget forbids it."""
+        """Evict a pod through the Eviction API.
+
+        Returns:
+            Whether the pod existed.
+
+        Raises:
+            TooManyRequests: The PodDisruptionBudget does not allow the eviction.
+        """
         body = {
             "apiVersion": "policy/v1",
             "kind": "Eviction",
@@ -136,7 +154,7 @@ class Kube:
         return True
 
     async def close(self) -> None:
-        """Waits for calls under way, which end by their deadlines."""
+        """Wait for in-flight requests, then close the connections."""
         await asyncio.to_thread(self._threads.shutdown, cancel_futures=True)
         self._access.close()
 
@@ -150,10 +168,12 @@ class Kube:
         return True
 
     async def _object(self, call: Call) -> Object:
-        answer = await self._call(call)
-        if not isinstance(answer, dict):
-            raise Unreachable(0, "NoObject", f"{call.method} {call.path}: the answer is no object")
-        return answer
+        response = await self._call(call)
+        if not isinstance(response, dict):
+            raise Unreachable(
+                0, "NoObject", f"{call.method} {call.path}: the response is not a JSON object"
+            )
+        return response
 
     async def _call(self, call: Call) -> Any:
         loop = asyncio.get_running_loop()
@@ -161,8 +181,8 @@ class Kube:
         try:
             return await asyncio.wait_for(work, DEADLINE_S + THREAD_GRACE_S)
         except TimeoutError as error:
-            what = f"{call.method} {call.path}: no answer in {DEADLINE_S:g} s"
-            raise Unreachable(0, "Unreachable", what) from error
+            message = f"{call.method} {call.path}: no response within {DEADLINE_S:g}s"
+            raise Unreachable(0, "Unreachable", message) from error
 
 
 def _key(desired: Object) -> tuple[str, str]:

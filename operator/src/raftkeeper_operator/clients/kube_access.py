@@ -1,8 +1,7 @@
-"""Connection to the API server: address, credentials, one blocking request. Only this module imports
-`kubernetes`.
+"""Blocking transport to the API server, built on the `kubernetes` package.
 
-Objects are plain JSON; the library's models are not used. Everything here blocks, so it is called from threads:
-by `clients.kube`, the Lease and the watches, each with its own deadlines.
+Objects are plain JSON, not the library's models. `clients.kube`, the Lease and the watches call
+this module from their own threads.
 """
 
 import json
@@ -18,9 +17,9 @@ from raftkeeper_operator.clients.errors import KubeError, Unreachable, from_stat
 
 FIELD_MANAGER = "raftkeeper-operator"
 CONNECT_TIMEOUT_S = 5.0
-"""The API server is near. If the connection takes longer, the machine is gone."""
+"""Timeout for establishing a connection."""
 MESSAGE_CHARACTERS_MAX = 500
-"""Limit for an answer that is no Status object: enough to recognise, for example, the page of a proxy."""
+"""Maximum length kept of a non-JSON error body, such as a proxy's error page."""
 
 JSON = "application/json"
 MERGE_PATCH = "application/merge-patch+json"
@@ -28,14 +27,14 @@ JSON_PATCH = "application/json-patch+json"
 APPLY_PATCH = "application/apply-patch+yaml"
 
 Count = Callable[[str, str, float], None]
-"""Called for each request with its method, its result, and its duration in seconds."""
+"""Callback invoked with each request's method, result and duration in seconds."""
 
 Query = Sequence[tuple[str, str]]
 
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """One request, as data."""
+    """An API request."""
 
     method: str
     path: str
@@ -45,10 +44,10 @@ class Call:
 
 
 class KubeAccess:
-    """Requests with the credentials of a kubeconfig or of the pod's service account."""
+    """Connection to the API server, authenticated with a kubeconfig or the pod's service account."""
 
     def __init__(self, configuration: Any, *, connections: int, count: Count | None = None) -> None:
-        # The operator repeats failed requests itself. The library must not do so too.
+        # Disable the library's retries, because the operator retries at a higher level.
         configuration.retries = urllib3.Retry(total=False)
         configuration.connection_pool_maxsize = connections
         self._count = count
@@ -59,7 +58,11 @@ class KubeAccess:
     def from_environment(
         cls, kubeconfig: str = "", *, connections: int = 16, count: Count | None = None
     ) -> "KubeAccess":
-        """From the given kubeconfig; else from the pod's service account; else from the user's own kubeconfig."""
+        """Load credentials from `kubeconfig`, or else the service account, or else the default kubeconfig.
+
+        Raises:
+            KubeError: No usable configuration was found.
+        """
         configuration: Any = client.Configuration()
         load: Any = config
         try:
@@ -74,23 +77,27 @@ class KubeAccess:
             raise KubeError(
                 0,
                 "NoConfiguration",
-                f"no way to an API server: {error}; run in a pod with a service account, "
+                f"cannot load the Kubernetes configuration: {error}; run in a pod with a service account, "
                 "or set KUBECONFIG to the path of a kubeconfig",
             ) from error
         return cls(configuration, connections=connections, count=count)
 
     @classmethod
     def to_address(cls, url: str) -> "KubeAccess":
-        """Without credentials, for tests."""
+        """Connect to a URL without credentials, for tests."""
         configuration = client.Configuration()
         configuration.host = url
         return cls(configuration, connections=16)
 
     def request(self, call: Call, deadline_s: float) -> Any:
-        """The JSON of the answer; a KubeError when the request failed. Blocks."""
+        """Send a request and return the decoded JSON response.
+
+        Raises:
+            KubeError: The request failed or timed out.
+        """
         started, result = time.monotonic(), "ok"
         try:
-            return self._answer(call, deadline_s)
+            return self._round_trip(call, deadline_s)
         except KubeError as error:
             result = str(error.status or "unreachable")
             raise
@@ -98,13 +105,13 @@ class KubeAccess:
             if self._count is not None:
                 self._count(call.method, result, time.monotonic() - started)
 
-    def _answer(self, call: Call, deadline_s: float) -> Any:
+    def _round_trip(self, call: Call, deadline_s: float) -> Any:
         response = self._send(call, deadline_s)
         try:
             body = response.read()
         except (urllib3.exceptions.HTTPError, OSError) as error:
-            raise _no_answer(call, error) from error
-        return _checked(call, response.status, body)
+            raise _unreachable(call, error) from error
+        return _parse_response(call, response.status, body)
 
     def watch(self, call: Call, idle_s: float) -> Iterator[dict[str, Any]]:
         """Yield the object of each watch event until the server closes the stream.
@@ -120,7 +127,7 @@ class KubeAccess:
         def send(**_options: Any) -> Any:
             response = self._send(replace(call, query=[*call.query, ("watch", "true")]), idle_s)
             if response.status != 200:
-                _checked(call, response.status, response.read())
+                _parse_response(call, response.status, response.read())
             return response.response
 
         watcher: Any = watch.Watch()
@@ -134,10 +141,10 @@ class KubeAccess:
                 error.status, "WatchFailed", f"{call.path}: {error.reason}"
             ) from error
         except (urllib3.exceptions.HTTPError, OSError) as error:
-            raise _no_answer(call, error) from error
+            raise _unreachable(call, error) from error
 
     def connection(self) -> Mapping[str, Any]:
-        """Address and credentials for another client."""
+        """Return the server address and credentials, for use by kopf."""
         configuration = self._client.configuration
         headers: dict[str, str] = {}
         self._client.update_params_for_auth(headers, [], ["BearerToken"], "", "GET", None)
@@ -170,24 +177,24 @@ class KubeAccess:
         except (
             urllib3.exceptions.HTTPError,
             client.ApiException,
-            # Credentials are read again from time to time, and the token's file may be missing for a moment.
+            # The token file is reloaded periodically and may be briefly missing.
             config.ConfigException,
             OSError,
         ) as error:
-            raise _no_answer(call, error) from error
+            raise _unreachable(call, error) from error
 
 
-def _checked(call: Call, status: int, body: bytes) -> Any:
+def _parse_response(call: Call, status: int, body: bytes) -> Any:
     try:
-        answer = json.loads(body) if body else {}
+        decoded = json.loads(body) if body else {}
     except ValueError:
-        answer = {"message": body[:MESSAGE_CHARACTERS_MAX].decode(errors="replace")}
+        decoded = {"message": body[:MESSAGE_CHARACTERS_MAX].decode(errors="replace")}
     if 200 <= status < 300:
-        return answer
-    message = str(answer.get("message", "")) or f"HTTP status {status}"
-    where = f"{call.method} {call.path}: {message}"
-    raise from_status(status, str(answer.get("reason", "")), where)
+        return decoded
+    message = str(decoded.get("message", "")) or f"HTTP status {status}"
+    description = f"{call.method} {call.path}: {message}"
+    raise from_status(status, str(decoded.get("reason", "")), description)
 
 
-def _no_answer(call: Call, error: Exception) -> Unreachable:
+def _unreachable(call: Call, error: Exception) -> Unreachable:
     return Unreachable(0, "Unreachable", f"{call.method} {call.path}: {error}")

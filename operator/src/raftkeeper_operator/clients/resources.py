@@ -1,6 +1,6 @@
-"""The kinds of objects that the operator uses, and their paths in the API. Nothing is discovered.
+"""The Kubernetes kinds that the operator uses, and their API paths.
 
-The operator's role must allow these kinds; a test compares the two.
+A test checks this list against the operator's RBAC rules.
 """
 
 from dataclasses import dataclass
@@ -11,7 +11,7 @@ GROUP = "raftkeeper.io"
 
 @dataclass(frozen=True, slots=True)
 class Resource:
-    """One kind of object: how it is called in the API."""
+    """The API group, version and names of a kind."""
 
     group: str
     version: str
@@ -24,7 +24,7 @@ class Resource:
         return f"{self.group}/{self.version}" if self.group else self.version
 
     def path(self, namespace: str = "", name: str = "", subresource: str = "") -> str:
-        """The path of a collection ('' as name) or of one object."""
+        """Return the API path of an object, or of the collection if `name` is empty."""
         parts = [f"/apis/{self.group}/{self.version}" if self.group else f"/api/{self.version}"]
         if self.namespaced and namespace:
             parts.append(f"namespaces/{quote(namespace, safe='')}")
@@ -56,7 +56,6 @@ LEASES = Resource("coordination.k8s.io", "v1", "Lease", "leases")
 SERVICE_MONITORS = Resource("monitoring.coreos.com", "v1", "ServiceMonitor", "servicemonitors")
 PROMETHEUS_RULES = Resource("monitoring.coreos.com", "v1", "PrometheusRule", "prometheusrules")
 CERTIFICATES = Resource("cert-manager.io", "v1", "Certificate", "certificates")
-"""cert-manager's."""
 
 ALL = (
     CLUSTERS,
@@ -85,8 +84,8 @@ _BY_KIND = {resource.kind: resource for resource in ALL}
 
 
 def resource_of(kind: str) -> Resource:
-    """The resource of an object's `kind`; ValueError for one that the operator does not know."""
+    """Return the resource for a kind. Raise ValueError if the operator does not use it."""
     try:
         return _BY_KIND[kind]
     except KeyError:
-        raise ValueError(f"{kind} is no kind of object this operator deals with") from None
+        raise ValueError(f"unsupported kind {kind}") from None

@@ -1,1 +1,1 @@
-"""What to do next: pure functions of the observed state. Nothing here waits, reads a clock or talks to anyone."""
+"""Reconciliation logic, as pure functions of the observed state. No I/O, clock or randomness."""

@@ -1,6 +1,6 @@
-"""Rules for the objects around the pods: Services, Secrets, configuration, certificates, the disruption budget.
+"""Rules for supporting objects: Services, Secrets, configuration, certificates and the PodDisruptionBudget.
 
-A change of these objects never disturbs a member, so these rules wait for nothing.
+Changing these objects never disrupts a member, so the rules have no health preconditions.
 """
 
 from collections.abc import Iterator
@@ -17,20 +17,22 @@ from raftkeeper_operator.decide.plan import (
 )
 from raftkeeper_operator.observe.observed_state import DriftedObject
 
-PODS_NEED: Final = frozenset({"Certificate", "ConfigMap", "Secret", "Service", "ServiceAccount"})
-"""Pods need objects of these kinds to start, or to be found by the other pods."""
+POD_PREREQUISITES: Final = frozenset(
+    {"Certificate", "ConfigMap", "Secret", "Service", "ServiceAccount"}
+)
+"""Kinds that a pod needs in order to start or to be discovered by its peers."""
 
 
 def why_unprepared(facts: Facts) -> str:
-    """The object that a new pod would have to wait for; '' when all are there."""
+    """Describe a missing object that would block a new pod, or return '' if there is none."""
     for resource in facts.state.drifted:
-        if resource.missing and resource.kind in PODS_NEED:
+        if resource.missing and resource.kind in POD_PREREQUISITES:
             return f"{resource.kind} {resource.name} does not exist yet"
     return ""
 
 
 def apply_objects(facts: Facts) -> Plan | None:
-    """Creates, changes or deletes the supporting objects, until they are as the spec has them."""
+    """Create, update or delete supporting objects that differ from the spec."""
     return facts.first_possible(_differences(facts))
 
 
@@ -54,13 +56,14 @@ def _differences(facts: Facts) -> Iterator[Plan]:
 
 def _state(resource: DriftedObject) -> str:
     if resource.missing:
-        return "has to be created"
-    return "is not needed any more" if resource.unwanted else "differs from the spec"
+        return "is missing"
+    return "is no longer needed" if resource.unwanted else "differs from the spec"
 
 
 def renew_certificates(facts: Facts) -> Plan | None:
-    """Renews a certificate after two thirds of its lifetime, or when it lacks a name. Nodes read the new one by
-    themselves.
+    """Renew a certificate that is past two thirds of its lifetime or is missing a name.
+
+    Nodes reload certificates automatically.
     """
     return facts.first_possible(_renewals(facts))
 
@@ -68,9 +71,9 @@ def renew_certificates(facts: Facts) -> Plan | None:
 def _renewals(facts: Facts) -> Iterator[Plan]:
     for certificate in facts.state.certificates:
         if not certificate.not_after_ms:
-            why = "does not exist yet, or cannot be used"
+            why = "is missing or invalid"
         elif not certificate.covers_all:
-            why = "lacks an address"
+            why = "does not cover all required DNS names"
         elif facts.state.now_ms >= certificate.renew_ms:
             why = "has passed two thirds of its lifetime"
         else:
@@ -84,28 +87,27 @@ def _renewals(facts: Facts) -> Iterator[Plan]:
 
 
 def wanted_budget(facts: Facts) -> int | None:
-    """How many voters' pods a drain must leave ready; None when the number of voters is not known.
+    """Return minAvailable for the PodDisruptionBudget, or None if the number of voters is unknown.
 
-    A drain may take one voter at most, even where the majority would allow more. The rest is a reserve for
+    A drain may evict at most one voter, even if quorum would allow more, to leave a margin for
     failures.
     """
     ensemble = facts.state.ensemble
-    return _budget_of(facts, len(ensemble.voters)) if ensemble is not None else None
+    return _min_available(facts, len(ensemble.voters)) if ensemble is not None else None
 
 
-def _budget_of(facts: Facts, voters: int) -> int:
+def _min_available(facts: Facts, voters: int) -> int:
     if voters == 1:
         return 0 if facts.desired.allow_single_node_drain else 1
     return voters - min(1, (voters - 1) // 2)
 
 
 def raise_budget(facts: Facts, voters: int) -> Plan | None:
-    """Raises the budget before a voter is added, because a drain may begin at any moment. With two voters, none
-    may go.
+    """Raise minAvailable before a voter is added, since a node drain can start at any time.
 
-    None: the budget is high enough, there shall be none, or it cannot be changed now.
+    Return None if the budget is already high enough, is disabled, or its update is in backoff.
     """
-    budget, wanted = facts.state.budget, _budget_of(facts, voters)
+    budget, wanted = facts.state.budget, _min_available(facts, voters)
     if not facts.desired.pod_disruption_budget:
         return None
     if budget is not None and budget.min_available >= wanted:
@@ -113,29 +115,33 @@ def raise_budget(facts: Facts, voters: int) -> Plan | None:
     plan = act(
         SetDisruptionBudget(wanted, budget.resource_version if budget is not None else ""),
         "UpdatingDisruptionBudget",
-        f"before there are {voters} voters: a drain must leave {wanted} of them ready",
+        f"raising minAvailable to {wanted} before growing to {voters} voters",
     )
     return plan if facts.back_off(plan) is None else None
 
 
 def keep_budget(facts: Facts) -> Plan | None:
-    """Makes the PodDisruptionBudget fit the number of committed voters."""
+    """Update the PodDisruptionBudget to match the number of committed voters."""
     budget = facts.state.budget
     if not facts.desired.pod_disruption_budget:
         if budget is None:
             return None
         unwanted = SetDisruptionBudget(None, budget.resource_version)
-        return act(unwanted, "UpdatingDisruptionBudget", "no PodDisruptionBudget is wanted")
+        return act(
+            unwanted,
+            "UpdatingDisruptionBudget",
+            "deleting the PodDisruptionBudget, which is disabled in the spec",
+        )
     wanted = wanted_budget(facts)
     if wanted is None or (budget is not None and budget.min_available == wanted):
         return None
     if budget is not None and budget.min_available > wanted and facts.settled is None:
-        # The voters that this change removes are needed until it is committed.
+        # Outgoing voters are still needed until the membership change commits.
         return None
     ensemble = facts.state.ensemble
     count = len(ensemble.voters) if ensemble is not None else 0
     return act(
         SetDisruptionBudget(wanted, budget.resource_version if budget is not None else ""),
         "UpdatingDisruptionBudget",
-        f"a drain must leave {wanted} of {count} voters ready",
+        f"setting minAvailable to {wanted} of {count} voters",
     )

@@ -1,6 +1,7 @@
-"""Actions that failed several times and are not tried for a while. Pure.
+"""Backoff for actions that have failed repeatedly.
 
-A back-off is found by a key, which names the action but not the state that it was decided on.
+A backoff is keyed by the action without its preconditions, so it survives changes to the observed
+state.
 """
 
 from collections.abc import Iterable
@@ -11,14 +12,13 @@ from raftkeeper_operator.decide.plan import Action, Plan
 from raftkeeper_operator.observe.observed_state import BackOff
 
 PRECONDITIONS: Final = frozenset({"resource_version", "config_index", "term"})
-"""These fields say on which state an action was decided. They are no part of what it does."""
+"""Action fields that record the observed version, and are excluded from the backoff key."""
 RECHECK_MS: Final = 30_000
-"""An action in back-off is checked this seldom. Two seconds, as for other plans that wait, would only cost
-requests."""
+"""Reconcile interval while an action is in backoff. Polling faster would only add API requests."""
 
 
 def key_of(action: Action) -> str:
-    """The same key for the same action, even if the observed state has changed in between."""
+    """Return an action's backoff key, which is independent of its preconditions."""
     values = (
         str(getattr(action, item.name))
         for item in fields(action)
@@ -27,16 +27,16 @@ def key_of(action: Action) -> str:
     return "/".join((type(action).__name__, *values))
 
 
-def back_off_of(plan: Plan, refused: Iterable[BackOff]) -> BackOff | None:
-    """The back-off of the plan's action; None if the action may be tried."""
+def back_off_of(plan: Plan, backoffs: Iterable[BackOff]) -> BackOff | None:
+    """Return the backoff of the plan's action, or None if the action may be attempted."""
     if plan.action is None:
         return None
     key = key_of(plan.action)
-    return next((one for one in refused if one.key == key), None)
+    return next((backoff for backoff in backoffs if backoff.key == key), None)
 
 
 def wait_for_back_off(plan: Plan, back_off: BackOff) -> Plan:
-    """Turns the plan into one that waits. It still says what is to be done, and why that is not possible now."""
+    """Convert a plan into a blocked plan that reports the intended action and its last error."""
     return replace(
         plan,
         action=None,

@@ -1,7 +1,7 @@
-"""What to do about backups: start, finish, create those that are due, delete old ones. Pure.
+"""Decisions for backups: start, finish, create on schedule and prune.
 
-Backups do not disturb an ensemble, so they are not part of the cluster's plan: they are handled beside it.
-Every action is safe to repeat.
+Backups do not disrupt the ensemble, so they are reconciled separately from the cluster's plan.
+Every action is idempotent.
 """
 
 import json
@@ -19,13 +19,15 @@ from raftkeeper_operator.observe.observed_backups import (
 )
 
 RUNNING_AT_ONCE = 2
-"""Backups of one cluster at a time. A member sends at most four snapshots at a time, and other members need
-some of these."""
+"""Maximum number of concurrent backups per cluster.
+
+A member streams at most four snapshots at a time, and some of that capacity is needed by its peers.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class StartBackup:
-    """Create the Job of the backup."""
+    """Create a backup's Job."""
 
     backup: str
     uid: str
@@ -33,20 +35,18 @@ class StartBackup:
 
 @dataclass(frozen=True, slots=True)
 class FinishBackup:
-    """Write the result of the backup into its status."""
+    """Record a backup's result in its status."""
 
     backup: str
     uid: str
     result: dict[str, Any] | None
-    """What the Job reported; None when it failed."""
+    """The result reported by the Job, or None if it failed."""
     message: str = ""
 
 
 @dataclass(frozen=True, slots=True)
 class CreateBackup:
-    """Create a RaftKeeperBackup for a schedule. Its name contains the time at which it is due, so it is created
-    only once.
-    """
+    """Create a RaftKeeperBackup for a schedule. The name includes the due time, which prevents duplicates."""
 
     schedule: str
     uid: str
@@ -56,7 +56,7 @@ class CreateBackup:
 
 @dataclass(frozen=True, slots=True)
 class DeleteBackupFile:
-    """Create the Job that deletes the file of an outdated backup."""
+    """Create the Job that deletes an expired backup's file."""
 
     backup: str
     uid: str
@@ -64,7 +64,7 @@ class DeleteBackupFile:
 
 @dataclass(frozen=True, slots=True)
 class DeleteBackup:
-    """Delete the RaftKeeperBackup of a file that is gone."""
+    """Delete a RaftKeeperBackup that no longer has a file."""
 
     backup: str
     uid: str
@@ -76,17 +76,17 @@ BackupAction: TypeAlias = (
 
 
 def decide_backups(observed: ObservedBackups) -> tuple[BackupAction, ...]:
-    """Everything that is due now."""
+    """Return all backup actions that are due."""
     actions = list(_finish(observed))
     actions += _start(observed)
     for schedule in observed.schedules:
-        actions += _make_due(observed, schedule)
+        actions += _create_due(observed, schedule)
         actions += _remove_outdated(observed, schedule)
     return tuple(actions)
 
 
 def next_due_ms(schedule: ObservedSchedule, now_ms: int) -> int:
-    """When a schedule wants its next backup; 0 for never."""
+    """Return the time of a schedule's next backup, or 0 if it is suspended or invalid."""
     if schedule.spec.suspend:
         return 0
     try:
@@ -100,28 +100,28 @@ def _finish(observed: ObservedBackups) -> Iterator[BackupAction]:
         if backup.phase != "Running":
             continue
         if backup.job is None:
-            gone = "its Job is gone, so its result is not known"
-            yield FinishBackup(backup.name, backup.uid, None, gone)
+            message = "the backup Job no longer exists, so the result is unknown"
+            yield FinishBackup(backup.name, backup.uid, None, message)
         elif backup.job.done:
             yield _outcome(backup, backup.job)
 
 
 def _outcome(backup: ObservedBackup, job: ObservedJob) -> FinishBackup:
-    said = _parse_result(job.termination_message)
-    if job.succeeded and "sha256" in said:
-        return FinishBackup(backup.name, backup.uid, said)
+    result = _parse_result(job.termination_message)
+    if job.succeeded and "sha256" in result:
+        return FinishBackup(backup.name, backup.uid, result)
     message = str(
-        said.get("error") or job.termination_message or "its Job failed without a message"
+        result.get("error") or job.termination_message or "the backup Job failed without a message"
     )
     return FinishBackup(backup.name, backup.uid, None, message)
 
 
 def _parse_result(termination_message: str) -> dict[str, Any]:
     try:
-        said = json.loads(termination_message)
+        result = json.loads(termination_message)
     except ValueError:
         return {}
-    return said if isinstance(said, dict) else {}
+    return result if isinstance(result, dict) else {}
 
 
 def _start(observed: ObservedBackups) -> list[BackupAction]:
@@ -130,19 +130,20 @@ def _start(observed: ObservedBackups) -> list[BackupAction]:
     running = sum(backup.phase == "Running" for backup in observed.backups)
     waiting = [backup for backup in observed.backups if backup.phase in {"", "Pending"}]
     waiting.sort(key=lambda backup: (backup.created_ms, backup.name))
-    room = max(0, RUNNING_AT_ONCE - running)
-    return [StartBackup(backup.name, backup.uid) for backup in waiting[:room]]
+    capacity = max(0, RUNNING_AT_ONCE - running)
+    return [StartBackup(backup.name, backup.uid) for backup in waiting[:capacity]]
 
 
-def _make_due(observed: ObservedBackups, schedule: ObservedSchedule) -> Iterator[BackupAction]:
+def _create_due(observed: ObservedBackups, schedule: ObservedSchedule) -> Iterator[BackupAction]:
     if schedule.spec.suspend or observed.why_not:
         return
     if any(not backup.ended for backup in observed.of(schedule.name)):
-        # One backup at a time is enough, even if it takes longer than the time between two.
+        # Do not overlap backups of one schedule, even if a backup outlasts the interval.
         return
     since_ms = max(schedule.last_scheduled_ms, schedule.created_ms)
     try:
-        # If several were missed, for instance because no operator ran, only the last one is made.
+        # If several runs were missed, for example while the operator was down, create only the
+        # latest.
         due_ms = parse_schedule(schedule.spec.schedule).latest(since_ms, observed.now_ms)
     except InvalidSchedule:
         return
@@ -163,15 +164,15 @@ def _remove_outdated(
 
 
 def outdated(observed: ObservedBackups, schedule: ObservedSchedule) -> tuple[ObservedBackup, ...]:
-    """Backups that exceed a limit of the retention. The newest successful backup is always kept."""
+    """Return the backups that exceed the retention policy, never including the latest successful one."""
     retention = schedule.spec.retention
     found = []
     for phase in ("Succeeded", "Failed"):
         same = [backup for backup in observed.of(schedule.name) if backup.phase == phase]
-        for place, backup in enumerate(same):
+        for position, backup in enumerate(same):
             age_ms = observed.now_ms - backup.created_ms
             too_old = retention.max_age_ms is not None and age_ms > retention.max_age_ms
-            newest = place == 0 and phase == "Succeeded"
-            if not newest and (place >= retention.keep_last or too_old):
+            newest = position == 0 and phase == "Succeeded"
+            if not newest and (position >= retention.keep_last or too_old):
                 found.append(backup)
     return tuple(found)

@@ -1,24 +1,25 @@
-"""Creates the ensemble, once. A cluster that has an ensemble, or may have one, never gets another one.
+"""Rules that bootstrap the ensemble exactly once.
 
-The problem: a pod starts with an empty disk. Is it one of the first members, which have to create the ensemble?
-Or is it a member that has lost its disk, and has to wait until it is added again? It cannot see the difference.
-If lost members create a second ensemble, clients find an empty tree. Why the obvious answers are wrong:
+A pod that starts with an empty disk cannot tell whether it is an initial member, which should
+create the ensemble, or a member that lost its disk, which must wait to be re-added. If the latter
+created a second ensemble, clients would see an empty tree. The obvious signals are all unreliable:
 
--   "The StatefulSet is new." It is also created again for larger volumes, and when a cluster is deleted and
-    applied once more. Then the old volumes are still there.
--   "No other pod is a member." Those that are may be down at this moment.
--   "The status has no clusterId." The operator may have stopped before it wrote the status.
+-   A new StatefulSet. StatefulSets are also recreated for volume expansion, and when a cluster is
+  deleted and
+    reapplied on top of its old volumes.
+-   No other pod is a member. The existing members may just be down.
+-   No clusterId in the status. The operator may have crashed before writing it.
 
-So there is a permission that can be taken away only once, in the ConfigMap `<cluster>-bootstrap`. The operator
-creates it before any pod, and containers read it when they start:
+Instead, the ConfigMap `<cluster>-bootstrap` grants a permission to bootstrap that is revoked
+permanently. The operator creates it before any pod, and containers read it at startup:
 
-    no volumes yet ──► open ────────────── there is a leader ──► closed for ever
-                        ▲                                         ▲
-                        │ all disks are empty                     │
-    old volumes ─────► closed for now ──── there is a leader ─────┘
+    no volumes yet ──► open ────────────── leader elected ──► permanently closed
+                        ▲                                      ▲
+                        │ all disks are empty                  │
+    old volumes ─────► provisionally closed ─ leader elected ──┘
 
-A container that started while the ConfigMap was open keeps the permission. Therefore a node also asks the other
-nodes, and gives up the permission as soon as one of them is a member.
+A container that started while the ConfigMap was open still holds the permission. The node therefore
+also queries its peers, and does not bootstrap if any of them is already a member.
 """
 
 from collections.abc import Iterator
@@ -41,13 +42,13 @@ from raftkeeper_operator.observe.ensemble import Ensemble
 from raftkeeper_operator.observe.observed_state import RecoveryOrder
 
 MONITORING: Final = frozenset({"ServiceMonitor", "PrometheusRule"})
-"""Kinds that only serve monitoring: no pod needs them."""
-NOBODY: Final = "nobody:1"
-"""An address that no pod has."""
+"""Kinds that are used only for monitoring and are not needed by pods."""
+PLACEHOLDER_ADDRESS: Final = "nobody:1"
+"""An address that matches no pod."""
 
 
 def bootstrap_ensemble(facts: Facts) -> Plan | None:
-    """Creates the bootstrap ConfigMap, and closes it when there is a leader."""
+    """Create the bootstrap ConfigMap, and close it once a leader is elected."""
     bootstrap = facts.state.bootstrap
     if bootstrap is None:
         return _create_bootstrap_config(facts)
@@ -57,55 +58,56 @@ def bootstrap_ensemble(facts: Facts) -> Plan | None:
     if bootstrap.open or not bootstrap.cluster_id:
         return act(
             CloseBootstrap(
-                ensemble.cluster_id, bootstrap.resource_version, _fence(facts, ensemble)
+                ensemble.cluster_id, bootstrap.resource_version, _recovery_fence(facts, ensemble)
             ),
             "Bootstrapped",
-            f"ensemble {ensemble.cluster_id} exists; from now on empty disks wait to be added",
+            f"ensemble {ensemble.cluster_id} is running; closing the bootstrap, so that pods "
+            "with empty disks wait to be added",
         )
     return None
 
 
-def _fence(facts: Facts, ensemble: Ensemble) -> str:
-    """The last recovery of this ensemble, as the bootstrap ConfigMap has to name it.
+def _recovery_fence(facts: Facts, ensemble: Ensemble) -> str:
+    """Return the ensemble's last recovery order, in the form stored in the bootstrap ConfigMap.
 
-    If a former cluster of this name was deleted, its order was lost with it, but the members still know its
-    epoch. Then the order names an address that no pod has: no member recovers, and older data are still set
-    aside.
+    If a previous cluster of this name was deleted, its order is lost but the members still know the
+    epoch. In that case use a placeholder survivor, so that no member runs a recovery but data from
+    earlier epochs is still set aside.
     """
     if facts.order is not None:
         return facts.order.text
     epoch = ensemble.recovery_epoch
-    return RecoveryOrder(epoch, NOBODY).text if epoch else ""
+    return RecoveryOrder(epoch, PLACEHOLDER_ADDRESS).text if epoch else ""
 
 
 def _create_bootstrap_config(facts: Facts) -> Plan:
     volumes = [volume.name for volume in facts.state.volumes if not volume.unbound]
     members = [pod.name for pod in facts.state.pods if pod.node and pod.node.member_id]
     if facts.cluster_id:
-        why = f"ensemble {facts.cluster_id} was bootstrapped before"
+        why = f"ensemble {facts.cluster_id} is already bootstrapped"
     elif volumes or members:
-        why = (
-            f"volumes or members of a former cluster exist: {', '.join(sorted(volumes + members))}"
-        )
+        why = f"volumes or members of a previous cluster exist: {', '.join(sorted(volumes + members))}"
     else:
         initial_members = facts.initial_members
         names = ", ".join(address for _, address in initial_members)
         return act(
             CreateBootstrapConfig(initial_members),
             "Bootstrapping",
-            f"these pods bootstrap the ensemble: {names}",
+            f"bootstrapping the ensemble with {names}",
         )
     recovery = facts.order.text if facts.order else ""
     return act(
         CreateBootstrapConfig((), recovery),
         "AdoptingVolumes",
-        f"no pod may bootstrap an ensemble, because {why}",
+        f"bootstrap is disabled because {why}",
     )
 
 
 def create_stateful_sets(facts: Facts) -> Plan | None:
-    """Creates StatefulSets that are missing: at the bootstrap, for a new zone, with larger volumes, or after
-    somebody deleted one and left its pods.
+    """Create missing StatefulSets.
+
+    This happens at bootstrap, for a new zone, during volume expansion, and after a user
+    orphan-deletes one.
     """
     if plan := facts.first_possible(_missing_stateful_sets(facts)):
         return plan
@@ -121,13 +123,13 @@ def create_stateful_sets(facts: Facts) -> Plan | None:
 
 def _missing_stateful_sets(facts: Facts) -> Iterator[Plan]:
     state = facts.state
-    inhabited = {pod.stateful_set for pod in state.pods} | {
+    in_use = {pod.stateful_set for pod in state.pods} | {
         slot.stateful_set for slot in facts.occupied_slots
     }
-    for name in [*facts.sizes, *sorted(inhabited - facts.sizes.keys())]:
+    for name in [*facts.sizes, *sorted(in_use - facts.sizes.keys())]:
         if state.stateful_set(name) is not None:
             continue
-        if name not in {pod.stateful_set for pod in state.pods} and _is_unprepared(facts):
+        if name not in {pod.stateful_set for pod in state.pods} and _prerequisites_pending(facts):
             continue
         slots = [
             *facts.occupied_slots,
@@ -144,33 +146,37 @@ def _missing_stateful_sets(facts: Facts) -> Iterator[Plan]:
                 facts.desired.log_bytes,
             ),
             "CreatingStatefulSet",
-            f"StatefulSet {name} is created with {replicas} pods",
+            f"creating StatefulSet {name} with {replicas} replicas",
             name,
         )
 
 
-def _is_unprepared(facts: Facts) -> bool:
-    """Whether an object that new pods need is missing or out of date.
+def _prerequisites_pending(facts: Facts) -> bool:
+    """Return whether an object that new pods depend on is missing or out of date.
 
-    These are Services, Secrets, configuration and certificates. The NetworkPolicy is one too: no port may be
-    open before the policy that closes it.
+    This covers Services, Secrets, configuration and certificates. It also covers the NetworkPolicy,
+    which must be in place before any port opens.
     """
     state = facts.state
-    needed = [one for one in state.drifted if not one.unwanted and one.kind not in MONITORING]
+    needed = [
+        drifted
+        for drifted in state.drifted
+        if not drifted.unwanted and drifted.kind not in MONITORING
+    ]
     return bool(needed) or any(not certificate.covers_all for certificate in state.certificates)
 
 
 def _first_revision(facts: Facts) -> str:
-    """A new StatefulSet starts with the template of the others. Only the rollout changes templates."""
+    """Return the revision of the existing StatefulSets, so that only a rollout changes the template."""
     revisions = {stateful_set.revision for stateful_set in facts.state.stateful_sets}
     return revisions.pop() if len(revisions) == 1 else facts.desired.revision
 
 
 def adopt_volumes(facts: Facts) -> Plan | None:
-    """Takes over volumes of a former cluster of this name.
+    """Adopt volumes retained by a previous cluster of the same name.
 
-    If the pods on them turn out to be members, they are the ensemble. Only if all disks are empty may a new
-    ensemble be created on them.
+    If the pods on those volumes are members, they form the ensemble. A new ensemble is bootstrapped
+    only if all the disks are empty.
     """
     state = facts.state
     bootstrap = state.bootstrap
@@ -178,7 +184,7 @@ def adopt_volumes(facts: Facts) -> Plan | None:
         act(
             AdoptVolume(volume.name, volume.uid),
             "AdoptingVolumes",
-            f"volume {volume.name} was retained by a former cluster of this name",
+            f"adopting volume {volume.name}, retained by a previous cluster of the same name",
             volume.name,
         )
         for volume in state.volumes
@@ -190,22 +196,22 @@ def adopt_volumes(facts: Facts) -> Plan | None:
         return None
     if bootstrap.open:
         return _restart_outdated_pods(facts, bootstrap.opened_ms)
-    return _open_if_all_is_empty(facts, bootstrap.resource_version)
+    return _open_if_all_disks_empty(facts, bootstrap.resource_version)
 
 
-def _open_if_all_is_empty(facts: Facts, resource_version: str) -> Plan | None:
+def _open_if_all_disks_empty(facts: Facts, resource_version: str) -> Plan | None:
     state = facts.state
     waiting = {pod.name for pod in state.pods if pod.node and pod.node.state == "waiting"}
     slots = {Slot(volume.stateful_set, volume.ordinal).pod for volume in state.volumes}
     slots |= {slot.pod for slot in facts.occupied_slots} | {pod.name for pod in state.pods}
     if any(pod.node and pod.node.member_id for pod in state.pods):
         return None
-    if unseen := sorted(slots - waiting):
+    if unreported := sorted(slots - waiting):
         return wait(
             "AdoptingVolumes",
-            "volumes of a former cluster exist; it is not known yet what is on the disks of "
-            + ", ".join(unseen),
-            *(f"{name} must report what is on its disk" for name in unseen),
+            "found volumes of a previous cluster; waiting to inspect the disks of"
+            + ", ".join(unreported),
+            *(f"{name} must report its disk state" for name in unreported),
         )
     if plan := replace_differing_volumes(facts):
         return plan
@@ -213,23 +219,24 @@ def _open_if_all_is_empty(facts: Facts, resource_version: str) -> Plan | None:
     return act(
         OpenBootstrap(initial_members, resource_version),
         "Bootstrapping",
-        "all existing disks are empty; these pods bootstrap the ensemble: "
+        "all existing disks are empty; bootstrapping the ensemble with"
         + ", ".join(address for _, address in initial_members),
     )
 
 
 def _restart_outdated_pods(facts: Facts, opened_ms: int) -> Plan | None:
-    """Restarts pods that wait, and that started before the bootstrap was opened: a container reads the
-    ConfigMap only when it starts.
+    """Restart pods created before the bootstrap was opened, since they read the ConfigMap only at startup.
 
-    Kubernetes gives times in whole seconds. A pod that started in the same second is restarted too.
+    Kubernetes timestamps have one-second resolution, so pods created in the same second are
+    restarted too.
     """
     for pod in facts.state.pods:
         if pod.created_ms <= opened_ms and not pod.terminating:
             return act(
                 DeletePod(pod.name, pod.uid),
                 "Bootstrapping",
-                f"{pod.name} has an empty disk and has not read the newest bootstrap ConfigMap",
+                f"restarting {pod.name}, which has an empty disk and has not read the latest "
+                "bootstrap ConfigMap",
                 pod.name,
             )
     return None

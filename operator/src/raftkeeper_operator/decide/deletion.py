@@ -1,11 +1,12 @@
-"""Deletion of a cluster, and what must be true before: Kubernetes deletes no volume that the spec retains.
+"""Rules for cluster deletion, which ensure that retained volumes are not garbage-collected.
 
-Kubernetes deletes the objects that the cluster owns. It also carries out `whenDeleted: Delete` itself: the
-StatefulSet has this policy, and becomes an owner of each claim. When the spec says Retain, both must be undone
-before the cluster is deleted. Kubernetes removes its ownership only from claims whose pods exist, so a
-hibernated cluster would lose its volumes.
+Kubernetes deletes the objects that the cluster owns. It also implements `whenDeleted: Delete`, by
+making the StatefulSet an owner of each claim. If the policy changes to Retain, both the
+StatefulSet's policy and the owner references must be reverted before deletion. Kubernetes removes
+the references only from claims that have a pod, so a hibernated cluster would otherwise lose its
+volumes.
 
-Nothing here needs the nodes, because a cluster must be deletable when none of them runs.
+These rules never contact the nodes, because a cluster must be deletable when none is running.
 """
 
 from raftkeeper_operator.decide.facts import Facts
@@ -20,12 +21,14 @@ from raftkeeper_operator.decide.plan import (
 )
 
 RECHECK_MS = 1_000
-"""A controller has seen a change after this time, if it works."""
+"""Time that the StatefulSet controller normally needs to observe a change."""
 
 
 def delete_cluster(facts: Facts) -> Plan | None:
-    """Follows `whenDeleted` as it is now. Delete: the operator deletes the volumes that Kubernetes would leave.
-    Retain: it makes sure that Kubernetes deletes none.
+    """Apply the current `whenDeleted` policy to a cluster that is being deleted.
+
+    For Delete, remove the volumes that Kubernetes would leave behind. For Retain, detach all
+    volumes from their owners.
     """
     state = facts.state
     if not state.deleting:
@@ -35,7 +38,7 @@ def delete_cluster(facts: Facts) -> Plan | None:
             act(
                 DeleteVolume(volume.name, volume.uid),
                 "Deleting",
-                f"volume {volume.name} is deleted with the cluster",
+                f"deleting volume {volume.name} with the cluster",
                 volume.name,
             )
             for volume in state.volumes
@@ -47,13 +50,15 @@ def delete_cluster(facts: Facts) -> Plan | None:
         plan = detach_volumes(facts)
     if plan is not None:
         return plan
-    return act(FinishDeletion(), "Deleting", "nothing is left to do; Kubernetes deletes the rest")
+    return act(
+        FinishDeletion(),
+        "Deleting",
+        "cleanup is complete; Kubernetes garbage-collects the remaining objects",
+    )
 
 
 def retain_volumes(facts: Facts) -> Plan | None:
-    """Runs before all other rules, also for clusters that are paused or hibernated: such a cluster may be
-    deleted as it is.
-    """
+    """Protect retained volumes even in a paused or hibernated cluster, which can be deleted at any time."""
     plan = detach_volumes(facts)
     if plan is None or plan.action is None or facts.back_off(plan) is not None:
         return None
@@ -61,7 +66,7 @@ def retain_volumes(facts: Facts) -> Plan | None:
 
 
 def detach_volumes(facts: Facts) -> Plan | None:
-    """Removes policies and owners by which Kubernetes would delete a retained volume. None when there are none."""
+    """Remove any policy or owner reference that would make Kubernetes delete a retained volume."""
     state = facts.state
     if facts.desired.delete_volumes:
         return None
@@ -69,7 +74,7 @@ def detach_volumes(facts: Facts) -> Plan | None:
         act(
             RetainVolumes(stateful_set.name, stateful_set.resource_version),
             "RetainingVolumes",
-            f"StatefulSet {stateful_set.name} would be deleted with its volumes, and whenDeleted is Retain",
+            f"setting StatefulSet {stateful_set.name} to retain its volumes, because whenDeleted is Retain",
             stateful_set.name,
         )
         for stateful_set in state.stateful_sets
@@ -77,23 +82,24 @@ def detach_volumes(facts: Facts) -> Plan | None:
     )
     if plan := facts.first_possible(policies):
         return plan
-    # Until the controller has seen the new policy, it may still make the StatefulSet an owner.
+    # Until the StatefulSet controller observes the new policy, it may add the owner reference
+    # again.
     if late := [
         stateful_set.name for stateful_set in state.stateful_sets if not stateful_set.observed
     ]:
         return wait(
             "RetainingVolumes",
-            f"Kubernetes has not seen the last change of StatefulSet {late[0]} yet",
+            f"waiting for Kubernetes to observe the latest change to StatefulSet {late[0]}",
             target=late[0],
             recheck_ms=RECHECK_MS,
         )
-    # Our StatefulSet may own a volume of a former cluster that has not been adopted yet.
+    # Our StatefulSet may own a previous cluster's volume that has not been adopted yet.
     stateful_sets = {stateful_set.uid for stateful_set in state.stateful_sets}
     return facts.first_possible(
         act(
             RemoveVolumeOwner(volume.name, volume.uid),
             "RetainingVolumes",
-            f"volume {volume.name} would be deleted with its StatefulSet, and whenDeleted is Retain",
+            f"removing the owner reference from volume {volume.name}, because whenDeleted is Retain",
             volume.name,
         )
         for volume in state.volumes

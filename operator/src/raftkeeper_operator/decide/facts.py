@@ -1,7 +1,7 @@
-"""What follows from the observed state and several rules need: slots, health, quorum. Pure, decides nothing.
+"""Facts derived from the observed state that several rules share: slots, health and quorum.
 
-A *slot* is the place of one member: an ordinal of a StatefulSet, whether or not it has a pod or a volume now.
-Its name is the pod's name. Members, pods and volumes are matched by it.
+A *slot* is an ordinal of a StatefulSet, whether or not it currently has a pod or a volume. It is
+named after its pod, and links members, pods and volumes.
 """
 
 from collections.abc import Iterable
@@ -23,16 +23,16 @@ from raftkeeper_operator.observe.observed_state import (
 )
 
 ANTI_AFFINITY = "anti-affinity"
-"""The scheduler's message contains this when a node is refused because another member runs on it."""
-NO_NODE_OF_ITS_OWN = (
-    "; placement.nodeAntiAffinity is Required, so each member needs a node of its own: add one, or set it to "
-    "Preferred"
+"""Substring of the scheduler's message when a node is rejected because it already runs a member."""
+ANTI_AFFINITY_HINT = (
+    "; placement.nodeAntiAffinity is Required, so each member needs its own node: add a node, "
+    "or set it to Preferred"
 )
 
 
 @dataclass(frozen=True, slots=True)
 class Slot:
-    """The place of one member."""
+    """A StatefulSet ordinal that holds, or can hold, one member."""
 
     stateful_set: str
     ordinal: int
@@ -43,28 +43,28 @@ class Slot:
 
     @classmethod
     def of(cls, pod: str) -> "Slot":
-        """From a pod's name. A name that is not one of ours gives a slot of a StatefulSet that does not exist."""
+        """Parse a pod name. An unrecognized name yields a slot in a nonexistent StatefulSet."""
         stateful_set, _, ordinal = pod.rpartition("-")
         return cls(stateful_set, int(ordinal)) if ordinal.isdecimal() else cls(pod, 0)
 
 
 def quorum(voters: int) -> int:
-    """How many of these voters are a majority."""
+    """Return the majority size for a number of voters."""
     return voters // 2 + 1
 
 
 def stateful_set_sizes(name: str, desired: DesiredState) -> dict[str, int]:
-    """How many members each StatefulSet should have. If they cannot be divided evenly, the first zones get one
-    more.
-    """
+    """Return the desired size of each StatefulSet. Any remainder goes to the first zones."""
     if not desired.zones:
         return {name: desired.replicas}
     share, rest = divmod(desired.replicas, len(desired.zones))
-    return {f"{name}-{zone}": share + (place < rest) for place, zone in enumerate(desired.zones)}
+    return {
+        f"{name}-{zone}": share + (position < rest) for position, zone in enumerate(desired.zones)
+    }
 
 
 class Facts:
-    """The observed state, and what follows from it."""
+    """The observed state, with derived properties."""
 
     def __init__(self, state: ObservedState) -> None:
         self.state = state
@@ -78,13 +78,13 @@ class Facts:
 
     @cached_property
     def wanted_slots(self) -> tuple[Slot, ...]:
-        """The slots that the spec asks for, in rounds over the StatefulSets, so that zones fill evenly."""
+        """The desired slots, ordered round-robin across StatefulSets so that zones fill evenly."""
         slots = (
-            Slot(stateful_set, at)
+            Slot(stateful_set, ordinal)
             for stateful_set, size in self.sizes.items()
-            for at in range(size)
+            for ordinal in range(size)
         )
-        order = {stateful_set: place for place, stateful_set in enumerate(self.sizes)}
+        order = {stateful_set: position for position, stateful_set in enumerate(self.sizes)}
         return tuple(sorted(slots, key=lambda slot: (slot.ordinal, order[slot.stateful_set])))
 
     def address(self, slot: Slot) -> str:
@@ -94,37 +94,31 @@ class Facts:
         return self.state.pod(slot.pod)
 
     def volumes_at(self, slot: Slot) -> tuple[Volume, ...]:
-        """Its data volume, and its log volume where there is one."""
+        """Return the slot's data volume and its log volume, if any."""
         return self.state.volumes_of(slot.stateful_set, slot.ordinal)
 
     def volume_at(self, slot: Slot) -> Volume | None:
-        """The volume that decides about the member's disk: the one in the worse state. None when a volume is
-        missing.
-        """
+        """Return the least healthy of the slot's volumes, or None if one is missing."""
         volumes = self.volumes_at(slot)
         if len(volumes) < (2 if self.desired.log_bytes else 1):
             return None
         return max(volumes, key=lambda volume: (volume.terminating, volume.lost, not volume.is_log))
 
     def wanted_bytes(self, volume: Volume) -> int:
-        """The size that the spec asks for."""
+        """Return the desired size of a volume."""
         return self.desired.log_bytes if volume.is_log else self.desired.storage_bytes
 
     def zone_of_stateful_set(self, name: str) -> str:
-        """A StatefulSet is called `<cluster>-<zone>`, or `<cluster>` when there are no zones."""
+        """Return the zone from a StatefulSet name, `<cluster>-<zone>`, or '' if there are no zones."""
         return name.removeprefix(self.state.name).removeprefix("-")
 
     def zone_of(self, pod: Pod) -> str:
-        """The zone that the membership should name for this pod: that of its StatefulSet, else that of its
-        Kubernetes node.
-        """
+        """Return the zone to record in the membership: the StatefulSet's, or else the Kubernetes node's."""
         return self.zone_of_stateful_set(pod.stateful_set) or pod.zone
 
     @cached_property
     def bootstrap_slots(self) -> tuple[Slot, ...]:
-        """The slots whose pods may create the ensemble. They are fixed when the bootstrap is opened, even if
-        the spec changes.
-        """
+        """The slots allowed to bootstrap the ensemble, as fixed when the bootstrap was opened."""
         bootstrap = self.state.bootstrap
         if bootstrap is None or not bootstrap.open:
             return ()
@@ -133,22 +127,24 @@ class Facts:
 
     @cached_property
     def wanted_bootstrap_slots(self) -> tuple[Slot, ...]:
-        """The slots that would be chosen now. With a backup to restore it is only the pod that gets the backup."""
+        """The bootstrap slots for the current spec. When restoring a backup, only the first slot."""
         return self.wanted_slots[:1] if self.desired.restore else self.wanted_slots
 
     @property
     def initial_members(self) -> tuple[tuple[int, str], ...]:
-        """Ids and peer addresses for a bootstrap that is opened now."""
+        """Member IDs and peer addresses for a bootstrap under the current spec."""
         return tuple(
-            (place, self.address(slot)) for place, slot in enumerate(self.wanted_bootstrap_slots, 1)
+            (position, self.address(slot))
+            for position, slot in enumerate(self.wanted_bootstrap_slots, 1)
         )
 
     @cached_property
     def occupied_slots(self) -> tuple[Slot, ...]:
-        """Slots that have a member, or whose pods create the ensemble. Each of them needs a pod.
+        """Slots that need a pod because they hold a member or take part in the bootstrap.
 
-        With a leader the membership says it. Without one the status says it; for StatefulSets without pods the
-        volumes do, because the status may be lost and stopped members cannot be asked.
+        With a leader, these come from the membership. Without one they come from the status, and
+        from the volumes of StatefulSets scaled to zero, because the status may be lost and stopped
+        members cannot be queried.
         """
         state = self.state
         if state.ensemble is not None:
@@ -174,8 +170,10 @@ class Facts:
 
     @property
     def cluster_id(self) -> str:
-        """The id of this cluster's ensemble; '' before the bootstrap. It never changes, except by a forced
-        recovery. Then the bootstrap ConfigMap has the new id earlier than the status.
+        """The ensemble's ID, or '' before bootstrap.
+
+        It changes only in a forced recovery, when the bootstrap ConfigMap has the new ID before the
+        status does.
         """
         bootstrap = self.state.bootstrap
         if bootstrap is not None and bootstrap.order is not None and bootstrap.cluster_id:
@@ -184,17 +182,19 @@ class Facts:
 
     @property
     def order(self) -> RecoveryOrder | None:
-        """The last forced recovery that was started, finished or not."""
+        """The most recently started forced recovery, whether or not it has completed."""
         bootstrap = self.state.bootstrap
         orders = [self.state.previous.order, bootstrap.order if bootstrap else None]
-        return max((one for one in orders if one), key=lambda one: one.epoch, default=None)
+        return max(
+            (order for order in orders if order), key=lambda order: order.epoch, default=None
+        )
 
     @property
     def recovered_epoch(self) -> int:
-        """The epoch of the last forced recovery that is finished: the current ensemble has gone through it.
+        """The epoch of the last forced recovery that the current ensemble has completed.
 
-        An epoch that is set while there is a leader counts as finished, so it has no effect later. A person can
-        accept a loss only after seeing it.
+        An epoch set while there is a leader counts as completed and never takes effect, so that
+        data loss cannot be acknowledged in advance.
         """
         ensemble, done = self.state.ensemble, self.state.previous.recovery_epoch
         order, force = self.order, self.desired.force_quorum
@@ -207,20 +207,20 @@ class Facts:
 
     @property
     def settled(self) -> Ensemble | None:
-        """The membership, if it is committed and no change of it is in progress.
+        """The membership if it is committed and not changing, otherwise None.
 
-        A pod or volume may be deleted because the membership does not name it only when this is not None. An
-        uncommitted membership may still be replaced by the one before it.
+        Use only a settled membership to conclude that a pod or volume is unused, because an
+        uncommitted one can still be rolled back.
         """
         ensemble = self.state.ensemble
         return ensemble if ensemble is not None and ensemble.settled else None
 
     def is_ours(self, member: Member) -> bool:
-        """Whether a pod of this cluster has the member's address."""
+        """Return whether the member's address belongs to a pod of this cluster."""
         return member.address.endswith(self.desired.address_suffix)
 
     def members_by_slot(self, ensemble: Ensemble) -> dict[Slot, tuple[Member, ...]]:
-        """The members by slot. Members that a person has added from elsewhere have no slot, and are left alone."""
+        """Group members by slot. Externally added members have no slot and are omitted."""
         found: dict[Slot, tuple[Member, ...]] = {}
         for member in ensemble.members:
             if self.is_ours(member):
@@ -229,16 +229,14 @@ class Facts:
         return found
 
     def pod_of(self, member: Member) -> Pod | None:
-        """The pod that runs this member: its name and the id on its disk are the member's."""
+        """Return the pod whose name and on-disk member ID both match the member."""
         pod = self.state.pod(member.pod)
         if pod is None or pod.node is None or pod.node.member_id != member.id:
             return None
         return pod
 
     def has_other_disk(self, member: Member) -> bool:
-        """Whether the member's pod now has another disk than the member had. False when the incarnation of one
-        of them is not known.
-        """
+        """Return whether the member's pod has a different disk incarnation. False if either is unknown."""
         pod = self.state.pod(member.pod)
         node = pod.node if pod is not None else None
         if node is None or node.state == "starting" or node.member_id == member.id:
@@ -248,8 +246,9 @@ class Facts:
         )
 
     def healthy(self, member: Member) -> bool:
-        """The member is caught up, and its pod is ready and stays. A drained member is healthy too: it votes,
-        and only sends its clients away.
+        """Return whether the member is caught up and its pod is ready and not terminating.
+
+        A draining member counts as healthy, because it still votes.
         """
         pod = self.pod_of(member)
         return (
@@ -264,50 +263,55 @@ class Facts:
         return sum(self.healthy(member) for member in members)
 
     def can_lose(self, ensemble: Ensemble, zone: str) -> bool:
-        """Whether the healthy voters outside this zone are a majority."""
+        """Return whether the healthy voters outside this zone form a majority."""
         others = (voter for voter in ensemble.voters if voter.zone != zone)
         return self.count_healthy(others) >= quorum(len(ensemble.voters))
 
     def volume_is_free(self, volume: Volume, ensemble: Ensemble) -> bool:
-        """No member of the ensemble uses this volume, neither by its label nor by its slot."""
-        if ensemble.at(Slot(volume.stateful_set, volume.ordinal).pod):
+        """Return whether no member uses this volume, by either its member label or its slot."""
+        if ensemble.ordinal(Slot(volume.stateful_set, volume.ordinal).pod):
             return False
         foreign = volume.cluster_id and volume.cluster_id != ensemble.cluster_id
         return bool(foreign) or ensemble.member(volume.member_id) is None
 
     def is_given_up(self, volume: Volume) -> bool:
-        """The volume's node has been gone for `replaceAfter`. While the whole zone is down this is False: the
-        volume will come back with the zone.
+        """Return whether the volume's node has been gone for `replaceAfter`.
+
+        False while the whole zone is down, because the volume is expected to return with the zone.
         """
-        patience_ms = self.desired.replace_after_ms
+        replace_after_ms = self.desired.replace_after_ms
         stateful_set = self.state.stateful_set(volume.stateful_set)
         zone = (stateful_set.zone if stateful_set else "") or volume.zone
-        if not volume.lost or patience_ms is None or (zone and zone not in self.state.live_zones):
+        if (
+            not volume.lost
+            or replace_after_ms is None
+            or (zone and zone not in self.state.live_zones)
+        ):
             return False
-        return self.state.now_ms - volume.lost_since_ms >= patience_ms
+        return self.state.now_ms - volume.lost_since_ms >= replace_after_ms
 
     @cached_property
     def members_unreachable(self) -> str:
-        """Why the operator cannot ask any member, although members serve clients; '' otherwise.
+        """A message if the members are serving but the operator cannot reach any, otherwise ''.
 
-        A pod is ready only while it knows a leader. If pods are ready and none of them answers, the ensemble
-        works and the operator cannot reach it.
+        A pod is ready only while it knows a leader, so ready pods that do not respond indicate a
+        connectivity problem and not an outage.
         """
         pods = self.state.pods
         serving = [pod for pod in pods if pod.ready]
         if self.state.ensemble is not None or not serving or any(pod.node for pod in pods):
             return ""
-        why = serving[0].silence or "they do not answer"
-        return f"{len(serving)} of {len(pods)} pods are ready, and the operator cannot reach them: {why}"
+        why = serving[0].silence or "no response"
+        return f"{len(serving)} of {len(pods)} pods are ready, but the operator cannot reach them: {why}"
 
-    # ---- refused ---------------------------------------------------------------------------------
+    # ---- backoff ---------------------------------------------------------------------------------
 
     def back_off(self, plan: Plan) -> BackOff | None:
-        """The back-off of the plan's action; None when the action may be tried."""
+        """Return the backoff of the plan's action, or None if the action may be attempted."""
         return back_off_of(plan, self.state.backed_off)
 
     def first_possible(self, plans: Iterable[Plan]) -> Plan | None:
-        """The first plan whose action is not in back-off. If all are, the first plan."""
+        """Return the first plan whose action is not in backoff, or else the first plan."""
         first = None
         for plan in plans:
             if self.back_off(plan) is None:
@@ -322,8 +326,9 @@ class Facts:
         return next((pod for pod in self.state.pods if pod.terminating), None)
 
     def obstacle(self, pod: Pod) -> str:
-        """Why Kubernetes does not run the pod's containers, and what in the spec would help; '' when it runs
-        them, or when the containers themselves fail.
+        """Explain why Kubernetes is not running the pod's containers, with a suggested fix.
+
+        Return '' if the containers are running or are failing on their own.
         """
         if pod.ready:
             return ""
@@ -332,19 +337,19 @@ class Facts:
                 return f"its volume {volume.name} cannot be created: {volume.class_trouble}"
         if not pod.unschedulable:
             return pod.start_blocker
-        shares = self.desired.own_node and ANTI_AFFINITY in pod.unschedulable
-        said = ""
+        blocked_by_anti_affinity = self.desired.own_node and ANTI_AFFINITY in pod.unschedulable
+        since = ""
         if pod.unschedulable_ms:
             moment = datetime.fromtimestamp(pod.unschedulable_ms / 1000, UTC)
-            said = f", as the scheduler said at {moment:%H:%M:%S} UTC"
-        advice = NO_NODE_OF_ITS_OWN if shares else ""
-        return f"no node accepts it{said}: {pod.unschedulable}{advice}"
+            since = f" as of {moment:%H:%M:%S} UTC"
+        advice = ANTI_AFFINITY_HINT if blocked_by_anti_affinity else ""
+        return f"unschedulable{since}: {pod.unschedulable}{advice}"
 
     def highest(self, stateful_set: StatefulSet) -> Slot:
-        """The slot that the StatefulSet removes next when it is scaled down."""
+        """Return the slot that scaling down this StatefulSet would remove."""
         return Slot(stateful_set.name, stateful_set.replicas - 1)
 
 
 def names(members: Iterable[Member]) -> str:
-    """For messages."""
+    """Format members as a comma-separated list for messages."""
     return ", ".join(f"{member.pod} (member {member.id})" for member in members)

@@ -1,9 +1,9 @@
-"""Corrects a mistake of the first apply. Before the bootstrap nothing is stored, so objects can be replaced.
+"""Rules that apply spec corrections before bootstrap, when objects can still be replaced.
 
-Kubernetes does not let us change the claim templates of a StatefulSet, nor the class of a volume, and a volume
-can only grow. So these objects are deleted and created again. The pods are stopped first, because they could
-create an ensemble at any moment. Then each volume is checked. A claim that never got storage is empty. Any
-other volume may hold data, until its node reports an empty disk while no pod may create an ensemble.
+StatefulSet claim templates and storage classes are immutable, and volumes cannot shrink, so these
+objects are deleted and recreated. The pods are stopped first, because they could bootstrap an
+ensemble at any time. A claim that was never bound is known to be empty. Any other volume is assumed
+to hold data until its node reports an empty disk while the bootstrap is closed.
 """
 
 from collections.abc import Iterator
@@ -24,9 +24,9 @@ from raftkeeper_operator.observe.observed_state import BootstrapConfig, Volume
 
 
 def delete_unbound_volumes(facts: Facts) -> Plan | None:
-    """Deletes claims that never got storage and that no pod waits for.
+    """Delete unbound claims that no pod is waiting for.
 
-    Otherwise a later cluster of the same name would take them up, and wait for storage that never comes.
+    Otherwise a later cluster of the same name would adopt them and wait for storage indefinitely.
     """
     plan = facts.first_possible(delete_empty_volume(volume) for volume in _unbound(facts))
     return plan if plan is not None and facts.back_off(plan) is None else None
@@ -44,30 +44,28 @@ def _unbound(facts: Facts) -> Iterator[Volume]:
 
 
 def delete_empty_volume(volume: Volume) -> Plan:
-    """Deletes a volume that is known to hold nothing."""
+    """Return a plan to delete a claim that was never bound."""
     return act(
         DeleteEmptyVolume(volume.name, volume.uid),
         "DeletingEmptyVolume",
-        f"claim {volume.name} never got any storage, so it is empty",
+        f"deleting claim {volume.name}, which was never bound and holds no data",
         volume.name,
     )
 
 
 def restart_bootstrap(facts: Facts) -> Plan | None:
-    """Replaces objects of an earlier spec that cannot be changed to fit the new one, before there is an
-    ensemble.
-    """
+    """Before bootstrap, recreate objects whose immutable fields no longer match the spec."""
     bootstrap = facts.state.bootstrap
     if bootstrap is None or _may_be_bootstrapped(facts):
         return None
-    why = _what_differs(facts, bootstrap)
+    why = _immutable_difference(facts, bootstrap)
     if not why:
         return None
     stop = facts.first_possible(
         act(
             ScaleStatefulSet(stateful_set.name, 0, stateful_set.resource_version),
             "RestartingBootstrap",
-            f"nothing is stored yet, and {why}: the pods of {stateful_set.name} are created again",
+            f"no data is stored yet and {why}; recreating the pods of {stateful_set.name}",
             stateful_set.name,
         )
         for stateful_set in facts.state.stateful_sets
@@ -76,13 +74,13 @@ def restart_bootstrap(facts: Facts) -> Plan | None:
     if stop is not None:
         return stop
     if facts.state.pods:
-        going = ", ".join(pod.name for pod in facts.state.pods)
-        return wait("RestartingBootstrap", f"{why}; waiting until these pods have stopped: {going}")
+        stopping = ", ".join(pod.name for pod in facts.state.pods)
+        return wait("RestartingBootstrap", f"{why}; waiting for pods to stop: {stopping}")
     return _correct_bootstrap(facts, bootstrap) or _drop_stateful_sets(facts, why)
 
 
 def _may_be_bootstrapped(facts: Facts) -> bool:
-    """Whether there is a sign of an ensemble: a leader, now or earlier, a ready pod, or a member id anywhere."""
+    """Return whether there is any sign of an ensemble: a past or current leader, a ready pod or a member ID."""
     state = facts.state
     return (
         bool(facts.cluster_id)
@@ -92,11 +90,11 @@ def _may_be_bootstrapped(facts: Facts) -> bool:
     )
 
 
-def _what_differs(facts: Facts, bootstrap: BootstrapConfig) -> str:
-    """What cannot be changed to fit the spec, in words; '' when nothing is in the way."""
+def _immutable_difference(facts: Facts, bootstrap: BootstrapConfig) -> str:
+    """Describe a difference from the spec that cannot be updated in place, or return ''."""
     desired = facts.desired
     claims = (desired.storage_bytes, desired.log_bytes, desired.data_class, desired.log_class)
-    # A volume that may have been written to needs its pod, which reports what is on it.
+    # A bound volume may hold data, so keep its pod to report what is on it.
     needed = {*facts.sizes, *(v.stateful_set for v in facts.state.volumes if not v.unbound)}
     for stateful_set in facts.state.stateful_sets:
         if (
@@ -105,19 +103,19 @@ def _what_differs(facts: Facts, bootstrap: BootstrapConfig) -> str:
             stateful_set.data_class,
             stateful_set.log_class,
         ) != claims:
-            return f"StatefulSet {stateful_set.name} asks for other volumes than the spec"
+            return f"the volume claim templates of StatefulSet {stateful_set.name} differ from the spec"
         if not stateful_set.current or stateful_set.name not in needed:
             return f"StatefulSet {stateful_set.name} differs from the spec"
     for volume in facts.state.volumes:
         if volume.unbound and not volume.terminating and differs_from_spec(facts, volume):
-            return f"claim {volume.name} asks for another volume than the spec"
+            return f"claim {volume.name} differs from the spec"
     if bootstrap.open and set(facts.bootstrap_slots) != set(facts.wanted_bootstrap_slots):
-        return "other members should bootstrap the ensemble"
+        return "the initial members have changed"
     return ""
 
 
 def differs_from_spec(facts: Facts, volume: Volume) -> bool:
-    """Whether its class or size differs from the spec. When the spec names no class, any that exists will do."""
+    """Return whether a volume's class or size differs from the spec. An unset class matches any existing one."""
     wanted = facts.desired.log_class if volume.is_log else facts.desired.data_class
     other_class = volume.storage_class != wanted if wanted else bool(volume.class_trouble)
     other_class = other_class and bool(volume.storage_class)
@@ -125,9 +123,9 @@ def differs_from_spec(facts: Facts, volume: Volume) -> bool:
 
 
 def _correct_bootstrap(facts: Facts, bootstrap: BootstrapConfig) -> Plan | None:
-    """Corrects who may create the ensemble, while no pod runs.
+    """Update the initial members while no pod is running.
 
-    If a volume may have been written to, no pod may create one until all volumes have been seen.
+    If any volume may hold data, close the bootstrap until all volumes have been inspected.
     """
     kept = [volume for volume in facts.state.volumes if not volume.unbound]
     others = set(facts.bootstrap_slots) != set(facts.wanted_bootstrap_slots)
@@ -137,37 +135,37 @@ def _correct_bootstrap(facts: Facts, bootstrap: BootstrapConfig) -> Plan | None:
         return act(
             CloseBootstrap("", bootstrap.resource_version),
             "RestartingBootstrap",
-            f"no pod may bootstrap an ensemble before it is known what is on {kept[0].name}",
+            f"closing the bootstrap until volume {kept[0].name} has been inspected",
         )
     if not others:
         return None
     return act(
         OpenBootstrap(facts.initial_members, bootstrap.resource_version),
         "RestartingBootstrap",
-        "nothing is stored yet; these pods bootstrap the ensemble: "
+        "no data is stored yet; bootstrapping the ensemble with"
         + ", ".join(address for _, address in facts.initial_members),
     )
 
 
 def _drop_stateful_sets(facts: Facts, why: str) -> Plan | None:
-    """Deletes all StatefulSets. Those that the spec asks for are made again at once."""
+    """Delete all StatefulSets. Another rule recreates those that the spec requires."""
     for stateful_set in facts.state.stateful_sets:
         if stateful_set.deleting:
             return wait("RestartingBootstrap", f"StatefulSet {stateful_set.name} is being deleted")
         return act(
             DeleteStatefulSet(stateful_set.name, stateful_set.uid, stateful_set.resource_version),
             "RestartingBootstrap",
-            f"nothing is stored yet, and {why}: StatefulSet {stateful_set.name} is created again",
+            f"no data is stored yet and {why}; recreating StatefulSet {stateful_set.name}",
             stateful_set.name,
         )
     return None
 
 
 def replace_differing_volumes(facts: Facts) -> Plan | None:
-    """Deletes volumes that differ from the spec.
+    """Delete volumes that differ from the spec.
 
-    Call this only when every node has reported an empty disk and no pod may create an ensemble. Kubernetes
-    keeps a volume until its pod is gone, so the pod is deleted too.
+    Call this only if every node has reported an empty disk and the bootstrap is closed. The pod is
+    deleted too, because Kubernetes keeps a claim until its pod is gone.
     """
     for volume in facts.state.volumes:
         pod = facts.pod_at(Slot(volume.stateful_set, volume.ordinal))
@@ -184,7 +182,7 @@ def replace_differing_volumes(facts: Facts) -> Plan | None:
             return act(
                 DeleteEmptyVolume(volume.name, volume.uid),
                 "DeletingEmptyVolume",
-                f"volume {volume.name} is empty, and its class or size differs from the spec",
+                f"deleting empty volume {volume.name}, whose class or size differs from the spec",
                 volume.name,
             )
     return None

@@ -1,6 +1,6 @@
-"""Stops all members, and starts them again. Volumes and the membership stay as they are.
+"""Rules that stop and restart all members, preserving volumes and membership.
 
-The rule that starts them also brings pods back when somebody has scaled a StatefulSet down by hand.
+`wake` also restores pods after a user has manually scaled down a StatefulSet.
 """
 
 from collections.abc import Iterator
@@ -10,14 +10,14 @@ from raftkeeper_operator.decide.plan import Plan, ScaleStatefulSet, act, wait
 
 
 def hibernate(facts: Facts) -> Plan | None:
-    """Scales all StatefulSets to zero, at once: after the first of them there may be no majority any more."""
+    """Scale all StatefulSets to zero without waiting for health, since quorum is lost along the way."""
     if not facts.desired.hibernate:
         return None
     plan = facts.first_possible(
         act(
             ScaleStatefulSet(stateful_set.name, 0, stateful_set.resource_version),
             "Hibernating",
-            f"the {stateful_set.replicas} pods of {stateful_set.name} stop; their volumes stay",
+            f"stopping the {stateful_set.replicas} pods of {stateful_set.name}; volumes are retained",
             stateful_set.name,
         )
         for stateful_set in facts.state.stateful_sets
@@ -26,13 +26,13 @@ def hibernate(facts: Facts) -> Plan | None:
     if plan is not None:
         return plan
     if facts.state.pods:
-        going = ", ".join(pod.name for pod in facts.state.pods)
-        return wait("Hibernating", f"waiting until these pods have stopped: {going}")
+        stopping = ", ".join(pod.name for pod in facts.state.pods)
+        return wait("Hibernating", f"waiting for pods to stop: {stopping}")
     return wait("Hibernated", "all members are stopped; set hibernate to false to start them")
 
 
 def wake(facts: Facts) -> Plan | None:
-    """Scales StatefulSets up again that have fewer pods than members, all at once."""
+    """Scale up each StatefulSet that has fewer pods than members, directly to its full size."""
     return facts.first_possible(_missing_pods(facts))
 
 

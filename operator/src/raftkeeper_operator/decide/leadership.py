@@ -1,5 +1,6 @@
-"""Which member should lead: by request of a person, or by the preferred zones of the spec. Leadership moves
-only between healthy voters.
+"""Rules for leader placement: requested transfers and preferred zones.
+
+Leadership is only ever transferred to a healthy voter.
 """
 
 from collections.abc import Callable
@@ -13,8 +14,10 @@ from raftkeeper_operator.observe.ensemble import Ensemble, Member
 def best_new_leader(
     facts: Facts, ensemble: Ensemble, eligible: Callable[[Member], bool]
 ) -> Member | None:
-    """The healthy voter that should lead next. Preferred are voters that stay, then those that are eligible,
-    then those in a preferred zone, then those with a higher priority, then those with the longest log.
+    """Choose the best healthy, eligible voter to become leader.
+
+    In order, prefer voters that are not being removed, are not marked ineligible, are in a
+    preferred zone, have a higher priority, and have the longest log.
     """
     candidates = [
         member
@@ -37,7 +40,7 @@ def best_new_leader(
 
 
 def answer_transfer_request(facts: Facts) -> Plan | None:
-    """Transfers leadership because a person has asked for it."""
+    """Transfer leadership as requested by the transfer-leader annotation."""
     request = facts.state.transfer_request
     ensemble = facts.state.ensemble
     if request is None or ensemble is None:
@@ -52,22 +55,23 @@ def answer_transfer_request(facts: Facts) -> Plan | None:
             facts, ensemble, lambda member: request.pod in {"", member.pod}
         )
     if new_leader is None:
-        wished = request.pod or "a healthy voter"
+        target = request.pod or "a healthy voter"
         return wait(
             "NoEligibleLeader",
-            f"{wished} was asked to lead and cannot: it must be a voter, ready and caught up",
+            f"cannot transfer leadership to {target}: the new leader must be a voter that is "
+            "ready and caught up",
             target=request.pod,
         )
     return act(
         TransferLeadership(ensemble.leader_id, new_leader.id, ensemble.term, request.token),
         "TransferringLeadership",
-        f"{new_leader.pod} was asked to lead",
+        f"transferring leadership to {new_leader.pod} as requested",
         new_leader.pod,
     )
 
 
 def move_leader(facts: Facts) -> Plan | None:
-    """Moves the leader to a preferred zone, when all voters have been healthy for a while."""
+    """Move leadership to a preferred zone once all voters are healthy and the leader is stable."""
     ensemble = facts.state.ensemble
     preferred = facts.desired.leader_zones
     if ensemble is None or not preferred or change_blockers(ensemble):
@@ -89,15 +93,13 @@ def move_leader(facts: Facts) -> Plan | None:
     return act(
         TransferLeadership(leader.id, new_leader.id, ensemble.term),
         "MovingLeader",
-        f"{new_leader.pod} is in zone {new_leader.zone}, where the leader should be",
+        f"transferring leadership to {new_leader.pod} in preferred zone {new_leader.zone}",
         new_leader.pod,
     )
 
 
 def stays(facts: Facts, member: Member) -> bool:
-    """Whether the member is wanted and not drained. A member that is about to go would have to hand over again
-    at once.
-    """
+    """Return whether the member is neither draining nor due for removal, and so would remain leader."""
     pod = facts.pod_of(member)
     is_drained = pod is not None and pod.node is not None and pod.node.draining
     is_wanted = Slot.of(member.pod) in facts.wanted_slots or not facts.is_ours(member)
@@ -105,8 +107,9 @@ def stays(facts: Facts, member: Member) -> bool:
 
 
 def update_member_zones(facts: Facts) -> Plan | None:
-    """Corrects the zone of a member in the membership. A node knows its zone only if its StatefulSet has one,
-    and the membership counts more than the node's configuration.
+    """Update a member's zone in the membership, which takes precedence over the node's configuration.
+
+    A node knows its own zone only if its StatefulSet is pinned to one.
     """
     ensemble = facts.state.ensemble
     if ensemble is None or change_blockers(ensemble):
@@ -118,7 +121,7 @@ def update_member_zones(facts: Facts) -> Plan | None:
         return act(
             UpdateMember(member.id, zone, ensemble.config_index),
             "UpdatingMemberZone",
-            f"member {member.id} of {member.pod} is in zone {zone}",
+            f"setting the zone of member {member.id} ({member.pod}) to {zone}",
             member.pod,
         )
     return None

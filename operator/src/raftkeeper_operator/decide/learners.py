@@ -1,6 +1,6 @@
-"""The life of a learner: a waiting node is added, catches up, and becomes a voter; or it is removed.
+"""Rules for the learner lifecycle: add, wait for catch-up, then promote or remove.
 
-There is one learner at a time. Each is brought to its end before the next one is added.
+There is at most one learner at a time.
 """
 
 from raftkeeper_operator.decide.apply_objects import raise_budget
@@ -22,7 +22,7 @@ from raftkeeper_operator.observe.observed_state import Pod
 
 
 def add_learner(facts: Facts, ensemble: Ensemble, slot: Slot, pod: Pod, why: str) -> Plan | None:
-    """Adds a waiting node as a learner, one at a time. None: it is a member already."""
+    """Add a waiting node as a learner. Return None if it is already a member."""
     node = pod.node
     if node is None or ensemble.of_incarnation(node.incarnation) is not None:
         return None
@@ -30,11 +30,11 @@ def add_learner(facts: Facts, ensemble: Ensemble, slot: Slot, pod: Pod, why: str
         return wait("VersionSkew", f"{slot.pod} cannot be added: {incompatible}", target=slot.pod)
     order = facts.order
     if order is not None and node.recovery_epoch < order.epoch:
-        # The node would set aside at its next start what it gets from this ensemble now.
+        # On its next restart, the node would set aside any data that it receives now.
         return act(
             DeletePod(pod.name, pod.uid),
             "RestartingForRecovery",
-            f"{pod.name} does not know of recovery {order.epoch} yet; it is restarted before it is added",
+            f"restarting {pod.name} before adding it, because it has not applied recovery {order.epoch}",
             pod.name,
         )
     blockers = list(change_blockers(ensemble))
@@ -50,13 +50,13 @@ def add_learner(facts: Facts, ensemble: Ensemble, slot: Slot, pod: Pod, why: str
             ensemble.config_index,
         ),
         "AddingLearner",
-        f"{slot.pod} has an empty disk and becomes a learner: {why}",
+        f"adding {slot.pod}, which has an empty disk, as a learner: {why}",
         slot.pod,
     )
 
 
 def finish_learners(facts: Facts) -> Plan | None:
-    """Promotes a learner, replaces a lost voter by it, or removes it. Waits while it is catching up."""
+    """Promote a learner, swap it for a lost voter, or remove it. Wait while it catches up."""
     ensemble = facts.state.ensemble
     if ensemble is None:
         return None
@@ -76,11 +76,11 @@ def finish_learners(facts: Facts) -> Plan | None:
 
 
 def _finish(facts: Facts, ensemble: Ensemble, slot: Slot, learner: Member) -> Plan:
-    if why := _why_given_up(facts, slot, learner):
+    if why := _removal_reason(facts, slot, learner):
         return act(
             RemoveMember(learner.id, ensemble.config_index),
             "RemovingLearner",
-            f"learner {learner.id} of {slot.pod} is removed: {why}",
+            f"removing learner {learner.id} of {slot.pod}: {why}",
             slot.pod,
         )
     pod = facts.pod_of(learner)
@@ -88,36 +88,37 @@ def _finish(facts: Facts, ensemble: Ensemble, slot: Slot, learner: Member) -> Pl
         return wait(
             "LearnerCatchingUp",
             f"member {learner.id} of {slot.pod} is catching up: "
-            f"it has {learner.match_index} of {ensemble.commit_index}",
+            f"at index {learner.match_index} of {ensemble.commit_index}",
             f"{slot.pod} must catch up",
             target=slot.pod,
         )
     if not pod.ready and not (pod.node is not None and pod.node.draining):
-        # From its promotion on, the time that the member needs to become ready counts for the rollout.
+        # Wait before promoting, or the time to become ready would count against the rollout
+        # deadline.
         trouble = (
             pod.node.reason if pod.node is not None else ""
         ) or "its readiness probe has not succeeded yet"
         return wait(
             "LearnerNotReady",
-            f"member {learner.id} of {slot.pod} has caught up and is not ready: {trouble}",
+            f"member {learner.id} of {slot.pod} has caught up but is not ready: {trouble}",
             f"{slot.pod} must become ready",
             target=slot.pod,
             recheck_ms=1_000,
         )
     old = next((member for member in ensemble.at(slot.pod) if member.votes), None)
     if not allows_promotion(facts, ensemble, old.id if old else 0):
-        unwell = names(voter for voter in ensemble.voters if not facts.healthy(voter))
+        unhealthy = names(voter for voter in ensemble.voters if not facts.healthy(voter))
         return wait(
             "MemberDown",
-            f"member {learner.id} of {slot.pod} cannot become a voter yet; not healthy: {unwell}",
-            f"must be healthy again: {unwell}",
+            f"member {learner.id} of {slot.pod} cannot become a voter yet; not healthy: {unhealthy}",
+            f"must be healthy again: {unhealthy}",
             target=slot.pod,
         )
     if old is not None:
         return act(
             ReplaceMember(old.id, learner.id, ensemble.config_index),
             "ReplacingMember",
-            f"member {learner.id} takes the place of {old.id}, whose volume is gone ({slot.pod})",
+            f"replacing member {old.id}, whose volume is lost, with member {learner.id} ({slot.pod})",
             slot.pod,
         )
     if budget := raise_budget(facts, len(ensemble.voters) + 1):
@@ -125,25 +126,25 @@ def _finish(facts: Facts, ensemble: Ensemble, slot: Slot, learner: Member) -> Pl
     return act(
         PromoteLearner(learner.id, ensemble.config_index),
         "PromotingLearner",
-        f"member {learner.id} of {slot.pod} has caught up and becomes a voter",
+        f"promoting member {learner.id} of {slot.pod} to voter",
         slot.pod,
     )
 
 
-def _why_given_up(facts: Facts, slot: Slot, learner: Member) -> str:
-    """Why the learner can never become a voter; '' when it can."""
+def _removal_reason(facts: Facts, slot: Slot, learner: Member) -> str:
+    """Explain why the learner can never be promoted, or return '' if it can."""
     pod = facts.pod_at(slot)
     if pod is not None and pod.node is not None:
         if pod.node.incarnation not in {"", learner.incarnation}:
-            return "its pod has another disk now"
+            return "its disk has been replaced"
         if pod.node.member_id not in {0, learner.id}:
-            return f"its disk has the id {pod.node.member_id}, which was removed"
+            return f"its disk belongs to removed member {pod.node.member_id}"
         if pod.node.corruption:
-            return f"its disk is damaged: {pod.node.corruption}"
-    if gone := [volume.name for volume in facts.volumes_at(slot) if facts.is_given_up(volume)]:
-        return f"its volume {gone[0]} is lost, or the node that holds it is gone"
+            return f"its disk is corrupt: {pod.node.corruption}"
+    if abandoned := [volume.name for volume in facts.volumes_at(slot) if facts.is_given_up(volume)]:
+        return f"its volume {abandoned[0]} is lost, or its node has been deleted"
     ensemble = facts.state.ensemble
-    taken = [m for m in ensemble.at(slot.pod) if m.votes] if ensemble is not None else []
-    if slot not in facts.wanted_slots and not taken:
-        return "the spec no longer asks for it"
+    voters = [m for m in ensemble.at(slot.pod) if m.votes] if ensemble is not None else []
+    if slot not in facts.wanted_slots and not voters:
+        return "the spec no longer requires it"
     return ""

@@ -1,8 +1,7 @@
-"""What a decision can be: one action with its reason, or a reason to wait. Types only; `act/` carries the
-actions out.
+"""Plans and actions: the output of the rules, executed by the `act` package.
 
-Every action names its precondition: a config index (compare-and-swap), a UID, or a resource version. So an
-action that was decided on an old state fails and does no harm. All actions are safe to repeat.
+Each action carries a precondition (a config index, UID or resource version), so an action based on
+stale state fails harmlessly. All actions are idempotent.
 """
 
 import hashlib
@@ -10,16 +9,14 @@ from dataclasses import dataclass, field, fields
 from typing import TypeAlias
 
 OPERATION_DIGEST_LENGTH = 24
-"""96 bits tell operations apart; nodes take ids of up to 200 characters, and addresses may be longer."""
+"""Hex digits of the digest in an operation ID. Nodes accept IDs of up to 200 characters, so fields are hashed."""
 
 # ---- Kubernetes ------------------------------------------------------------------------------------
 
 
 @dataclass(frozen=True, slots=True)
 class ApplyObject:
-    """Create or change a supporting object as the spec has it (server-side apply), or delete one that is no
-    longer wanted.
-    """
+    """Apply a supporting object with server-side apply, or delete it if it is unwanted."""
 
     kind: str
     name: str
@@ -28,35 +25,33 @@ class ApplyObject:
 
 @dataclass(frozen=True, slots=True)
 class RenewCertificate:
-    """Renew the certificate in this Secret. Nodes read the new one by themselves."""
+    """Renew the certificate in a Secret. Nodes reload it automatically."""
 
     secret: str
 
 
 @dataclass(frozen=True, slots=True)
 class SetDisruptionBudget:
-    """Create, change or delete the PodDisruptionBudget. None for `min_available`: there shall be no budget."""
+    """Create or update the PodDisruptionBudget, or delete it if `min_available` is None."""
 
     min_available: int | None
     resource_version: str = ""
-    """Of the existing one; '' when there is none."""
+    """Resource version of the existing budget, or '' if there is none."""
 
 
 @dataclass(frozen=True, slots=True)
 class CreateBootstrapConfig:
-    """Create the bootstrap ConfigMap, and never overwrite one. It is open for these members, or closed from the
-    start.
-    """
+    """Create the bootstrap ConfigMap, either open or closed. Never overwrites an existing one."""
 
     members: tuple[tuple[int, str], ...]
-    """(id, peer address). Empty: closed, because volumes of a former cluster exist."""
+    """Initial members as (ID, peer address). If empty, the bootstrap is created closed."""
     recovery: str = ""
-    """The last forced recovery, where there was one: it must not be forgotten with the ConfigMap."""
+    """The last forced recovery order, if any, which must survive recreation of the ConfigMap."""
 
 
 @dataclass(frozen=True, slots=True)
 class OpenBootstrap:
-    """Open a bootstrap that was made closed: every disk there is has been seen, and all are empty."""
+    """Open a provisionally closed bootstrap, after all existing disks were found to be empty."""
 
     members: tuple[tuple[int, str], ...]
     resource_version: str
@@ -64,41 +59,39 @@ class OpenBootstrap:
 
 @dataclass(frozen=True, slots=True)
 class CloseBootstrap:
-    """Close the bootstrap for ever, because the ensemble exists. The status gets the ensemble's id in the same
-    step.
-    """
+    """Close the bootstrap. With a cluster ID this is permanent, and the ID is also written to the status."""
 
     cluster_id: str
-    """'' until every disk has been seen: it is not known yet whether there is an ensemble."""
+    """The ensemble's ID, or '' to close provisionally until all disks have been inspected."""
     resource_version: str
     recovery: str = ""
-    """The last forced recovery; the ConfigMap keeps it."""
+    """The last forced recovery order, to be kept in the ConfigMap."""
 
 
 @dataclass(frozen=True, slots=True)
 class StartRecovery:
-    """Write a forced recovery into the bootstrap ConfigMap: whose data are kept. Every container that starts
-    later obeys it.
+    """Write a forced recovery order to the bootstrap ConfigMap, where containers read it at startup.
 
-    This is done only if there is no leader and the majority is still lost. It is not done if there is a pod or
-    volume that the decision did not know, because it may complete a majority.
+    The executor rechecks that there is no leader and that the majority is still lost. It aborts if
+    it finds a pod or volume that the decision did not account for, which might restore the
+    majority.
     """
 
     epoch: int
     survivor: str
-    """Its peer address."""
+    """Peer address of the member whose data is kept."""
     cluster_id: str
-    """The ensemble that is replaced."""
+    """ID of the ensemble being replaced."""
     pods: tuple[str, ...]
-    """UIDs of the pods that the decision knew. They started before the recovery."""
+    """UIDs of the pods observed at decision time, all of which predate the recovery."""
     volumes: tuple[str, ...]
-    """UIDs of the volumes that the decision knew."""
+    """UIDs of the volumes observed at decision time."""
     resource_version: str
 
 
 @dataclass(frozen=True, slots=True)
 class CreateStatefulSet:
-    """Create (never overwrite) a StatefulSet."""
+    """Create a StatefulSet. Never overwrites an existing one."""
 
     stateful_set: str
     zone: str
@@ -110,7 +103,7 @@ class CreateStatefulSet:
 
 @dataclass(frozen=True, slots=True)
 class UpdateStatefulSet:
-    """Update the other mutable fields of a StatefulSet; its replicas and its template stay as they are."""
+    """Update a StatefulSet's mutable fields, except its replica count and pod template."""
 
     stateful_set: str
     resource_version: str
@@ -118,7 +111,7 @@ class UpdateStatefulSet:
 
 @dataclass(frozen=True, slots=True)
 class ScaleStatefulSet:
-    """Change the replicas of a StatefulSet."""
+    """Set the replica count of a StatefulSet."""
 
     stateful_set: str
     replicas: int
@@ -127,7 +120,7 @@ class ScaleStatefulSet:
 
 @dataclass(frozen=True, slots=True)
 class RetainVolumes:
-    """Change the StatefulSet's policy, so that its volumes stay when it is deleted."""
+    """Set a StatefulSet's claim retention policy to Retain."""
 
     stateful_set: str
     resource_version: str
@@ -135,7 +128,7 @@ class RetainVolumes:
 
 @dataclass(frozen=True, slots=True)
 class SetPodTemplate:
-    """Give a StatefulSet the pod template of a revision. With OnDelete this restarts no pod."""
+    """Set a StatefulSet's pod template to a revision. The OnDelete strategy means that no pod restarts."""
 
     stateful_set: str
     revision: str
@@ -144,7 +137,7 @@ class SetPodTemplate:
 
 @dataclass(frozen=True, slots=True)
 class OrphanStatefulSet:
-    """Delete a StatefulSet but not its pods. It is created again with other volume claims."""
+    """Delete a StatefulSet but keep its pods, so that it can be recreated with new claim templates."""
 
     stateful_set: str
     uid: str
@@ -152,7 +145,7 @@ class OrphanStatefulSet:
 
 @dataclass(frozen=True, slots=True)
 class DeleteStatefulSet:
-    """Delete a StatefulSet that has no pods. The volumes that it owns stay; other rules decide about them."""
+    """Delete a StatefulSet that has no pods, keeping its volumes."""
 
     stateful_set: str
     uid: str
@@ -161,31 +154,31 @@ class DeleteStatefulSet:
 
 @dataclass(frozen=True, slots=True)
 class RecordGoodRevision:
-    """Record the revision that all pods run well with, and drop records that are not needed any more."""
+    """Record the revision on which all pods are healthy, and prune obsolete revisions."""
 
     revision: str
     rejected: str
-    """The rejected revision that the record should name; '' for none."""
+    """The rejected revision to keep on record, or ''."""
     level: int = 0
-    """The feature level of its nodes."""
+    """Feature level of the nodes running this revision."""
     resource_version: str = ""
-    """Of the record as it was read; '' when there was none."""
+    """Observed resource version of the revisions ConfigMap, or '' if it did not exist."""
 
 
 @dataclass(frozen=True, slots=True)
 class RejectRevision:
-    """Record that this revision failed and is rolled back."""
+    """Record that a revision failed and must be rolled back."""
 
     revision: str
     why: str = field(default="", compare=False)
-    """For people."""
+    """Human-readable reason for the rejection."""
     resource_version: str = ""
-    """Of the record as it was read; '' when there was none."""
+    """Observed resource version of the revisions ConfigMap, or '' if it did not exist."""
 
 
 @dataclass(frozen=True, slots=True)
 class EvictPod:
-    """Evict a pod through the Eviction API, which respects the same disruption budget as drains do."""
+    """Evict a pod through the Eviction API, which enforces the PodDisruptionBudget."""
 
     pod: str
     uid: str
@@ -193,8 +186,9 @@ class EvictPod:
 
 @dataclass(frozen=True, slots=True)
 class DeletePod:
-    """Delete a pod without asking the disruption budget, because it serves no clients, or because the budget
-    could never allow it.
+    """Delete a pod, bypassing the PodDisruptionBudget.
+
+    Used when the pod serves no clients, or when the budget could never allow an eviction.
     """
 
     pod: str
@@ -203,7 +197,7 @@ class DeletePod:
 
 @dataclass(frozen=True, slots=True)
 class RetireVolume:
-    """Label a volume as retired, with the time. Nothing is deleted."""
+    """Label a volume as retired and record the time, without deleting it."""
 
     volume: str
     uid: str
@@ -221,8 +215,7 @@ class DeleteVolume:
 class DeleteEmptyVolume:
     """Delete a volume that is known to be empty.
 
-    Either its claim never got storage; or its node reports an empty disk at this moment, and no pod may create
-    an ensemble.
+    Either the claim was never bound, or its node currently reports an empty disk and the bootstrap is closed.
     """
 
     volume: str
@@ -231,7 +224,7 @@ class DeleteEmptyVolume:
 
 @dataclass(frozen=True, slots=True)
 class AdoptVolume:
-    """Take over a retained volume of a former cluster of this name."""
+    """Adopt a volume retained by a previous cluster of the same name."""
 
     volume: str
     uid: str
@@ -239,7 +232,7 @@ class AdoptVolume:
 
 @dataclass(frozen=True, slots=True)
 class RemoveVolumeOwner:
-    """Remove the StatefulSet from the owners of a volume, so that Kubernetes does not delete the volume with it."""
+    """Remove a volume's owner reference to its StatefulSet, so that it is not garbage-collected."""
 
     volume: str
     uid: str
@@ -270,7 +263,7 @@ class AddLearner:
 
 @dataclass(frozen=True, slots=True)
 class PromoteLearner:
-    """Make a learner that has caught up a voter."""
+    """Promote a caught-up learner to voter."""
 
     member_id: int
     config_index: int
@@ -278,7 +271,7 @@ class PromoteLearner:
 
 @dataclass(frozen=True, slots=True)
 class ReplaceMember:
-    """Replace a lost voter by a learner that has caught up, in one step."""
+    """Atomically replace a lost voter with a caught-up learner."""
 
     old: int
     new: int
@@ -287,7 +280,7 @@ class ReplaceMember:
 
 @dataclass(frozen=True, slots=True)
 class RemoveMember:
-    """Remove a member for ever."""
+    """Remove a member permanently."""
 
     member_id: int
     config_index: int
@@ -295,7 +288,7 @@ class RemoveMember:
 
 @dataclass(frozen=True, slots=True)
 class UpdateMember:
-    """Correct the zone of a member."""
+    """Update a member's zone."""
 
     member_id: int
     zone: str
@@ -304,20 +297,18 @@ class UpdateMember:
 
 @dataclass(frozen=True, slots=True)
 class TransferLeadership:
-    """Transfer leadership to another member. The term makes a later transfer between the same members another
-    operation.
-    """
+    """Transfer leadership. The term distinguishes repeated transfers between the same two members."""
 
     leaving: int
     to: int
     term: int
     token: str = ""
-    """Token of the person's request. It is written into the status, so that the request is answered once."""
+    """Token from the transfer-leader annotation. Recorded in the status, so that a request runs only once."""
 
 
 @dataclass(frozen=True, slots=True)
 class DrainMember:
-    """Let a pod send its clients to other members, because its member will be removed."""
+    """Move a pod's clients to other members before its member is removed."""
 
     pod: str
     uid: str
@@ -335,7 +326,7 @@ class UndrainMember:
 
 @dataclass(frozen=True, slots=True)
 class FinishDeletion:
-    """The cluster is being deleted, and the operator has nothing left to do for it: its finalizer can go."""
+    """Remove the finalizer from a deleted cluster once cleanup is complete."""
 
 
 KubernetesAction: TypeAlias = (
@@ -368,55 +359,56 @@ KubernetesAction: TypeAlias = (
 MembershipAction: TypeAlias = (
     AddLearner | PromoteLearner | ReplaceMember | RemoveMember | UpdateMember
 )
-"""Compare-and-swap on the config index. Only the leader carries them out."""
+"""Actions executed by the leader, with compare-and-swap on the config index."""
 NodeAction: TypeAlias = TransferLeadership | DrainMember | UndrainMember
 Action: TypeAlias = KubernetesAction | MembershipAction | NodeAction
 
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """One decision."""
+    """The outcome of a decision: an action to execute, a reason to wait, or nothing to do."""
 
     action: Action | None
-    """None: there is nothing to do, or it has to wait."""
+    """The action to execute, or None if idle or blocked."""
     reason: str
-    """A stable token in CamelCase, for conditions, events and metrics."""
+    """Stable CamelCase identifier, used in conditions, events and metrics."""
     message: str
-    """For people: what happens and why, with the names of the objects."""
+    """Human-readable description of what is happening and why."""
     blocked_by: tuple[str, ...] = ()
-    """What has to happen first. Empty when there is nothing to do."""
+    """Preconditions that are not yet met. Empty unless the plan is blocked."""
     target: str = ""
-    """The pod, StatefulSet, volume or member it is about."""
+    """The pod, StatefulSet, volume or member concerned."""
     recheck_ms: int = 0
-    """Look again after this time, even without news; 0 for the usual interval."""
+    """Delay before the next reconcile if no event arrives. 0 selects the default interval."""
 
     @property
     def name(self) -> str:
-        """Name of the action; `Wait` when there is none."""
+        """The action's class name, or `Wait` if there is none."""
         return type(self.action).__name__ if self.action is not None else "Wait"
 
     @property
     def idle(self) -> bool:
-        """There is nothing to do: everything is as the spec has it."""
+        """Whether the cluster already matches its spec."""
         return self.action is None and not self.blocked_by
 
 
 def act(action: Action, reason: str, message: str, target: str = "") -> Plan:
-    """A plan to do something."""
+    """Return a plan that executes an action."""
     return Plan(action, reason, message, target=target)
 
 
 def wait(
     reason: str, message: str, *blocked_by: str, target: str = "", recheck_ms: int = 0
 ) -> Plan:
-    """A plan that waits. `blocked_by` is what has to happen first."""
+    """Return a blocked plan. `blocked_by` defaults to the message."""
     return Plan(None, reason, message, blocked_by or (message,), target, recheck_ms)
 
 
 def operation_id(uid: str, generation: int, action: Action) -> str:
-    """The operation id of an action: the same for a repetition, another one for another decision.
+    """Return an idempotency key that is stable across retries of the same action.
 
-    All fields are part of it. Otherwise a transfer back and forth would get the first answer again.
+    It covers all fields. Otherwise a transfer back to an earlier leader would get the cached
+    earlier response.
     """
     values = "\0".join(f"{item.name}={getattr(action, item.name)}" for item in fields(action))
     digest = hashlib.sha256(values.encode()).hexdigest()[:OPERATION_DIGEST_LENGTH]

@@ -1,32 +1,32 @@
-"""Pods whose containers Kubernetes does not run. The reason is reported, and some unscheduled pods are created again.
+"""Rules for pods that Kubernetes is not running: report the cause, and recreate some unscheduled pods.
 
-The scheduler tries an unscheduled pod again after most changes, but it misses one: a member whose anti-affinity
-kept others off its node is replaced by a member without that rule. Then it tries the pod again only after five
-minutes. A pod without a node has never run, so deleting it does no harm.
+The scheduler retries an unscheduled pod after most changes, but not when a member whose
+anti-affinity blocked a node is replaced by one without that rule. In that case it retries only
+after five minutes. An unscheduled pod has never run, so deleting it is safe.
 """
 
 from raftkeeper_operator.decide.facts import Facts, Slot
 from raftkeeper_operator.decide.plan import DeletePod, Plan, act, wait
 from raftkeeper_operator.observe.observed_state import Pod
 
-POD_START_PATIENCE_MS = 30_000
-"""Kubernetes attaches volumes and sets up networks within seconds. A delay is reported only after this time."""
+POD_START_GRACE_MS = 30_000
+"""Time allowed for attaching volumes and setting up the network before a pod is reported as stuck."""
 
 
 def pod_not_running(facts: Facts) -> Pod | None:
-    """A wanted pod whose containers Kubernetes does not run, with any template."""
+    """Return a required pod whose containers Kubernetes is not running, regardless of its revision."""
     wanted = {slot.pod for slot in (*facts.occupied_slots, *facts.wanted_slots)}
     for pod in facts.state.pods:
         if pod.ready or pod.terminating or pod.name not in wanted:
             continue
         age_ms = facts.state.now_ms - max(pod.created_ms, pod.unready_since_ms)
-        if pod.unschedulable or (pod.start_blocker and age_ms >= POD_START_PATIENCE_MS):
+        if pod.unschedulable or (pod.start_blocker and age_ms >= POD_START_GRACE_MS):
             return pod
     return None
 
 
 def explain_pod_not_running(facts: Facts) -> Plan | None:
-    """Nobody but Kubernetes, or a person, can help: the deadline of a rollout stands still meanwhile."""
+    """Report a pod that Kubernetes cannot run. The rollout deadline does not advance in the meantime."""
     pod = pod_not_running(facts)
     if pod is None:
         return None
@@ -40,19 +40,19 @@ def explain_pod_not_running(facts: Facts) -> Plan | None:
 
 
 def retry_unscheduled(facts: Facts) -> Plan | None:
-    """Deletes an unscheduled pod, at most once for each pod that got a node since it was made."""
+    """Recreate an unscheduled pod if another pod has been scheduled since it was created."""
     latest_ms = max((pod.scheduled_ms for pod in facts.state.pods), default=0)
     return facts.first_possible(
         act(
             DeletePod(pod.name, pod.uid),
             "RetryingScheduling",
-            f"{pod.name} got no node when it was created, and other members have moved since",
+            f"recreating unscheduled pod {pod.name}, because other members have moved since it was created",
             pod.name,
         )
         for pod in facts.state.pods
         if pod.unschedulable
         and not pod.terminating
-        # Kubernetes' times are whole seconds, so equal ones may be in either order.
+        # Timestamps have one-second resolution, so equal times may be in either order.
         and (
             latest_ms >= pod.created_ms or not facts.volumes_at(Slot(pod.stateful_set, pod.ordinal))
         )

@@ -1,22 +1,22 @@
-"""Explains why there is no leader, which members could come back, and what a person can do. Changes nothing.
+"""Diagnosis of a leaderless ensemble. These rules only report and never act.
 
-The hard question is whether a majority is lost for good. If the answer is a wrong yes, a person may force a
-recovery and throw away writes that were still there. If it is a wrong no, the cluster stays down. Without a
-leader nobody confirms a membership, and what is known contradicts itself:
+The hard question is whether the majority is permanently lost. A false positive invites a forced
+recovery that discards recoverable writes; a false negative leaves the cluster down. Without a
+leader there is no authoritative membership, and the available sources can disagree:
 
--   The status has the last membership that a leader confirmed to the operator. A later leader, which the
-    operator never saw, may have changed it.
--   Each log has a membership too. The newest one may be uncommitted, and then it does not count.
+-   The status has the last membership that the operator saw a leader confirm. A later leader may
+  have changed it.
+-   Each log has a membership, but the newest one may be uncommitted.
 
-So nobody looks for the right membership. The question is asked as Raft would: could any member that still has
-its data be elected, if everything came back that still exists?
+Instead of picking one, we ask whether any member that still has its data could win an election if
+everything that still exists came back:
 
-    for each such member:    its voters     by the membership in its own log
-                             their votes    yes, unless the voter is gone, or has a newer log
-    lost                     if none of them can get a majority
+    for each such member:    voters    taken from the membership in its own log
+                             votes     granted, unless the voter is lost or has a newer log
+    majority is lost         if no such member can collect a majority
 
-The log of a voter that does not answer is not known. Then the last confirmed membership counts too: as long as
-a majority of it may come back, nothing is lost for good.
+The log of an unreachable voter is unknown, so in that case the last confirmed membership is
+considered too: the majority is not lost as long as a majority of that membership may return.
 """
 
 from collections.abc import Iterable
@@ -29,90 +29,85 @@ from raftkeeper_operator.observe.observed_state import Pod
 
 
 def explain_cluster_id_mismatch(facts: Facts) -> Plan | None:
-    """The pods belong to another ensemble than this cluster's. Nothing may be changed until a person has found
-    out why.
-    """
+    """Block all changes if the pods belong to a different ensemble."""
     ensemble = facts.state.ensemble
     if ensemble is None or facts.cluster_id in {"", ensemble.cluster_id}:
         return None
     return wait(
         "ClusterIdMismatch",
-        f"the pods belong to ensemble {ensemble.cluster_id}, but this cluster's is {facts.cluster_id}; "
-        "find out where these volumes come from; until then the operator changes nothing",
+        f"the pods belong to ensemble {ensemble.cluster_id}, expected {facts.cluster_id}; check "
+        "where their volumes came from. The operator makes no changes until this is resolved",
     )
 
 
 def why_lost(facts: Facts, member: Member) -> str:
-    """Why a voter cannot come back with its data; '' when it can."""
+    """Explain why a voter cannot return with its data, or return '' if it can."""
     slot = Slot.of(member.pod)
     volume = facts.volume_at(slot)
     pod = facts.pod_at(slot)
     if pod is not None and pod.node is not None:
         node = pod.node
         if node.corruption:
-            return f"its disk is damaged: {node.corruption}"
+            return f"its disk is corrupt: {node.corruption}"
         if facts.has_other_disk(member):
-            return "its disk was lost and is empty now"
+            return "its disk was replaced with an empty one"
         return ""
     if volume is None or volume.terminating:
-        return "its volume is gone"
+        return "its volume is missing"
     if volume.lost:
         return f"its volume {volume.name} is lost"
     return ""
 
 
 def why_unavailable(facts: Facts, pod: Pod | None) -> str:
-    """Why a voter that can come back is not there now; '' when it is there."""
+    """Explain why a voter is temporarily unavailable, or return '' if it is available."""
     if pod is None:
-        return "its pod is not there"
+        return "its pod does not exist"
     if pod.unschedulable:
         return facts.obstacle(pod)
     if pod.trouble:
-        return f"its container does not run: {pod.trouble}"
+        return f"its container is not running: {pod.trouble}"
     if pod.terminating:
         return "its pod is stopping"
     if pod.node is None:
-        return "it does not answer"
+        return "it is not responding"
     return ""
 
 
 def previous_voters(facts: Facts) -> tuple[Member, ...]:
-    """Voters of the last membership that a leader has confirmed."""
+    """Return the voters of the last membership confirmed by a leader."""
     return tuple(member for member in facts.state.previous.members if member.votes)
 
 
 def logged_voters(facts: Facts) -> tuple[Member, ...]:
-    """Voters of the newest membership in any log that can be read. It may be uncommitted, and from a leader
-    that the operator never saw.
-    """
+    """Return the voters of the newest membership in any reachable log, which may be uncommitted."""
     newest = max(_logs(facts), key=lambda node: node.config_index, default=None)
     return tuple(member for member in newest.config if member.votes) if newest else ()
 
 
 def known_voters(facts: Facts) -> tuple[Member, ...]:
-    """All members that may have a vote, by everything that is known."""
+    """Return the union of the logged and the last confirmed voters."""
     known = {member.id: member for member in (*logged_voters(facts), *previous_voters(facts))}
     return tuple(known[member_id] for member_id in sorted(known))
 
 
 def majority_is_lost(facts: Facts) -> bool:
-    """Whether no remaining member can ever be elected, even if all volumes that still exist come back.
+    """Return whether no remaining member could be elected, even if all surviving volumes came back.
 
-    A node that answers is judged by the membership in its own log. It gets no vote from a node with a newer
-    log. If a voter does not answer, the membership of the last leader counts too.
+    See the module docstring for the algorithm.
     """
     nodes = _logs(facts)
     previous = previous_voters(facts)
-    telling = {node.member_id for node in nodes}
-    is_silent = any(v.id not in telling and not why_lost(facts, v) for v in previous)
-    if is_silent and len(_remaining(facts, previous)) >= quorum(len(previous)):
+    reporting = {node.member_id for node in nodes}
+    any_unreachable = any(v.id not in reporting and not why_lost(facts, v) for v in previous)
+    if any_unreachable and len(_remaining(facts, previous)) >= quorum(len(previous)):
         return False
     candidates = [node for node in nodes if not node.corruption]
     return bool(previous or nodes) and not any(_can_win(facts, n, nodes) for n in candidates)
 
 
 def _logs(facts: Facts) -> list[NodeStatus]:
-    """Nodes that report a log of this cluster's ensemble."""
+    """Return the nodes that report a log belonging to this ensemble."""
     nodes = [pod.node for pod in facts.state.pods if pod.node is not None]
     return [node for node in nodes if node.cluster_id == facts.cluster_id and node.config]
 
@@ -122,7 +117,7 @@ def _remaining(facts: Facts, voters: Iterable[Member]) -> list[Member]:
 
 
 def _can_win(facts: Facts, node: NodeStatus, nodes: Iterable[NodeStatus]) -> bool:
-    """Whether enough voters would vote for this node. A voter with an unknown log is counted as one that would."""
+    """Return whether this node could win an election. Voters with an unknown log are assumed to vote for it."""
     ends = {other.member_id: (other.last_term, other.last_index) for other in nodes}
     voters = [member for member in node.config if member.votes]
     own = (node.last_term, node.last_index)
@@ -131,7 +126,7 @@ def _can_win(facts: Facts, node: NodeStatus, nodes: Iterable[NodeStatus]) -> boo
 
 
 def evidence(facts: Facts) -> tuple[str, ...]:
-    """One line for each voter that is not there."""
+    """Return a message for each lost or unavailable voter."""
     lines = []
     for voter in known_voters(facts):
         why = why_lost(facts, voter) or why_unavailable(facts, facts.state.pod(voter.pod))
@@ -141,7 +136,7 @@ def evidence(facts: Facts) -> tuple[str, ...]:
 
 
 def explain_leaderless(facts: Facts) -> Plan | None:
-    """Explains why the ensemble has no leader."""
+    """Report why the ensemble has no leader."""
     if facts.state.ensemble is not None:
         return None
     if not facts.cluster_id:
@@ -152,8 +147,9 @@ def explain_leaderless(facts: Facts) -> Plan | None:
     if majority_is_lost(facts):
         return wait(
             "PermanentQuorumLoss",
-            f"a majority of the voters is permanently lost: {'; '.join(lines)}; bring one of the volumes "
-            "back, request a recovery (status.recovery names the newest data), or restore a backup",
+            f"a majority of the voters is permanently lost: {'; '.join(lines)}; reattach one of "
+            "the volumes, request a forced recovery (see status.recovery for the best "
+            "survivor), or restore a backup",
             *lines,
         )
     since_ms = facts.state.previous.leaderless_since_ms
@@ -164,10 +160,11 @@ def explain_leaderless(facts: Facts) -> Plan | None:
     if since_ms and facts.state.now_ms - since_ms >= LEADERLESS_PATIENCE_MS:
         return wait(
             "NoLeader",
-            "all voters answer, but there is no leader: can they reach each other on the peer port?",
+            "all voters are reachable but no leader is elected; check that they can reach each "
+            "other on the peer port",
             recheck_ms=2_000,
         )
-    return wait("NoLeader", "no leader is known; an election takes seconds", recheck_ms=1_000)
+    return wait("NoLeader", "waiting for a leader to be elected", recheck_ms=1_000)
 
 
 def _explain_bootstrap(facts: Facts) -> Plan:
@@ -179,5 +176,5 @@ def _explain_bootstrap(facts: Facts) -> Plan:
         )
         if why:
             lines.append(f"{slot.pod}: {why}")
-    message = "; ".join(lines) or "the pods are up and elect a leader"
+    message = "; ".join(lines) or "the pods are running and electing a leader"
     return wait("Bootstrapping", f"the ensemble is being bootstrapped: {message}", *lines)

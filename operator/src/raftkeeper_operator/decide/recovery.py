@@ -1,29 +1,31 @@
-"""Forced recovery: a majority is permanently lost, and a person has decided that the data of one survivor are
-kept.
+"""Rules for forced recovery from a single survivor after the majority is permanently lost.
 
-The problem: the lost writes are lost already. The danger is a disk that comes back later. If it votes together
-with another old disk, there are two ensembles, and both answer clients. Why the obvious ways fail:
+The main danger is an old disk that comes back later. If it forms a quorum with another old disk,
+two ensembles serve clients. The obvious approaches do not prevent this:
 
--   Tell every member through its admin API. Members that are down now do not hear it.
--   Make the survivor the only voter of its old ensemble. Old disks still belong to this ensemble, and are
-    believed.
--   Let the operator decide. It cannot know whether a disk will be repaired, nor what a lost write is worth.
+-   Notifying every member through its admin API misses the members that are down.
+-   Making the survivor the only voter of the old ensemble leaves old disks as trusted members of
+  that ensemble.
+-   Recovering automatically is unsafe, because the operator cannot know whether a disk will be
+  repaired or what
+    the lost writes are worth.
 
-So the order is written down where every container reads it before it connects to anybody: in the bootstrap
-ConfigMap, as `<epoch>@<address of the survivor>`. The survivor becomes a new ensemble with another id. All
-others set their data aside.
+Instead, a recovery order, `<epoch>@<survivor address>`, is written to the bootstrap ConfigMap,
+which every container reads before it connects to a peer. The survivor starts a new ensemble with a
+new ID, and all other nodes set their data aside.
 
-    1. A person raises spec.recovery.forceQuorum.epoch and accepts the loss.
-    2. StartRecovery writes the order. There must be no leader, and no majority that can come back.
+    1. An administrator increments spec.recovery.forceQuorum.epoch and acknowledges the data loss.
+    2. StartRecovery writes the order, provided that there is no leader and no majority can return.
     3. All other pods are restarted. Each sets its data aside and waits to be added.
-    4. The survivor is restarted last. Now no old member can vote any more, and it leads the new ensemble.
-    5. CloseBootstrap records the new ensemble as this cluster's.
-    6. The ordinary rules add the waiting pods.
+    4. The survivor is restarted last, when no old member can vote, and leads the new ensemble.
+    5. CloseBootstrap records the new ensemble ID.
+    6. The normal rules add the waiting pods.
 
-After step 2 there is no way back, so the recovery is finished even if the spec changes. The nodes themselves
-report which steps are still missing. The order stays for ever, because an old disk may come back after months.
+Step 2 is irreversible, so the recovery runs to completion even if the spec changes. Progress is
+derived from what the nodes report. The order is kept permanently, because an old disk may reappear
+months later.
 
-Source: docs/adr/0009. The node's half is in `raftkeeper/server/state/forced_recovery.py`.
+See ADR 9, and `raftkeeper/server/state/forced_recovery.py` for the node side.
 """
 
 from dataclasses import dataclass
@@ -47,12 +49,12 @@ from raftkeeper_operator.decide.quorum import (
 from raftkeeper_operator.observe.observed_state import Pod, RecoveryOrder
 
 RECHECK_MS = 1_000
-"""A survivor needs about this long to read its data, and sends no event when it is done."""
+"""Polling interval while the survivor loads its data, which produces no Kubernetes event."""
 
 
 @dataclass(frozen=True, slots=True)
 class Evidence:
-    """What is known of the log of a remaining voter."""
+    """The log position of a voter, if it is reachable."""
 
     pod: str
     member_id: int
@@ -62,10 +64,10 @@ class Evidence:
 
 
 def gather_evidence(facts: Facts) -> tuple[Evidence, ...]:
-    """All voters of the last known membership, the ones with the newest logs first.
+    """Return all known voters, most up-to-date log first.
 
-    A log with a higher last term is newer, even if it is shorter: Raft's own rule for votes. If two logs are
-    equal, a voter that the newest membership still names comes first.
+    Logs are compared as in a Raft election: by last term, then by length. Ties go to voters that
+    are in the newest membership.
     """
     named = {member.id for member in logged_voters(facts)}
     found = []
@@ -79,75 +81,78 @@ def gather_evidence(facts: Facts) -> tuple[Evidence, ...]:
     return tuple(
         sorted(
             found,
-            key=lambda one: (-one.term, -one.last_index, one.member_id not in named, one.member_id),
+            key=lambda entry: (
+                -entry.term,
+                -entry.last_index,
+                entry.member_id not in named,
+                entry.member_id,
+            ),
         )
     )
 
 
 def propose_survivor(facts: Facts) -> str:
-    """The pod whose data should be kept; '' while the majority is not lost, or when no voter answers."""
+    """Return the best survivor's pod name, or '' if the majority is not lost or no voter is reachable."""
     if facts.state.ensemble is not None or not majority_is_lost(facts):
         return ""
-    return next((one.pod for one in gather_evidence(facts) if one.reachable), "")
+    return next((entry.pod for entry in gather_evidence(facts) if entry.reachable), "")
 
 
 def accept_recovered(facts: Facts) -> Plan | None:
-    """The recovered ensemble has a leader: from now on it is this cluster's ensemble."""
+    """Record the recovered ensemble as this cluster's once it has a leader."""
     bootstrap, ensemble = facts.state.bootstrap, facts.state.ensemble
     if bootstrap is None or bootstrap.order is None or ensemble is None:
         return None
     order = bootstrap.order
-    is_the_one = ensemble.recovery_epoch == order.epoch and any(
+    is_recovered = ensemble.recovery_epoch == order.epoch and any(
         member.address == order.survivor for member in ensemble.members
     )
-    if not is_the_one or bootstrap.cluster_id == ensemble.cluster_id:
+    if not is_recovered or bootstrap.cluster_id == ensemble.cluster_id:
         return None
     return act(
         CloseBootstrap(ensemble.cluster_id, bootstrap.resource_version, order.text),
         "Recovered",
-        f"recovery {order.epoch} is done: {order.pod} leads ensemble {ensemble.cluster_id}; "
-        "the other pods join it with empty disks",
+        f"recovery {order.epoch} is complete: {order.pod} leads ensemble {ensemble.cluster_id}, "
+        "and the other pods will rejoin with empty state",
         order.pod,
     )
 
 
 def force_recovery(facts: Facts) -> Plan | None:
-    """Starts a recovery that a person has requested, and continues one that was started."""
+    """Start a requested recovery, or continue one that is in progress."""
     force, order = facts.desired.force_quorum, facts.order
     last = max(facts.recovered_epoch, order.epoch if order else 0)
     if force is not None and force.epoch > last and facts.cluster_id:
-        plan = _answer(facts)
+        plan = _handle_request(facts)
         if plan is not None and plan.action is not None:
             return plan
     else:
         plan = None
     if order is not None and facts.recovered_epoch < order.epoch:
         return _continue_recovery(facts, order)
-    return plan or _fence_latecomers(facts)
+    return plan or _fence_stale_members(facts)
 
 
-# ---- asked for -------------------------------------------------------------------------------------
+# ---- starting a recovery ---------------------------------------------------------------------------
 
 
-def _answer(facts: Facts) -> Plan | None:
+def _handle_request(facts: Facts) -> Plan | None:
     force, bootstrap = facts.desired.force_quorum, facts.state.bootstrap
     if force is None or bootstrap is None or facts.state.ensemble is not None:
         return None
     if not force.acknowledged:
-        return _refuse("the loss is not acknowledged: acknowledgeDataLoss has to be true")
+        return _reject("acknowledgeDataLoss must be true")
     if not majority_is_lost(facts):
-        return _refuse(
-            "a majority of the voters can still come back, and with it everything that was acknowledged"
-        )
+        return _reject("a majority of the voters can still come back without data loss")
     survivor = force.survivor or propose_survivor(facts)
     if not survivor:
-        return _refuse(
-            "no voter runs with its data, so none can be asked; the operator tries again. "
-            "If all disks are lost, restore a backup into a new cluster"
+        return _reject(
+            "no voter with intact data is reachable; the operator will keep trying. If all "
+            "disks are lost, restore a backup into a new cluster"
         )
-    if survivor not in {one.pod for one in gather_evidence(facts) if one.reachable}:
-        return _refuse(
-            f"{survivor} does not answer with its data; the survivor must be a voter that does"
+    if survivor not in {entry.pod for entry in gather_evidence(facts) if entry.reachable}:
+        return _reject(
+            f"the survivor must be a reachable voter with intact data, and {survivor} is not"
         )
     state = facts.state
     return act(
@@ -160,40 +165,39 @@ def _answer(facts: Facts) -> Plan | None:
             bootstrap.resource_version,
         ),
         "StartingRecovery",
-        f"recovery {force.epoch}: the data of {survivor} are kept; writes that "
-        "it does not have are lost",
+        f"recovery {force.epoch}: keeping the data of {survivor}; any writes that it does not have are lost",
         survivor,
     )
 
 
-def _refuse(why: str) -> Plan:
-    return wait("RecoveryRejected", f"recovery.forceQuorum is refused: {why}")
+def _reject(why: str) -> Plan:
+    return wait("RecoveryRejected", f"recovery.forceQuorum rejected: {why}")
 
 
-# ---- ordered ---------------------------------------------------------------------------------------
+# ---- completing a recovery -------------------------------------------------------------------------
 
 
 def _continue_recovery(facts: Facts, order: RecoveryOrder) -> Plan | None:
-    """Restarts every pod, the survivor last. When it leads, no member of the old ensemble can vote any more."""
+    """Restart every pod, the survivor last, so that no old member can vote once it leads."""
     pods = sorted(facts.state.pods, key=lambda pod: (pod.name == order.pod, pod.name))
     for pod in pods:
-        if pod.name == order.pod and (leaving := _still_old(facts, order)):
+        if pod.name == order.pod and (leaving := _terminating_old_members(facts, order)):
             return wait(
                 "Recovering",
-                f"recovery {order.epoch}: waiting until {', '.join(leaving)} stopped",
+                f"recovery {order.epoch}: waiting for {', '.join(leaving)} to stop",
                 target=order.pod,
                 recheck_ms=RECHECK_MS,
             )
         if _must_restart(facts, order, pod):
             role = (
-                "and its data become the ensemble"
+                "to start the new ensemble from its data"
                 if pod.name == order.pod
-                else "and sets its old data aside"
+                else "to set its old data aside"
             )
             return act(
                 DeletePod(pod.name, pod.uid),
                 "Recovering",
-                f"recovery {order.epoch}: {pod.name} is restarted, {role}",
+                f"recovery {order.epoch}: restarting {pod.name} {role}",
                 pod.name,
             )
     if facts.state.ensemble is not None:
@@ -202,25 +206,26 @@ def _continue_recovery(facts: Facts, order: RecoveryOrder) -> Plan | None:
 
 
 def _must_restart(facts: Facts, order: RecoveryOrder, pod: Pod) -> bool:
-    """Whether the pod runs without knowing of the recovery.
+    """Return whether the pod is running without having applied the recovery order.
 
-    Its own answer says so. If it does not answer, it counts when the pod was started. A survivor that still
-    reads its data reports the old epoch until it has finished; one with damaged data does so for ever.
+    Use the epoch that the node reports or, if it does not respond, whether the pod predates the
+    order. A survivor reports the old epoch while it loads its data, and indefinitely if the data is
+    corrupt.
     """
     bootstrap, node = facts.state.bootstrap, pod.node
-    was_there = bootstrap is not None and pod.uid in bootstrap.outdated_pods
+    predates_order = bootstrap is not None and pod.uid in bootstrap.outdated_pods
     if pod.terminating:
         return False
     if node is None or node.state == "starting":
-        return was_there
+        return predates_order
     if node.recovery_epoch >= order.epoch:
         return False
-    is_at_work = pod.name == order.pod and (node.role == "starting" or bool(node.corruption))
-    return was_there or not is_at_work
+    is_recovering = pod.name == order.pod and (node.role == "starting" or bool(node.corruption))
+    return predates_order or not is_recovering
 
 
-def _still_old(facts: Facts, order: RecoveryOrder) -> tuple[str, ...]:
-    """Pods that are terminating and still answer as members of the old ensemble."""
+def _terminating_old_members(facts: Facts, order: RecoveryOrder) -> tuple[str, ...]:
+    """Return the terminating pods that still respond as members of the old ensemble."""
     return tuple(
         pod.name
         for pod in facts.state.pods
@@ -238,31 +243,31 @@ def _explain_survivor(facts: Facts, order: RecoveryOrder) -> Plan:
         why = node.corruption or "its disk is empty"
         return wait(
             "RecoveryStalled",
-            f"recovery {order.epoch}: the data of {order.pod} cannot be used: {why}; raise the epoch "
-            "and name another survivor, or restore a backup into a new cluster",
+            f"recovery {order.epoch}: the data of {order.pod} cannot be used: {why}; increment "
+            "the epoch and choose another survivor, or restore a backup into a new cluster",
             target=order.pod,
         )
     return wait(
         "Recovering",
-        f"recovery {order.epoch}: {order.pod} starts the new ensemble: "
-        f"{why_unavailable(facts, pod) or 'it reads its data'}",
+        f"recovery {order.epoch}: {order.pod} is starting the new ensemble: "
+        f"{why_unavailable(facts, pod) or 'loading its data'}",
         target=order.pod,
         recheck_ms=RECHECK_MS,
     )
 
 
-def _fence_latecomers(facts: Facts) -> Plan | None:
-    """Restarts a pod that comes back much later as a member of the old ensemble. It then sets its data aside."""
+def _fence_stale_members(facts: Facts) -> Plan | None:
+    """Restart a pod that reappears as a member of the old ensemble, so that it sets its data aside."""
     ensemble, order = facts.state.ensemble, facts.order
     if ensemble is None or order is None or ensemble.recovery_epoch < order.epoch:
         return None
     for pod in facts.state.pods:
         node = pod.node
-        # If the leader hears the member, the observed state of its pod is out of date.
-        is_heard = any(member.active for member in ensemble.at(pod.name))
+        # If the member is in contact with the leader, our observation of its pod is stale.
+        in_contact = any(member.active for member in ensemble.at(pod.name))
         if (
             node is not None
-            and not is_heard
+            and not in_contact
             and not pod.terminating
             and node.state == "member"
             and node.cluster_id != ensemble.cluster_id
@@ -271,8 +276,8 @@ def _fence_latecomers(facts: Facts) -> Plan | None:
             return act(
                 DeletePod(pod.name, pod.uid),
                 "Recovering",
-                f"{pod.name} belongs to ensemble {node.cluster_id}, which was replaced by recovery "
-                f"{order.epoch}; it is restarted and sets its data aside",
+                f"restarting {pod.name} to set its data aside: it belongs to ensemble "
+                f"{node.cluster_id}, which was replaced by recovery {order.epoch}",
                 pod.name,
             )
     return None

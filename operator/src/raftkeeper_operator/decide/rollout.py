@@ -1,20 +1,20 @@
-"""Restarts pods that have an old template, one at a time: broken pods first, then followers, the leader last.
+"""Rolling restart of outdated pods: broken pods first, then followers, and the leader last.
 
-The problem: each restart takes away a voter, and the restart of the leader also costs an election. Kubernetes'
-own RollingUpdate does not help. It restarts the pods of a StatefulSet by their number, whoever leads, and goes on
-when the restarted pod is ready, even if another member is down. With a StatefulSet for each zone, it would restart
-one pod in every zone at the same time.
+Each restart takes down a voter, and restarting the leader also causes an election. The
+RollingUpdate strategy is unsuitable: it goes by ordinal regardless of who leads, proceeds even if
+another member is down, and with one StatefulSet per zone would restart a pod in every zone
+concurrently.
 
-So the StatefulSets have the strategy OnDelete: they get the new template (`target_template.py`), and this file
-decides when each pod is restarted:
+The StatefulSets therefore use OnDelete. `target_template.py` updates their template, and this
+module decides when to restart each pod:
 
-    broken pods ──► followers, zone by zone ──► another member becomes leader ──► the old leader
+    broken pods ──► followers, zone by zone ──► leadership transfer ──► the former leader
 
-A restarted pod must be healthy for a while before the next one is restarted. A pod that serves no clients can be
-deleted at once. For all others the disruption check and the Eviction API are asked. The order is computed anew
-in every step, because leadership may move by itself.
+A restarted pod must stay healthy for `minHealthySeconds` before the next restart. A pod that serves
+no clients is deleted immediately; all others go through the disruption check and the Eviction API.
+The order is recomputed in every reconcile, because leadership can change at any time.
 
-A rollback is no special case. It changes the target, and the same steps lead there.
+A rollback is an ordinary rollout to a different target revision.
 """
 
 from collections.abc import Sequence
@@ -35,12 +35,11 @@ from raftkeeper_operator.observe.ensemble import Ensemble, Member
 from raftkeeper_operator.observe.observed_state import Pod
 
 LEADERLESS_PATIENCE_MS = 60_000
-"""If there was no leader for this long and no pod is ready, a restart does no harm. Elections and slow starts
-take much less time."""
+"""Time without a leader or a ready pod after which restarts are safe. Far longer than an election or startup."""
 
 
 def roll_out(facts: Facts) -> Plan | None:
-    """One step of the rollout."""
+    """Return the next step of the rollout."""
     target = target_revision(facts)
     stateful_sets = {
         stateful_set.name: stateful_set.revision for stateful_set in facts.state.stateful_sets
@@ -56,12 +55,12 @@ def roll_out(facts: Facts) -> Plan | None:
         names = ", ".join(pod.name for pod in outdated)
         return wait(
             "UpgradePaused",
-            f"{names} have an old template, and upgrade.strategy is {facts.desired.strategy}",
+            f"{names} are outdated, and upgrade.strategy is {facts.desired.strategy}",
         )
-    if refusal := refuse_version(facts, target):
-        return refusal
+    if rejection := refuse_version(facts, target):
+        return rejection
     if why := why_unprepared(facts):
-        return wait("ObjectMissing", f"no pod is restarted: {why}")
+        return wait("ObjectMissing", f"rollout is blocked: {why}")
     if facts.terminating is not None:
         return wait("PodTerminating", f"{facts.terminating.name} is stopping")
     ensemble = facts.state.ensemble
@@ -69,7 +68,7 @@ def roll_out(facts: Facts) -> Plan | None:
         return _without_leader(facts, outdated, target)
     if (skewed := incompatible_new_pod(facts)) is not None:
         pod, why = skewed
-        return wait("VersionSkew", f"no other pod is restarted: {pod.name}: {why}", target=pod.name)
+        return wait("VersionSkew", f"rollout is blocked by {pod.name}: {why}", target=pod.name)
     return _with_leader(facts, ensemble, outdated, target)
 
 
@@ -77,23 +76,19 @@ def roll_out(facts: Facts) -> Plan | None:
 
 
 def _without_leader(facts: Facts, outdated: list[Pod], target: str) -> Plan | None:
-    """Replaces pods that do not run, one after the other. Pods that run are replaced only when no pod serves
-    anybody.
-    """
+    """Replace pods that are not running, one at a time. Replace running pods only if none is serving."""
     for pod in facts.state.pods:
-        young = facts.state.now_ms - pod.created_ms < facts.desired.progress_deadline_ms
-        if pod.revision == target and not pod.running and young:
+        within_deadline = facts.state.now_ms - pod.created_ms < facts.desired.progress_deadline_ms
+        if pod.revision == target and not pod.running and within_deadline:
             return wait("WaitingForPod", f"{pod.name} is starting", target=pod.name)
     for pod in outdated:
         if not pod.running:
-            return _replace_broken(pod, "it does not run")
+            return _replace_broken(pod, "it is not running")
     since_ms = facts.state.previous.leaderless_since_ms
-    nobody_ready = not any(pod.ready for pod in facts.state.pods)
-    patient = since_ms and facts.state.now_ms - since_ms >= LEADERLESS_PATIENCE_MS
-    if nobody_ready and patient:
-        return _replace_broken(
-            outdated[0], "there is no leader and no pod is ready, so it does no harm"
-        )
+    none_ready = not any(pod.ready for pod in facts.state.pods)
+    timed_out = since_ms and facts.state.now_ms - since_ms >= LEADERLESS_PATIENCE_MS
+    if none_ready and timed_out:
+        return _replace_broken(outdated[0], "there is no leader and no pod is ready")
     return None
 
 
@@ -101,7 +96,8 @@ def _replace_broken(pod: Pod, why: str) -> Plan:
     return act(
         DeletePod(pod.name, pod.uid),
         "ReplacingBrokenPod",
-        f"{pod.name} gets the new template: {why}" + (f" ({pod.trouble})" if pod.trouble else ""),
+        f"recreating {pod.name} with the new template: {why}"
+        + (f" ({pod.trouble})" if pod.trouble else ""),
         pod.name,
     )
 
@@ -111,25 +107,25 @@ def _replace_broken(pod: Pod, why: str) -> Plan:
 
 def _with_leader(facts: Facts, ensemble: Ensemble, outdated: list[Pod], target: str) -> Plan:
     if unsettled := _unsettled(facts, ensemble, target):
-        trouble = f"; it does not run: {unsettled.trouble}" if unsettled.trouble else ""
+        trouble = f"; it is not running: {unsettled.trouble}" if unsettled.trouble else ""
         return wait(
             "WaitingForPod",
             f"{unsettled.name} was restarted and must be healthy for "
-            f"{facts.desired.min_healthy_ms // 1000} s before the next one is restarted{trouble}",
+            f"{facts.desired.min_healthy_ms // 1000}s before the next restart{trouble}",
             f"{unsettled.name} must be healthy",
             target=unsettled.name,
             recheck_ms=1_000,
         )
     if broken := [pod for pod in outdated if _is_broken(ensemble, pod)]:
-        why = "it does not run" if not broken[0].running else "it is no member"
+        why = "it is not running" if not broken[0].running else "it is not a member"
         return _replace_broken(broken[0], why)
     by_pod = [(pod, member) for pod in outdated if (member := _member_of(ensemble, pod))]
     if not by_pod:
-        why = "a change of the membership is not committed"
+        why = "a membership change is not committed"
         return _blocked(outdated[0], (why,))
-    unwell = [(pod, member) for pod, member in by_pod if not facts.healthy(member)]
-    if unwell:
-        return _restart_unwell(facts, ensemble, *unwell[0])
+    unhealthy = [(pod, member) for pod, member in by_pod if not facts.healthy(member)]
+    if unhealthy:
+        return _restart_unhealthy(facts, ensemble, *unhealthy[0])
     followers = [(pod, member) for pod, member in by_pod if member.id != ensemble.leader_id]
     if followers:
         return _restart_follower(facts, ensemble, followers)
@@ -137,10 +133,10 @@ def _with_leader(facts: Facts, ensemble: Ensemble, outdated: list[Pod], target: 
 
 
 def _is_broken(ensemble: Ensemble, pod: Pod) -> bool:
-    """Whether the pod can be deleted without harm. If the leader hears the member it runs, even if the observed
-    state says otherwise.
+    """Return whether the pod can be deleted without affecting the ensemble.
 
-    A removed member counts until its removal is committed, because its vote may be needed for that.
+    A member in contact with the leader is running, whatever its pod's observed state. A removed
+    member is still needed until its removal commits, because that may require its vote.
     """
     member = _member_of(ensemble, pod)
     if member is None:
@@ -149,11 +145,10 @@ def _is_broken(ensemble: Ensemble, pod: Pod) -> bool:
 
 
 def _unsettled(facts: Facts, ensemble: Ensemble, target: str) -> Pod | None:
-    """A pod that was restarted and has not been healthy for long enough. Nodes that wait to be added are left
-    out.
+    """Return a restarted member pod that has not yet been healthy for `minHealthySeconds`.
 
-    A pod with an older template counts as well if it has just become ready: the spec may have changed since. A
-    drained pod was healthy before, and is not ready because it was asked not to be.
+    An outdated pod that has just become ready also counts, since the spec may have changed after
+    its restart. A draining pod does not, because it is unready on purpose.
     """
     for pod in facts.state.pods:
         drained = pod.node is not None and pod.node.draining and not pod.ready
@@ -169,22 +164,22 @@ def _unsettled(facts: Facts, ensemble: Ensemble, target: str) -> Pod | None:
 
 
 def _member_of(ensemble: Ensemble, pod: Pod) -> Member | None:
-    """The member that this pod runs: by the pod's answer, or by its name before it answers."""
+    """Return the pod's member, by the ID that the node reports, or by pod name while it is starting."""
     if pod.node is not None and pod.node.state != "starting":
         return ensemble.member(pod.node.member_id)
     return next(iter(ensemble.at(pod.name)), None)
 
 
-def _restart_unwell(facts: Facts, ensemble: Ensemble, pod: Pod, member: Member) -> Plan:
-    """The pod runs but is not healthy. It may still vote, so the others must be a majority without it."""
+def _restart_unhealthy(facts: Facts, ensemble: Ensemble, pod: Pod, member: Member) -> Plan:
+    """Restart a running but unhealthy pod. It may still vote, so the others must form a majority."""
     blockers = list(change_blockers(ensemble))
     others = [voter for voter in ensemble.voters if voter != member]
     if member.votes and facts.count_healthy(others) < quorum(len(ensemble.voters)):
-        blockers.append("the others are no majority without it")
+        blockers.append("the other voters do not form a majority without it")
     if blockers:
         return wait(
             "DisruptionBlocked",
-            f"{pod.name} is not healthy and has an old template, but {blockers[0]}",
+            f"{pod.name} is unhealthy and outdated, but {blockers[0]}",
             *blockers,
             target=pod.name,
         )
@@ -193,7 +188,7 @@ def _restart_unwell(facts: Facts, ensemble: Ensemble, pod: Pod, member: Member) 
     return act(
         EvictPod(pod.name, pod.uid),
         "RestartingPod",
-        f"{pod.name} is not healthy and gets the new template first",
+        f"restarting {pod.name} first, because it is unhealthy and outdated",
         pod.name,
     )
 
@@ -201,7 +196,7 @@ def _restart_unwell(facts: Facts, ensemble: Ensemble, pod: Pod, member: Member) 
 def _restart_follower(
     facts: Facts, ensemble: Ensemble, followers: list[tuple[Pod, Member]]
 ) -> Plan:
-    """Zone by zone, so that the new template is tried in one whole zone before the next."""
+    """Restart the next follower, completing one zone before starting on the next."""
     pod, member = min(
         followers, key=lambda item: (item[1].votes, item[0].stateful_set, -item[0].ordinal)
     )
@@ -210,7 +205,7 @@ def _restart_follower(
     return act(
         EvictPod(pod.name, pod.uid),
         "RestartingPod",
-        f"{pod.name} gets the new template; every other voter is healthy",
+        f"restarting {pod.name} with the new template; all other voters are healthy",
         pod.name,
     )
 
@@ -218,10 +213,9 @@ def _restart_follower(
 def _restart_leader(
     facts: Facts, ensemble: Ensemble, pod: Pod, leader: Member, target: str
 ) -> Plan:
-    """All other pods have the new template. The only voter of a cluster is restarted without a transfer: there
-    is nobody else.
+    """Transfer leadership away from the last outdated pod, or restart it directly if it is the only voter.
 
-    Voters that will be removed do not take over, because they would have to hand over again at once.
+    Voters that are due for removal are not candidates, because they would have to transfer again.
     """
     if blockers := disruption_blockers(facts, ensemble, leader):
         return _blocked(pod, blockers)
@@ -244,14 +238,14 @@ def _restart_leader(
 def transfer_leadership(
     facts: Facts, ensemble: Ensemble, pod: Pod, leader: Member, candidates: Sequence[Member]
 ) -> Plan:
-    """Transfers leadership to the best of the candidates. The pod is restarted when another member leads."""
+    """Transfer leadership to the best candidate, so that the pod can be restarted."""
     new_leader = best_new_leader(facts, ensemble, lambda member: member in candidates)
     if new_leader is None:
         return _blocked(pod, ("it is the leader, and no other voter can take over",))
     return act(
         TransferLeadership(leader.id, new_leader.id, ensemble.term),
         "TransferringLeadership",
-        f"{pod.name} has an old template and leads; {new_leader.pod} takes over",
+        f"transferring leadership from outdated pod {pod.name} to {new_leader.pod}",
         pod.name,
     )
 
@@ -259,7 +253,7 @@ def transfer_leadership(
 def _blocked(pod: Pod, blockers: tuple[str, ...]) -> Plan:
     return wait(
         "DisruptionBlocked",
-        f"{pod.name} has an old template and may not be restarted now: {blockers[0]}",
+        f"{pod.name} is outdated but cannot be restarted now: {blockers[0]}",
         *blockers,
         target=pod.name,
         recheck_ms=1_000,

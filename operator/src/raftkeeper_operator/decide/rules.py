@@ -1,33 +1,35 @@
-"""The decision: from the observed state to one plan. The order of the rules is their priority.
+"""The decision function, which maps the observed state to one plan by evaluating rules in priority order.
 
-The problem: a cluster needs several things at the same time. A disk is lost, a certificate expires soon, and a
-person has just asked for five members and a new version. Each of these takes many steps, and two of them
-together can take down the majority. Why the obvious ways fail:
+A cluster can need several things at the same time: a disk is lost, a certificate is expiring, and a
+user has asked for five members and a new version. Each takes many steps, and two of them together
+can break quorum. The obvious designs fail:
 
--   A controller for each concern, side by side. Each is right, and together they restart one member while
-    another one is being replaced.
--   A workflow that remembers its step ("scaling up, step 3 of 7"). The operator may stop after any step, nodes
-    fail, and people change the spec. Then what it remembers is wrong.
--   One list in which the first unfinished thing stops all others. A pod that cannot start, because its image
-    does not exist, would keep certificates from being renewed.
+-   Independent controllers per concern can restart one member while another is being replaced.
+-   A workflow with stored progress ("scaling up, step 3 of 7") goes stale when the operator
+  crashes, a node
+    fails or the spec changes.
+-   A strict list in which the first unfinished item blocks the rest lets a pod with a bad image
+  block
+    certificate renewal.
 
-So every decision starts from the beginning, and leads to at most one action. After it everything is observed
-again:
+Instead, every decision starts from scratch and yields at most one action, after which the state is
+observed again:
 
-    rule 1    nothing to do                           ─► ask the next rule
-    rule 2    has to wait for a pod                   ─► keep this plan, ask the next rule
-    rule 3    has an action, which is in back-off     ─► keep this plan, ask the next rule
-    rule 4    has an action                           ─► this is the decision
+    rule 1    nothing to do               ─► try the next rule
+    rule 2    waiting for a pod           ─► remember this plan, try the next rule
+    rule 3    its action is in backoff    ─► remember this plan, try the next rule
+    rule 4    has an action               ─► this is the decision
 
-If no rule has an action, the decision is the first plan that waits, or else the first one in back-off. Nothing
-is remembered between two decisions: the rules see in the observed state what is half done, and finish it.
+If no rule has an action, the result is the first waiting plan, or else the first one in backoff. No
+state is kept between decisions: the rules detect partially completed work in the observed state and
+finish it.
 
-Some rules are exclusive. While one of them has a plan, no other rule is asked: for instance, nothing else may
-happen to a cluster that is paused, or whose ensemble does not exist yet.
+Some rules are exclusive: if one returns a plan, no other rule runs. For example, nothing else may
+happen to a cluster that is paused or not yet bootstrapped.
 
-Two things follow for each rule. It must not rely on an earlier rule having done its work, because that one may
-wait or be in back-off. And if it concerns several objects, it returns the first one that is possible
-(`Facts.first_possible`).
+This has two consequences for a rule. It must not assume that an earlier rule has completed, because
+that rule may be waiting or in backoff. And if it handles several objects, it must return the first
+action that is not in backoff (see `Facts.first_possible`).
 """
 
 from collections.abc import Callable
@@ -77,10 +79,10 @@ Rule: TypeAlias = Callable[[Facts], Plan | None]
 
 
 def pause(facts: Facts) -> Plan | None:
-    """A person has taken over."""
+    """Block all further rules while spec.paused is set."""
     if not facts.desired.paused:
         return None
-    return wait("Paused", "spec.paused is set: the operator watches and changes nothing")
+    return wait("Paused", "spec.paused is set: the operator makes no changes")
 
 
 EXCLUSIVE: tuple[Rule, ...] = (
@@ -94,25 +96,25 @@ EXCLUSIVE: tuple[Rule, ...] = (
     bootstrap_ensemble,
     hibernate,
 )
-"""If one of these has a plan, that is the plan."""
+"""Rules whose plan, even a waiting one, ends the evaluation."""
 
 RULES: tuple[Rule, ...] = (
-    # Without these nothing else can be seen.
+    # Members cannot be observed until their pods exist.
     create_stateful_sets,
     wake,
     adopt_volumes,
     force_recovery,
     explain_leaderless,
-    # Finish what was started, and repair.
+    # Finish changes in progress, then repair.
     finish_learners,
     shrink_stateful_sets,
     repair_lost_volumes,
     wipe_removed,
     give_up_lost_disks,
     keep_budget,
-    # No change that somebody has asked for may delay the renewal of a certificate.
+    # User-requested changes must not delay certificate renewal.
     renew_certificates,
-    # Changes that somebody has asked for. Templates come last, because their pods need the objects.
+    # User-requested changes. Templates come last, because pods depend on the supporting objects.
     answer_transfer_request,
     undrain_members,
     scale,
@@ -123,7 +125,7 @@ RULES: tuple[Rule, ...] = (
     answer_rollout_restart,
     set_pod_templates,
     roll_out,
-    # These can wait.
+    # Low-priority work.
     retry_unscheduled,
     retire_volumes,
     delete_empty_stateful_sets,
@@ -133,11 +135,11 @@ RULES: tuple[Rule, ...] = (
     move_leader,
     explain_rollback,
 )
-"""The first plan with an action is taken; if there is none, the first one that waits."""
+"""Non-exclusive rules, in priority order. The first action wins, or else the first waiting plan."""
 
 
 def decide(state: ObservedState) -> Plan:
-    """What to do next, and why."""
+    """Return the next plan for a cluster."""
     facts = Facts(state)
     for rule in EXCLUSIVE:
         if plan := rule(facts):
@@ -152,4 +154,4 @@ def decide(state: ObservedState) -> Plan:
             backed_off = backed_off or wait_for_back_off(plan, back_off)
         else:
             waiting = waiting or plan
-    return waiting or backed_off or Plan(None, "Reconciled", "everything is as the spec has it")
+    return waiting or backed_off or Plan(None, "Reconciled", "the cluster matches its spec")

@@ -1,8 +1,8 @@
-"""Brings the members to the number and the zones of the spec, one at a time.
+"""Rules that converge the number and zones of members to the spec, one member at a time.
 
-Scaling up, scaling down, moving to another zone and leaving one all consist of two steps: fill a missing slot,
-and remove a member from an extra one. Their order keeps the number of voters between the old and the new one,
-or one above.
+Scaling and moving between zones are both made of two operations: filling a missing slot and
+emptying an extra one. They are ordered so that the voter count stays between the old and new sizes,
+or at most one above.
 """
 
 from collections import Counter
@@ -30,13 +30,12 @@ from raftkeeper_operator.observe.desired_state import WhenScaled
 from raftkeeper_operator.observe.ensemble import Ensemble, Member
 from raftkeeper_operator.observe.observed_state import Pod
 
-DRAIN_PATIENCE_MS = 20_000
-"""How long a member that will be removed waits for its clients to leave. The remaining connections are closed
-when its pod stops; these clients reconnect."""
+DRAIN_TIMEOUT_MS = 20_000
+"""Maximum wait for clients to leave a draining member. Remaining clients reconnect when its pod stops."""
 
 
 def scale(facts: Facts) -> Plan | None:
-    """One step towards the wanted slots. Nothing starts while a learner is catching up."""
+    """Take one step toward the desired slots, unless a learner is still catching up."""
     ensemble = facts.settled
     if ensemble is None or len(ensemble.voters) < len(ensemble.members):
         return None
@@ -51,7 +50,7 @@ def scale(facts: Facts) -> Plan | None:
     return None
 
 
-# ---- more ------------------------------------------------------------------------------------------
+# ---- scaling up ------------------------------------------------------------------------------------
 
 
 def _grow(
@@ -60,22 +59,22 @@ def _grow(
     occupied: dict[Slot, tuple[Member, ...]],
     missing: list[Slot],
 ) -> Plan | None:
-    """Fills a missing slot: first of the StatefulSet with the fewest members, and slots that have a pod first.
+    """Fill a missing slot, preferring slots that have a pod and then the smallest StatefulSet.
 
-    A slot that a retained volume blocks does not keep the others from being filled.
+    A slot that is blocked by a retained volume does not block other StatefulSets.
     """
-    taken = {slot: one for slot in missing if (one := retained_at(facts, ensemble, slot))}
-    # A StatefulSet creates its pods in order, so the slots behind a blocked one have to wait too.
+    blocked = {slot: volume for slot in missing if (volume := retained_at(facts, ensemble, slot))}
+    # A StatefulSet creates pods in order, so slots after a blocked one must wait too.
     first = {
-        slot.stateful_set: slot.ordinal for slot in reversed(taken) if facts.pod_at(slot) is None
+        slot.stateful_set: slot.ordinal for slot in reversed(blocked) if facts.pod_at(slot) is None
     }
     missing = [
         slot
         for slot in missing
-        if slot not in taken and slot.ordinal < first.get(slot.stateful_set, slot.ordinal + 1)
+        if slot not in blocked and slot.ordinal < first.get(slot.stateful_set, slot.ordinal + 1)
     ]
     if not missing:
-        slot, volume = next(iter(taken.items()))
+        slot, volume = next(iter(blocked.items()))
         return explain_retained(slot, volume)
     member_counts = Counter(slot.stateful_set for slot in occupied)
     missing = sorted(
@@ -96,7 +95,7 @@ def _fill(facts: Facts, ensemble: Ensemble, slot: Slot) -> Plan | None:
         return _join(facts, ensemble, slot, pod)
     stateful_set = facts.state.stateful_set(slot.stateful_set)
     if stateful_set is None or stateful_set.replicas > slot.ordinal:
-        return wait("PodMissing", f"{slot.pod} is not there yet", target=slot.pod)
+        return wait("PodMissing", f"{slot.pod} does not exist yet", target=slot.pod)
     for volume in facts.volumes_at(slot):
         if volume.terminating:
             return wait(
@@ -105,14 +104,14 @@ def _fill(facts: Facts, ensemble: Ensemble, slot: Slot) -> Plan | None:
         if not facts.volume_is_free(volume, ensemble):
             return wait(
                 "VolumeInUse",
-                f"volume {volume.name} holds member {volume.member_id}, and {slot.pod} needs its name",
+                f"volume {volume.name} is needed for {slot.pod} but still holds member {volume.member_id}",
                 target=slot.pod,
             )
         if facts.desired.when_scaled is WhenScaled.RETAIN:
-            # This volume has no member: slots with a member's volume were left out above. It is adopted. If it
-            # holds data of another ensemble, the pod will report that.
+            # Adopt this volume: it has no member, since those slots were filtered out above. If it
+            # holds another ensemble's data, the pod will report that.
             if volume.retired_ms:
-                why = f"{volume.name} was retained, belongs to no member, and is used by {slot.pod}"
+                why = f"adopting retained volume {volume.name} for {slot.pod}; it belongs to no member"
                 return act(
                     AdoptVolume(volume.name, volume.uid), "AdoptingVolumes", why, volume.name
                 )
@@ -120,7 +119,7 @@ def _fill(facts: Facts, ensemble: Ensemble, slot: Slot) -> Plan | None:
         return act(
             DeleteVolume(volume.name, volume.uid),
             "ReplacingVolume",
-            f"{slot.pod} starts with an empty disk; its old volume {volume.name} is deleted",
+            f"deleting old volume {volume.name}, so that {slot.pod} starts with an empty disk",
             volume.name,
         )
     return act(
@@ -128,7 +127,7 @@ def _fill(facts: Facts, ensemble: Ensemble, slot: Slot) -> Plan | None:
             stateful_set.name, stateful_set.replicas + 1, stateful_set.resource_version
         ),
         "ScalingUp",
-        f"{len(ensemble.voters)} of {facts.desired.replicas} members; the next is {slot.pod}",
+        f"{len(ensemble.voters)} of {facts.desired.replicas} members; adding {slot.pod}",
         stateful_set.name,
     )
 
@@ -143,11 +142,11 @@ def _join(facts: Facts, ensemble: Ensemble, slot: Slot, pod: Pod) -> Plan | None
         return wait(
             "PodUnschedulable", f"{pod.name} cannot run: {facts.obstacle(pod)}", target=pod.name
         )
-    trouble = pod.trouble or (pod.node.reason if pod.node else "") or "it does not answer yet"
-    return wait("PodNotReady", f"{pod.name} is to be added: {trouble}", target=pod.name)
+    trouble = pod.trouble or (pod.node.reason if pod.node else "") or "it is not responding yet"
+    return wait("PodNotReady", f"waiting to add {pod.name}: {trouble}", target=pod.name)
 
 
-# ---- fewer -----------------------------------------------------------------------------------------
+# ---- scaling down ----------------------------------------------------------------------------------
 
 
 def _shrink(
@@ -156,23 +155,21 @@ def _shrink(
     occupied: dict[Slot, tuple[Member, ...]],
     extra: set[Slot],
 ) -> Plan:
-    """Removes a member that is not wanted: first those that are down, then those of the largest StatefulSet;
-    the leader last.
-    """
+    """Remove an extra member, preferring unhealthy members, then the largest StatefulSet, then followers."""
     member_counts = Counter(slot.stateful_set for slot in occupied)
-    tops = {slot.stateful_set: slot for slot in sorted(extra, key=lambda slot: slot.ordinal)}
-    choice = []
-    for slot in tops.values():
+    highest = {slot.stateful_set: slot for slot in sorted(extra, key=lambda slot: slot.ordinal)}
+    candidates = []
+    for slot in highest.values():
         voter = next(member for member in occupied[slot] if member.votes)
         leads = voter.id == ensemble.leader_id
-        choice.append(
+        candidates.append(
             (
                 (facts.healthy(voter), -member_counts[slot.stateful_set], leads, slot.pod),
                 slot,
                 voter,
             )
         )
-    _, slot, voter = min(choice, key=lambda item: item[0])
+    _, slot, voter = min(candidates, key=lambda item: item[0])
     if blockers := removal_blockers(facts, ensemble, voter):
         return wait(
             "MemberDown",
@@ -186,13 +183,11 @@ def _shrink(
 def remove_voter(
     facts: Facts, ensemble: Ensemble, slot: Slot, voter: Member, extra: set[Slot]
 ) -> Plan:
-    """Transfers leadership, drains the clients, and removes the member, each in its own step. The pod is
-    deleted after that.
-    """
+    """Return the next step in removing a voter: transfer leadership, drain clients, then remove the member."""
     if voter.id == ensemble.leader_id:
-        going = {facing.pod for facing in extra}
+        leaving = {extra_slot.pod for extra_slot in extra}
         new_leader = best_new_leader(
-            facts, ensemble, lambda member: member.pod not in going
+            facts, ensemble, lambda member: member.pod not in leaving
         ) or best_new_leader(facts, ensemble, lambda _: True)
         if new_leader is None:
             return wait(
@@ -201,7 +196,7 @@ def remove_voter(
         return act(
             TransferLeadership(voter.id, new_leader.id, ensemble.term),
             "TransferringLeadership",
-            f"{slot.pod} is the leader and will be removed; {new_leader.pod} takes over",
+            f"transferring leadership from {slot.pod}, which will be removed, to {new_leader.pod}",
             slot.pod,
         )
     pod = facts.pod_of(voter)
@@ -210,40 +205,40 @@ def remove_voter(
         return act(
             DrainMember(pod.name, pod.uid, voter.id),
             "Draining",
-            f"{pod.name} will be removed, and sends its {pod.node.clients} clients to the others",
+            f"draining {pod.node.clients} clients from {pod.name} before removing it",
             pod.name,
         )
-    if pod is not None and pod.node is not None and not _waited(facts):
-        # While the pod is ready, its Service sends clients to it, and the disruption budget counts it. If it
-        # were removed now, a drain could evict one of the last two voters.
+    if pod is not None and pod.node is not None and not _drain_timed_out(facts):
+        # A ready pod still receives clients and counts toward the PodDisruptionBudget. If its
+        # member were removed now, a node drain could evict one of the last two voters.
         left = f"{pod.node.clients} clients left" if pod.node.clients else ""
         left = left or ("not become unready yet" if pod.ready and pod.node.draining else "")
         if left:
             return wait(
                 "DrainingClients",
-                f"{pod.name} is drained and has {left}",
-                f"clients leave {pod.name}",
+                f"{pod.name} is draining and has {left}",
+                f"clients must disconnect from {pod.name}",
                 target=pod.name,
                 recheck_ms=1_000,
             )
     return act(
         RemoveMember(voter.id, ensemble.config_index),
         "ScalingDown",
-        f"member {voter.id} of {slot.pod} is removed; its pod is deleted afterwards",
+        f"removing member {voter.id} of {slot.pod}; its pod will be deleted next",
         slot.pod,
     )
 
 
-def _waited(facts: Facts) -> bool:
+def _drain_timed_out(facts: Facts) -> bool:
     previous = facts.state.previous
     return (
         previous.plan_reason == "DrainingClients"
-        and facts.state.now_ms - previous.plan_since_ms >= DRAIN_PATIENCE_MS
+        and facts.state.now_ms - previous.plan_since_ms >= DRAIN_TIMEOUT_MS
     )
 
 
 def undrain_members(facts: Facts) -> Plan | None:
-    """Lets drained members accept clients again, when a scale-down was cancelled."""
+    """Let drained members accept clients again after a scale-down is canceled."""
     for slot in facts.wanted_slots:
         pod = facts.pod_at(slot)
         if pod is None or pod.node is None or not pod.node.draining or pod.terminating:
@@ -251,7 +246,7 @@ def undrain_members(facts: Facts) -> Plan | None:
         return act(
             UndrainMember(pod.name, pod.uid, pod.node.member_id),
             "Undraining",
-            f"{pod.name} stays, and accepts clients again",
+            f"{pod.name} is no longer being removed and accepts clients again",
             pod.name,
         )
     return None
@@ -261,7 +256,7 @@ def undrain_members(facts: Facts) -> Plan | None:
 
 
 def shrink_stateful_sets(facts: Facts) -> Plan | None:
-    """Scales a StatefulSet down whose last pod is no member and is not wanted."""
+    """Scale down a StatefulSet whose last pod is neither a member nor required by the spec."""
     ensemble = facts.settled
     return facts.first_possible(_superfluous(facts, ensemble)) if ensemble is not None else None
 
@@ -278,13 +273,13 @@ def _superfluous(facts: Facts, ensemble: Ensemble) -> Iterator[Plan]:
                 stateful_set.name, stateful_set.replicas - 1, stateful_set.resource_version
             ),
             "ScalingDownStatefulSet",
-            f"{slot.pod} is no member any more; its pod is deleted",
+            f"deleting pod {slot.pod}, which is no longer a member",
             stateful_set.name,
         )
 
 
 def delete_empty_stateful_sets(facts: Facts) -> Plan | None:
-    """Deletes the StatefulSet of a zone that is not in the spec any more."""
+    """Delete the empty StatefulSet of a zone that was removed from the spec."""
     ensemble = facts.settled
     return (
         facts.first_possible(_empty_stateful_sets(facts, ensemble))
@@ -294,11 +289,11 @@ def delete_empty_stateful_sets(facts: Facts) -> Plan | None:
 
 
 def _empty_stateful_sets(facts: Facts, ensemble: Ensemble) -> Iterator[Plan]:
-    inhabited = {slot.stateful_set for slot in facts.members_by_slot(ensemble)}
+    in_use = {slot.stateful_set for slot in facts.members_by_slot(ensemble)}
     for stateful_set in facts.state.stateful_sets:
         if (
             stateful_set.name in facts.sizes
-            or stateful_set.name in inhabited
+            or stateful_set.name in in_use
             or stateful_set.replicas
             or stateful_set.deleting
         ):
@@ -308,6 +303,7 @@ def _empty_stateful_sets(facts: Facts, ensemble: Ensemble) -> Iterator[Plan]:
         yield act(
             DeleteStatefulSet(stateful_set.name, stateful_set.uid, stateful_set.resource_version),
             "DeletingStatefulSet",
-            f"zone {stateful_set.zone or 'of none'} is no longer in the spec, and {stateful_set.name} is empty",
+            f"deleting empty StatefulSet {stateful_set.name}, because zone "
+            f"{stateful_set.zone or '(none)'} is no longer in the spec",
             stateful_set.name,
         )

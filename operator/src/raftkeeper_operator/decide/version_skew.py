@@ -1,9 +1,9 @@
-"""Keeps members apart whose releases cannot work together, and releases away from logs that they cannot read.
+"""Version compatibility checks between members, and between a release and the data on disk.
 
-Each release has a *feature level*: it reads log and snapshots of this level and of lower ones. Members whose
-levels differ by one can work together. When all members support a higher level, the leader puts it in use, for
-ever. This is checked twice: for the version in the spec before anything is changed, and for the first pod with
-a new template by what it reports.
+Each release has a *feature level* and reads logs and snapshots up to that level. Members whose
+levels differ by at most one can interoperate. Once all members support a higher level, the leader
+activates it irreversibly. Compatibility is checked twice: against the version in the spec before
+the rollout, and against the level that the first updated pod reports.
 """
 
 import re
@@ -13,44 +13,44 @@ from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import Plan, wait
 from raftkeeper_operator.observe.observed_state import Pod
 
-LEVELS_APART_MAX: Final = 1
-"""Nodes refuse connections to nodes whose levels differ by more."""
+LEVEL_SKEW_MAX: Final = 1
+"""Maximum difference in feature level at which nodes still accept each other's connections."""
 VERSION: Final = re.compile(r"^v?(\d+)\.(\d+)\.\d+")
 
 
-def level_in_use(facts: Facts, but: str = "") -> int:
-    """The highest level that may have been written; 0 when it is not known. `but` is a pod that is not asked.
+def level_in_use(facts: Facts, excluding: str = "") -> int:
+    """Return the highest feature level that may have been written, or 0 if it is unknown.
 
-    Each node reports the level of the membership in its log. The status keeps it for times when no node
-    answers.
+    Each node, except the pod `excluding`, reports the level in its log. The status retains the
+    level for when no node responds.
     """
     state = facts.state
     nodes = {pod.name: pod.node for pod in state.pods if pod.node is not None}
-    told = [node.ensemble_feature_level for name, node in nodes.items() if name != but]
-    return max(state.previous.feature_level, *told, 0)
+    reported = [node.ensemble_feature_level for name, node in nodes.items() if name != excluding]
+    return max(state.previous.feature_level, *reported, 0)
 
 
 def why_incompatible(facts: Facts, pod: Pod) -> str:
-    """Why this pod's release cannot work with the others; '' when it can, or when its level is not known.
+    """Explain why the pod's release is incompatible, or return '' if it is compatible or its level is unknown.
 
-    It is compared with the leader, because a majority hears the leader. Without a leader it is compared with
-    the level in use: if two pods differ, nobody can say which of them is wrong.
+    The reference is the leader, which a majority can talk to. Without a leader it is the active
+    level, because a difference between two pods would not show which one is wrong.
     """
     level = pod.node.feature_level if pod.node is not None else 0
     if not level:
         return ""
-    used, leader = level_in_use(facts, but=pod.name), _leading_pod(facts)
+    used, leader = level_in_use(facts, excluding=pod.name), _leading_pod(facts)
     if level < used:
-        return f"it reads feature level {level} only, and level {used} is in use"
-    measure = leader.node.feature_level if leader is not None and leader.node else used
-    if measure and abs(level - measure) > LEVELS_APART_MAX:
-        others = f"that of {leader.name}" if leader is not None else "the level in use"
-        return f"its feature level is {level}, and {others} is {measure}"
+        return f"it supports only feature level {level}, but level {used} is active"
+    reference = leader.node.feature_level if leader is not None and leader.node else used
+    if reference and abs(level - reference) > LEVEL_SKEW_MAX:
+        others = f"that of {leader.name}" if leader is not None else "the active level"
+        return f"its feature level is {level}, but {others} is {reference}"
     return ""
 
 
 def incompatible_pod(facts: Facts, target: str) -> tuple[Pod, str] | None:
-    """A pod of this revision that cannot work with the others, and why."""
+    """Return an incompatible pod on this revision, and the reason."""
     for pod in facts.state.pods:
         if pod.revision == target and not pod.terminating and (why := why_incompatible(facts, pod)):
             return pod, why
@@ -64,34 +64,38 @@ def _leading_pod(facts: Facts) -> Pod | None:
 
 
 def refuse_version(facts: Facts, target: str) -> Plan | None:
-    """Refuses a version that is too far from the running one, before anything is changed."""
-    wanted = _numbers(facts.desired.version)
+    """Block a rollout to a version that is more than one minor version from the running one."""
+    wanted = _major_minor(facts.desired.version)
     if target != facts.desired.revision or wanted is None:
         return None
     for pod in facts.state.pods:
-        runs = pod.node.version if pod.node is not None and pod.revision != target else ""
-        here = _numbers(runs)
-        if here is None or _are_neighbours(here, wanted):
+        running_version = (
+            pod.node.version if pod.node is not None and pod.revision != target else ""
+        )
+        running = _major_minor(running_version)
+        if running is None or _are_adjacent(running, wanted):
             continue
         return wait(
             "VersionSkew",
-            f"{pod.name} runs version {runs}, and {facts.desired.version} is more than one minor "
-            "version away: upgrade one minor version at a time, or, if the image's tag is no "
-            "version of RaftKeeper, give the version in spec.version",
-            f"{pod.name} runs {runs}",
+            f"{pod.name} runs version {running_version}, which is more than one minor version "
+            f"away from {facts.desired.version}; upgrade one minor version at a time, or set "
+            "spec.version if the image tag is not a RaftKeeper version",
+            f"{pod.name} runs {running_version}",
             target=pod.name,
         )
     return None
 
 
-def _numbers(version: str) -> tuple[int, int] | None:
+def _major_minor(version: str) -> tuple[int, int] | None:
     found = VERSION.match(version)
     return (int(found[1]), int(found[2])) if found else None
 
 
-def _are_neighbours(one: tuple[int, int], other: tuple[int, int]) -> bool:
-    """The same rule as for spec.version in the CRD. Two neighbouring major versions always count as neighbours,
-    because the last minor version of the older one is not known here.
+def _are_adjacent(one: tuple[int, int], other: tuple[int, int]) -> bool:
+    """Apply the CRD's rule for spec.version.
+
+    Consecutive major versions always count as adjacent, because the last minor version of the older
+    one is unknown.
     """
     if one[0] != other[0]:
         return abs(one[0] - other[0]) <= 1

@@ -1,8 +1,8 @@
-"""Brings the volumes that members use to the size of the spec, and their StatefulSets with them.
+"""Rules that expand volumes and update the StatefulSets' claim templates to match.
 
-The claims grow first, while the pods run. Then the StatefulSets need other claim templates, for members that are
-added later. Kubernetes does not let us change these, so each StatefulSet is deleted without its pods, and created
-again. A claim that never got storage cannot grow; it is deleted, and the new StatefulSet creates the right one.
+The claims are expanded first, while the pods keep running. Claim templates are immutable, so each
+StatefulSet is then orphan-deleted and recreated, for the benefit of members added later. An unbound
+claim cannot be expanded; it is deleted and recreated by the new StatefulSet.
 """
 
 from raftkeeper_operator.decide.facts import Facts, Slot
@@ -12,9 +12,7 @@ from raftkeeper_operator.observe.observed_state import StatefulSet, Volume
 
 
 def expand_volumes(facts: Facts) -> Plan | None:
-    """Expands the claims while the pods run. Then the StatefulSets get the new size, for members that are added
-    later.
-    """
+    """Expand the claims online, then recreate the StatefulSets with the new size."""
     in_use = [
         volume
         for volume in facts.state.volumes
@@ -31,10 +29,10 @@ def expand_volumes(facts: Facts) -> Plan | None:
         return plan
     for volume in in_use:
         if volume.capacity_bytes and volume.capacity_bytes < volume.requested_bytes:
-            trouble = volume.resize_trouble or "the storage is working on it"
+            trouble = volume.resize_trouble or "in progress"
             return wait(
                 "VolumeResizing",
-                f"volume {volume.name} is growing to {volume.requested_bytes} bytes: {trouble}",
+                f"volume {volume.name} is being expanded to {volume.requested_bytes} bytes: {trouble}",
                 target=volume.name,
             )
     return _recreate_stateful_sets(facts)
@@ -44,49 +42,52 @@ def _grow(volume: Volume, size: int) -> Plan:
     if not volume.expandable:
         return wait(
             "VolumeNotExpandable",
-            f"volume {volume.name} cannot be expanded: its storage class does not allow it "
-            "(allowVolumeExpansion). Allow it there if the storage supports it. Otherwise everything else goes on "
-            f"as before: storage.{'log' if volume.is_log else 'data'}.size cannot be reduced, and larger volumes "
-            "need a backup and a new cluster",
+            f"volume {volume.name} cannot be expanded, because its storage class does not set "
+            "allowVolumeExpansion. Set it if the storage supports expansion. Otherwise the "
+            "cluster keeps running at the current size; "
+            f"storage.{'log' if volume.is_log else 'data'}.size cannot be reverted, and larger "
+            "volumes require restoring a backup into a new cluster",
             target=volume.name,
         )
     return act(
         ExpandVolume(volume.name, volume.uid, size),
         "ExpandingVolume",
-        f"volume {volume.name} grows from {volume.requested_bytes} to {size} bytes",
+        f"expanding volume {volume.name} from {volume.requested_bytes} to {size} bytes",
         volume.name,
     )
 
 
 def _recreate_stateful_sets(facts: Facts) -> Plan | None:
-    """Deletes a StatefulSet and leaves its pods, so that it is created again with other claim templates.
+    """Orphan-delete a StatefulSet whose claim templates are outdated, so that it is recreated.
 
-    Kubernetes does not let us change them. While there is no StatefulSet a lost pod does not come back, so all its pods
-    must be ready first. A pod that waits for a volume of the old template is the exception.
+    A lost pod is not replaced while the StatefulSet is absent, so all its pods must be ready first,
+    except those waiting for a claim from the old template.
     """
     blocked = None
     for stateful_set in facts.state.stateful_sets:
-        if stateful_set.deleting or not _asks_for_others(facts, stateful_set):
+        if stateful_set.deleting or not _has_outdated_claim_templates(facts, stateful_set):
             continue
         if all(
-            _is_well(facts, Slot(stateful_set.name, ordinal))
+            _is_ready_or_unbound(facts, Slot(stateful_set.name, ordinal))
             for ordinal in range(stateful_set.replicas)
         ):
             return act(
                 OrphanStatefulSet(stateful_set.name, stateful_set.uid),
                 "RecreatingStatefulSet",
-                f"StatefulSet {stateful_set.name} is created again with other volumes; its pods stay",
+                f"recreating StatefulSet {stateful_set.name} with new volume claim templates; "
+                "its pods keep running",
                 stateful_set.name,
             )
         blocked = blocked or wait(
             "PodNotReady",
-            f"StatefulSet {stateful_set.name} is created again with other volumes once its pods are ready",
+            f"StatefulSet {stateful_set.name} will be recreated with new volume claim templates "
+            "once its pods are ready",
             target=stateful_set.name,
         )
     return blocked
 
 
-def _asks_for_others(facts: Facts, stateful_set: StatefulSet) -> bool:
+def _has_outdated_claim_templates(facts: Facts, stateful_set: StatefulSet) -> bool:
     desired = facts.desired
     is_small = (
         stateful_set.storage_bytes < desired.storage_bytes
@@ -98,7 +99,7 @@ def _asks_for_others(facts: Facts, stateful_set: StatefulSet) -> bool:
     )
 
 
-def _is_well(facts: Facts, slot: Slot) -> bool:
+def _is_ready_or_unbound(facts: Facts, slot: Slot) -> bool:
     pod = facts.pod_at(slot)
     if pod is None or pod.terminating:
         return False
@@ -106,9 +107,7 @@ def _is_well(facts: Facts, slot: Slot) -> bool:
 
 
 def replace_unbound(facts: Facts) -> Plan | None:
-    """Deletes claims that wait for storage which the spec no longer asks for, after their StatefulSet can
-    create the right ones.
-    """
+    """Delete unbound claims that differ from the spec, once their StatefulSet has the new templates."""
     return facts.first_possible(
         delete_empty_volume(volume)
         for volume in facts.state.volumes
@@ -116,5 +115,5 @@ def replace_unbound(facts: Facts) -> Plan | None:
         and not volume.terminating
         and differs_from_spec(facts, volume)
         and (stateful_set := facts.state.stateful_set(volume.stateful_set)) is not None
-        and not _asks_for_others(facts, stateful_set)
+        and not _has_outdated_claim_templates(facts, stateful_set)
     )

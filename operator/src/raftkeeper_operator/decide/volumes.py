@@ -1,30 +1,31 @@
-"""Volumes of removed members: when they may be deleted, and when they must be.
+"""Rules for retiring and deleting the volumes of removed members.
 
-The problem: Kubernetes ties a volume to the name of a pod, and Raft ties data to the id of a member. The two do
-not always change together:
+Kubernetes ties a volume to a pod name, while Raft ties data to a member ID, and the two can
+diverge:
 
-    member 3 of x-2 is removed        the volume data-x-2 stays, with the data of member 3
-    later x-2 is needed again         Kubernetes gives the same volume to the new pod
+    member 3 of x-2 is removed     volume data-x-2 remains, holding member 3's data
+    x-2 is needed again later      Kubernetes attaches the same volume to the new pod
 
-The new pod cannot start as a new member on old data. So the volume has to be deleted before. But if a volume is
-deleted whose member still votes, a copy of acknowledged writes is lost. Why the obvious rules fail:
+The new pod cannot join on the old data, so the volume must be deleted first. But deleting the
+volume of a member that still votes destroys a copy of acknowledged writes. The obvious criteria are
+unsafe:
 
--   The policy `whenScaled: Delete` of StatefulSets deletes a volume when its pod is gone. It does not know
-    whether the member was removed.
--   "The spec does not ask for x-2 any more." The member is still one until its removal is committed.
--   "Its pod does not use it." The pod may be down, and come back.
+-   The StatefulSet policy `whenScaled: Delete` deletes a volume with its pod, even if the member
+  was not removed.
+-   The spec no longer includes x-2. Its member still votes until the removal commits.
+-   No pod is using the volume. The pod may just be down.
 
-Invariant: a volume is deleted only if the committed membership does not name the member whose data it holds.
-The node says which member that is, or else a label of the volume, which is written when the node has answered
-for the first time. While nobody knows it, the slot counts: the volume stays if the slot has a member. (Volumes
-that are known to be empty, and the deletion of the whole cluster, are in other files.)
+Invariant: a volume is deleted only if the committed membership does not include the member whose
+data it holds. That member is identified by the node, or else by the label written when the node
+first responded. If neither is available, the volume is kept as long as its slot has a member.
+(Empty volumes and cluster deletion are handled in other modules.)
 
-    in use ── removal of the member ──► free ──► retired ── time is over ──► deleted
-              is committed                └── the slot is needed again ────► deleted at once
+    in use ── member removal ──► free ──► retired ── quarantine expires ──► deleted
+              commits              └── slot is needed again ─────────────► deleted immediately
 
-`whenScaled` changes this: Delete does not wait, and with Retain a person has to delete the volume. Without a
-leader nothing is deleted. The action asks the leader once more (`act/pod_actions.py`), and names the volume by
-its UID.
+`whenScaled: Delete` skips the quarantine, and `Retain` leaves deletion to an administrator. Nothing
+is deleted without a leader. The action rechecks the membership with the leader (see
+`act/pod_actions.py`) and deletes by UID.
 """
 
 from collections.abc import Iterator
@@ -44,7 +45,7 @@ from raftkeeper_operator.observe.observed_state import Pod, Volume
 
 
 def retire_volumes(facts: Facts) -> Plan | None:
-    """Retires or deletes volumes that no pod, no member and no StatefulSet uses."""
+    """Retire or delete volumes that are not used by any pod, member or StatefulSet."""
     ensemble = facts.settled
     return facts.first_possible(_retirements(facts, ensemble)) if ensemble is not None else None
 
@@ -65,12 +66,12 @@ def _retirements(facts: Facts, ensemble: Ensemble) -> Iterator[Plan]:
 def _by_policy(facts: Facts, volume: Volume) -> Plan | None:
     policy = facts.desired.when_scaled
     age_ms = facts.state.now_ms - volume.retired_ms
-    over = volume.retired_ms and age_ms >= facts.desired.quarantine_ttl_ms
-    if policy is WhenScaled.DELETE or (policy is WhenScaled.QUARANTINE and over):
+    expired = volume.retired_ms and age_ms >= facts.desired.quarantine_ttl_ms
+    if policy is WhenScaled.DELETE or (policy is WhenScaled.QUARANTINE and expired):
         return act(
             DeleteVolume(volume.name, volume.uid),
             "DeletingVolume",
-            f"volume {volume.name} has no member any more, and the policy is {policy}",
+            f"deleting volume {volume.name}, which no longer has a member (whenScaled: {policy})",
             volume.name,
         )
     if volume.retired_ms:
@@ -78,15 +79,15 @@ def _by_policy(facts: Facts, volume: Volume) -> Plan | None:
     return act(
         RetireVolume(volume.name, volume.uid),
         "RetiringVolume",
-        f"volume {volume.name} has no member any more; the policy is {policy}",
+        f"retiring volume {volume.name}, which no longer has a member (whenScaled: {policy})",
         volume.name,
     )
 
 
 def wipe_removed(facts: Facts) -> Plan | None:
-    """Deletes the volumes of a removed member whose slot is wanted again, and then the pod.
+    """Delete the volumes, and then the pod, of a removed member whose slot is needed again.
 
-    Kubernetes keeps the volumes until the pod is gone. Then the StatefulSet creates new ones.
+    Kubernetes keeps the claims until the pod is gone. The StatefulSet then creates new ones.
     """
     ensemble = facts.settled
     if ensemble is None:
@@ -95,19 +96,23 @@ def wipe_removed(facts: Facts) -> Plan | None:
     for slot in facts.wanted_slots:
         volumes = facts.volumes_at(slot)
         pod = facts.pod_at(slot)
-        if not volumes or pod is None or not _is_of_removed_member(facts, ensemble, volumes, pod):
+        if (
+            not volumes
+            or pod is None
+            or not _belongs_to_removed_member(facts, ensemble, volumes, pod)
+        ):
             continue
         if (retained := retained_at(facts, ensemble, slot)) is not None:
             blocked = blocked or explain_retained(slot, retained)
             continue
         for volume in volumes:
             if not volume.terminating:
-                gone = "is lost, and no member uses it"
-                former = "holds the data of a removed member"
+                if_lost = "is lost, and no member uses it"
+                if_intact = "holds the data of a removed member"
                 return act(
                     DeleteVolume(volume.name, volume.uid),
                     "ReplacingVolume",
-                    f"volume {volume.name} {gone if facts.is_given_up(volume) else former}",
+                    f"volume {volume.name} {if_lost if facts.is_given_up(volume) else if_intact}",
                     volume.name,
                 )
         if not pod.terminating:
@@ -117,52 +122,52 @@ def wipe_removed(facts: Facts) -> Plan | None:
                 f"{pod.name} uses a volume that is being deleted",
                 pod.name,
             )
-        return wait("ReplacingVolume", f"waiting until {pod.name} and its volumes are gone")
+        return wait("ReplacingVolume", f"waiting for {pod.name} and its volumes to be deleted")
     return blocked
 
 
 def retained_at(facts: Facts, ensemble: Ensemble, slot: Slot) -> Volume | None:
-    """A volume of a removed member that blocks its slot, because `whenScaled: Retain` keeps it. A person has to
-    delete it.
+    """Return a removed member's volume that blocks its slot because of `whenScaled: Retain`.
 
-    This does not count for a voter that waits to be replaced because its disk was lost. A volume that was never
-    used can be used as it is. One that is damaged or lost has nothing to be retained.
+    Volumes that are corrupt or lost have nothing to retain, and an unused volume can be reused as
+    is, so neither blocks the slot.
     """
     if facts.desired.when_scaled is not WhenScaled.RETAIN:
         return None
     volumes, pod = facts.volumes_at(slot), facts.pod_at(slot)
-    if pod is not None and not _is_of_removed_member(facts, ensemble, volumes, pod):
+    if pod is not None and not _belongs_to_removed_member(facts, ensemble, volumes, pod):
         return None
-    is_damaged = pod is not None and pod.node is not None and bool(pod.node.corruption)
+    is_corrupt = pod is not None and pod.node is not None and bool(pod.node.corruption)
     for volume in volumes:
         if volume.terminating or not facts.volume_is_free(volume, ensemble):
             continue
-        given_up = pod is not None and (is_damaged or volume.lost) and not volume.retired_ms
+        abandoned = pod is not None and (is_corrupt or volume.lost) and not volume.retired_ms
         is_unused = pod is None and not volume.member_id
-        if not given_up and not is_unused:
+        if not abandoned and not is_unused:
             return volume
     return None
 
 
 def explain_retained(slot: Slot, volume: Volume) -> Plan:
-    """Explains that a person has to decide about the volume."""
+    """Report that a retained volume must be deleted manually."""
     return wait(
         "VolumeRetained",
-        f"the new member {slot.pod} needs volume {volume.name}, which is retained with the data of a removed "
-        "member (storage.retention.whenScaled): delete the claim if nobody needs its data any more, or set "
-        "whenScaled to Quarantine",
-        f"somebody has to delete {volume.name}",
+        f"new member {slot.pod} needs volume {volume.name}, which holds the data of a removed "
+        "member and is retained by storage.retention.whenScaled; delete the claim if its data "
+        "is no longer needed, or set whenScaled to Quarantine",
+        f"{volume.name} must be deleted manually",
         target=volume.name,
     )
 
 
-def _is_of_removed_member(
+def _belongs_to_removed_member(
     facts: Facts, ensemble: Ensemble, volumes: tuple[Volume, ...], pod: Pod
 ) -> bool:
-    """Whether the disk belongs to a removed member. The node's own answer counts most.
+    """Return whether the slot's disk belongs to a removed member.
 
-    Before the node answers, the labels and the slot of the volumes count. A volume that was lost before any
-    member used it may be deleted too. A disk without an identity belongs to nobody if its slot has no member.
+    The node's own report takes precedence. Until it responds, use the volumes' labels and slot. A
+    volume that was lost before any member used it also qualifies, as does a corrupt disk without an
+    identity whose slot has no member.
     """
     node = pod.node
     if node is not None and node.state == "starting" and node.corruption:

@@ -1,5 +1,5 @@
-"""From a spec to Kubernetes objects: pure functions that return plain dicts. No I/O, no clock.
+"""Pure functions that build Kubernetes objects, as plain dicts, from a spec.
 
-What does not follow from the spec alone (numbers of replicas, templates of earlier revisions, certificates) is
-an argument: it is decided elsewhere.
+Values that do not follow from the spec alone, such as replica counts, earlier templates and
+certificates, are passed as arguments.
 """

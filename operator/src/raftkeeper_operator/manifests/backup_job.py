@@ -1,4 +1,4 @@
-"""The Job that carries out a RaftKeeperBackup. Its result is in its pod's termination message."""
+"""Jobs that create and delete backups. A Job reports its result in its pod's termination message."""
 
 import hashlib
 from typing import Final
@@ -15,38 +15,38 @@ from raftkeeper_operator.manifests.pod_template import node_container
 BACKUP_COMPONENT: Final = "backup"
 CONTAINER: Final = "backup"
 RESULT_FILE: Final = "/dev/termination-log"
-"""Kubernetes takes the end of this file, at most 4 KiB, as the container's termination message."""
+"""File whose last 4 KiB Kubernetes reports as the container's termination message."""
 RETRIES_MAX: Final = 2
-"""A member may be restarting. What fails three times fails for another reason."""
-KEPT_SECONDS: Final = 86_400
-"""Kubernetes deletes the Job and its log after this time. The operator must have read the result by then."""
-REMOVAL_KEPT_SECONDS: Final = 3_600
-"""A failed deletion is tried again when its Job is gone."""
-REMOVAL_SECONDS: Final = 600
-TAKEN_OVER: Final = ("imagePullSecrets", "nodeSelector", "tolerations")
-"""Fields copied from the members' pods: a backup needs the same registry, and may run on the same nodes."""
+"""Number of Job retries, enough to ride out a member restart."""
+JOB_TTL_S: Final = 86_400
+"""Time for which a finished Job is kept. The operator must read the result within this time."""
+REMOVAL_JOB_TTL_S: Final = 3_600
+"""Time for which a finished removal Job is kept. A failed removal is retried once it is gone."""
+REMOVAL_TIMEOUT_S: Final = 600
+INHERITED_POD_FIELDS: Final = ("imagePullSecrets", "nodeSelector", "tolerations")
+"""Fields copied from the member pods, so that the Job uses the same registry and nodes."""
 NAME_CHARACTERS_MAX: Final = 52
-"""The Job's name is a label of its pods, and they add a suffix to it."""
+"""Maximum Job name length, which must fit in a label value and leave space for the pod suffix."""
 
 
 def job_name(backup: str) -> str:
-    """Name of the Job that makes a backup."""
+    """Return the name of the Job that creates a backup."""
     return _name(backup, "backup")
 
 
 def removal_name(backup: str) -> str:
-    """Name of the Job that deletes the backup's file."""
+    """Return the name of the Job that deletes a backup's file."""
     return _name(backup, "removal")
 
 
-def _name(backup: str, what: str) -> str:
-    """The backup's own name; with a digest if it is too long for a Job, or contains dots."""
-    name = f"{backup}-{what}"
+def _name(backup: str, suffix: str) -> str:
+    """Derive a Job name from the backup name, adding a hash if it is too long or contains dots."""
+    name = f"{backup}-{suffix}"
     if len(name) <= NAME_CHARACTERS_MAX and "." not in name:
         return name
     short = hashlib.sha256(backup.encode()).hexdigest()[:8]
-    kept = backup.replace(".", "-")[: NAME_CHARACTERS_MAX - len(what) - len(short) - 2]
-    return f"{kept}-{short}-{what}"
+    prefix = backup.replace(".", "-")[: NAME_CHARACTERS_MAX - len(suffix) - len(short) - 2]
+    return f"{prefix}-{short}-{suffix}"
 
 
 def build_backup_job(
@@ -58,15 +58,17 @@ def build_backup_job(
     *,
     pods: tuple[str, ...],
 ) -> Object:
-    """`template` is one that members run well with. `pods` are the members' pods: the command asks a follower
-    first.
+    """Build the Job that creates a backup.
+
+    The image is taken from `template`, which should be known to work. `pods` are the members to
+    back up from; the command prefers a follower.
     """
     storage = backup_storage_of(spec.destination)
     return _job(
         cluster,
         (backup, uid, job_name(backup)),
         max(1, spec.timeout_ms // 1_000),
-        KEPT_SECONDS,
+        JOB_TTL_S,
         _pod_spec(cluster, template, _arguments(cluster, storage.address, backup, pods), storage),
     )
 
@@ -74,32 +76,32 @@ def build_backup_job(
 def build_removal_job(
     cluster: ClusterContext, template: Object, backup: str, uid: str, spec: BackupSpec
 ) -> Object:
-    """Deletes the file of a backup. It is no error if the file is gone already."""
+    """Build the Job that deletes a backup's file. It succeeds if the file is already gone."""
     storage = backup_storage_of(spec.destination)
     arguments = ["backups", "delete", f"{storage.address}/{file_name(backup)}"]
     return _job(
         cluster,
         (backup, uid, removal_name(backup)),
-        REMOVAL_SECONDS,
-        REMOVAL_KEPT_SECONDS,
+        REMOVAL_TIMEOUT_S,
+        REMOVAL_JOB_TTL_S,
         _pod_spec(cluster, template, arguments, storage),
     )
 
 
 def file_name(backup: str) -> str:
-    """Name of the file that a backup's Job writes."""
+    """Return the name of a backup's file."""
     return f"{backup}.snap"
 
 
 def _job(
     cluster: ClusterContext,
-    who: tuple[str, str, str],
-    seconds: int,
-    kept_seconds: int,
+    identity: tuple[str, str, str],
+    timeout_s: int,
+    ttl_s: int,
     pod_spec: Object,
 ) -> Object:
-    backup, uid, name = who
-    found = {
+    backup, uid, name = identity
+    job_labels = {
         **cluster.owned(),
         labels.COMPONENT: BACKUP_COMPONENT,
         labels.BACKUP: backup[:63],
@@ -118,14 +120,14 @@ def _job(
         "metadata": {
             "name": name,
             "namespace": cluster.namespace,
-            "labels": found,
+            "labels": job_labels,
             "ownerReferences": [owner],
         },
         "spec": {
             "backoffLimit": RETRIES_MAX,
-            "activeDeadlineSeconds": seconds,
-            "ttlSecondsAfterFinished": kept_seconds,
-            "template": {"metadata": {"labels": found}, "spec": pod_spec},
+            "activeDeadlineSeconds": timeout_s,
+            "ttlSecondsAfterFinished": ttl_s,
+            "template": {"metadata": {"labels": job_labels}, "spec": pod_spec},
         },
     }
 
@@ -135,7 +137,11 @@ def _pod_spec(
 ) -> Object:
     names, node = cluster.names, node_container(template)
     return {
-        **{name: template["spec"][name] for name in TAKEN_OVER if template["spec"].get(name)},
+        **{
+            name: template["spec"][name]
+            for name in INHERITED_POD_FIELDS
+            if template["spec"].get(name)
+        },
         "serviceAccountName": names.service_account,
         "automountServiceAccountToken": False,
         "enableServiceLinks": False,
@@ -153,7 +159,7 @@ def _pod_spec(
                 "resources": _resources(cluster),
                 "securityContext": container_security(),
                 "volumeMounts": [
-                    {"name": "temporary", "mountPath": "/tmp"},  # noqa: S108  # the pod's own
+                    {"name": "temporary", "mountPath": "/tmp"},  # noqa: S108  # an emptyDir volume
                     {"name": "admin", "mountPath": TOKEN_FOLDER, "readOnly": True},
                     {"name": "authority", "mountPath": PEER_TLS_FOLDER, "readOnly": True},
                     *storage.mounts,
@@ -167,7 +173,7 @@ def _pod_spec(
                 "secret": {
                     "secretName": names.admin_secret,
                     "defaultMode": 0o440,
-                    # A backup is not a member, so it does not get the members' secret.
+                    # Mount only the token. The peer secret is for members only.
                     "items": [{"key": TOKEN_FILE, "path": TOKEN_FILE}],
                 },
             },
@@ -176,7 +182,7 @@ def _pod_spec(
                 "secret": {
                     "secretName": cluster.peer_tls_secret,
                     "defaultMode": 0o440,
-                    # A backup does not need the members' key.
+                    # Mount only the CA certificate, not the members' private key.
                     "items": [{"key": "ca.crt", "path": "ca.crt"}],
                 },
             },
@@ -186,7 +192,7 @@ def _pod_spec(
 
 
 def _resources(cluster: ClusterContext) -> Object:
-    """The command holds the whole snapshot in memory, so it needs as much as a member's state."""
+    """Use the members' memory limit, because the command holds the whole snapshot in memory."""
     resources: Object = {"requests": {"cpu": "100m", "memory": "128Mi"}}
     memory = cluster.spec.resources.limits.get("memory")
     return resources | ({"limits": {"memory": memory}} if memory else {})

@@ -1,4 +1,4 @@
-"""Where backups are stored, as the node's commands need it: an address, and variables and volumes of the pod."""
+"""Translation of a backup location into a URL, environment variables and volumes for a pod."""
 
 from dataclasses import dataclass
 from typing import Final
@@ -18,29 +18,29 @@ CREDENTIALS: Final = (
     ("AWS_SECRET_ACCESS_KEY", False),
     ("AWS_SESSION_TOKEN", True),
 )
-"""Variables of the S3 client. The keys of the Secret have the same names. True: the key may be missing."""
+"""S3 credential variables, which are also the Secret's keys, and whether each is optional."""
 
 
 @dataclass(frozen=True, slots=True)
 class BackupStorage:
-    """The storage for backups, as parts of a pod."""
+    """The pod settings needed to access a backup location."""
 
     address: str
-    """The folder or prefix: `file:///…` or `s3://…`."""
+    """URL of the directory or prefix: `file:///…` or `s3://…`."""
     environment: tuple[Object, ...] = ()
     mounts: tuple[Object, ...] = ()
     volumes: tuple[Object, ...] = ()
 
 
 def backup_storage_of(
-    where: BackupDestination | BackupSource, *, read_only: bool = False
+    location: BackupDestination | BackupSource, *, read_only: bool = False
 ) -> BackupStorage:
-    """The API server has checked that exactly one kind of storage is given."""
-    if where.s3 is not None:
-        return _bucket(where.s3)
-    if where.volume is not None:
-        return _volume(where.volume, read_only=read_only)
-    raise ValueError("neither volume nor s3 is given")
+    """Return the pod settings for a backup destination or source."""
+    if location.s3 is not None:
+        return _bucket(location.s3)
+    if location.volume is not None:
+        return _volume(location.volume, read_only=read_only)
+    raise ValueError("one of volume and s3 must be set")
 
 
 def _volume(storage: BackupVolume, *, read_only: bool) -> BackupStorage:

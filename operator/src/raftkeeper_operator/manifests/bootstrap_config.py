@@ -1,7 +1,7 @@
-"""The bootstrap ConfigMap: whether pods that start now may create the ensemble, and with which members.
+"""The bootstrap ConfigMap, which controls whether starting pods may create the ensemble.
 
-Containers read it when they start. So a container that starts after the bootstrap was closed never creates a
-second ensemble, whatever is on its disk.
+Containers read it at startup, so one that starts after the bootstrap is closed never creates a
+second ensemble, regardless of its disk's contents.
 """
 
 from typing import Final
@@ -15,7 +15,7 @@ OPENED_MS: Final = "opened-ms"
 CLUSTER_ID: Final = "cluster-id"
 RECOVERY: Final = "recovery"
 OUTDATED_PODS: Final = "recovery-outdated-pods"
-"""UIDs of the pods that were started before the recovery."""
+"""Key for the UIDs of the pods that predate the recovery."""
 
 VARIABLES: Final = {
     "RAFTKEEPER__ENSEMBLE__MEMBERS": MEMBERS,
@@ -23,10 +23,10 @@ VARIABLES: Final = {
     "RAFTKEEPER__ENSEMBLE__JOIN": JOIN,
     "RAFTKEEPER__ENSEMBLE__RECOVERY": RECOVERY,
 }
-"""The node's variables, and the key that each of them is read from."""
+"""The ConfigMap key for each of the node's environment variables."""
 
 OPTIONAL: Final = frozenset({RECOVERY})
-"""Keys that ConfigMaps of older operators may lack."""
+"""Keys that may be absent from the ConfigMap."""
 
 
 def build_bootstrap_config(
@@ -35,7 +35,7 @@ def build_bootstrap_config(
     now_ms: int,
     recovery: str = "",
 ) -> Object:
-    """Open for these members (id and peer address); closed if there are none."""
+    """Build a ConfigMap that is open for the given (ID, address) pairs, or closed if there are none."""
     data = {
         MEMBERS: ",".join(f"{number}={address}" for number, address in members),
         BOOTSTRAP: "true" if members else "false",
@@ -50,7 +50,7 @@ def build_bootstrap_config(
 def build_closed_bootstrap_config(
     cluster: ClusterContext, cluster_id: str, recovery: str = ""
 ) -> Object:
-    """Closed for ever: the ensemble with this id exists, and empty disks wait to be added to it."""
+    """Build a closed ConfigMap, which makes nodes with empty disks wait to be added."""
     return _config_map(
         cluster,
         {
@@ -66,10 +66,10 @@ def build_closed_bootstrap_config(
 def build_recovery_config(
     cluster: ClusterContext, cluster_id: str, recovery: str, outdated_pods: tuple[str, ...]
 ) -> Object:
-    """Closed, and with a forced recovery, which every container obeys that starts from now on."""
-    made = build_closed_bootstrap_config(cluster, cluster_id, recovery)
-    made["data"][OUTDATED_PODS] = ",".join(outdated_pods)
-    return made
+    """Build a closed ConfigMap that contains a forced recovery order."""
+    config_map = build_closed_bootstrap_config(cluster, cluster_id, recovery)
+    config_map["data"][OUTDATED_PODS] = ",".join(outdated_pods)
+    return config_map
 
 
 def _config_map(cluster: ClusterContext, data: dict[str, str]) -> Object:

@@ -1,4 +1,4 @@
-"""What every builder needs to know: the cluster, its names, and the operator's own settings."""
+"""Inputs shared by all manifest builders: the cluster, its names and the operator's settings."""
 
 import re
 from dataclasses import dataclass
@@ -12,29 +12,29 @@ from raftkeeper_operator.api.names import CLIENT_PORT, CLIENT_TLS_PORT, Names, o
 
 Object = dict[str, Any]
 
-TAG_OF_A_VERSION = re.compile(r"^v?(\d+\.\d+\.\d+)($|[-+._])")
-"""Tags that name a release, also with a suffix of a custom build."""
+VERSION_TAG = re.compile(r"^v?(\d+\.\d+\.\d+)($|[-+._])")
+"""Image tags that start with a release version, optionally followed by a build suffix."""
 
 
 @dataclass(frozen=True, slots=True)
 class OperatorContext:
-    """What is the same for all clusters of this operator."""
+    """Operator settings that apply to all clusters."""
 
     namespace: str
     """The namespace where the operator runs."""
     version: str
-    """The operator's own version. Clusters whose spec names none run the same."""
+    """The operator's version, which is also the default node version."""
     repository: str = "raftkeeper/raftkeeper"
-    """Repository of the members' image, if the spec names none."""
+    """Default image repository for nodes."""
     domain: str = "cluster.local"
     """The Kubernetes cluster's DNS domain."""
     runbook_base: str = ""
-    """URL of the folder `docs` of this release, for links in alerts."""
+    """Base URL under which the `docs` directory is published, for links in alerts."""
 
 
 @dataclass(frozen=True)
 class ClusterContext:
-    """One cluster, as the builders see it."""
+    """A cluster's identity and spec."""
 
     name: str
     namespace: str
@@ -42,12 +42,11 @@ class ClusterContext:
     spec: ClusterSpec
     operator: OperatorContext
     restart: str = ""
-    """Value of the restart annotation. It is part of the pod template, so a new value is a new revision."""
+    """Value of the restart annotation. It is part of the pod template, so changing it creates a new revision."""
     restore: BackupSource | None = None
-    """The backup to restore; None after the bootstrap."""
+    """The backup to restore, or None after bootstrap."""
     served: frozenset[int] = frozenset()
-    """Client ports of the existing pods, and of the template that they will get. Empty when only the spec is
-    known."""
+    """Client ports of the existing pods and the target template. If empty, the spec is used."""
 
     @cached_property
     def names(self) -> Names:
@@ -55,16 +54,16 @@ class ClusterContext:
 
     @property
     def version(self) -> str:
-        """The version that the spec asks for, without looking at the tag of the image."""
+        """The desired version, ignoring the image tag."""
         return self.spec.version or self.operator.version
 
     @property
     def target_version(self) -> str | None:
-        """The version that the spec asks for; None if it cannot be known, because a tag may have any name."""
+        """The desired version, or None if it cannot be derived from a custom tag or digest."""
         image = self.spec.image
         if self.spec.version or not (image.tag or image.digest):
             return self.version
-        found = TAG_OF_A_VERSION.match(image.tag or "")
+        found = VERSION_TAG.match(image.tag or "")
         return found[1] if found else None
 
     @property
@@ -85,23 +84,21 @@ class ClusterContext:
 
     @property
     def client_ports(self) -> tuple[int, ...]:
-        """The client ports that Service and NetworkPolicy open. They follow the running pods, because the spec
-        may be newer.
-        """
+        """The client ports for the Service and NetworkPolicy. They follow the pods, which may lag behind the spec."""
         own = {CLIENT_PORT: self.serves_plain, CLIENT_TLS_PORT: self.serves_tls}
         return tuple(sorted(self.served or {port for port, serves in own.items() if serves}))
 
     @property
     def peer_tls_secret(self) -> str:
         peer = self.spec.tls.peer
-        made = self.names.peer_certificate if peer.issuer_ref else self.names.tls_secret
-        return peer.secret_name or made
+        default = self.names.peer_certificate if peer.issuer_ref else self.names.tls_secret
+        return peer.secret_name or default
 
     @property
     def client_tls_secret(self) -> str:
         client = self.spec.tls.client
-        made = self.names.client_certificate if client.issuer_ref else self.names.tls_secret
-        return client.secret_name or made
+        default = self.names.client_certificate if client.issuer_ref else self.names.tls_secret
+        return client.secret_name or default
 
     @property
     def issues_certificates(self) -> bool:
@@ -110,7 +107,7 @@ class ClusterContext:
         return self.peer_tls_secret == own or (self.serves_tls and self.client_tls_secret == own)
 
     def owned(self, **more: str) -> dict[str, str]:
-        """Labels of an object of the cluster."""
+        """Return the labels for an object owned by the cluster."""
         return owned_labels(self.name, self.uid) | more
 
     def metadata(
@@ -121,7 +118,7 @@ class ClusterContext:
         annotations: dict[str, str] | None = None,
         more_labels: dict[str, str] | None = None,
     ) -> Object:
-        """Metadata of an object that is deleted with the cluster."""
+        """Return metadata for an object that is garbage-collected with the cluster."""
         found = {**(more_labels or {}), **self.owned()}
         if component:
             found[labels.COMPONENT] = component
@@ -136,7 +133,7 @@ class ClusterContext:
         return metadata
 
     def owner_reference(self) -> Object:
-        """Kubernetes deletes what the cluster owns, even when no operator runs."""
+        """Return an owner reference to the cluster."""
         return {
             "apiVersion": labels.API_VERSION,
             "kind": "RaftKeeperCluster",

@@ -1,7 +1,7 @@
-"""Secrets, the CA bundle, and the certificates that cert-manager makes for a spec that names an issuer.
+"""Builders for Secrets, the CA bundle and cert-manager Certificates.
 
-The data of our own Secrets are made elsewhere (`tls/`, `act/`). cert-manager creates and renews its Secrets
-itself. Not every Kubernetes has its kind of object; only the fields that are written here are known.
+The contents of the operator's own Secrets are generated in `tls/` and `act/`. cert-manager creates
+and renews the Secrets for its Certificates.
 """
 
 import base64
@@ -15,24 +15,22 @@ API_VERSION: Final = "cert-manager.io/v1"
 
 
 def build_admin_secret(cluster: ClusterContext, data: Mapping[str, str]) -> Object:
-    """The token that the operator and backups show to the members, and the secret that members prove to each
-    other.
-    """
+    """Build the Secret with the admin API token and the shared secret for peer authentication."""
     return _secret(cluster, cluster.names.admin_secret, data, "Opaque")
 
 
 def build_authority_secret(cluster: ClusterContext, data: Mapping[str, str]) -> Object:
-    """The CA with its key. No pod mounts it."""
+    """Build the Secret with the CA certificate and key. No pod mounts it."""
     return _secret(cluster, cluster.names.ca_secret, data, "Opaque")
 
 
 def build_certificate_secret(cluster: ClusterContext, data: Mapping[str, str]) -> Object:
-    """tls.crt, tls.key and ca.crt of all members."""
+    """Build the Secret with the tls.crt, tls.key and ca.crt that all members share."""
     return _secret(cluster, cluster.names.tls_secret, data, "kubernetes.io/tls")
 
 
 def build_authority_bundle(cluster: ClusterContext, certificates: str) -> Object:
-    """The CA certificates that clients need to check the members. They are not secret."""
+    """Build the ConfigMap that publishes the CA certificates to clients."""
     return {
         "apiVersion": "v1",
         "kind": "ConfigMap",
@@ -54,17 +52,17 @@ def _secret(cluster: ClusterContext, name: str, data: Mapping[str, str], kind: s
 
 
 def has_peer_certificate(cluster: ClusterContext) -> bool:
-    """Whether the spec names an issuer for the members' certificates."""
+    """Return whether cert-manager issues the peer certificate."""
     return cluster.spec.tls.peer.issuer_ref is not None
 
 
 def has_client_certificate(cluster: ClusterContext) -> bool:
-    """Whether the spec names an issuer for the certificate that clients see."""
+    """Return whether cert-manager issues the certificate for the client port."""
     return cluster.serves_tls and cluster.spec.tls.client.issuer_ref is not None
 
 
 def build_peer_certificate(cluster: ClusterContext) -> Object:
-    """For connections between members and for the admin API. Each member is client and server."""
+    """Build the Certificate for peer connections and the admin API, valid for client and server use."""
     names = cluster.names
     return _certificate(
         cluster,
@@ -76,7 +74,7 @@ def build_peer_certificate(cluster: ClusterContext) -> Object:
 
 
 def build_client_certificate(cluster: ClusterContext) -> Object:
-    """For the names that clients connect to: the Service, and each member's own name."""
+    """Build the Certificate for the client port, covering the Service and each member's hostname."""
     return _certificate(
         cluster,
         cluster.names.client_certificate,
@@ -97,7 +95,7 @@ def _certificate(
         "secretName": name,
         "dnsNames": list(hosts),
         "usages": usages,
-        # Members read new files by themselves, so a new key needs no restart.
+        # Members reload certificates automatically, so rotating the key needs no restart.
         "privateKey": {"algorithm": "ECDSA", "size": 256, "rotationPolicy": "Always"},
     }
     if issuer is not None:

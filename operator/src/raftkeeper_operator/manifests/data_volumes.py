@@ -1,8 +1,8 @@
-"""The volumes with a member's data: the claims, and where containers mount them.
+"""Claim templates and mounts for a member's volumes.
 
-A separate log volume is mounted at `log`, below the data folder. If the container runtime has to create that
-mount point, it and the folder above belong to root. So the data folder is then mounted by subPath, which the
-kubelet creates with the volume's group and mode.
+A separate log volume is mounted at `log` inside the data directory. If the container runtime had to
+create that mount point, it and its parent would be owned by root. The data directory is therefore
+mounted by subPath, which the kubelet creates with the volume's group and mode.
 """
 
 from typing import Final
@@ -15,12 +15,12 @@ from raftkeeper_operator.manifests.cluster_context import ClusterContext, Object
 DATA_MOUNT: Final = "/var/lib/raftkeeper"
 FOLDER_NAME: Final = "data"
 DATA_FOLDER: Final = f"{DATA_MOUNT}/{FOLDER_NAME}"
-"""A folder below the volume's root, because some file systems have a folder lost+found there."""
+"""The data directory. Not the volume root, which may contain lost+found."""
 LOG_FOLDER: Final = f"{DATA_FOLDER}/log"
 
 
 def data_mounts(cluster: ClusterContext) -> list[Object]:
-    """Mounts of every container that reads or writes a member's data."""
+    """Return the volume mounts for a container that accesses a member's data."""
     if cluster.spec.storage.log is None:
         return [{"name": DATA_CLAIM, "mountPath": DATA_MOUNT}]
     return [
@@ -32,7 +32,7 @@ def data_mounts(cluster: ClusterContext) -> list[Object]:
 def claim_templates(
     cluster: ClusterContext, data_bytes: int | None = None, log_bytes: int | None = None
 ) -> list[Object]:
-    """`…_bytes` are the sizes of new volumes, if they differ from the spec."""
+    """Return the volume claim templates. `data_bytes` and `log_bytes` override the sizes in the spec."""
     storage = cluster.spec.storage
     claims = [_claim(cluster, DATA_CLAIM, storage.data, data_bytes)]
     if storage.log is not None:

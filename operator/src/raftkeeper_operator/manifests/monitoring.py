@@ -1,4 +1,4 @@
-"""Objects for the Prometheus operator: which ports to scrape, and which values cause an alert."""
+"""Builders for the Prometheus Operator's ServiceMonitor and PrometheusRule."""
 
 from dataclasses import dataclass
 from typing import Final
@@ -9,34 +9,36 @@ from raftkeeper_operator.manifests.cluster_context import ClusterContext, Object
 
 API_VERSION: Final = "monitoring.coreos.com/v1"
 CLUSTER_LABEL: Final = "raftkeeper_cluster"
-"""Label of all time series of a cluster. Dashboards and alerts select by it."""
+"""Label added to all of a cluster's time series, on which dashboards and alerts select."""
 
 
 @dataclass(frozen=True, slots=True)
 class Alert:
-    """An alert of one cluster."""
+    """An alerting rule template."""
 
     name: str
     expression: str
-    """{SERIES} stands for the labels of the cluster's series, {CLAIMS} for those of its volumes, and
-    {CLUSTER_OF_OPERATOR} for the labels that the operator's own series of this cluster have."""
+    """PromQL with placeholders for label selectors.
+
+    {SERIES} selects the members' series, {CLAIMS} their volumes, and {CLUSTER_OF_OPERATOR} the
+    operator's series for this cluster.
+    """
     duration: str
     severity: str
-    sentence: str
+    summary: str
     page: str
-    """Name of the page in the runbook."""
+    """Name of the runbook page, without its extension."""
 
 
 ALERTS: Final = (
     Alert(
         "RaftKeeperNoLeader",
-        # The operator's own metric says that the cluster is hibernated. If it is not scraped, the alert fires
-        # then too.
+        # Suppressed during hibernation, provided that the operator's metrics are scraped too.
         "(max(raft_has_leader{SERIES}) == 0 or absent(raft_has_leader{SERIES}))"
         " unless on () max(raftkeeper_operator_cluster_hibernated{CLUSTER_OF_OPERATOR}) == 1",
         "1m",
         "critical",
-        "no member of {CLUSTER} knows a leader: writes are not served",
+        "{CLUSTER} has no leader and cannot serve writes",
         "quorum-lost",
     ),
     Alert(
@@ -44,7 +46,7 @@ ALERTS: Final = (
         "up{SERIES} == 0 or serving{SERIES} == 0",
         "5m",
         "warning",
-        "member {{ $labels.pod }} of {CLUSTER} does not serve",
+        "member {{ $labels.pod }} of {CLUSTER} is not serving clients",
         "member-down",
     ),
     Alert(
@@ -52,7 +54,7 @@ ALERTS: Final = (
         "max by (member) (raft_member_lag_entries{SERIES}) > 10000",
         "5m",
         "warning",
-        "member {{ $labels.member }} of {CLUSTER} lacks {{ $value }} committed entries",
+        "member {{ $labels.member }} of {CLUSTER} is {{ $value }} entries behind",
         "member-lagging",
     ),
     Alert(
@@ -60,7 +62,7 @@ ALERTS: Final = (
         "max by (pod) (writes_rejected{SERIES}) == 1",
         "1m",
         "critical",
-        "the volume of {{ $labels.pod }} in {CLUSTER} is full: writes are refused",
+        "the volume of {{ $labels.pod }} in {CLUSTER} is full: writes are rejected",
         "writes-rejected",
     ),
     Alert(
@@ -69,7 +71,7 @@ ALERTS: Final = (
         " / kubelet_volume_stats_capacity_bytes{CLAIMS} < 0.15",
         "10m",
         "warning",
-        "volume {{ $labels.persistentvolumeclaim }} of {CLUSTER} is more than 85 % full",
+        "volume {{ $labels.persistentvolumeclaim }} of {CLUSTER} is more than 85% full",
         "volume-nearly-full",
     ),
     Alert(
@@ -83,7 +85,8 @@ ALERTS: Final = (
     ),
     Alert(
         "RaftKeeperMemoryAlarm",
-        # At the limit, every delete clears the alarm until the next create.
+        # Use a time window, because at the limit each delete clears the alarm until the next
+        # create.
         "max(max_over_time(memory_alarm{SERIES}[2m])) == 1",
         "0m",
         "critical",
@@ -96,7 +99,7 @@ ALERTS: Final = (
         " (rate(log_fsync_seconds_bucket{SERIES}[5m]))) > 0.2",
         "10m",
         "warning",
-        "one fsync in a hundred takes more than 200 ms on {{ $labels.pod }} of {CLUSTER}",
+        "p99 fsync latency exceeds 200 ms on {{ $labels.pod }} of {CLUSTER}",
         "member-lagging",
     ),
     Alert(
@@ -111,7 +114,7 @@ ALERTS: Final = (
 
 
 def build_service_monitor(cluster: ClusterContext) -> Object:
-    """Scrapes every member through the members' Service, ready or not."""
+    """Build a ServiceMonitor that scrapes all members, ready or not, through the headless Service."""
     return {
         "apiVersion": API_VERSION,
         "kind": "ServiceMonitor",
@@ -142,7 +145,7 @@ def build_service_monitor(cluster: ClusterContext) -> Object:
 
 
 def build_prometheus_rule(cluster: ClusterContext) -> Object:
-    """The alerts of one cluster. Each names the runbook page that says what to do."""
+    """Build the PrometheusRule with a cluster's alerts."""
     return {
         "apiVersion": API_VERSION,
         "kind": "PrometheusRule",
@@ -153,16 +156,16 @@ def build_prometheus_rule(cluster: ClusterContext) -> Object:
             "groups": [
                 {
                     "name": f"raftkeeper.{cluster.namespace}.{cluster.name}",
-                    "rules": [_written(cluster, alert) for alert in ALERTS],
+                    "rules": [_alerting_rule(cluster, alert) for alert in ALERTS],
                 }
             ]
         },
     }
 
 
-def _written(cluster: ClusterContext, alert: Alert) -> Object:
+def _alerting_rule(cluster: ClusterContext, alert: Alert) -> Object:
     series = f'{{namespace="{cluster.namespace}",{CLUSTER_LABEL}="{cluster.name}"}}'
-    # All StatefulSets by their full names, because another cluster may be called like this one with a zone.
+    # Match full StatefulSet names, because a prefix could also match another cluster's claims.
     stateful_sets = {
         cluster.names.stateful_set(zone) for zone in (None, *cluster.spec.placement.zones)
     }
@@ -170,22 +173,22 @@ def _written(cluster: ClusterContext, alert: Alert) -> Object:
         f'{{namespace="{cluster.namespace}",'
         f'persistentvolumeclaim=~"(data|log)-({"|".join(sorted(stateful_sets))})-[0-9]+"}}'
     )
-    operators = f'{{namespace="{cluster.namespace}",cluster="{cluster.name}"}}'
-    expression = alert.expression.replace("{CLUSTER_OF_OPERATOR}", operators)
-    where = f"{cluster.namespace}/{cluster.name}"
+    operator_series = f'{{namespace="{cluster.namespace}",cluster="{cluster.name}"}}'
+    expression = alert.expression.replace("{CLUSTER_OF_OPERATOR}", operator_series)
+    qualified_name = f"{cluster.namespace}/{cluster.name}"
     return {
         "alert": alert.name,
         "expr": expression.replace("{SERIES}", series).replace("{CLAIMS}", claims),
         "for": alert.duration,
         "labels": {"severity": alert.severity, CLUSTER_LABEL: cluster.name},
         "annotations": {
-            "summary": alert.sentence.replace("{CLUSTER}", where),
-            **_where_to_read(cluster, f"docs/runbook/{alert.page}.md"),
+            "summary": alert.summary.replace("{CLUSTER}", qualified_name),
+            **_runbook_annotation(cluster, f"docs/runbook/{alert.page}.md"),
         },
     }
 
 
-def _where_to_read(cluster: ClusterContext, page: str) -> dict[str, str]:
-    """The URL of the page if one is configured, else its path in the repository."""
+def _runbook_annotation(cluster: ClusterContext, page: str) -> dict[str, str]:
+    """Return the runbook URL if a base URL is configured, otherwise the page's repository path."""
     base = cluster.operator.runbook_base.rstrip("/")
     return {"runbook_url": f"{base}/{page}"} if base else {"runbook": page}

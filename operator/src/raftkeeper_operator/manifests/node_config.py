@@ -1,7 +1,7 @@
-"""The members' configuration as TOML, and the ConfigMap for each of its revisions.
+"""The node configuration file and its ConfigMap.
 
-The name of the ConfigMap contains a digest of its content, so after a rollback each template finds its own
-configuration. What changes during the bootstrap is in `bootstrap_config`.
+The ConfigMap's name includes a digest of its contents, so each template revision keeps its own
+configuration across a rollback. Settings that change during bootstrap are in `bootstrap_config`.
 """
 
 import hashlib
@@ -23,32 +23,29 @@ from raftkeeper_operator.manifests.data_volumes import DATA_FOLDER
 
 CONFIG_FOLDER: Final = "/etc/raftkeeper/config"
 CONFIG_FILE: Final = "raftkeeper.toml"
-TOKEN_FOLDER: Final = "/etc/raftkeeper/admin"  # noqa: S105  # a folder, not a password
+TOKEN_FOLDER: Final = "/etc/raftkeeper/admin"  # noqa: S105  # a path, not a password
 TOKEN_FILE: Final = "token"  # noqa: S105
 MEMBERS_SECRET_FILE: Final = "members-secret"  # noqa: S105
-"""Members prove to each other that they know this secret. Certificates alone are not enough, because the CA may
-sign others too."""
+"""Key of the shared secret for peer authentication. Certificates alone are not enough if the CA is shared."""
 PEER_TLS_FOLDER: Final = "/etc/raftkeeper/peer-tls"
 CLIENT_TLS_FOLDER: Final = "/etc/raftkeeper/client-tls"
 
-EVERYWHERE: Final = "::"
-"""All addresses, IPv4 and IPv6. On a machine without IPv6 the node uses IPv4 alone."""
+ALL_INTERFACES: Final = "::"
+"""Dual-stack listen address. The node falls back to IPv4 on hosts without IPv6."""
 DIGEST_CHARACTERS: Final = 10
-"""So many hexadecimal digits are enough to tell the revisions of one cluster apart."""
+"""Number of hex digits in a digest, enough to distinguish the revisions of one cluster."""
 
 Section = dict[str, object]
 
 
 def digest(value: object) -> str:
-    """A short name for a value. It must be one that JSON can write."""
+    """Return a short hash of a JSON-serializable value."""
     text = json.dumps(value, sort_keys=True, separators=(",", ":"))
     return hashlib.sha256(text.encode()).hexdigest()[:DIGEST_CHARACTERS]
 
 
 def node_settings(cluster: ClusterContext) -> dict[str, Section]:
-    """Settings by section: those that differ from the node's defaults, and those that must not follow them.
-    `extra` wins.
-    """
+    """Return the node settings by section, with `keeper.extra` taking precedence."""
     settings = _own_settings(cluster)
     for key, value in sorted(cluster.spec.keeper.extra.items()):
         section, _, name = key.partition(".")
@@ -57,20 +54,23 @@ def node_settings(cluster: ClusterContext) -> dict[str, Section]:
 
 
 def outranked_settings(cluster: ClusterContext) -> tuple[str, ...]:
-    """Settings of `extra` that contradict a field of the spec, if that field was set by the user."""
-    asked, unset = _own_settings(cluster), _own_settings(replace(cluster, spec=ClusterSpec()))
+    """Return the `keeper.extra` keys that conflict with a non-default spec field."""
+    from_spec, defaults = (
+        _own_settings(cluster),
+        _own_settings(replace(cluster, spec=ClusterSpec())),
+    )
     found = []
     for key, value in sorted(cluster.spec.keeper.extra.items()):
         section, _, name = key.partition(".")
-        wish = asked.get(section, {}).get(name)
-        lost = wish is not None and _toml(wish).strip('"') != value
-        if lost and wish != unset.get(section, {}).get(name):
+        spec_value = from_spec.get(section, {}).get(name)
+        overridden = spec_value is not None and _toml(spec_value).strip('"') != value
+        if overridden and spec_value != defaults.get(section, {}).get(name):
             found.append(key)
     return tuple(found)
 
 
 def _own_settings(cluster: ClusterContext) -> dict[str, Section]:
-    """From the fields of the spec."""
+    """Return the settings derived from the spec's own fields."""
     spec = cluster.spec
     keeper, raft = spec.keeper, spec.raft
     settings: dict[str, Section] = {
@@ -92,23 +92,24 @@ def _own_settings(cluster: ClusterContext) -> dict[str, Section]:
         },
         "peer": {
             "enabled": True,
-            "listen": EVERYWHERE,
+            "listen": ALL_INTERFACES,
             "port": PEER_PORT,
             "secret_file": f"{TOKEN_FOLDER}/{MEMBERS_SECRET_FILE}",
             "tls_certificate": f"{PEER_TLS_FOLDER}/tls.crt",
             "tls_key": f"{PEER_TLS_FOLDER}/tls.key",
             "tls_ca": f"{PEER_TLS_FOLDER}/ca.crt",
-            # The CA may also sign others than members, above all clients.
+            # Restrict peers by name, because the CA may also sign other certificates, such as
+            # clients'.
             "tls_names": list(cluster.names.member_patterns()),
         },
         "admin": {
-            "listen": EVERYWHERE,
+            "listen": ALL_INTERFACES,
             "port": ADMIN_PORT,
             "token_file": f"{TOKEN_FOLDER}/{TOKEN_FILE}",
             "tls_certificate": f"{PEER_TLS_FOLDER}/tls.crt",
             "tls_key": f"{PEER_TLS_FOLDER}/tls.key",
         },
-        "http": {"listen": EVERYWHERE, "port": HTTP_PORT},
+        "http": {"listen": ALL_INTERFACES, "port": HTTP_PORT},
         "features": {"ttl_nodes": keeper.ttl_nodes},
         "log": {"level": spec.logging.level, "format": spec.logging.format},
     }
@@ -120,11 +121,11 @@ def _own_settings(cluster: ClusterContext) -> dict[str, Section]:
 def _client(cluster: ClusterContext) -> Section:
     keeper, tls = cluster.spec.keeper, cluster.spec.tls.client
     section: Section = {
-        "listen": EVERYWHERE,
+        "listen": ALL_INTERFACES,
         "port": CLIENT_PORT,
         "connections_max": keeper.max_connections,
-        # One address may be a proxy, or a node with many pods. So the limit for all connections is the only
-        # one.
+        # Disable the per-address limit, because one address may be a proxy or a node with many
+        # pods.
         "connections_per_address_max": keeper.max_connections,
         "linearizable_reads": keeper.linearizable_reads,
         "read_only_mode": keeper.read_only_mode,
@@ -143,8 +144,8 @@ def _client(cluster: ClusterContext) -> Section:
 
 
 def write_toml(settings: dict[str, Section]) -> str:
-    """The configuration file. Values of `extra` are text, and the node converts them."""
-    lines = ["# Written by the RaftKeeper operator from the RaftKeeperCluster; changes are lost."]
+    """Render the settings as TOML. Values from `keeper.extra` stay strings, which the node converts."""
+    lines = ["# Generated by the RaftKeeper operator. Do not edit."]
     for section, values in settings.items():
         lines += ["", f"[{section}]"]
         lines += [f"{key} = {_toml(value)}" for key, value in values.items()]
@@ -157,12 +158,12 @@ def _toml(value: object) -> str:
 
 
 def node_config_name(cluster: ClusterContext) -> str:
-    """Name of the ConfigMap that the spec asks for."""
+    """Return the name of the ConfigMap for the desired configuration."""
     return cluster.names.node_config(digest(write_toml(node_settings(cluster))))
 
 
 def build_node_config(cluster: ClusterContext) -> Object:
-    """The ConfigMap with the configuration. It is never changed: a new configuration gets a new name."""
+    """Build the immutable ConfigMap that holds the node configuration."""
     return {
         "apiVersion": "v1",
         "kind": "ConfigMap",

@@ -1,7 +1,7 @@
-"""Merges spec.podTemplate into a pod template, and reports the fields that it had to ignore.
+"""Strategic merge of spec.podTemplate into the generated pod template.
 
-It is a strategic merge, as `kubectl patch` does it. Fields that the members' addresses, identity and health
-depend on belong to the operator. An overlay of these fields would break clusters in ways that are hard to find.
+Fields on which member addressing, identity and health depend are managed by the operator. Overrides
+of these fields are ignored and reported.
 """
 
 from collections.abc import Iterable
@@ -13,7 +13,7 @@ from raftkeeper_operator.manifests.cluster_context import Object
 
 NODE_CONTAINER: Final = "raftkeeper"
 
-# Items of these lists are matched by this key; all other lists are replaced as a whole.
+# Merge keys for lists. All other lists are replaced entirely.
 _MERGE_KEYS: Final = {
     "containers": "name",
     "initContainers": "name",
@@ -36,7 +36,7 @@ _OWNED_LABELS: Final = (f"{GROUP}/", "app.kubernetes.io/")
 
 
 def lay_over(template: Object, overlay: PodTemplateSpec) -> tuple[Object, tuple[str, ...]]:
-    """The merged template, and the paths of the overlay that were ignored."""
+    """Return the merged template and the paths of the overrides that were ignored."""
     ignored: list[str] = []
     wanted = {
         "metadata": {
@@ -65,10 +65,10 @@ def _allowed_spec(own: Object, wanted: Object, ignored: list[str]) -> Object:
     for kind in ("containers", "initContainers"):
         if not isinstance(allowed.get(kind), list):
             continue
-        mine = {item["name"]: item for item in own.get(kind, ())}
+        generated = {item["name"]: item for item in own.get(kind, ())}
         allowed[kind] = [
-            _allowed_container(mine[item.get("name")], item, ignored)
-            if isinstance(item, dict) and item.get("name") in mine
+            _allowed_container(generated[item.get("name")], item, ignored)
+            if isinstance(item, dict) and item.get("name") in generated
             else item
             for item in allowed[kind]
         ]
@@ -91,12 +91,12 @@ def _allowed_container(own: Object, wanted: Object, ignored: list[str]) -> Objec
 
 
 def _is_setting(variable: Any) -> bool:
-    """Settings of the node belong into keeper.extra, where they are checked."""
+    """Return whether the variable is a node setting, which belongs in the validated `keeper.extra`."""
     return isinstance(variable, dict) and str(variable.get("name", "")).startswith("RAFTKEEPER__")
 
 
 def _drop_items(own: Object, allowed: Object, kind: str, path: str, ignored: list[str]) -> None:
-    """Items that the template has already belong to the operator."""
+    """Drop overrides of list items that the operator already defines."""
     if kind not in allowed:
         return
     if not isinstance(allowed[kind], list):
@@ -114,23 +114,23 @@ def _drop_items(own: Object, allowed: Object, kind: str, path: str, ignored: lis
     allowed[kind] = kept
 
 
-def _merge(base: Any, over: Any, name: str = "") -> Any:
-    if isinstance(base, dict) and isinstance(over, dict):
+def _merge(base: Any, patch: Any, name: str = "") -> Any:
+    if isinstance(base, dict) and isinstance(patch, dict):
         return {
-            key: _merge(base.get(key), over[key], key) if key in over else base[key]
-            for key in _in_order(base, over)
+            key: _merge(base.get(key), patch[key], key) if key in patch else base[key]
+            for key in _in_order(base, patch)
         }
-    if isinstance(base, list) and isinstance(over, list) and name in _MERGE_KEYS:
-        return _merge_items(base, over, _MERGE_KEYS[name])
-    return over
+    if isinstance(base, list) and isinstance(patch, list) and name in _MERGE_KEYS:
+        return _merge_items(base, patch, _MERGE_KEYS[name])
+    return patch
 
 
-def _merge_items(base: list[Any], over: list[Any], key: str) -> list[Any]:
-    found = {item[key]: item for item in over if isinstance(item, dict) and key in item}
+def _merge_items(base: list[Any], patch: list[Any], key: str) -> list[Any]:
+    found = {item[key]: item for item in patch if isinstance(item, dict) and key in item}
     merged = [_merge(item, found.pop(item[key])) if item[key] in found else item for item in base]
     taken = {item[key] for item in base}
     return merged + [
-        item for item in over if not isinstance(item, dict) or item.get(key) not in taken
+        item for item in patch if not isinstance(item, dict) or item.get(key) not in taken
     ]
 
 

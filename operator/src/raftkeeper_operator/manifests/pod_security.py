@@ -1,15 +1,15 @@
-"""The security contexts that the restricted Pod Security Standard requires, for every pod of the operator."""
+"""Security contexts that satisfy the restricted Pod Security Standard."""
 
 from typing import Final
 
 from raftkeeper_operator.manifests.cluster_context import Object
 
 USER: Final = 10_001
-"""The image's user. No process runs as root."""
+"""UID and GID of the image's non-root user."""
 
 
 def pod_security() -> Object:
-    """Of a pod."""
+    """Return the pod-level security context."""
     return {
         "runAsNonRoot": True,
         "runAsUser": USER,
@@ -21,7 +21,7 @@ def pod_security() -> Object:
 
 
 def container_security() -> Object:
-    """Of a container."""
+    """Return the container-level security context."""
     return {
         "allowPrivilegeEscalation": False,
         "readOnlyRootFilesystem": True,

@@ -1,7 +1,7 @@
-"""The members' pods: one template for all StatefulSets, and what each StatefulSet adds to it.
+"""The members' pod template, and its specialization for each StatefulSet.
 
-The revision is a digest of the common template. So all StatefulSets have the same revision, and a template that
-is kept for a rollback fits all of them.
+The revision is a digest of the shared template, so all StatefulSets have the same revision and one
+recorded template can roll back all of them.
 """
 
 import copy
@@ -38,30 +38,30 @@ from raftkeeper_operator.manifests.restore_container import add_restore
 
 SECRET_MODE: Final = 0o440
 TERMINATION_SECONDS: Final = 60
-"""A node transfers leadership and closes its connections within milliseconds; its last snapshot may take longer."""
+"""Termination grace period. Leadership transfer takes milliseconds, but the final snapshot may take longer."""
 TEMPORARY_BYTES: Final = "64Mi"
 ZONE_VARIABLE: Final = "RAFTKEEPER__ENSEMBLE__ZONE"
 HOST_LABEL: Final = "kubernetes.io/hostname"
 CLIENT_PORT_NAMES: Final = {CLIENT_PORT: "client", CLIENT_TLS_PORT: "client-tls"}
-"""The client Service finds the ports of a pod by these names. A pod without the port is left out for this port."""
+"""Port names that the client Service targets. A pod without a port receives no traffic for it."""
 
 STARTUP_SECONDS_MAX: Final = 600
-"""The health port opens before the log is replayed, so this is only for slow disks and volumes."""
+"""Startup probe budget. Needed only for slow volumes, since the health port opens before log replay."""
 
 
 @dataclass(frozen=True, slots=True)
 class PodTemplate:
-    """The template that the spec asks for."""
+    """The desired pod template and its revision."""
 
     revision: str
     template: Object
-    """`for_stateful_set` completes it for one StatefulSet."""
+    """The shared template, which `for_stateful_set` specializes."""
     ignored: tuple[str, ...]
-    """Fields of spec.podTemplate that were ignored, because they belong to the operator."""
+    """Fields of spec.podTemplate that were ignored because the operator manages them."""
 
 
 def build_pod_template(cluster: ClusterContext) -> PodTemplate:
-    """The template that the spec asks for."""
+    """Build the desired pod template, including the user's overrides."""
     annotations = {labels.RESTART: cluster.restart} if cluster.restart else {}
     own: Object = {
         "metadata": {
@@ -81,7 +81,7 @@ def build_pod_template(cluster: ClusterContext) -> PodTemplate:
 
 
 def node_container(body: Object) -> Object:
-    """The member's container in a template or a pod; empty if there is none."""
+    """Return the main container of a template or pod, or an empty dict."""
     containers = (body.get("spec") or {}).get("containers") or []
     return next((each for each in containers if each.get("name") == NODE_CONTAINER), {})
 
@@ -89,29 +89,29 @@ def node_container(body: Object) -> Object:
 def for_stateful_set(
     cluster: ClusterContext, template: Object, revision: str, zone: str | None
 ) -> Object:
-    """The template for the StatefulSet of a zone."""
-    made = copy.deepcopy(template)
-    metadata, spec = made["metadata"], made["spec"]
+    """Specialize the shared template for a zone's StatefulSet."""
+    result = copy.deepcopy(template)
+    metadata, spec = result["metadata"], result["spec"]
     metadata["labels"][labels.ZONE] = zone_label(zone)
     metadata["annotations"] = {**(metadata.get("annotations") or {}), labels.REVISION: revision}
     if zone is not None:
-        _pin(spec, cluster, zone)
+        _pin_to_zone(spec, cluster, zone)
         for container in spec["containers"]:
             if container["name"] == NODE_CONTAINER:
                 container["env"].append({"name": ZONE_VARIABLE, "value": zone})
     if cluster.restore is not None:
         add_restore(spec, cluster, cluster.restore, _environment(cluster))
-    return made
+    return result
 
 
-def _pin(spec: Object, cluster: ClusterContext, zone: str) -> None:
-    """Binds the pods to a zone, beside everything that the overlay asks of nodes."""
+def _pin_to_zone(spec: Object, cluster: ClusterContext, zone: str) -> None:
+    """Add node affinity for the zone, preserving any affinity from the user's overrides."""
     placement = cluster.spec.placement
     in_zone = {"key": placement.topology_key, "operator": "In", "values": [zone]}
     affinity = spec.setdefault("affinity", {}).setdefault("nodeAffinity", {})
     if placement.requires_zones:
         required = affinity.setdefault("requiredDuringSchedulingIgnoredDuringExecution", {})
-        # The terms are alternatives, so each of them needs the zone.
+        # Terms are ORed, so each of them must require the zone.
         for term in required.setdefault("nodeSelectorTerms", [{}]):
             term.setdefault("matchExpressions", []).append(in_zone)
         return
@@ -124,7 +124,8 @@ def _pod_spec(cluster: ClusterContext) -> Object:
     spec: Object = {
         "serviceAccountName": cluster.names.service_account,
         "automountServiceAccountToken": False,
-        # A Service with the name `raftkeeper` would set variables that begin with RAFTKEEPER_.
+        # Service links for a Service named `raftkeeper` would collide with the RAFTKEEPER_
+        # variables.
         "enableServiceLinks": False,
         "terminationGracePeriodSeconds": TERMINATION_SECONDS,
         "securityContext": pod_security(),
@@ -158,7 +159,7 @@ def _spread(cluster: ClusterContext) -> Object:
         "topologyKey": placement.topology_key,
         "whenUnsatisfiable": "DoNotSchedule" if placement.requires_zones else "ScheduleAnyway",
         "labelSelector": {"matchLabels": selector(cluster.name)},
-        # A zone that is down must not count, or no pod could start anywhere until it is back.
+        # Exclude tainted nodes, or a zone outage would prevent pods from being scheduled anywhere.
         "nodeTaintsPolicy": "Honor",
     }
 
@@ -188,7 +189,7 @@ def _node_container(cluster: ClusterContext) -> Object:
         "securityContext": container_security(),
         "volumeMounts": [
             *data_mounts(cluster),
-            {"name": "temporary", "mountPath": "/tmp"},  # noqa: S108  # the pod's own
+            {"name": "temporary", "mountPath": "/tmp"},  # noqa: S108  # an emptyDir volume
             {"name": "config", "mountPath": CONFIG_FOLDER, "readOnly": True},
             {"name": "admin", "mountPath": TOKEN_FOLDER, "readOnly": True},
             {"name": "peer-tls", "mountPath": PEER_TLS_FOLDER, "readOnly": True},
@@ -208,7 +209,7 @@ def _environment(cluster: ClusterContext) -> list[Object]:
             "name": "RAFTKEEPER__PEER__ADDRESS",
             "value": cluster.names.peer_address("$(POD_NAME)"),
         },
-        # The image sets this variable to the mount itself, and a variable wins over the file.
+        # Override the image's default, which would take precedence over the configuration file.
         {"name": "RAFTKEEPER__STORAGE__DATA_DIR", "value": DATA_FOLDER},
         *_tool_environment(cluster),
     ]
@@ -217,8 +218,8 @@ def _environment(cluster: ClusterContext) -> list[Object]:
         {"name": variable, "valueFrom": {"configMapKeyRef": _key_of(bootstrap, key)}}
         for variable, key in VARIABLES.items()
     ]
-    if digest_of := cluster.spec.auth.super_digest:
-        reference = {"name": digest_of.name, "key": digest_of.key}
+    if super_digest := cluster.spec.auth.super_digest:
+        reference = {"name": super_digest.name, "key": super_digest.key}
         environment.append(
             {
                 "name": "RAFTKEEPER__AUTH__SUPER_DIGEST",
@@ -234,7 +235,7 @@ def _key_of(bootstrap: str, key: str) -> Object:
 
 
 def _tool_environment(cluster: ClusterContext) -> list[Object]:
-    """With these variables `kubectl exec POD -- raftkeeper admin …` needs no flags."""
+    """Return variables that let the CLI run in the pod without connection flags."""
     host = cluster.names.pod_host("$(POD_NAME)")
     return [
         {"name": "RAFTKEEPER_ADMIN_ENDPOINTS", "value": f"{host}:{ADMIN_PORT}"},
@@ -284,9 +285,7 @@ def _secret(volume: str, name: str) -> dict[str, Any]:
 
 
 def build_revisions(cluster: ClusterContext, data: Mapping[str, str]) -> Object:
-    """The ConfigMap that records pod templates and how their rollouts ended, so that a rollback needs nothing else.
-    `observe.stored_state` says what the data mean.
-    """
+    """Build the ConfigMap that records pod templates and rollout outcomes. See `observe.stored_state`."""
     return {
         "apiVersion": "v1",
         "kind": "ConfigMap",

@@ -1,7 +1,7 @@
-"""The init container that restores a backup to the empty disk of the first member.
+"""The init container that restores a backup onto the first member's empty disk.
 
-A StatefulSet's template has it only before the bootstrap. It is not part of the revision, so its removal
-restarts no pod. The command does nothing on a disk with data, or in a pod that may not create the ensemble.
+It is present only before bootstrap and is not part of the revision, so removing it restarts no pod.
+The command does nothing if the disk has data or the pod is not allowed to bootstrap.
 """
 
 import copy
@@ -20,7 +20,7 @@ RESTORE_CONTAINER: Final = "restore"
 def add_restore(
     spec: Object, cluster: ClusterContext, source: BackupSource, environment: list[Object]
 ) -> None:
-    """Adds the container, its volumes and its variables to a pod's spec."""
+    """Add the restore container and its volumes to a pod spec."""
     storage = backup_storage_of(source, read_only=True)
     container: Object = {
         "name": RESTORE_CONTAINER,
@@ -34,13 +34,14 @@ def add_restore(
             "--founder-only",
         ],
         "env": [*environment, *storage.environment],
-        # The same resources as the member's container: a namespace may require them of init containers too.
-        "resources": _resources_of_the_node(spec),
+        # Copy the main container's resources, because a ResourceQuota may require them on init
+        # containers too.
+        "resources": _main_container_resources(spec),
         "securityContext": container_security(),
         "terminationMessagePolicy": "FallbackToLogsOnError",
         "volumeMounts": [
             *data_mounts(cluster),
-            {"name": "temporary", "mountPath": "/tmp"},  # noqa: S108  # the pod's own
+            {"name": "temporary", "mountPath": "/tmp"},  # noqa: S108  # an emptyDir volume
             *storage.mounts,
         ],
     }
@@ -48,6 +49,6 @@ def add_restore(
     spec["volumes"] = [*spec["volumes"], *storage.volumes]
 
 
-def _resources_of_the_node(spec: Object) -> Object:
+def _main_container_resources(spec: Object) -> Object:
     found = (item for item in spec["containers"] if item["name"] == NODE_CONTAINER)
     return copy.deepcopy(next(found).get("resources") or {})

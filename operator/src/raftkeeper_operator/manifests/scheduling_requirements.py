@@ -1,7 +1,7 @@
-"""What a pod template requires before its containers can run: a node, volumes, network.
+"""The scheduling requirements of a pod template.
 
-Two templates with the same requirements fit on the same nodes. So if no node accepts a pod of the newer one,
-the nodes have changed, and not the template.
+Templates with equal requirements fit on the same nodes. If a pod of the newer one is unschedulable,
+the template is therefore not the cause.
 """
 
 from typing import Any, Final
@@ -9,7 +9,7 @@ from typing import Any, Final
 from raftkeeper_operator.manifests.cluster_context import Object
 from raftkeeper_operator.manifests.node_config import digest
 
-OF_THE_POD: Final = (
+POD_FIELDS: Final = (
     "affinity",
     "hostIPC",
     "hostNetwork",
@@ -30,24 +30,24 @@ OF_THE_POD: Final = (
     "tolerations",
     "topologySpreadConstraints",
 )
-"""Fields that matter to the scheduler, to admission, and when the node prepares the pod."""
-OWN_VOLUME: Final = "config"
-"""Each configuration has another ConfigMap in this volume. The operator creates it before any pod needs it."""
+"""Pod spec fields that affect scheduling, admission or sandbox setup."""
+CONFIG_VOLUME: Final = "config"
+"""Volume to ignore. Its ConfigMap changes with each configuration, but always exists before the pod."""
 
 
 def requirements_of(template: Object) -> str:
-    """A digest, which is equal for templates with the same requirements."""
+    """Return a digest of the template's scheduling requirements."""
     spec = template.get("spec") or {}
-    found: Object = {name: spec[name] for name in OF_THE_POD if spec.get(name)}
+    found: Object = {name: spec[name] for name in POD_FIELDS if spec.get(name)}
     found["volumes"] = [
-        volume for volume in spec.get("volumes") or [] if volume.get("name") != OWN_VOLUME
+        volume for volume in spec.get("volumes") or [] if volume.get("name") != CONFIG_VOLUME
     ]
     for kind in ("containers", "initContainers"):
-        found[kind] = [_of_container(container) for container in spec.get(kind) or []]
+        found[kind] = [_container_requirements(container) for container in spec.get(kind) or []]
     return digest(found)
 
 
-def _of_container(container: Object) -> list[Any]:
+def _container_requirements(container: Object) -> list[Any]:
     ports = [port for port in container.get("ports") or [] if port.get("hostPort")]
     return [
         container.get("resources") or {},

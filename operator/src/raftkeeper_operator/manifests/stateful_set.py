@@ -1,4 +1,4 @@
-"""The StatefulSet of a zone, or the only one of a cluster without zones."""
+"""Builder for the members' StatefulSets."""
 
 from raftkeeper_operator.api import labels
 from raftkeeper_operator.api.names import selector, zone_label
@@ -18,11 +18,13 @@ def build_stateful_set(
     data_bytes: int | None = None,
     log_bytes: int | None = None,
 ) -> Object:
-    """`template` and `revision` may be those of the spec or recorded ones. `…_bytes` are the sizes of new
-    volumes, if they differ from the spec.
+    """Build the StatefulSet for a zone, or the only one if `zone` is None.
+
+    `template` and `revision` may be the desired ones or a recorded pair. `data_bytes` and
+    `log_bytes` override the volume sizes in the spec.
     """
     retention = cluster.spec.storage.retention
-    made: Object = {
+    stateful_set: Object = {
         "apiVersion": "apps/v1",
         "kind": "StatefulSet",
         "metadata": cluster.metadata(
@@ -33,7 +35,7 @@ def build_stateful_set(
         "spec": {
             "replicas": replicas,
             "serviceName": cluster.names.members_service,
-            # All pods start at once, because they need each other to create the ensemble.
+            # Start all pods in parallel, because they need each other to bootstrap.
             "podManagementPolicy": "Parallel",
             # The operator restarts the pods itself, through the Eviction API.
             "updateStrategy": {"type": "OnDelete"},
@@ -42,26 +44,31 @@ def build_stateful_set(
             "selector": {"matchLabels": {**selector(cluster.name), labels.ZONE: zone_label(zone)}},
             "template": for_stateful_set(cluster, template, revision, zone),
             "volumeClaimTemplates": claim_templates(cluster, data_bytes, log_bytes),
-            # After scaling down the operator deletes the volumes itself, when their members are removed.
+            # The operator deletes volumes itself, once their members are removed.
             "persistentVolumeClaimRetentionPolicy": {
                 "whenDeleted": retention.when_deleted,
                 "whenScaled": "Retain",
             },
         },
     }
-    made["metadata"]["annotations"] = {
-        labels.STATEFUL_SET_DIGEST: _digest_of_the_rest(made, cluster)
+    stateful_set["metadata"]["annotations"] = {
+        labels.STATEFUL_SET_DIGEST: _mutable_fields_digest(stateful_set, cluster)
     }
-    return made
+    return stateful_set
 
 
-def _digest_of_the_rest(made: Object, cluster: ClusterContext) -> str:
-    """A digest of the fields that can be changed in place, except the replicas and the template."""
-    spec = made["spec"]
+def _mutable_fields_digest(stateful_set: Object, cluster: ClusterContext) -> str:
+    """Return a digest of the mutable fields, other than the replica count and the shared template."""
+    spec = stateful_set["spec"]
     restore = cluster.restore.model_dump(mode="json") if cluster.restore else None
     placement = cluster.spec.placement
     # The node affinity for the zone is not part of the common template.
     pin = [placement.topology_key, placement.requires_zones] if placement.zones else None
     return digest(
-        [made["metadata"]["labels"], spec["persistentVolumeClaimRetentionPolicy"], restore, pin]
+        [
+            stateful_set["metadata"]["labels"],
+            spec["persistentVolumeClaimRetentionPolicy"],
+            restore,
+            pin,
+        ]
     )

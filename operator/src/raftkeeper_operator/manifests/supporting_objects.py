@@ -1,8 +1,8 @@
-"""The objects around the pods: ServiceAccount, NetworkPolicy, Services, and the disruption budget.
+"""Builders for the ServiceAccount, NetworkPolicy, Services and PodDisruptionBudget.
 
-At the end is the list of all *supporting objects*: those that follow from the spec alone, and can be applied at
-any time. StatefulSets, the bootstrap ConfigMap, the disruption budget and Secrets are not in the list, because
-for each of them a rule decides when it changes.
+This module also lists the *supporting objects*, which follow from the spec alone and can be applied
+at any time. StatefulSets, Secrets, the bootstrap ConfigMap and the PodDisruptionBudget are
+excluded, because dedicated rules decide when they change.
 """
 
 from collections.abc import Callable
@@ -23,11 +23,11 @@ from raftkeeper_operator.manifests.node_config import build_node_config
 from raftkeeper_operator.manifests.pod_template import CLIENT_PORT_NAMES
 
 OPERATOR_SELECTOR = {labels.NAME: labels.MANAGER}
-"""Labels of the operator's own pods, as its chart sets them."""
+"""Labels of the operator's own pods, as set by its Helm chart."""
 
 
 def build_service_account(cluster: ClusterContext) -> Object:
-    """Members never use the Kubernetes API, so no token is mounted and no role is bound."""
+    """Build the members' ServiceAccount. It has no token or role, because members never call the API server."""
     account: Object = {
         "apiVersion": "v1",
         "kind": "ServiceAccount",
@@ -40,7 +40,7 @@ def build_service_account(cluster: ClusterContext) -> Object:
 
 
 def build_network_policy(cluster: ClusterContext) -> Object:
-    """Members accept connections from each other, the operator, backups, clients, and Prometheus."""
+    """Build a NetworkPolicy that admits peers, the operator, backup Jobs, clients and Prometheus."""
     spec = cluster.spec.network_policy
     operator = {
         "namespaceSelector": {
@@ -65,7 +65,7 @@ def build_network_policy(cluster: ClusterContext) -> Object:
             "podSelector": {"matchLabels": selector(cluster.name)},
             "policyTypes": ["Ingress"],
             "ingress": [
-                # The admin port as well: a member passes on to the leader what a person asks of it.
+                # Members need the admin port too, to forward requests to the leader.
                 _rule([PEER_PORT, ADMIN_PORT], [members]),
                 _rule([ADMIN_PORT, HTTP_PORT], [operator]),
                 _rule([ADMIN_PORT], [backups]),
@@ -84,7 +84,7 @@ def _rule(ports: list[int], sources: list[Object]) -> Object:
 
 
 def build_client_service(cluster: ClusterContext) -> Object:
-    """Sends clients to ready pods. For each port these are the pods that serve it."""
+    """Build the Service that routes clients to ready pods."""
     service = cluster.spec.services.client
     ports = [_port(CLIENT_PORT_NAMES[number], number) for number in cluster.client_ports]
     spec: Object = {
@@ -110,7 +110,7 @@ def build_client_service(cluster: ClusterContext) -> Object:
 
 
 def build_members_service(cluster: ClusterContext) -> Object:
-    """Headless, and with pods that are not ready: members have to find each other before they can become ready."""
+    """Build the headless Service. It includes unready pods, which must discover each other to become ready."""
     return {
         "apiVersion": "v1",
         "kind": "Service",
@@ -133,12 +133,12 @@ def _port(name: str, number: int) -> Object:
 
 
 def build_disruption_budget(cluster: ClusterContext, min_available: int) -> Object:
-    """`min_available` comes from the committed voters, not from the spec.
+    """Build the PodDisruptionBudget. `min_available` is derived from the committed voters.
 
-    The budget selects the voters' pods by a label of the operator, so a pod that has just started counts as
-    missing. (With maxUnavailable, Kubernetes would count the replicas of the StatefulSets, and so also learners
-    and pods that cannot start.) Pods that are not ready may always be evicted: a broken pod must not stop a
-    drain.
+    The budget selects on the voter label, so a pod that has just started counts as unavailable.
+    maxUnavailable is not used because it would count all StatefulSet replicas, including learners
+    and pods that cannot start. Unready pods can always be evicted, so that a broken pod does not
+    block a node drain.
     """
     return {
         "apiVersion": "policy/v1",
@@ -154,15 +154,15 @@ def build_disruption_budget(cluster: ClusterContext, min_available: int) -> Obje
 
 Builder = Callable[[ClusterContext], Object]
 
-ALWAYS: Final[tuple[Builder, ...]] = (
+REQUIRED_BUILDERS: Final[tuple[Builder, ...]] = (
     build_service_account,
     build_node_config,
     build_members_service,
     build_client_service,
 )
-"""In the order of their creation. The members' Service must exist before any pod looks for another."""
+"""Builders of the objects that every cluster has, in creation order."""
 
-SOMETIMES: Final[tuple[tuple[Callable[[ClusterContext], bool], Builder], ...]] = (
+OPTIONAL_BUILDERS: Final[tuple[tuple[Callable[[ClusterContext], bool], Builder], ...]] = (
     (has_peer_certificate, build_peer_certificate),
     (has_client_certificate, build_client_certificate),
     (lambda cluster: cluster.spec.network_policy.enabled, build_network_policy),
@@ -172,11 +172,11 @@ SOMETIMES: Final[tuple[tuple[Callable[[ClusterContext], bool], Builder], ...]] =
 
 
 def wanted_objects(cluster: ClusterContext) -> tuple[Object, ...]:
-    """The objects that the spec asks for."""
-    sometimes = [build for is_wanted, build in SOMETIMES if is_wanted(cluster)]
-    return tuple(build(cluster) for build in (*ALWAYS, *sometimes))
+    """Return the supporting objects that the spec requires."""
+    optional = [build for is_wanted, build in OPTIONAL_BUILDERS if is_wanted(cluster)]
+    return tuple(build(cluster) for build in (*REQUIRED_BUILDERS, *optional))
 
 
 def unwanted_objects(cluster: ClusterContext) -> tuple[Object, ...]:
-    """Objects that an earlier spec may have asked for. Only their kinds and names matter."""
-    return tuple(build(cluster) for is_wanted, build in SOMETIMES if not is_wanted(cluster))
+    """Return the optional objects that are disabled in the spec, and should be deleted if present."""
+    return tuple(build(cluster) for is_wanted, build in OPTIONAL_BUILDERS if not is_wanted(cluster))

@@ -1,1 +1,1 @@
-"""Reads everything about a cluster before each decision, as one frozen state."""
+"""Observation of a cluster, producing the immutable state on which each decision is based."""

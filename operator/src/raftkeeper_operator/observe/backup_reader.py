@@ -1,4 +1,4 @@
-"""Reads a cluster's backups: the resources, their Jobs, and the Jobs' termination messages."""
+"""Observation of a cluster's backups, their Jobs and the Jobs' termination messages."""
 
 from collections.abc import Mapping
 
@@ -33,15 +33,15 @@ Bodies = Mapping[str, Object]
 
 
 async def read_backups(kube: Kube, seen: Observation) -> tuple[ObservedBackups, Bodies, Bodies]:
-    """The observed backups, and the objects of backups and schedules by name."""
+    """Return the observed backups, followed by the raw backup and schedule objects keyed by name."""
     namespace, cluster = seen.cluster.namespace, seen.cluster.name
-    backups = _of_cluster(await kube.list_objects(BACKUPS, namespace), cluster)
-    schedules = _of_cluster(await kube.list_objects(SCHEDULES, namespace), cluster)
+    backups = _for_cluster(await kube.list_objects(BACKUPS, namespace), cluster)
+    schedules = _for_cluster(await kube.list_objects(SCHEDULES, namespace), cluster)
     jobs: dict[str, Object] = {}
     if backups:
         found = await kube.list_objects(JOBS, namespace, labels=f"{labels.CLUSTER}={cluster}")
         jobs = {name_of(job): job for job in found}
-    seen_backups = [
+    observed_backups = [
         await _read_backup(kube, namespace, body, spec, jobs)
         for body in backups.values()
         if (spec := _backup_spec(body)) is not None
@@ -49,16 +49,16 @@ async def read_backups(kube: Kube, seen: Observation) -> tuple[ObservedBackups, 
     return (
         ObservedBackups(
             seen.state.now_ms,
-            _why_not(seen),
-            tuple(seen_backups),
-            tuple(one for body in schedules.values() if (one := _read_schedule(body))),
+            _blocked_reason(seen),
+            tuple(observed_backups),
+            tuple(schedule for body in schedules.values() if (schedule := _read_schedule(body))),
         ),
         backups,
         schedules,
     )
 
 
-def _of_cluster(bodies: list[Object], cluster: str) -> dict[str, Object]:
+def _for_cluster(bodies: list[Object], cluster: str) -> dict[str, Object]:
     return {
         name_of(body): body
         for body in bodies
@@ -66,7 +66,7 @@ def _of_cluster(bodies: list[Object], cluster: str) -> dict[str, Object]:
     }
 
 
-def _why_not(seen: Observation) -> str:
+def _blocked_reason(seen: Observation) -> str:
     if seen.state.deleting:
         return "the cluster is being deleted"
     if seen.state.desired.hibernate:
@@ -78,7 +78,8 @@ def _backup_spec(body: Object) -> BackupSpec | None:
     try:
         return BackupSpec.model_validate(body.get("spec") or {})
     except pydantic.ValidationError as error:
-        # The API server checks the same, so the object was created under another CRD.
+        # The API server enforces the same schema, so this object was created under a different CRD
+        # version.
         log.warning("backup.spec_invalid", backup=name_of(body), error=str(error))
         return None
 
@@ -88,10 +89,10 @@ async def _read_backup(
 ) -> ObservedBackup:
     name, uid = name_of(body), uid_of(body)
     phase = str(part(body, "status", "phase") or "")
-    job = _own(jobs.get(job_name(name)), uid)
-    removal = _own(jobs.get(removal_name(name)), uid)
+    job = _owned_job(jobs.get(job_name(name)), uid)
+    removal = _owned_job(jobs.get(removal_name(name)), uid)
     termination_message = ""
-    if job is not None and phase == "Running" and _ended(job):
+    if job is not None and phase == "Running" and _terminal_condition(job):
         termination_message = await _termination_message(kube, namespace, job)
     return ObservedBackup(
         name,
@@ -106,14 +107,14 @@ async def _read_backup(
     )
 
 
-def _own(job: Object | None, uid: str) -> Object | None:
-    """The Job, if it belongs to this backup. One of a former backup with the same name is being deleted."""
+def _owned_job(job: Object | None, uid: str) -> Object | None:
+    """Return the Job if this backup owns it, ignoring one left by an earlier backup of the same name."""
     owners = part(job or {}, "metadata", "ownerReferences") or []
     return job if any(owner.get("uid") == uid for owner in owners) else None
 
 
-def _ended(job: Object) -> str:
-    """The condition that says how the Job ended; '' while it runs."""
+def _terminal_condition(job: Object) -> str:
+    """Return `Complete` or `Failed` for a finished Job, or '' while it is running."""
     for item in part(job, "status", "conditions") or []:
         if item.get("status") == "True" and item.get("type") in {"Complete", "Failed"}:
             return str(item["type"])
@@ -121,7 +122,7 @@ def _ended(job: Object) -> str:
 
 
 def _read_job(job: Object, termination_message: str) -> ObservedJob:
-    ended = _ended(job)
+    ended = _terminal_condition(job)
     if not termination_message and ended == "Failed":
         conditions = part(job, "status", "conditions") or []
         termination_message = next(
@@ -133,7 +134,7 @@ def _read_job(job: Object, termination_message: str) -> ObservedJob:
 
 
 async def _termination_message(kube: Kube, namespace: str, job: Object) -> str:
-    """The message of the newest pod that has one."""
+    """Return the termination message of the Job's newest pod that has one."""
     selector = f"batch.kubernetes.io/job-name={name_of(job)}"
     pods = await kube.list_objects(PODS, namespace, labels=selector)
     pods.sort(key=lambda pod: str(part(pod, "metadata", "creationTimestamp")))

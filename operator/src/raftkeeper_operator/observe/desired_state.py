@@ -1,33 +1,30 @@
-"""The spec in the form that decisions need. Durations are milliseconds, sizes are bytes.
-
-This module knows nothing of the forms in which Kubernetes writes quantities and durations.
-"""
+"""The spec, normalized for the rules. Durations are in milliseconds and sizes in bytes."""
 
 from dataclasses import dataclass
 from enum import StrEnum
 
 
 class WhenScaled(StrEnum):
-    """What happens to the volume of a removed member."""
+    """Retention policy for the volumes of a removed member."""
 
     RETAIN = "Retain"
-    """It is labelled, and kept until a person deletes it."""
+    """Keep the volume until it is deleted manually."""
     DELETE = "Delete"
     QUARANTINE = "Quarantine"
-    """It is labelled, and kept for `quarantine_ttl_ms`, or until a new member needs its name."""
+    """Keep the volume for `quarantine_ttl_ms`, or until a new member needs its name."""
 
 
 class Strategy(StrEnum):
-    """How a new template reaches the pods."""
+    """Strategy for rolling out a new pod template."""
 
     AUTO = "Auto"
     ON_DELETE = "OnDelete"
-    """Pods take it when somebody deletes them."""
+    """Update a pod only when it is deleted externally."""
     PAUSED = "Paused"
 
 
 class OnFailure(StrEnum):
-    """What to do when pods do not start with a new template."""
+    """Response to a failed rollout."""
 
     PAUSE = "Pause"
     ROLLBACK = "Rollback"
@@ -35,41 +32,41 @@ class OnFailure(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class ForceQuorum:
-    """A forced recovery that a person has requested."""
+    """A request for a forced recovery."""
 
     epoch: int
     survivor: str
-    """A pod; '' for the one with the newest log."""
+    """Name of the surviving pod, or '' to choose the one with the newest log."""
     acknowledged: bool
 
 
 @dataclass(frozen=True, slots=True)
 class DesiredState:
-    """The spec, with all defaults."""
+    """The spec with defaults applied."""
 
     replicas: int
     revision: str
-    """Hash of the pod template that the spec asks for."""
+    """Hash of the desired pod template."""
     address_suffix: str = ""
-    """What follows a pod's name in its peer address: `.<cluster>-members.<ns>.svc.<domain>:2888`."""
+    """Suffix that turns a pod name into its peer address: `.<cluster>-members.<ns>.svc.<domain>:2888`."""
     version: str = ""
     zones: tuple[str, ...] = ()
     leader_zones: tuple[str, ...] = ()
     own_node: bool = False
-    """`nodeAntiAffinity: Required`: two members never share a Kubernetes node."""
+    """Whether each member requires its own Kubernetes node (`nodeAntiAffinity: Required`)."""
     paused: bool = False
     hibernate: bool = False
     storage_bytes: int = 0
     """Size of a member's data volume."""
     log_bytes: int = 0
-    """Size of a member's log volume; 0 when it has none."""
+    """Size of a member's log volume, or 0 if there is none."""
     data_class: str = ""
-    """Storage class of data volumes; '' for the default one."""
+    """Storage class of data volumes, or '' for the default class."""
     log_class: str = ""
     when_scaled: WhenScaled = WhenScaled.QUARANTINE
     quarantine_ttl_ms: int = 168 * 3_600_000
     delete_volumes: bool = False
-    """`whenDeleted: Delete`: the volumes go with the cluster."""
+    """Whether volumes are deleted with the cluster (`whenDeleted: Delete`)."""
     strategy: Strategy = Strategy.AUTO
     on_failure: OnFailure = OnFailure.ROLLBACK
     min_healthy_ms: int = 15_000
@@ -77,7 +74,7 @@ class DesiredState:
     pod_disruption_budget: bool = True
     allow_single_node_drain: bool = True
     replace_after_ms: int | None = 30 * 60_000
-    """How long a member's disk may be unavailable before the member is replaced; None for ever."""
+    """How long a disk may be unavailable before its member is replaced. None disables replacement."""
     restore: bool = False
-    """A backup is restored, so only one pod creates the ensemble."""
+    """Whether the cluster is restored from a backup, in which case a single pod bootstraps it."""
     force_quorum: ForceQuorum | None = None

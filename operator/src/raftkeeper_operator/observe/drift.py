@@ -1,8 +1,8 @@
-"""Finds drift: supporting objects that are missing, different or no longer wanted.
+"""Drift detection for supporting objects that are missing, modified or no longer wanted.
 
-Fields that we did not apply do not count. An object is different in two cases. Either the digest of the last
-apply, in an annotation, is another one: then a field may have to be removed. Or a field that we want is missing
-or changed: then somebody else has changed it.
+Fields that the operator did not apply are ignored. An object has drifted if its last-applied digest
+differs from the desired one, which may mean that a field must be removed, or if a desired field is
+missing or has been changed externally.
 """
 
 import hashlib
@@ -32,48 +32,46 @@ from raftkeeper_operator.observe.stored_state import config_maps_in, templates_o
 from raftkeeper_operator.tls.rotation import CERTIFICATE, trusted
 
 APPLIED_MAX = 4096
-"""The versions of so many applied objects are remembered. With more the memory is cleared, and objects are
-applied once more."""
+"""Maximum size of the applied-version cache. On overflow it is cleared, which only causes redundant applies."""
 
 APPLIED = f"{labels.GROUP}/applied"
-"""Annotation with the digest of the last apply."""
+"""Annotation that holds the digest of the last applied object."""
 DIGEST_CHARACTERS = 16
 
 
 class Applied:
-    """Remembers the version of each object after our last apply.
+    """In-memory cache of each object's resource version after the operator's last apply.
 
-    The API server may write a value in another way than we do. If an object differs, and still has the version
-    of our last apply, then nobody has changed it. This memory ends with the process; then the object is applied
-    once more.
+    The API server may normalize values. An object that differs from the desired state but still has
+    this version has therefore not drifted. After a restart such objects are applied once more.
     """
 
     def __init__(self) -> None:
         self._versions: dict[str, str] = {}
 
-    def remember(self, answer: Mapping[str, Any]) -> None:
-        """Remembers the API server's answer to an apply."""
+    def remember(self, response: Mapping[str, Any]) -> None:
+        """Record the resource version from an apply response."""
         if len(self._versions) >= APPLIED_MAX:
             self._versions.clear()
-        self._versions[str(part(answer, "metadata", "uid"))] = version_of(answer)
+        self._versions[str(part(response, "metadata", "uid"))] = version_of(response)
 
     def is_untouched(self, actual: Mapping[str, Any]) -> bool:
-        """Whether nobody has changed the object since our last apply."""
+        """Return whether the object is unchanged since the last apply."""
         uid = str(part(actual, "metadata", "uid"))
         return bool(version_of(actual)) and self._versions.get(uid) == version_of(actual)
 
 
 def is_as_wanted(desired: Object, actual: Object | None, applied: Applied) -> bool:
-    """Whether the object is there, with all our fields and no old ones."""
+    """Return whether the object exists, has all desired fields, and has no obsolete ones."""
     if actual is None or not was_applied(desired, actual):
         return False
-    # Objects in a list do not name their kind.
+    # Items of a list response do not include their kind.
     content = {key: value for key, value in desired.items() if key not in {"apiVersion", "kind"}}
     return contains(actual, content) or applied.is_untouched(actual)
 
 
 def find_wanted(cluster: ClusterContext, objects: Objects) -> tuple[Object, ...]:
-    """The supporting objects that should exist, with the CA bundle for clients."""
+    """Return the desired supporting objects, including the CA bundle for clients."""
     wanted = wanted_objects(cluster)
     authority = decode(objects.get(SECRETS, cluster.names.ca_secret))
     if cluster.issues_certificates and authority.get(CERTIFICATE):
@@ -84,7 +82,7 @@ def find_wanted(cluster: ClusterContext, objects: Objects) -> tuple[Object, ...]
 def find_resources(
     cluster: ClusterContext, objects: Objects, applied: Applied
 ) -> tuple[DriftedObject, ...]:
-    """All drift, in the order in which it should be corrected."""
+    """Return all drifted objects, in the order in which they should be reconciled."""
     found = []
     admin = objects.get(SECRETS, cluster.names.admin_secret)
     if missing_secrets(admin):
@@ -108,7 +106,7 @@ def find_resources(
 
 
 def is_current(cluster: ClusterContext, template: Object, stateful_set: Object) -> bool:
-    """Whether the StatefulSet is up to date, apart from its replicas and its template."""
+    """Return whether the StatefulSet is up to date, ignoring its replica count and pod template."""
     zone = zone_of_label(label(stateful_set, labels.ZONE))
     wanted = build_stateful_set(cluster, zone, replicas=0, template=template, revision="")
     digest = annotation(wanted, labels.STATEFUL_SET_DIGEST)
@@ -116,7 +114,7 @@ def is_current(cluster: ClusterContext, template: Object, stateful_set: Object) 
 
 
 def _unused_configs(cluster: ClusterContext, objects: Objects) -> list[str]:
-    """ConfigMaps with node configurations that no template, pod or StatefulSet uses any more."""
+    """Return the node configuration ConfigMaps that no revision, pod or StatefulSet references."""
     revisions = objects.get(CONFIG_MAPS, cluster.names.revisions_config)
     used = {node_config_name(cluster)}
     for template in templates_of(revisions).values():
@@ -132,7 +130,7 @@ def _unused_configs(cluster: ClusterContext, objects: Objects) -> list[str]:
 
 
 def with_digest(desired: Object) -> Object:
-    """The object to apply, with its own digest in the annotation."""
+    """Return a copy of the object annotated with its own digest."""
     text = json.dumps(desired, sort_keys=True, separators=(",", ":"))
     digest = hashlib.sha256(text.encode()).hexdigest()[:DIGEST_CHARACTERS]
     metadata = desired["metadata"]
@@ -141,20 +139,20 @@ def with_digest(desired: Object) -> Object:
 
 
 def was_applied(desired: Object, actual: Mapping[str, Any]) -> bool:
-    """Whether the last apply was of exactly this object."""
+    """Return whether `desired` is the object that was last applied."""
     wanted = with_digest(desired)["metadata"]["annotations"][APPLIED]
     return annotation(actual, APPLIED) == str(wanted)
 
 
 def contains(actual: Any, desired: Any) -> bool:
-    """Whether all desired fields are there. Empty and absent are the same."""
+    """Return whether `actual` has all fields of `desired`, treating empty and absent as equal."""
     if isinstance(desired, Mapping):
-        there = actual if isinstance(actual, Mapping) else {}
-        return all(contains(there.get(key), value) for key, value in desired.items())
+        fields = actual if isinstance(actual, Mapping) else {}
+        return all(contains(fields.get(key), value) for key, value in desired.items())
     if isinstance(desired, list):
-        there_list = actual if isinstance(actual, list) else []
-        return len(there_list) == len(desired) and all(
-            contains(mine, wanted) for mine, wanted in zip(there_list, desired, strict=True)
+        items = actual if isinstance(actual, list) else []
+        return len(items) == len(desired) and all(
+            contains(item, wanted) for item, wanted in zip(items, desired, strict=True)
         )
     if desired in ("", None):
         return actual in ("", None)

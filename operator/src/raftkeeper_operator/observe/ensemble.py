@@ -1,30 +1,30 @@
-"""What nodes report of themselves and of their ensemble, as values. No I/O, no decisions."""
+"""Value types for the status and membership that nodes report."""
 
 from dataclasses import dataclass
 
 VOTING = frozenset({"voter", "leader"})
-"""The roles of /v1/members that have a vote."""
+"""Roles in /v1/members that have a vote."""
 
 
 @dataclass(frozen=True, slots=True)
 class Member:
-    """One member of the membership."""
+    """An entry in the membership."""
 
     id: int
     role: str
-    """`leader`, `voter`, `learner`, or `outgoing` while a joint change runs."""
+    """`leader`, `voter`, `learner`, or `outgoing` during a joint membership change."""
     address: str
     incarnation: str
-    """Random id of its disk. Another incarnation at the same address means another disk."""
+    """Random ID of the member's data directory. It changes when the disk is replaced."""
     zone: str = ""
     priority: int = 1
     caught_up: bool = False
     active: bool = False
-    """The leader hears it. Always true for the leader itself."""
+    """Whether the member is in contact with the leader. Always true for the leader itself."""
     match_index: int = 0
     last_contact_ms: int = 0
     ineligible: str = ""
-    """Why the member would hand leadership over again, such as a slow disk. Empty if it may lead."""
+    """Why the member should not lead, such as a slow disk. Empty if it is eligible."""
 
     @property
     def votes(self) -> bool:
@@ -32,33 +32,33 @@ class Member:
 
     @property
     def pod(self) -> str:
-        """The pod's name is the first label of the address. This is a stable part of the API."""
+        """Name of the member's pod, which is the first DNS label of its address."""
         return self.address.partition(".")[0]
 
 
 @dataclass(frozen=True, slots=True)
 class Ensemble:
-    """The membership, confirmed by its leader. There is no other source for it."""
+    """The membership, as confirmed by the leader."""
 
     cluster_id: str
     config_index: int
-    """Index of this membership in the log. Every change requires that it is still the newest."""
+    """Log index of this membership, used as the precondition for changes."""
     term: int
     commit_index: int
     leader_id: int
     next_id: int
     is_joint: bool
     transferring: bool
-    """A transfer of leadership is in progress."""
+    """Whether a leadership transfer is in progress."""
     members: tuple[Member, ...]
     leader_since_ms: int = 0
-    """When this leader was elected, as far as it is known."""
+    """Best known time of this leader's election."""
     recovery_epoch: int = 0
-    """The last forced recovery that this ensemble has gone through."""
+    """Epoch of the last forced recovery applied to this ensemble."""
 
     @property
     def settled(self) -> bool:
-        """No change is in progress, so another one may start."""
+        """Whether the membership is committed and no change or transfer is in progress."""
         return (
             not self.is_joint and not self.transferring and self.commit_index >= self.config_index
         )
@@ -71,7 +71,7 @@ class Ensemble:
         return next((member for member in self.members if member.id == member_id), None)
 
     def at(self, pod: str) -> tuple[Member, ...]:
-        """Members of this pod: two while a lost disk is being replaced."""
+        """Return the members at a pod's address. There are two while a lost disk is being replaced."""
         return tuple(member for member in self.members if member.pod == pod)
 
     def of_incarnation(self, incarnation: str) -> Member | None:
@@ -80,10 +80,10 @@ class Ensemble:
 
 @dataclass(frozen=True, slots=True)
 class NodeStatus:
-    """A node's own /v1/status. It answers without asking other nodes."""
+    """A node's local view of itself, from /v1/status."""
 
     state: str
-    """`starting`, `waiting` (an empty disk that waits to be added) or `member`."""
+    """`starting`, `waiting` (empty and waiting to be added) or `member`."""
     member_id: int
     cluster_id: str
     incarnation: str
@@ -91,33 +91,33 @@ class NodeStatus:
     leader_id: int = 0
     version: str = ""
     feature_level: int = 0
-    """The level of log and snapshots that its release supports; 0 when not known."""
+    """Highest feature level that the node's release supports, or 0 if unknown."""
     ensemble_feature_level: int = 0
-    """The level in use, by the membership in its log; 0 when not known."""
+    """Active feature level according to the node's log, or 0 if unknown."""
     term: int = 0
     last_term: int = 0
-    """Term of its last entry."""
+    """Term of the last log entry."""
     last_index: int = 0
     commit_index: int = 0
     config_index: int = 0
     draining: bool = False
     corruption: str = ""
-    """What is damaged on its disk, if that keeps it from serving."""
+    """Description of on-disk corruption that prevents the node from serving, or ''."""
     writes_rejected: str = ""
-    """Why it accepts no writes (a full disk)."""
+    """Why the node is rejecting writes, such as a full disk, or ''."""
     diverged: str = ""
     memory_level: str = ""
-    """The ensemble's memory state as this member has applied it: ok, warning or alarm."""
+    """The ensemble's memory state as applied by this member: ok, warning or alarm."""
     memory_reason: str = ""
     free_bytes: int = -1
-    """Free space in its data folder; -1 when not known."""
+    """Free space in the data directory, or -1 if unknown."""
     log_free_bytes: int = -1
-    """Free space where its log is."""
+    """Free space in the log directory, or -1 if unknown."""
     clients: int = 0
     snapshot_running: bool = False
     reason: str = ""
-    """Why it does not serve; '' when it does."""
+    """Why the node is not serving, or '' if it is."""
     recovery_epoch: int = 0
-    """The last forced recovery that its data have gone through."""
+    """Epoch of the last forced recovery applied to the node's data."""
     config: tuple[Member, ...] = ()
-    """The newest membership in its log, committed or not. Only the leader can confirm a membership."""
+    """The newest membership in the node's log, which may be uncommitted."""

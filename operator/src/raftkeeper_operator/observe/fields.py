@@ -1,4 +1,4 @@
-"""Reads fields of Kubernetes objects, of which any may be missing."""
+"""Accessors for Kubernetes objects that tolerate missing fields."""
 
 from collections.abc import Mapping
 from datetime import datetime
@@ -11,7 +11,7 @@ Object = dict[str, Any]
 
 
 def part(body: Mapping[str, Any], *path: str) -> Any:
-    """The value at the end of a path of keys; None if a part of the path is missing."""
+    """Return the nested value at `path`, or None if any key is missing."""
     value: Any = body
     for key in path:
         if not isinstance(value, Mapping):
@@ -45,7 +45,7 @@ def is_deleting(body: Mapping[str, Any]) -> bool:
 
 
 def milliseconds(time: object) -> int:
-    """From a time as the API writes it; 0 for none."""
+    """Parse an API timestamp into Unix milliseconds. Return 0 if it is missing or invalid."""
     if not isinstance(time, str) or not time:
         return 0
     try:
@@ -55,7 +55,7 @@ def milliseconds(time: object) -> int:
 
 
 def size(quantity: object) -> int:
-    """In bytes; 0 for none, or when it cannot be read."""
+    """Parse a quantity into bytes. Return 0 if it is missing or invalid."""
     try:
         return parse_quantity(str(quantity)) if quantity else 0
     except ValueError:
@@ -63,22 +63,22 @@ def size(quantity: object) -> int:
 
 
 def class_of(claim: Mapping[str, Any] | None) -> str:
-    """The storage class that a claim, or a template of claims, asks for; '' for the default one."""
+    """Return the storage class of a claim or claim template, or '' for the default class."""
     return str(part(claim or {}, "spec", "storageClassName") or "")
 
 
 def condition(body: Mapping[str, Any], kind: str) -> Mapping[str, Any]:
-    """The condition of a kind; empty when there is none."""
+    """Return the status condition of the given type, or an empty mapping."""
     found = part(body, "status", "conditions") or []
     return next((item for item in found if item.get("type") == kind), {})
 
 
 def ordinal_of(name: str) -> int:
-    """From the name of a pod or a claim of a StatefulSet; -1 when it has none."""
+    """Return the ordinal in a pod or claim name, or -1 if there is none."""
     digits = name.rpartition("-")[2]
     return int(digits) if digits.isdecimal() else -1
 
 
 def is_owned(body: Mapping[str, Any], uid: str) -> bool:
-    """Whether the object has the UID of this cluster in its label."""
+    """Return whether the object is labeled with this cluster's UID."""
     return label(body, labels.CLUSTER_UID) == uid

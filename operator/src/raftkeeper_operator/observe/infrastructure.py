@@ -1,8 +1,8 @@
-"""Reads what pods run on: Kubernetes' nodes with their zones, storage classes, and where volumes can be
-mounted.
+"""Cached view of Kubernetes nodes, zones, storage classes and volume topology.
 
-All clusters share it, and it is read again only after a while. It changes seldom, and decisions that depend on
-it wait for minutes anyway. What the operator may not read is "not known", which never means "gone".
+The cache is shared by all clusters. This data rarely changes, and the decisions that depend on it
+wait for minutes anyway. Anything that the operator lacks permission to read is treated as unknown,
+never as deleted.
 """
 
 import asyncio
@@ -34,62 +34,62 @@ from raftkeeper_operator.observe.volume_claims import (
 
 log = structlog.get_logger(__name__)
 
-FRESH_S = 15.0
-"""After this time it is read again. So a new node is noticed this late."""
+CACHE_TTL_S = 15.0
+"""Time after which nodes and storage classes are listed again."""
 RETRY_S = 2.0
-"""Pause after a failed attempt. Otherwise every cluster that waits for the result would try and fail by itself."""
+"""Time for which a failure is cached, so that waiting clusters do not each repeat the request."""
 NODES_PAGE = 100
-"""Nodes per request. Each takes some 13 KB, mostly images and conditions that nobody needs."""
+"""Page size for listing nodes. A Node object is about 13 KB, most of which is discarded."""
 TOPOLOGIES_MAX = 10_000
-"""Limit for remembered volumes; more than one operator ever has."""
+"""Maximum number of cached volume topologies."""
 
 Body = Mapping[str, Any]
 
 
 @dataclass(frozen=True, slots=True)
 class KubernetesNode:
-    """What is kept of a node, because a Kubernetes may have thousands."""
+    """The fields retained from a Node object. Kept small, because there may be thousands."""
 
     name: str
     labels: Mapping[str, str]
-    """All labels: each cluster may choose another one for its zones."""
+    """All labels, because each cluster can choose its own topology key."""
     host: NodeReadiness
-    takes_pods: bool
+    schedulable: bool
 
 
 @dataclass(frozen=True, slots=True)
 class KubernetesNodes:
-    """The nodes, as far as the operator may read them."""
+    """All Kubernetes nodes. `known` is False if the operator is not allowed to list them."""
 
     nodes: tuple[KubernetesNode, ...] = ()
     known: bool = False
 
     def zones(self, topology_key: str) -> dict[str, str]:
-        """The zone of each node."""
+        """Return the zone of each node that has one."""
         found = {node.name: node.labels.get(topology_key, "") for node in self.nodes}
         return {name: zone for name, zone in found.items() if zone}
 
     def live_zones(self, topology_key: str) -> frozenset[str]:
-        """Zones with at least one node that is ready and accepts pods."""
-        live = tuple(node for node in self.nodes if node.takes_pods)
+        """Return the zones that have at least one ready, schedulable node."""
+        live = tuple(node for node in self.nodes if node.schedulable)
         return frozenset(KubernetesNodes(live, known=True).zones(topology_key).values())
 
     def hosts(self) -> frozenset[str] | None:
-        """The names by which a volume's node affinity calls the nodes."""
+        """Return the node names and hostnames that a volume's node affinity can match, or None if unknown."""
         if not self.known:
             return None
         names = {node.labels.get(HOST_LABEL) or node.name for node in self.nodes}
         return frozenset(names | {node.name for node in self.nodes})
 
     def states(self) -> dict[str, NodeReadiness] | None:
-        """By name; None when nodes may not be read."""
+        """Return the readiness of each node by name, or None if unknown."""
         if not self.known:
             return None
         return {node.name: node.host for node in self.nodes}
 
 
 def read_node(body: Body) -> KubernetesNode:
-    """Most nodes have the same labels, so each string is kept only once."""
+    """Parse a Node object, interning label strings because most nodes share them."""
     found = part(body, "metadata", "labels")
     labels = found.items() if isinstance(found, Mapping) else ()
     ready = condition(body, "Ready")
@@ -107,7 +107,7 @@ def _read_class(body: Body) -> tuple[str, bool]:
 
 
 class Infrastructure:
-    """Reads the infrastructure, and keeps it for a while."""
+    """Caching reader of nodes, storage classes and PersistentVolumes."""
 
     def __init__(self, kube: Kube, clock: Callable[[], float] = time.monotonic) -> None:
         self._kube = kube
@@ -116,18 +116,18 @@ class Infrastructure:
         self._classes: dict[str, bool] | None = None
         self._read_at = float("-inf")
         self._failed_at = float("-inf")
-        self._trouble = ""
+        self._last_error = ""
         self._reading = asyncio.Lock()
         self._topologies: dict[tuple[str, str], VolumeTopology] = {}
         self._forbidden: set[str] = set()
 
     async def kube_nodes(self) -> KubernetesNodes:
-        """The nodes there are."""
+        """Return the Kubernetes nodes."""
         await self._refresh()
         return self._kube_nodes
 
     async def storage(self, claims: list[dict[str, Any]]) -> Storage:
-        """What is known of the volumes behind these claims."""
+        """Return the topology and storage classes for these claims."""
         await self._refresh()
         topologies = {}
         for claim in claims:
@@ -139,18 +139,18 @@ class Infrastructure:
         return Storage(topologies, self._kube_nodes.hosts(), self._classes)
 
     async def _refresh(self) -> None:
-        """One caller reads, and the others wait for its result."""
+        """Refresh the cache if it has expired. Concurrent callers share one request."""
         async with self._reading:
             now = self._clock()
-            if now - self._read_at < FRESH_S:
+            if now - self._read_at < CACHE_TTL_S:
                 return
             if now - self._failed_at < RETRY_S:
-                raise Unreachable(0, "Unreachable", f"just now: {self._trouble}")
+                raise Unreachable(0, "Unreachable", f"a recent request failed: {self._last_error}")
             try:
                 self._kube_nodes = await self._read_nodes()
                 self._classes = await self._read_classes()
             except KubeError as error:
-                self._failed_at, self._trouble = self._clock(), str(error)
+                self._failed_at, self._last_error = self._clock(), str(error)
                 raise
             self._read_at = now
 
@@ -172,7 +172,7 @@ class Infrastructure:
             return None
 
     async def _topology(self, volume: str, claim_uid: str) -> VolumeTopology:
-        """The place of a volume never changes. A new volume with the same name has another claim."""
+        """Return a volume's topology, which is immutable. The claim UID distinguishes reused volume names."""
         key = (volume, claim_uid)
         if key not in self._topologies:
             try:

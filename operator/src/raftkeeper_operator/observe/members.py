@@ -1,6 +1,7 @@
-"""Asks each member for its status, and then the leader for the membership.
+"""Queries to the members' admin API: each node's status, then the membership from the leader.
 
-The leader first makes sure by a read index that it still leads. Without such a leader there is no membership.
+The leader confirms its leadership with a read index before responding. Without a confirmed leader,
+no membership is reported.
 """
 
 import asyncio
@@ -15,12 +16,12 @@ from raftkeeper_operator.observe.fields import part
 
 @dataclass(frozen=True, slots=True)
 class MemberAnswers:
-    """The answers of all members."""
+    """The responses from all members."""
 
     nodes: Mapping[str, NodeStatus]
-    """By pod, for those that answered."""
+    """Status of each pod that responded, keyed by pod name."""
     silent: Mapping[str, str]
-    """Why there is no answer, by pod."""
+    """Error for each pod that did not respond, keyed by pod name."""
     ensemble: Ensemble | None = None
     leader_pod: str = ""
 
@@ -28,41 +29,41 @@ class MemberAnswers:
 async def ask_members(
     keeper: KeeperClient, access: KeeperAccess, endpoints: Mapping[str, str]
 ) -> MemberAnswers:
-    """Asks all pods at once, and then the leader with the highest term."""
+    """Query all pods concurrently, then get the membership from the leader with the highest term."""
     nodes: dict[str, NodeStatus] = {}
     silent: dict[str, str] = {}
-    answers = await asyncio.gather(
+    responses = await asyncio.gather(
         *(keeper.status(access, endpoint) for endpoint in endpoints.values()),
         return_exceptions=True,
     )
     leaders: list[tuple[int, str, dict[str, Any]]] = []
-    for pod, answer in zip(endpoints, answers, strict=True):
-        if isinstance(answer, KeeperError):
-            silent[pod] = str(answer)
-        elif isinstance(answer, BaseException):
-            raise answer
+    for pod, response in zip(endpoints, responses, strict=True):
+        if isinstance(response, KeeperError):
+            silent[pod] = str(response)
+        elif isinstance(response, BaseException):
+            raise response
         else:
-            nodes[pod] = read_status(answer)
+            nodes[pod] = read_status(response)
             if nodes[pod].role == "leader":
-                leaders.append((nodes[pod].term, pod, answer))
+                leaders.append((nodes[pod].term, pod, response))
     for _, pod, status in sorted(leaders, key=lambda item: -item[0]):
         try:
-            answer = await keeper.members(access, endpoints[pod])
+            response = await keeper.members(access, endpoints[pod])
         except KeeperError:
             continue
-        return MemberAnswers(nodes, silent, read_ensemble(answer, status), pod)
+        return MemberAnswers(nodes, silent, read_ensemble(response, status), pod)
     return MemberAnswers(nodes, silent)
 
 
-def read_status(answer: Mapping[str, Any]) -> NodeStatus:
-    """From /v1/status. A node of another version may leave fields out."""
-    number, text = _reader(answer)
-    free, log_free = (part(answer, "disk", key) for key in ("free_bytes", "log_free_bytes"))
+def read_status(response: Mapping[str, Any]) -> NodeStatus:
+    """Parse a /v1/status response, tolerating fields that other versions omit."""
+    number, text = _reader(response)
+    free, log_free = (part(response, "disk", key) for key in ("free_bytes", "log_free_bytes"))
     return NodeStatus(
-        state=str(part(answer, "identity", "state") or "starting"),
-        member_id=int(part(answer, "identity", "member_id") or 0),
-        cluster_id=str(part(answer, "identity", "cluster_id") or ""),
-        incarnation=str(part(answer, "identity", "incarnation") or ""),
+        state=str(part(response, "identity", "state") or "starting"),
+        member_id=int(part(response, "identity", "member_id") or 0),
+        cluster_id=str(part(response, "identity", "cluster_id") or ""),
+        incarnation=str(part(response, "identity", "incarnation") or ""),
         role=text("role"),
         leader_id=number("leader_id"),
         version=text("version"),
@@ -73,25 +74,25 @@ def read_status(answer: Mapping[str, Any]) -> NodeStatus:
         last_index=number("last_index"),
         commit_index=number("commit_index"),
         config_index=number("config_index"),
-        draining=bool(answer.get("draining")),
+        draining=bool(response.get("draining")),
         corruption=text("corruption"),
-        writes_rejected=str(part(answer, "disk", "writes_rejected") or ""),
+        writes_rejected=str(part(response, "disk", "writes_rejected") or ""),
         diverged=text("diverged"),
-        memory_level=str(part(answer, "memory", "level") or ""),
-        memory_reason=str(part(answer, "memory", "reason") or ""),
+        memory_level=str(part(response, "memory", "level") or ""),
+        memory_reason=str(part(response, "memory", "reason") or ""),
         free_bytes=-1 if free is None else int(free),
         log_free_bytes=-1 if log_free is None else int(log_free),
         clients=number("clients"),
-        snapshot_running=bool(part(answer, "snapshot", "running")),
+        snapshot_running=bool(part(response, "snapshot", "running")),
         reason=text("reason"),
-        recovery_epoch=int(part(answer, "identity", "recovery_epoch") or 0),
-        config=tuple(_read_member(row, 0) for row in answer.get("config") or []),
+        recovery_epoch=int(part(response, "identity", "recovery_epoch") or 0),
+        config=tuple(_read_member(row, 0) for row in response.get("config") or []),
     )
 
 
-def read_ensemble(answer: Mapping[str, Any], status: Mapping[str, Any]) -> Ensemble:
-    """From the leader's /v1/members and its own status."""
-    number, _ = _reader(answer)
+def read_ensemble(response: Mapping[str, Any], status: Mapping[str, Any]) -> Ensemble:
+    """Parse the leader's /v1/members and /v1/status responses."""
+    number, _ = _reader(response)
     leader_id = number("leader_id")
     return Ensemble(
         cluster_id=str(part(status, "identity", "cluster_id") or ""),
@@ -100,9 +101,9 @@ def read_ensemble(answer: Mapping[str, Any], status: Mapping[str, Any]) -> Ensem
         commit_index=number("commit_index"),
         leader_id=leader_id,
         next_id=number("next_id"),
-        is_joint=bool(answer.get("is_joint")),
+        is_joint=bool(response.get("is_joint")),
         transferring=bool(status.get("transferring_to")),
-        members=tuple(_read_member(row, leader_id) for row in answer.get("members") or []),
+        members=tuple(_read_member(row, leader_id) for row in response.get("members") or []),
         recovery_epoch=int(part(status, "identity", "recovery_epoch") or 0),
     )
 
@@ -118,7 +119,7 @@ def _read_member(row: Mapping[str, Any], leader_id: int) -> Member:
         incarnation=text("incarnation"),
         zone=text("zone"),
         priority=number("priority"),
-        # The leader has all entries, and sends no messages to itself.
+        # The leader does not track replication to itself.
         caught_up=leads or bool(row.get("caught_up")),
         active=leads or bool(row.get("active")),
         match_index=number("match_index"),
@@ -127,11 +128,11 @@ def _read_member(row: Mapping[str, Any], leader_id: int) -> Member:
     )
 
 
-def _reader(answer: Mapping[str, Any]) -> Any:
+def _reader(response: Mapping[str, Any]) -> Any:
     def number(key: str) -> int:
-        return int(answer.get(key) or 0)
+        return int(response.get(key) or 0)
 
     def text(key: str) -> str:
-        return str(answer.get(key) or "")
+        return str(response.get(key) or "")
 
     return number, text

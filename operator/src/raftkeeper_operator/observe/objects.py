@@ -1,7 +1,7 @@
-"""Reads all objects of a cluster at once: by the label with its name, and then by the label with its UID.
+"""Listing of a cluster's objects, selected by the cluster name label and filtered by the UID label.
 
-An object with the right name and another UID belongs to a former cluster, or to somebody else. Of these only
-volume claims matter, because they may be adopted.
+An object with the right name but a different UID belongs to another owner or to a previous cluster.
+Such objects are ignored, except for volume claims, which may be adopted.
 """
 
 import asyncio
@@ -43,21 +43,21 @@ CORE = (
     NETWORK_POLICIES,
 )
 OPTIONAL = (SERVICE_MONITORS, PROMETHEUS_RULES, CERTIFICATES)
-"""These kinds exist only where somebody has installed them."""
+"""Kinds that exist only if their CRDs are installed."""
 
 
 @dataclass(frozen=True, slots=True)
 class Objects:
-    """By kind and name."""
+    """A cluster's objects, indexed by kind and name."""
 
     by_kind: dict[str, dict[str, Object]] = field(default_factory=dict)
     absent_kinds: frozenset[str] = frozenset()
-    """Kinds that this API server does not know."""
+    """Kinds that the API server does not serve."""
     unreadable: Mapping[str, str] = field(default_factory=dict)
-    """Optional kinds that could not be listed, and why. Their objects are left as they are."""
+    """Optional kinds that could not be listed, with the error. Their objects are left untouched."""
 
     def of(self, resource: Resource) -> dict[str, Object]:
-        """All of a kind, by name."""
+        """Return all objects of a kind, keyed by name."""
         return self.by_kind.get(resource.kind, {})
 
     def get(self, resource: Resource, name: str) -> Object | None:
@@ -65,7 +65,7 @@ class Objects:
 
 
 async def read_objects(kube: Kube, namespace: str, cluster: str, uid: str) -> Objects:
-    """The cluster's own objects, and every volume claim with its name."""
+    """List the objects that the cluster owns, and all volume claims labeled with its name."""
     kinds = (*CORE, *OPTIONAL)
     found = await asyncio.gather(*(_list(kube, kind, namespace, cluster) for kind in kinds))
     by_kind: dict[str, dict[str, Object]] = {}
@@ -85,7 +85,7 @@ async def read_objects(kube: Kube, namespace: str, cluster: str, uid: str) -> Ob
 async def _list(
     kube: Kube, resource: Resource, namespace: str, cluster: str
 ) -> list[Object] | KubeError:
-    """For optional kinds an error is returned, not raised: the cluster works without them."""
+    """List one kind. For optional kinds, return the error instead of raising it."""
     try:
         return await kube.list_objects(resource, namespace, labels=f"{labels.CLUSTER}={cluster}")
     except KubeError as error:

@@ -1,4 +1,4 @@
-"""The observed backups of a cluster, from which decisions about them are made. Values only."""
+"""Value types for the observed backups and schedules of a cluster."""
 
 from dataclasses import dataclass
 
@@ -12,10 +12,10 @@ class ObservedJob:
     name: str
     uid: str
     done: bool
-    """It has ended, with success or not."""
+    """Whether the Job has finished, successfully or not."""
     succeeded: bool = False
     termination_message: str = ""
-    """The termination message of its container, or why Kubernetes gave up."""
+    """The container's termination message, or else the Job's failure message."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,13 +27,13 @@ class ObservedBackup:
     created_ms: int
     spec: BackupSpec
     phase: str
-    """'' before the operator has seen it."""
+    """The phase from the status, or '' if the backup has not been reconciled yet."""
     completed_ms: int = 0
     schedule: str = ""
-    """The schedule that created it; '' when a person did."""
+    """Name of the schedule that created the backup, or '' if it was created manually."""
     job: ObservedJob | None = None
     removal: ObservedJob | None = None
-    """The Job that deletes its file."""
+    """The Job that deletes the backup's file."""
 
     @property
     def ended(self) -> bool:
@@ -57,11 +57,11 @@ class ObservedBackups:
 
     now_ms: int
     why_not: str = ""
-    """Why no backup can be made now; '' when one can."""
+    """Why backups cannot run now, or '' if they can."""
     backups: tuple[ObservedBackup, ...] = ()
     schedules: tuple[ObservedSchedule, ...] = ()
 
     def of(self, schedule: str) -> tuple[ObservedBackup, ...]:
-        """Backups of this schedule, the newest first."""
+        """Return a schedule's backups, newest first."""
         found = (backup for backup in self.backups if backup.schedule == schedule)
         return tuple(sorted(found, key=lambda backup: (backup.created_ms, backup.name))[::-1])

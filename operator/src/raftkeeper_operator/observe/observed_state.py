@@ -1,11 +1,10 @@
-"""The observed state of one cluster, from which one decision is made: plain frozen values.
+"""Immutable value types for the observed state of one cluster, the input to each decision.
 
-No I/O and no decisions here. Times are wall-clock milliseconds since the epoch; 0 means "not known" or "never".
-What could not be read is None, or empty where it says so, and never a guess. Decisions treat "not known" as
-"not safe".
+Times are Unix milliseconds, with 0 meaning unknown or never. Anything that could not be read is
+None or empty, never guessed, and the rules treat unknown as unsafe.
 
-The observer reads in this order: Kubernetes, then the status of each member, then the membership. So the
-membership is never older than the pods, and decisions rely on that.
+The observer reads Kubernetes first, then each member's status, then the membership. The rules rely
+on the membership being at least as recent as the pods.
 """
 
 from dataclasses import dataclass, field
@@ -20,78 +19,77 @@ class StatefulSet:
 
     name: str
     zone: str
-    """'' in a cluster without zones."""
+    """The StatefulSet's zone, or '' in a cluster without zones."""
     uid: str
     resource_version: str
-    """Every change requires that the StatefulSet still has this version."""
+    """Precondition for updates."""
     replicas: int
-    """The replicas in its spec."""
+    """The value of `spec.replicas`."""
     revision: str
-    """Revision of its pod template (`raftkeeper.io/revision`)."""
+    """Revision of the pod template (`raftkeeper.io/revision`)."""
     storage_bytes: int
-    """Size in its claim template for data volumes. It cannot be changed in place."""
+    """Size in the data claim template, which is immutable."""
     log_bytes: int = 0
-    """The same for log volumes; 0 when it has none."""
+    """Size in the log claim template, or 0 if there is none."""
     data_class: str = ""
-    """Storage class in its claim template for data volumes; '' for the default one. It cannot be changed in
-    place."""
+    """Storage class in the data claim template, or '' for the default class."""
     log_class: str = ""
     current: bool = True
-    """Its other mutable fields (labels, retention policy, …) are up to date."""
+    """Whether the other mutable fields, such as labels and the retention policy, are up to date."""
     deleting: bool = False
     deletes_volumes: bool = False
-    """By its policy Kubernetes deletes the volumes with it."""
+    """Whether the retention policy deletes the volumes with the StatefulSet."""
     observed: bool = True
-    """Kubernetes' controller has seen its newest spec."""
+    """Whether the StatefulSet controller has observed the latest generation."""
     restarted_at: str = ""
-    """The annotation that `kubectl rollout restart` has written into its template."""
+    """The template annotation set by `kubectl rollout restart`, or ''."""
 
 
 @dataclass(frozen=True, slots=True)
 class Pod:
-    """A pod of one of the StatefulSets."""
+    """A member pod."""
 
     name: str
     stateful_set: str
     ordinal: int
     uid: str
     revision: str
-    """Revision of the template that it was created from."""
+    """Revision of the template that the pod was created from."""
     created_ms: int
     running: bool = False
-    """Its container is running now, ready or not."""
+    """Whether the main container is running, regardless of readiness."""
     ready: bool = False
     ready_since_ms: int = 0
-    """When it became ready; 0 when it is not."""
+    """Time at which the pod became ready, or 0 if it is not ready."""
     unready_since_ms: int = 0
-    """When it stopped being ready, or was created; 0 when it is ready."""
+    """Time at which the pod was created or became unready, or 0 if it is ready."""
     terminating: bool = False
     unschedulable: str = ""
-    """The scheduler's message, when no node accepts it."""
+    """The scheduler's message if the pod is unschedulable, otherwise ''."""
     unschedulable_ms: int = 0
-    """When the scheduler wrote this message; it may not have tried again since. 0 when not known."""
+    """Time of the scheduler's last attempt, or 0 if unknown."""
     scheduled_ms: int = 0
-    """When it got a node; 0 when it has none."""
+    """Time at which the pod was scheduled, or 0 if it has not been."""
     start_blocker: str = ""
-    """Why Kubernetes does not run its containers: it has no node, its node is down, or volumes are missing."""
+    """Why Kubernetes is not starting the containers: no node, a failed node or unmounted volumes."""
     tried_since_ms: int = 0
-    """Since when its containers have had all that they need from Kubernetes; 0 when not known."""
+    """Time since which the pod has had a ready node, volumes and network, or 0 if unknown."""
     trouble: str = ""
-    """Why its container does not run, in the kubelet's words (ImagePullBackOff, CrashLoopBackOff, …)."""
+    """The kubelet's reason why a container is not running, such as ImagePullBackOff or CrashLoopBackOff."""
     node_name: str = ""
     zone: str = ""
-    """Zone of its Kubernetes node."""
+    """Zone of the pod's Kubernetes node."""
     node: NodeStatus | None = None
-    """Its own /v1/status; None when it did not answer."""
+    """The RaftKeeper node's /v1/status, or None if it did not respond."""
     silence: str = ""
-    """Why there is no answer, or why the member could not be asked; '' when it answered."""
+    """Why the node's status could not be read, or '' if it was."""
 
 
 @dataclass(frozen=True, slots=True)
 class Volume:
-    """A PersistentVolumeClaim of this cluster, or of a former cluster with the same name.
+    """A PersistentVolumeClaim of this cluster, or of a previous cluster with the same name.
 
-    A member has one for its data, and may have another one for its log. Together they are its disk.
+    A member has a data volume and optionally a log volume, which together are called its disk.
     """
 
     name: str
@@ -99,42 +97,40 @@ class Volume:
     ordinal: int
     uid: str
     member_id: int
-    """From its label, which is set when the member on it has answered; 0 before that."""
+    """Member ID from the claim's label, or 0 until the member has responded."""
     cluster_id: str
-    """The ensemble of that member, also from a label; '' when not known."""
+    """Ensemble ID from the claim's label, or '' if unknown."""
     requested_bytes: int
     capacity_bytes: int
-    """0 until it is bound."""
+    """Provisioned capacity, or 0 until the claim is bound."""
     retired_ms: int = 0
-    """When its quarantine began; 0 when it is in use."""
+    """Time at which the volume was retired, or 0 if it is in use."""
     terminating: bool = False
     zone: str = ""
-    """The zone where it can be mounted, if there is only one."""
+    """The zone that the volume is restricted to, or ''."""
     lost: bool = False
-    """Its phase is Lost, or all nodes that it is bound to are gone from Kubernetes."""
+    """Whether the claim's phase is Lost, or all the nodes that it is bound to have been deleted."""
     lost_since_ms: int = 0
-    """Since when this operator has seen that. After a restart of the operator it starts again, so it is never
-    too early."""
+    """Time at which this process first saw the loss. An operator restart resets it, which errs on the safe side."""
     expandable: bool = False
-    """Its storage class allows expansion."""
+    """Whether the storage class allows expansion."""
     resize_trouble: str = ""
-    """Why the last expansion failed."""
+    """Error from the last failed expansion, or ''."""
     storage_class: str = ""
     unbound: bool = False
-    """It never got any storage, so it is empty."""
+    """Whether the claim has never been bound, and therefore holds no data."""
     class_trouble: str = ""
-    """Why an unbound claim will never get storage: what is wrong with its storage class. '' otherwise."""
+    """Why an unbound claim cannot be provisioned from its storage class, or ''."""
     is_log: bool = False
-    """It is a log volume."""
     owned: bool = True
-    """It has this cluster's UID. False for a volume that a former cluster has left."""
+    """Whether the claim has this cluster's UID label. False if it was left by a previous cluster."""
     owner_uids: frozenset[str] = frozenset()
-    """UIDs of the StatefulSets that own it. Kubernetes deletes it with them."""
+    """UIDs of the owners with which the claim would be garbage-collected."""
 
 
 @dataclass(frozen=True, slots=True)
 class RecoveryOrder:
-    """A forced recovery: whose data are kept, and its epoch. Nodes read it as `ensemble.recovery`."""
+    """The epoch and survivor of a forced recovery. Nodes read it as `ensemble.recovery`."""
 
     epoch: int
     survivor: str
@@ -142,7 +138,7 @@ class RecoveryOrder:
 
     @property
     def pod(self) -> str:
-        """The pod's name is the first label of the address."""
+        """Name of the survivor's pod."""
         return self.survivor.partition(".")[0]
 
     @property
@@ -151,50 +147,50 @@ class RecoveryOrder:
 
     @classmethod
     def parse(cls, text: str) -> "RecoveryOrder | None":
-        """None for '', and for text that is no recovery."""
+        """Parse `<epoch>@<address>`. Return None if the text is empty or malformed."""
         epoch, _, survivor = text.partition("@")
         return cls(int(epoch), survivor) if epoch.isdecimal() and survivor else None
 
 
 @dataclass(frozen=True, slots=True)
 class BootstrapConfig:
-    """The bootstrap ConfigMap, which says whether starting pods may create an ensemble."""
+    """The bootstrap ConfigMap, which controls whether starting pods may create an ensemble."""
 
     open: bool
     resource_version: str
     members: str = ""
-    """`1=<address>,2=<address>,…` while it is open."""
+    """The initial members while the bootstrap is open, as `1=<address>,2=<address>,…`."""
     opened_ms: int = 0
-    """When it was opened. Containers that started earlier have not read it."""
+    """Time at which the bootstrap was opened. Containers started earlier have not seen it."""
     cluster_id: str = ""
-    """Id of the ensemble; written when the bootstrap is closed."""
+    """The ensemble's ID, written when the bootstrap is closed."""
     order: RecoveryOrder | None = None
-    """The last forced recovery. It stays for ever, because it keeps old disks out."""
+    """The last forced recovery. Kept permanently, to fence old disks."""
     outdated_pods: frozenset[str] = frozenset()
-    """UIDs of the pods that were started before the recovery. Empty when the recovery is finished."""
+    """UIDs of the pods that predate the recovery. Cleared when the recovery completes."""
 
 
 @dataclass(frozen=True, slots=True)
 class Revisions:
-    """The ConfigMap that records pod templates, so that a rollback needs no memory in the operator."""
+    """The ConfigMap that records pod templates, so that a rollback survives operator restarts."""
 
     good: str = ""
-    """The last revision that all pods ran well with."""
+    """The last revision on which all pods were healthy."""
     rejected: str = ""
-    """A revision that was rolled back. It is not tried again until the spec asks for another one."""
+    """A revision that was rolled back. It is not retried until the spec changes."""
     known: tuple[str, ...] = ()
     """Revisions whose template and configuration are recorded."""
     other_requirements: frozenset[str] = frozenset()
-    """Revisions with other scheduling requirements (resources, affinity, volumes, …) than the good one."""
+    """Revisions whose scheduling requirements (resources, affinity, volumes) differ from the good revision's."""
     good_level: int = 0
-    """Feature level of the good revision; 0 when not known."""
+    """Feature level of the good revision, or 0 if unknown."""
     why_rejected: str = ""
-    """Why a revision was rejected, for people."""
+    """Human-readable reason for the rollback."""
     resource_version: str = ""
-    """'' when there is no such ConfigMap."""
+    """Resource version of the ConfigMap, or '' if it does not exist."""
 
     def target(self, wanted: str) -> str:
-        """The revision that all pods should have in the end: the wanted one, unless it was rolled back."""
+        """Return `wanted`, or the good revision if `wanted` was rolled back."""
         return self.good if wanted == self.rejected and self.good in self.known else wanted
 
 
@@ -203,21 +199,20 @@ class DisruptionBudget:
     """The PodDisruptionBudget."""
 
     min_available: int
-    """So many voters' pods must stay ready."""
+    """Number of voter pods that must stay ready."""
     disruptions_allowed: int
     resource_version: str = ""
 
 
 @dataclass(frozen=True, slots=True)
 class DriftedObject:
-    """A supporting object (Service, ConfigMap, …) that is missing, different or no longer wanted."""
+    """A supporting object, such as a Service or ConfigMap, that is missing, modified or no longer wanted."""
 
     kind: str
     name: str
     unwanted: bool = False
-    """It exists, and the spec does not ask for it any more."""
+    """Whether the object exists but is no longer required by the spec."""
     missing: bool = False
-    """It does not exist."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -225,58 +220,58 @@ class Certificate:
     """A certificate that the operator issues."""
 
     name: str
-    """Name of its Secret."""
+    """Name of the Secret that holds the certificate."""
     renew_ms: int
-    """It should be renewed from this time on: after two thirds of its lifetime."""
+    """Time at which renewal is due, after two thirds of the lifetime."""
     not_after_ms: int
-    """0 when there is no usable certificate."""
+    """Expiry time, or 0 if there is no usable certificate."""
     covers_all: bool = True
-    """It contains all names that it should."""
+    """Whether the certificate covers all required DNS names."""
 
 
 @dataclass(frozen=True, slots=True)
 class TransferRequest:
-    """A person has asked for another leader by annotation, and got no answer yet."""
+    """A pending leadership transfer, requested through the annotation."""
 
     token: str
     pod: str
-    """'' for the best one."""
+    """Name of the target pod, or '' to let the operator choose."""
 
 
 @dataclass(frozen=True, slots=True)
 class PreviousStatus:
-    """The status from the last step. It is used for durations and for people; decisions never rely on it alone."""
+    """Fields from the previously written status. Decisions never rely on them alone."""
 
     cluster_id: str = ""
-    """Set once, after the bootstrap, and valid for ever: it keeps a second ensemble from being created."""
+    """The ensemble's ID. Once set, it prevents a second bootstrap."""
     leaderless_since_ms: int = 0
-    """Since when there was no leader; 0 when there was one in the last step."""
+    """Time since which there has been no leader, or 0 if the last reconcile found one."""
     members: tuple[Member, ...] = ()
     """The last membership that a leader confirmed."""
     recovery_epoch: int = 0
-    """The last forced recovery that is finished."""
+    """Epoch of the last completed forced recovery."""
     order: RecoveryOrder | None = None
-    """The last forced recovery that was started, in case the bootstrap ConfigMap is lost."""
+    """The last forced recovery started, kept in case the bootstrap ConfigMap is lost."""
     plan_reason: str = ""
     plan_since_ms: int = 0
     feature_level: int = 0
-    """The highest level that was in use. What was written then stays."""
+    """The highest feature level that has been active."""
 
 
 @dataclass(frozen=True, slots=True)
 class BackOff:
-    """An action that failed several times and is not tried for a while."""
+    """An action that is temporarily suspended after repeated failures."""
 
     key: str
-    """Names the action, without the state that it was decided on."""
+    """Identifier of the action, excluding its preconditions."""
     message: str
     foreign: bool = False
-    """An object with a name that the cluster needs belongs to somebody else."""
+    """Whether the failure is a name conflict with an object that has a different owner."""
 
 
 @dataclass(frozen=True, slots=True)
 class ObservedState:
-    """Everything that a decision may use."""
+    """The complete input to a decision."""
 
     now_ms: int
     uid: str
@@ -292,16 +287,16 @@ class ObservedState:
     revisions: Revisions = field(default_factory=Revisions)
     budget: DisruptionBudget | None = None
     drifted: tuple[DriftedObject, ...] = ()
-    """Supporting objects that are missing, different or no longer wanted; empty when all are up to date."""
+    """Supporting objects that need to be created, updated or deleted."""
     certificates: tuple[Certificate, ...] = ()
     ensemble: Ensemble | None = None
-    """The membership, which its leader has confirmed by a read index; None without such a leader."""
+    """The membership as confirmed by the leader with a read index, or None if there is no leader."""
     live_zones: frozenset[str] = frozenset()
-    """Zones with at least one node that is ready and accepts pods."""
+    """Zones that have at least one ready, schedulable node."""
     transfer_request: TransferRequest | None = None
     previous: PreviousStatus = field(default_factory=PreviousStatus)
     backed_off: tuple[BackOff, ...] = ()
-    """Actions that are not tried for a while, so that they do not stop everything else."""
+    """Actions in backoff, which are skipped so that they do not block other work."""
 
     def stateful_set(self, name: str) -> StatefulSet | None:
         return next(
@@ -312,6 +307,6 @@ class ObservedState:
         return next((pod for pod in self.pods if pod.name == name), None)
 
     def volumes_of(self, stateful_set: str, ordinal: int) -> tuple[Volume, ...]:
-        """The data volume first."""
+        """Return a slot's volumes, data volume first."""
         found = (v for v in self.volumes if (v.stateful_set, v.ordinal) == (stateful_set, ordinal))
         return tuple(sorted(found, key=lambda volume: volume.is_log))

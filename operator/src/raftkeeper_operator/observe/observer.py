@@ -1,7 +1,7 @@
-"""Observes a cluster: reads everything that a decision needs, as one frozen state.
+"""The observer, which reads everything that a decision needs into one immutable state.
 
-The order is Kubernetes, then the status of each member, then the membership from the leader. So the membership
-is never older than the pods. Nothing is changed or decided here.
+It reads Kubernetes first, then each member's status, then the membership, so that the membership is
+never older than the pods.
 """
 
 import time
@@ -76,42 +76,42 @@ from raftkeeper_operator.observe.workloads import read_pod, read_stateful_set
 
 
 class SpecUnusable(Exception):
-    """The spec cannot be read, because it was written for another version of the CRD."""
+    """The spec cannot be parsed, or refers to a backup that cannot be restored."""
 
 
 @dataclass(frozen=True)
 class Observation:
-    """The observed state, and the objects that it was made from, for actions and reports."""
+    """The observed state together with the raw objects, which actions and reports need."""
 
     state: ObservedState
     body: Object
     """The RaftKeeperCluster."""
     cluster: ClusterContext
     template: PodTemplate
-    """The pod template that the spec asks for."""
+    """The desired pod template."""
     objects: Objects
     answers: MemberAnswers = field(default_factory=lambda: MemberAnswers({}, {}))
     access: KeeperAccess | None = None
     endpoints: Mapping[str, str] = field(default_factory=dict)
-    """By pod: host and port of its admin API."""
+    """Admin API host and port, keyed by pod name."""
     backups: ObservedBackups | None = None
-    """Added by the backup reconciler; None when backups could not be read."""
+    """Backups, added by the backup reconciler. None if they could not be listed."""
     referenced_secrets: ReferencedSecrets = field(default_factory=ReferencedSecrets)
-    """Problems with Secrets that the spec names."""
+    """Problems with Secrets that the spec references."""
     proven: Object | None = None
-    """The last template that all pods ran well with; None when there is none yet."""
+    """The last template on which all pods were healthy, or None."""
 
     without_zones: bool = False
-    """No Kubernetes node has the label for zones."""
+    """Whether no Kubernetes node has the topology label."""
 
     @property
     def working_template(self) -> Object:
-        """A template whose image can probably be pulled."""
+        """The template whose image is most likely to be pullable."""
         return self.proven or self.template.template
 
 
 class Observer:
-    """Observes clusters. It remembers only since when each leader leads, and since when volumes are lost."""
+    """Reader of cluster state. Remembers only when each leader was elected and when volumes were lost."""
 
     def __init__(
         self,
@@ -133,7 +133,15 @@ class Observer:
         self._losses: dict[str, dict[str, int]] = {}
 
     async def observe(self, namespace: str, name: str) -> Observation | None:
-        """None when the cluster does not exist."""
+        """Observe a cluster.
+
+        Returns:
+            The observation, or None if the cluster does not exist.
+
+        Raises:
+            InvalidSpec: The spec cannot be used.
+            KubeError: A required request to the API server failed.
+        """
         body = await self._kube.get(CLUSTERS, namespace, name)
         if body is None:
             return None
@@ -149,11 +157,11 @@ class Observer:
         cluster = replace(cluster, restore=restore)
         pods = members_of(objects)
         template = build_pod_template(cluster)
-        kept = objects.get(CONFIG_MAPS, cluster.names.revisions_config)
-        revisions = read_revisions(kept, template)
-        target = target_template(template, revisions, kept)
+        revisions_config = objects.get(CONFIG_MAPS, cluster.names.revisions_config)
+        revisions = read_revisions(revisions_config, template)
+        target = target_template(template, revisions, revisions_config)
         cluster = replace(cluster, served=client_ports_of(target, pods))
-        endpoints = {pod: host for pod, one in pods.items() if (host := _endpoint(one))}
+        endpoints = {pod: host for pod, item in pods.items() if (host := _endpoint(item))}
         access, trouble = await self._access(cluster, objects)
         answers = MemberAnswers({}, dict.fromkeys(endpoints, trouble))
         if access is not None and endpoints:
@@ -167,7 +175,7 @@ class Observer:
             answers,
             access,
             endpoints,
-            proven=proven_template(revisions, kept),
+            proven=proven_template(revisions, revisions_config),
             referenced_secrets=await inspect_referenced_secrets(
                 self._kube,
                 cluster,
@@ -184,7 +192,7 @@ class Observer:
         )
 
     def forget(self, uid: str) -> None:
-        """The cluster is gone."""
+        """Drop the state kept for a deleted cluster."""
         self._leaders.pop(uid, None)
         self._losses.pop(uid, None)
 
@@ -211,7 +219,7 @@ class Observer:
         name = cluster.peer_tls_secret
         secret = objects.get(SECRETS, name)
         if secret is None and name != cluster.names.tls_secret:
-            # The user's own Secret, which does not have our labels.
+            # A user-provided Secret does not have the cluster's labels, so it was not listed.
             secret = await self._kube.get(SECRETS, cluster.namespace, name)
         return read_access(cluster, objects, secret)
 
@@ -260,15 +268,15 @@ class Observer:
         lost = [uid_of(claim) for claim in claims if is_lost(claim, storage)]
         self._losses[uid] = since_ms = {claim: before.get(claim, now_ms) for claim in lost}
         found = [
-            read_volume(one, uid, storage, topology, lost_since_ms=since_ms.get(uid_of(one), 0))
-            for one in claims
+            read_volume(item, uid, storage, topology, lost_since_ms=since_ms.get(uid_of(item), 0))
+            for item in claims
         ]
         return tuple(
             sorted(found, key=lambda volume: (volume.stateful_set, volume.ordinal, volume.is_log))
         )
 
     def _leader_since(self, uid: str, term: int, leader_id: int, body: Object) -> int:
-        """Since when this leader leads: as observed, or as the status says for the same term."""
+        """Return when this leader was first seen, falling back to the status after an operator restart."""
         known = self._leaders.get(uid)
         if known is not None and known[:2] == (term, leader_id):
             return known[2]
@@ -281,14 +289,14 @@ class Observer:
 
 
 def read_desired_of(cluster: ClusterContext, revision: str) -> Any:
-    """The spec in the form that decisions need."""
+    """Normalize a cluster's spec for the rules."""
     return read_desired(
         cluster.spec, cluster.names, revision=revision, version=cluster.target_version or ""
     )
 
 
 def members_of(objects: Objects) -> dict[str, Object]:
-    """The members' pods. Pods of backups have the cluster's label too."""
+    """Return the member pods, excluding backup pods, which also have the cluster label."""
     return {
         name: pod
         for name, pod in sorted(objects.of(PODS).items())
@@ -320,8 +328,9 @@ def _pods(
 
 
 def _endpoint(pod: Mapping[str, Any]) -> str:
-    """Host and port of its admin API, by IP: the operator may run where the cluster's DNS names are not known.
-    '' without an IP.
+    """Return the admin API address of a running pod, or ''.
+
+    Use the IP address, because the operator may run where cluster DNS names do not resolve.
     """
     address = str(part(pod, "status", "podIP") or "")
     if not address or part(pod, "status", "phase") != "Running":
@@ -337,6 +346,3 @@ def _budget(body: Mapping[str, Any] | None) -> DisruptionBudget | None:
         disruptions_allowed=int(part(body, "status", "disruptionsAllowed") or 0),
         resource_version=version_of(body),
     )
-
-
-__all__ = ["Observation", "Observer", "SpecUnusable", "members_of", "uid_of"]

@@ -1,6 +1,6 @@
-"""Whether Kubernetes has given a pod what its containers need: a node, volumes and network. Pure.
+"""Detection of whether Kubernetes has provided a pod's node, volumes and network.
 
-Until then a failure is not the containers' fault.
+Until it has, a failure to start cannot be attributed to the pod template.
 """
 
 from collections.abc import Mapping
@@ -9,34 +9,34 @@ from typing import Any
 
 from raftkeeper_operator.observe.fields import condition, milliseconds, part
 
-WORDS_CHARACTERS_MAX = 300
-"""Limit for the scheduler's message, which has a part for each kind of node."""
-SET_UP = "PodReadyToStartContainers"
-"""Condition of the kubelet: volumes are mounted, and the network is ready. Older kubelets do not set it."""
+MESSAGE_LENGTH_MAX = 300
+"""Maximum length kept of the scheduler's message, which grows with the variety of nodes."""
+SANDBOX_READY = "PodReadyToStartContainers"
+"""Pod condition that indicates mounted volumes and a ready network. Older kubelets do not set it."""
 
 
 @dataclass(frozen=True, slots=True)
 class NodeReadiness:
-    """Whether a Kubernetes node is ready."""
+    """The Ready condition of a Kubernetes node."""
 
     ready: bool
     since_ms: int
-    """Since when."""
+    """Time of the last transition."""
 
 
 def why_unschedulable(body: Mapping[str, Any]) -> str:
-    """The scheduler's message, when no node accepts the pod."""
+    """Return the scheduler's message if the pod is unschedulable, otherwise ''."""
     found = condition(body, "PodScheduled")
     if found.get("status") == "False":
-        words = found.get("message") or found.get("reason") or "Unschedulable"
-        return str(words)[:WORDS_CHARACTERS_MAX]
+        message = found.get("message") or found.get("reason") or "Unschedulable"
+        return str(message)[:MESSAGE_LENGTH_MAX]
     return ""
 
 
 def asked_scheduler_ms(body: Mapping[str, Any]) -> int:
-    """When the scheduler last tried a pod that has no node; 0 when not known.
+    """Return the time of the scheduler's last attempt for an unschedulable pod, or 0 if unknown.
 
-    This is the time of its last write to the status. The time of the condition itself is that of the first
+    Use the scheduler's last status write, because the condition's timestamp records only the first
     attempt.
     """
     if not why_unschedulable(body):
@@ -50,40 +50,37 @@ def asked_scheduler_ms(body: Mapping[str, Any]) -> int:
 
 
 def scheduled_ms(body: Mapping[str, Any]) -> int:
-    """When the pod got a node; 0 when it has none."""
+    """Return the time at which the pod was scheduled, or 0."""
     found = condition(body, "PodScheduled")
     return milliseconds(found.get("lastTransitionTime")) if found.get("status") == "True" else 0
 
 
 def start_blocker_of(body: Mapping[str, Any], hosts: Mapping[str, NodeReadiness] | None) -> str:
-    """Why Kubernetes does not run the pod's containers; '' when it does, or when the containers themselves
-    fail.
+    """Explain why Kubernetes is not starting the pod's containers, or return '' if nothing blocks them.
 
-    `hosts` is None when the operator may not read nodes. Then their state is not considered.
+    Node readiness is ignored if `hosts` is None, which means that the operator cannot list nodes.
     """
     if part(body, "status", "phase") in {"Succeeded", "Failed"}:
         return ""
     node_name = str(part(body, "spec", "nodeName") or "")
     if not node_name:
-        return "it has no node yet"
+        return "it is not scheduled yet"
     if hosts is not None and node_name not in hosts:
-        return f"its node {node_name} is gone"
+        return f"its node {node_name} has been deleted"
     if hosts is not None and not hosts[node_name].ready:
         return f"its node {node_name} is not ready"
-    if condition(body, SET_UP).get("status") == "False":
-        return f"its node {node_name} has not brought up its volumes and network"
+    if condition(body, SANDBOX_READY).get("status") == "False":
+        return f"its node {node_name} has not set up its volumes and network"
     return ""
 
 
 def tried_since_ms(body: Mapping[str, Any], hosts: Mapping[str, NodeReadiness] | None) -> int:
-    """Since when the containers have had all that they need from Kubernetes; 0 when something is missing, or
-    when it is not known.
-    """
+    """Return the time since which nothing has blocked the pod's containers, or 0 if blocked or unknown."""
     if start_blocker_of(body, hosts):
         return 0
     host = (hosts or {}).get(str(part(body, "spec", "nodeName") or ""))
-    moments = [
+    times = [
         milliseconds(condition(body, kind).get("lastTransitionTime"))
-        for kind in ("PodScheduled", SET_UP)
+        for kind in ("PodScheduled", SANDBOX_READY)
     ]
-    return max([*moments, host.since_ms if host is not None else 0])
+    return max([*times, host.since_ms if host is not None else 0])

@@ -1,7 +1,7 @@
-"""Reads the objects that the spec names and that somebody else creates: Secrets, and the backup to restore.
+"""Validation of user-provided objects that the spec references: Secrets and the backup to restore.
 
-Without the check of the Secrets nobody would tell the user: pods wait silently for a missing Secret, and
-members with an expired or wrong certificate cannot connect to each other.
+These problems are otherwise hard to diagnose: pods wait indefinitely for a missing Secret, and
+members with an expired or mismatched certificate cannot connect to each other.
 """
 
 from collections.abc import Iterator, Mapping
@@ -21,67 +21,69 @@ from raftkeeper_operator.tls.authority import BadCertificate, read_certificate_i
 CERTIFICATE = ("tls.crt", "tls.key")
 AUTHORITY = "ca.crt"
 WITHOUT_CERT_MANAGER = (
-    ", and it will not be created: this Kubernetes has no cert-manager (kind Certificate of "
+    " and will not be created, because cert-manager is not installed (no Certificate kind in "
     "cert-manager.io/v1)"
 )
 
 
 @dataclass(frozen=True, slots=True)
 class ReferencedSecrets:
-    """Problems with these Secrets, one sentence each."""
+    """Problems with referenced Secrets, as messages."""
 
     missing: tuple[str, ...] = ()
-    """The Secret does not exist, lacks a key or a name, or cannot be read."""
+    """Secrets that are missing or incomplete, or whose certificate is invalid."""
     expired: tuple[str, ...] = ()
 
 
 async def inspect_referenced_secrets(
     kube: Kube, cluster: ClusterContext, now_ms: int, *, issuers: bool = True
 ) -> ReferencedSecrets:
-    """Costs one request for each Secret. `issuers`: this Kubernetes has cert-manager."""
+    """Check each referenced Secret, with one request each. `issuers` is whether cert-manager is installed."""
     missing: list[str] = []
     expired: list[str] = []
-    for field, name, keys in _named(cluster):
+    for field, name, keys in _references(cluster):
         secret = await kube.get(SECRETS, cluster.namespace, name)
         if secret is None:
             why = WITHOUT_CERT_MANAGER if field.endswith("issuerRef") and not issuers else ""
-            missing.append(f"Secret {name} ({field}) is not there{why}")
+            missing.append(f"Secret {name} ({field}) does not exist{why}")
             continue
-        lacking = [key for key in keys if not (part(secret, "data") or {}).get(key)]
-        if lacking:
-            missing.append(f"Secret {name} ({field}) lacks {', '.join(lacking)}")
+        absent = [key for key in keys if not (part(secret, "data") or {}).get(key)]
+        if absent:
+            missing.append(f"Secret {name} ({field}) is missing {', '.join(absent)}")
         elif CERTIFICATE[0] in keys:
             hosts = _hosts(cluster) if field.startswith("spec.tls.peer.") else ()
-            trouble, over = _trouble_of(secret, hosts, now_ms)
-            sentence = f"Secret {name} ({field}): {trouble}"
-            (expired if over else missing).extend([sentence] if trouble else [])
+            trouble, is_expired = _check_certificate(secret, hosts, now_ms)
+            message = f"Secret {name} ({field}): {trouble}"
+            (expired if is_expired else missing).extend([message] if trouble else [])
     return ReferencedSecrets(tuple(missing), tuple(expired))
 
 
-def _trouble_of(secret: Mapping[str, Any], hosts: tuple[str, ...], now_ms: int) -> tuple[str, bool]:
-    """What is wrong with its certificate, and whether it has expired."""
+def _check_certificate(
+    secret: Mapping[str, Any], hosts: tuple[str, ...], now_ms: int
+) -> tuple[str, bool]:
+    """Return the problem with the Secret's certificate ('' if none), and whether it has expired."""
     try:
         info = read_certificate_info(decode(secret).get(CERTIFICATE[0], ""))
     except BadCertificate:
         return f"{CERTIFICATE[0]} is not a certificate", False
     if now_ms >= info.not_after_ms:
         return "its certificate has expired", True
-    lacking = [host for host in hosts if not _covers(info.names, host)]
-    return (f"its certificate is not valid for {', '.join(lacking)}" if lacking else ""), False
+    absent = [host for host in hosts if not _covers(info.names, host)]
+    return (f"its certificate is not valid for {', '.join(absent)}" if absent else ""), False
 
 
 def _hosts(cluster: ClusterContext) -> tuple[str, ...]:
-    """Names by which backups, people and the operator connect to members."""
+    """Return the hostnames that backups, administrators and the operator use to reach members."""
     names = cluster.names
     return names.pod_host(f"{names.cluster}-0"), names.tls_server_name
 
 
 def _covers(names: frozenset[str], host: str) -> bool:
-    """A wildcard stands for one label of the name."""
+    """Return whether a certificate's names match the host. A wildcard matches one DNS label."""
     return host in names or f"*.{host.partition('.')[2]}" in names
 
 
-def _named(cluster: ClusterContext) -> Iterator[tuple[str, str, tuple[str, ...]]]:
+def _references(cluster: ClusterContext) -> Iterator[tuple[str, str, tuple[str, ...]]]:
     tls, digest = cluster.spec.tls, cluster.spec.auth.super_digest
     if tls.peer.secret_name or tls.peer.issuer_ref:
         field = "spec.tls.peer." + ("secretName" if tls.peer.secret_name else "issuerRef")
@@ -97,7 +99,7 @@ def _named(cluster: ClusterContext) -> Iterator[tuple[str, str, tuple[str, ...]]
 async def find_restore(
     kube: Kube, cluster: ClusterContext, objects: Objects
 ) -> tuple[BackupSource | None, str]:
-    """The backup that a new cluster starts from, or why it cannot be used. None after the bootstrap."""
+    """Return the backup to restore and an error message. Both are empty after bootstrap."""
     restore = cluster.spec.bootstrap.restore
     bootstrap = objects.get(CONFIG_MAPS, cluster.names.bootstrap_config)
     if restore is None or part(bootstrap or {}, "data", CLUSTER_ID):
@@ -108,7 +110,7 @@ async def find_restore(
     body = await kube.get(BACKUPS, cluster.namespace, name)
     where = f"spec.bootstrap.restore.backupName: RaftKeeperBackup {name}"
     if body is None:
-        return None, f"{where} is not there, in namespace {cluster.namespace}"
+        return None, f"{where} does not exist in namespace {cluster.namespace}"
     if part(body, "status", "phase") != "Succeeded":
         return None, f"{where} has not succeeded (yet)"
     destination = BackupSpec.model_validate(body["spec"]).destination

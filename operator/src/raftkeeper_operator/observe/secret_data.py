@@ -1,6 +1,4 @@
-"""Reads Secrets as text, and what depends on them: when certificates are due, and how to reach the members'
-admin API.
-"""
+"""Secret decoding, certificate expiry, and credentials for the members' admin API."""
 
 import base64
 import binascii
@@ -23,11 +21,11 @@ from raftkeeper_operator.tls.rotation import BUNDLE, NOW, Due, authority_due, le
 log = structlog.get_logger(__name__)
 
 CONTEXTS_MAX = 256
-"""TLS contexts are kept for so many clusters. Creating one costs a millisecond."""
+"""Number of cached TLS contexts, one per CA. Creating a context takes about a millisecond."""
 
 
 def decode(secret: Mapping[str, Any] | None) -> dict[str, str]:
-    """The data of a Secret; values that are no text are left out."""
+    """Decode a Secret's data, skipping values that are not valid UTF-8."""
     found = {}
     for key, value in (part(secret or {}, "data") or {}).items():
         try:
@@ -38,26 +36,26 @@ def decode(secret: Mapping[str, Any] | None) -> dict[str, str]:
 
 
 def token_of(secret: Mapping[str, Any] | None) -> str:
-    """The first token; '' when there is none."""
+    """Return the first admin token in the Secret, or ''."""
     lines = decode(secret).get(TOKEN_FILE, "").splitlines()
     return next((line.strip() for line in lines if line.strip()), "")
 
 
 def missing_secrets(admin_secret: Mapping[str, Any] | None) -> tuple[str, ...]:
-    """Keys that the admin Secret needs and does not have."""
+    """Return the required keys that are missing from the admin Secret."""
     data = decode(admin_secret)
     return tuple(key for key in (TOKEN_FILE, MEMBERS_SECRET_FILE) if not data.get(key, "").strip())
 
 
 def read_certificates(cluster: ClusterContext, objects: Objects) -> tuple[Certificate, ...]:
-    """The certificates that the operator issues: first the CA, because it signs the other one."""
+    """Return the operator-issued certificates, starting with the CA because it signs the leaf."""
     if not cluster.issues_certificates:
         return ()
     names = cluster.names
     authority = decode(objects.get(SECRETS, names.ca_secret))
-    of_authority = authority_due(authority)
-    found = [_certificate(names.ca_secret, of_authority)]
-    if of_authority != NOW:
+    ca_due = authority_due(authority)
+    found = [_certificate(names.ca_secret, ca_due)]
+    if ca_due != NOW:
         leaf = decode(objects.get(SECRETS, names.tls_secret))
         due = leaf_due(leaf, authority, names.certificate_names())
         found.append(_certificate(names.tls_secret, due))
@@ -67,14 +65,14 @@ def read_certificates(cluster: ClusterContext, objects: Objects) -> tuple[Certif
 def read_access(
     cluster: ClusterContext, objects: Objects, peer_secret: Mapping[str, Any] | None
 ) -> tuple[KeeperAccess | None, str]:
-    """None, and the reason, while a needed Secret is missing. The members may run all the same."""
+    """Return the admin API credentials, or None and the reason why they are unavailable."""
     token = token_of(objects.get(SECRETS, cluster.names.admin_secret))
     authority = decode(peer_secret).get(BUNDLE, "")
     if not token or not authority:
-        lacking = cluster.peer_tls_secret if token else cluster.names.admin_secret
+        secret_name = cluster.peer_tls_secret if token else cluster.names.admin_secret
         return (
             None,
-            f"Secret {lacking} is not there, or lacks the token or CA for the members' admin API",
+            f"Secret {secret_name} does not exist, or is missing the token or CA for the members' admin API",
         )
     try:
         context = _trust(authority)
@@ -85,7 +83,7 @@ def read_access(
             cluster=cluster.name,
             secret=cluster.peer_tls_secret,
             error=str(error),
-            next=f"put the CA that signed tls.crt into {BUNDLE} of this Secret",
+            next=f"add the CA that signed tls.crt to {BUNDLE} in this Secret",
         )
         return None, f"{BUNDLE} of Secret {cluster.peer_tls_secret} is not a certificate"
     return KeeperAccess(token, context, cluster.names.tls_server_name), ""

@@ -1,4 +1,4 @@
-"""Reads the spec, the last status, and requests by annotation, in the form that decisions need."""
+"""Parsing of the spec, the previous status and annotation requests."""
 
 from collections.abc import Iterable, Mapping
 from typing import Any
@@ -32,12 +32,12 @@ from raftkeeper_operator.observe.observed_state import (
 )
 
 LEADERLESS_REASONS = frozenset({"Bootstrapping", "NoLeader", "QuorumLost"})
-"""Reasons of the condition Ready that mean that there is no leader."""
+"""Reasons of the Ready condition that indicate the absence of a leader."""
 TRANSFER_REQUEST = labels.TRANSFER_LEADER.rpartition("/")[2]
 
 
 def read_desired(spec: ClusterSpec, names: Names, *, revision: str, version: str) -> DesiredState:
-    """Durations become milliseconds, sizes bytes."""
+    """Convert the spec to a `DesiredState`."""
     storage, upgrade, disruption = spec.storage, spec.upgrade, spec.disruption
     force = spec.recovery.force_quorum
     return DesiredState(
@@ -76,16 +76,16 @@ def read_desired(spec: ClusterSpec, names: Names, *, revision: str, version: str
 
 
 def keep_log_as_bootstrapped(spec: ClusterSpec, stateful_sets: Iterable[Object]) -> ClusterSpec:
-    """Keeps the log volume as it was at the bootstrap, even if the spec has changed since.
+    """Override `storage.log` in the spec to match the existing StatefulSets.
 
-    The API server refuses this change after the bootstrap. But a change just before it was accepted, and the
-    existing members cannot follow it.
+    The API server rejects this change after bootstrap, but it may have accepted one just before,
+    which the existing members cannot apply.
     """
     stateful_set = next(iter(stateful_sets), None)
     if stateful_set is None:
         return spec
     templates = part(stateful_set, "spec", "volumeClaimTemplates") or []
-    claim = next((one for one in templates if name_of(one) == LOG_CLAIM), None)
+    claim = next((template for template in templates if name_of(template) == LOG_CLAIM), None)
     if (claim is None) == (spec.storage.log is None):
         return spec
     size = str(part(claim or {}, "spec", "resources", "requests", "storage"))
@@ -94,7 +94,7 @@ def keep_log_as_bootstrapped(spec: ClusterSpec, stateful_sets: Iterable[Object])
 
 
 def read_previous_status(body: Mapping[str, Any], names: Names) -> PreviousStatus:
-    """From the last status. Missing or unreadable fields are ignored."""
+    """Parse the previous status, ignoring missing fields."""
     status = part(body, "status") or {}
     ready = condition(body, "Ready")
     leaderless = ready.get("status") != "True" and ready.get("reason") in LEADERLESS_REASONS
@@ -125,14 +125,14 @@ def _read_member(row: Object, names: Names) -> Member:
 def read_transfer_request(
     body: Mapping[str, Any], members: Mapping[str, str]
 ) -> TransferRequest | None:
-    """From `<token>`, or `<token>/<pod or member id>`; None when it was answered already.
+    """Parse the transfer-leader annotation, or return None if it is absent or already handled.
 
-    `members` gives the pod for a member's id.
+    `members` maps member IDs to pod names.
     """
-    token, _, wished = annotation(body, labels.TRANSFER_LEADER).partition("/")
+    token, _, target = annotation(body, labels.TRANSFER_LEADER).partition("/")
     if not token:
         return None
-    answered = part(body, "status", "requests") or []
-    if any(row.get("name") == TRANSFER_REQUEST and row.get("token") == token for row in answered):
+    handled = part(body, "status", "requests") or []
+    if any(row.get("name") == TRANSFER_REQUEST and row.get("token") == token for row in handled):
         return None
-    return TransferRequest(token, members.get(wished, wished))
+    return TransferRequest(token, members.get(target, target))

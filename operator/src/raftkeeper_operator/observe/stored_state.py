@@ -1,8 +1,8 @@
-"""Reads what the operator stores in ConfigMaps: the bootstrap, and pod templates for a rollback.
+"""Parsing of the state that the operator stores in ConfigMaps: the bootstrap and the template revisions.
 
-Services, NetworkPolicies and backups follow the templates that are in use: those of running pods, and the one
-that all pods will get. If they followed the spec, they would change before the pods do, and after a rollback
-they would never fit.
+Services, NetworkPolicies and backups are derived from the templates of the running pods and the
+target template, not from the spec. Otherwise they would change before the pods do, and would stay
+wrong after a rollback.
 """
 
 import json
@@ -26,13 +26,13 @@ from raftkeeper_operator.observe.observed_state import BootstrapConfig, Recovery
 GOOD, GOOD_LEVEL = "good", "goodFeatureLevel"
 REJECTED, WHY_REJECTED = "rejected", "whyRejected"
 TEMPLATE_PREFIX = "template-"
-"""Prefix of the keys that hold the templates as JSON: `template-<revision>`."""
+"""Prefix of the keys that hold pod templates as JSON: `template-<revision>`."""
 
 CLIENT_PORTS = frozenset({CLIENT_PORT, CLIENT_TLS_PORT})
 
 
 def read_bootstrap_config(body: Mapping[str, Any] | None) -> BootstrapConfig | None:
-    """None when there is no ConfigMap yet: then no pod was ever started for this cluster."""
+    """Parse the bootstrap ConfigMap, or return None if it does not exist."""
     if body is None:
         return None
     data = part(body, "data") or {}
@@ -49,23 +49,21 @@ def read_bootstrap_config(body: Mapping[str, Any] | None) -> BootstrapConfig | N
 
 
 def read_revisions(body: Mapping[str, Any] | None, wanted: PodTemplate | None = None) -> Revisions:
-    """`wanted` is the template that the spec asks for. Without the ConfigMap nothing is known."""
+    """Parse the revisions ConfigMap. `wanted` is the desired template, which may not be recorded yet."""
     data = part(body or {}, "data") or {}
     good, level = str(data.get(GOOD) or ""), str(data.get(GOOD_LEVEL) or "")
-    kept = templates_of(body)
-    all_of_them = dict(kept) if wanted is None else {**kept, wanted.revision: wanted.template}
-    requirements = {
-        revision: requirements_of(template) for revision, template in all_of_them.items()
-    }
+    recorded = templates_of(body)
+    templates = dict(recorded) if wanted is None else {**recorded, wanted.revision: wanted.template}
+    requirements = {revision: requirements_of(template) for revision, template in templates.items()}
     return Revisions(
         good=good,
         rejected=str(data.get(REJECTED) or ""),
-        known=tuple(sorted(kept)),
+        known=tuple(sorted(recorded)),
         # Without a good revision there is nothing to compare with.
         other_requirements=frozenset(
             revision
-            for revision, asked in requirements.items()
-            if good in requirements and asked != requirements[good]
+            for revision, required in requirements.items()
+            if good in requirements and required != requirements[good]
         ),
         good_level=int(level) if level.isdecimal() else 0,
         why_rejected=str(data.get(WHY_REJECTED) or ""),
@@ -74,7 +72,7 @@ def read_revisions(body: Mapping[str, Any] | None, wanted: PodTemplate | None = 
 
 
 def templates_of(body: Mapping[str, Any] | None) -> dict[str, Object]:
-    """The recorded pod template of each revision. Unreadable ones are left out."""
+    """Return the recorded pod template of each revision, skipping malformed entries."""
     found: dict[str, Object] = {}
     for key, text in (part(body or {}, "data") or {}).items():
         if key.startswith(TEMPLATE_PREFIX):
@@ -88,23 +86,23 @@ def templates_of(body: Mapping[str, Any] | None) -> dict[str, Object]:
 
 
 def config_maps_in(template: Mapping[str, Any]) -> set[str]:
-    """Names of the ConfigMaps that a pod mounts."""
+    """Return the names of the ConfigMaps that a pod mounts."""
     volumes = part(template, "spec", "volumes") or []
     return {str(name) for volume in volumes if (name := part(volume, "configMap", "name"))}
 
 
-def target_template(wanted: PodTemplate, revisions: Revisions, kept: Object | None) -> Object:
-    """The template that all pods should have in the end. `kept` is the ConfigMap of revisions."""
-    return templates_of(kept).get(revisions.target(wanted.revision), wanted.template)
+def target_template(wanted: PodTemplate, revisions: Revisions, recorded: Object | None) -> Object:
+    """Return the template that all pods should converge to. `recorded` is the revisions ConfigMap."""
+    return templates_of(recorded).get(revisions.target(wanted.revision), wanted.template)
 
 
-def proven_template(revisions: Revisions, kept: Object | None) -> Object | None:
-    """The last template that all pods ran well with; None when there is none yet."""
-    return templates_of(kept).get(revisions.good)
+def proven_template(revisions: Revisions, recorded: Object | None) -> Object | None:
+    """Return the last template on which all pods were healthy, or None."""
+    return templates_of(recorded).get(revisions.good)
 
 
 def client_ports_of(target: Object, pods: Mapping[str, Object]) -> frozenset[int]:
-    """The client ports that any pod serves now, and those that all pods will serve."""
+    """Return the client ports served by any current pod or by the target template."""
     found: set[int] = set()
     bodies: Iterable[Object] = (target, *pods.values())
     for body in bodies:

@@ -1,4 +1,4 @@
-"""Reads volume claims of the API as values."""
+"""Parsing of PersistentVolumeClaims and their topology."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -24,39 +24,39 @@ from raftkeeper_operator.observe.fields import (
 from raftkeeper_operator.observe.observed_state import Volume
 
 HOST_LABEL = "kubernetes.io/hostname"
-FORMER = {"failure-domain.beta.kubernetes.io/zone": "topology.kubernetes.io/zone"}
-"""Old labels on volumes, and their current names."""
+DEPRECATED_LABELS = {"failure-domain.beta.kubernetes.io/zone": "topology.kubernetes.io/zone"}
+"""Current names of deprecated topology labels."""
 VOLUME_RESIZE_FAILED = ("NodeResizeFailed", "ControllerResizeFailed", "NodeExpansionFailed")
 
 
 @dataclass(frozen=True, slots=True)
 class VolumeTopology:
-    """Where a PersistentVolume can be mounted."""
+    """The nodes and zones in which a PersistentVolume can be mounted."""
 
     hosts: frozenset[str] = frozenset()
-    """The Kubernetes nodes where it can be mounted; empty for any."""
+    """Nodes that can mount the volume. Empty if any node can."""
     zones: Mapping[str, str] = field(default_factory=dict)
-    """The zone for each label that names zones, if there is only one."""
+    """The zone for each topology key that restricts the volume to a single zone."""
 
     def zone(self, topology_key: str) -> str:
-        """'' when the volume is not bound to one zone by this label."""
+        """Return the volume's zone under this key, or '' if it is not restricted to one."""
         return self.zones.get(topology_key, "")
 
 
 @dataclass(frozen=True, slots=True)
 class Storage:
-    """What is known of the storage behind the claims."""
+    """Cluster-scoped information about the storage behind the claims."""
 
     topologies: Mapping[str, VolumeTopology]
-    """By the name of the PersistentVolume."""
+    """Topologies, keyed by PersistentVolume name."""
     hosts: frozenset[str] | None
-    """All Kubernetes nodes; None when they cannot be listed."""
+    """Names of all Kubernetes nodes, or None if they cannot be listed."""
     classes: Mapping[str, bool] | None
-    """All storage classes, and whether they allow expansion; None when they may not be read."""
+    """Whether each storage class allows expansion, or None if the classes cannot be listed."""
 
 
 def read_volume_topology(volume: Mapping[str, Any]) -> VolumeTopology:
-    """From the required node affinity of a PersistentVolume."""
+    """Parse the required node affinity of a PersistentVolume."""
     hosts: set[str] = set()
     zones: dict[str, set[str]] = {}
     for term in part(volume, "spec", "nodeAffinity", "required", "nodeSelectorTerms") or []:
@@ -67,20 +67,23 @@ def read_volume_topology(volume: Mapping[str, Any]) -> VolumeTopology:
                 hosts |= set(match.get("values") or [])
             else:
                 key = str(match.get("key") or "")
-                zones.setdefault(FORMER.get(key, key), set()).update(match.get("values") or [])
+                zones.setdefault(DEPRECATED_LABELS.get(key, key), set()).update(
+                    match.get("values") or []
+                )
     single = {key: str(names.pop()) for key, names in zones.items() if len(names) == 1}
     return VolumeTopology(frozenset(hosts), single)
 
 
 def is_member_claim(body: Mapping[str, Any]) -> bool:
-    """Whether it is a member's data or log volume. Other claims may have the cluster's label too."""
+    """Return whether the claim is a member's data or log volume. Other claims may share the cluster label."""
     kind, _, pod = name_of(body).partition("-")
     return kind in {DATA_CLAIM, LOG_CLAIM} and ordinal_of(pod) >= 0
 
 
 def is_lost(body: Mapping[str, Any], storage: Storage) -> bool:
-    """Whether all nodes of the volume are gone. A node that exists counts, whatever state it is in; so does one
-    that may not be read.
+    """Return whether the claim is Lost or all its nodes have been deleted.
+
+    A node that exists in any state, or that cannot be listed, does not count as deleted.
     """
     hosts = _topology(body, storage).hosts
     unreachable = bool(hosts) and storage.hosts is not None and not hosts & storage.hosts
@@ -99,7 +102,7 @@ def read_volume(
     *,
     lost_since_ms: int = 0,
 ) -> Volume:
-    """From a claim. The zones of volumes and of nodes are compared, so both must come from the same label."""
+    """Parse a claim. `topology_key` must be the key used for nodes, so that zones are comparable."""
     name = name_of(body)
     kind, _, pod = name.partition("-")
     retired_at = annotation(body, labels.RETIRED_AT)
@@ -130,9 +133,9 @@ def read_volume(
 
 
 def is_unbound(body: Mapping[str, Any]) -> bool:
-    """Whether the claim never got any storage, and is empty."""
-    waits = part(body, "status", "phase") in {None, "Pending"}
-    return waits and not part(body, "spec", "volumeName")
+    """Return whether the claim has never been bound."""
+    pending = part(body, "status", "phase") in {None, "Pending"}
+    return pending and not part(body, "spec", "volumeName")
 
 
 def _class_trouble(body: Mapping[str, Any], classes: Mapping[str, bool] | None) -> str:
@@ -141,13 +144,13 @@ def _class_trouble(body: Mapping[str, Any], classes: Mapping[str, bool] | None) 
     name, kind = class_of(body), name_of(body).partition("-")[0]
     field = f"storage.{kind}.storageClassName"
     if not name:
-        return f"{field} is not set, and no StorageClass is the default one"
+        return f"{field} is not set and there is no default StorageClass"
     missing = classes is not None and name not in classes
-    return f"there is no StorageClass {name} ({field})" if missing else ""
+    return f"StorageClass {name} ({field}) does not exist" if missing else ""
 
 
 def stateful_set_owners(body: Mapping[str, Any]) -> list[Object]:
-    """Owners that Kubernetes has added by the retention policy of a StatefulSet. The claim is deleted with them."""
+    """Return the owner references that a StatefulSet's retention policy has added to a claim."""
     owners = part(body, "metadata", "ownerReferences") or []
     return [owner for owner in owners if owner.get("kind") in {"StatefulSet", "Pod"}]
 

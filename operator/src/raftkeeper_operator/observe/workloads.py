@@ -1,4 +1,4 @@
-"""Reads StatefulSets and pods of the API as values."""
+"""Parsing of StatefulSets and pods."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -32,13 +32,13 @@ from raftkeeper_operator.observe.pod_scheduling import (
 
 ROLLOUT_RESTART = "kubectl.kubernetes.io/restartedAt"
 NODE_CONTAINER = "raftkeeper"
-"""The member's container. An overlay of the template may add others."""
-TROUBLE_CHARACTERS_MAX = 300
-"""Limit for the kubelet's message, which may contain a whole command line."""
+"""Name of the main container. A pod template override may add others."""
+MESSAGE_LENGTH_MAX = 300
+"""Maximum length kept of the kubelet's message, which may include a full command line."""
 
 
 def read_stateful_set(body: Mapping[str, Any], *, current: bool) -> StatefulSet:
-    """From a StatefulSet."""
+    """Parse a StatefulSet."""
     template = part(body, "spec", "template") or {}
     claims = {name_of(claim): claim for claim in part(body, "spec", "volumeClaimTemplates") or []}
     zone = zone_of_label(label(body, labels.ZONE))
@@ -74,7 +74,7 @@ def read_pod(
     node: NodeStatus | None,
     hosts: Mapping[str, NodeReadiness] | None = None,
 ) -> Pod:
-    """From a pod, the zones and states of Kubernetes' nodes by name, and the member's own status."""
+    """Parse a pod, given its node status and the zone and readiness of each Kubernetes node."""
     name, created_ms = name_of(body), milliseconds(part(body, "metadata", "creationTimestamp"))
     ready = condition(body, "Ready")
     is_ready = ready.get("status") == "True"
@@ -97,7 +97,7 @@ def read_pod(
         scheduled_ms=scheduled_ms(body),
         start_blocker=start_blocker_of(body, hosts),
         tried_since_ms=tried_since_ms(body, hosts),
-        trouble=_trouble(body),
+        trouble=_pod_error(body),
         node_name=node_name,
         zone=zones.get(node_name, ""),
         node=node,
@@ -111,33 +111,33 @@ def _is_running(body: Mapping[str, Any]) -> bool:
     )
 
 
-def _trouble(body: Mapping[str, Any]) -> str:
-    """The first container, init containers first, that does not run for a lasting reason."""
+def _pod_error(body: Mapping[str, Any]) -> str:
+    """Describe the first failing container, checking init containers first, or return ''."""
     if part(body, "status", "phase") == "Failed":
         why = part(body, "status", "message") or part(body, "status", "reason")
-        return str(why or "Failed")[:TROUBLE_CHARACTERS_MAX]
+        return str(why or "Failed")[:MESSAGE_LENGTH_MAX]
     for kind in ("initContainerStatuses", "containerStatuses"):
         for item in part(body, "status", kind) or []:
-            if words := _container_trouble(item):
-                return words[:TROUBLE_CHARACTERS_MAX]
+            if message := _container_error(item):
+                return message[:MESSAGE_LENGTH_MAX]
     return ""
 
 
-def _container_trouble(item: Mapping[str, Any]) -> str:
+def _container_error(item: Mapping[str, Any]) -> str:
     waiting = part(item, "state", "waiting") or {}
     reason = str(waiting.get("reason") or "")
     if reason in {"", "ContainerCreating", "PodInitializing"}:
         ended = part(item, "state", "terminated") or {}
         if not ended.get("exitCode"):
             return ""
-        said = _first_line(ended.get("message"))
-        return f"exit code {ended['exitCode']}" + (f": {said}" if said else "")
-    # While a crashed container waits to be restarted, its last state says why it crashed. When it waits for something
-    # else, such as an image, the last state does not matter.
+        detail = _first_line(ended.get("message"))
+        return f"exit code {ended['exitCode']}" + (f": {detail}" if detail else "")
+    # In CrashLoopBackOff, the last state holds the cause of the crash. For other waiting reasons it
+    # is irrelevant.
     crashed = reason == "CrashLoopBackOff"
-    said = _first_line(part(item, "lastState", "terminated", "message")) if crashed else ""
-    said = said or _first_line(waiting.get("message"))
-    return f"{reason}: {said}" if said else reason
+    detail = _first_line(part(item, "lastState", "terminated", "message")) if crashed else ""
+    detail = detail or _first_line(waiting.get("message"))
+    return f"{reason}: {detail}" if detail else reason
 
 
 def _first_line(text: object) -> str:

@@ -1,5 +1,5 @@
-"""`kubectl raftkeeper`: shows clusters, and sends requests to the operator.
+"""The `kubectl raftkeeper` plugin.
 
-It uses only the resources in the API, with the user's own permissions. It reads the status, and writes
-annotations and backups. The operator itself must not import it.
+The plugin works only through the custom resources, with the user's own permissions: it reads the
+status, sets annotations and creates backups. The operator must not import it.
 """

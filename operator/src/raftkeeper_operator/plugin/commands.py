@@ -1,4 +1,4 @@
-"""The commands. Each wait has a limit, and each request has its own token."""
+"""Implementation of the plugin's commands."""
 
 import secrets
 import time
@@ -25,12 +25,12 @@ TRANSFER = TRANSFER_LEADER.rpartition("/")[2]
 
 
 class TimedOut(Exception):
-    """The expected change did not happen in time."""
+    """A command timed out while waiting for the operator."""
 
 
 @dataclass(frozen=True, slots=True)
 class CommandContext:
-    """What all commands need."""
+    """Dependencies shared by all commands."""
 
     api: ResourcesApi
     console: Console
@@ -39,19 +39,23 @@ class CommandContext:
     now: Callable[[], datetime] = field(default=lambda: datetime.now(UTC))
     token: Callable[[], str] = field(default=lambda: secrets.token_hex(4))
 
-    def wait(self, look: Callable[[], Any], timeout_s: float, what: str) -> Any:
-        """Repeats `look` until it returns something."""
+    def wait(self, poll: Callable[[], Any], timeout_s: float, failure: str) -> Any:
+        """Call `poll` until it returns a truthy value, and return that value.
+
+        Raises:
+            TimedOut: No result arrived within `timeout_s`. The message starts with `failure`.
+        """
         deadline = self.clock() + timeout_s
         while True:
-            if found := look():
+            if found := poll():
                 return found
             if self.clock() >= deadline:
-                raise TimedOut(f"{what} within {timeout_s:g} s; it may still happen")
+                raise TimedOut(f"{failure} within {timeout_s:g}s; the operation may still complete")
             self.sleep(POLL_S)
 
 
 def status(context: CommandContext, name: str | None) -> None:
-    """All clusters, or one in full."""
+    """Print the detailed status of one cluster, or a table of all clusters if `name` is None."""
     if name is None:
         clusters = context.api.list_all(CLUSTERS)
         if not clusters:
@@ -63,15 +67,15 @@ def status(context: CommandContext, name: str | None) -> None:
 
 
 def members(context: CommandContext, name: str) -> None:
-    """The membership."""
+    """Print a cluster's members."""
     context.console.print(views.show_members(context.api.get(CLUSTERS, name)))
 
 
 def plan(context: CommandContext, name: str, *, watch: bool, timeout_s: float) -> None:
-    """The next step. With `watch`, each step until nothing is left to do."""
+    """Print the operator's next action. With `watch`, follow the plan until the cluster is reconciled."""
     shown: list[str] = []
 
-    def look() -> bool:
+    def poll() -> bool:
         found = views.read_status(context.api.get(CLUSTERS, name)).plan
         key = found.model_dump_json() if found else ""
         if [key] != shown:
@@ -79,40 +83,40 @@ def plan(context: CommandContext, name: str, *, watch: bool, timeout_s: float) -
             context.console.print(views.show_plan(found, context.now()))
         return not watch or (found is not None and not found.action and not found.blocked_by)
 
-    context.wait(look, timeout_s, "the cluster did not settle")
+    context.wait(poll, timeout_s, "the cluster was not reconciled")
 
 
 def transfer(context: CommandContext, name: str, to: str | None, timeout_s: float) -> None:
-    """Requests another leader once, and shows the result."""
+    """Request a leadership transfer and print the result."""
     cluster = context.api.get(CLUSTERS, name)
     known = views.read_status(cluster).members
     if to is not None and to not in {key for m in known for key in (m.pod, str(m.id))}:
         names = ", ".join(f"{member.pod} ({member.id})" for member in known)
-        raise RequestFailed(f"{to} is no member of {name}; its members: {names or 'none yet'}")
+        raise RequestFailed(f"{to} is not a member of {name}; members: {names or 'none yet'}")
     token = context.token()
     context.api.annotate(CLUSTERS, name, {TRANSFER_LEADER: f"{token}/{to}" if to else token})
 
-    def look() -> str:
+    def poll() -> str:
         found = views.read_status(context.api.get(CLUSTERS, name)).requests
         return next((r.outcome for r in found if (r.name, r.token) == (TRANSFER, token)), "")
 
-    context.console.print(context.wait(look, timeout_s, "the operator has not answered"))
+    context.console.print(context.wait(poll, timeout_s, "the operator did not respond"))
 
 
 def restart(context: CommandContext, name: str) -> None:
-    """Requests a restart of all members, one at a time."""
+    """Request a rolling restart."""
     context.api.annotate(CLUSTERS, name, {RESTART: context.token()})
     context.console.print(
-        f"the members of {name} are restarted one by one; see `kubectl raftkeeper plan {name} --watch`"
+        f"rolling restart of {name} requested; follow it with `kubectl raftkeeper plan {name} --watch`"
     )
 
 
 def backup(
     context: CommandContext, cluster: str, destination: Object, *, wait: bool, timeout_s: float
 ) -> None:
-    """Creates a RaftKeeperBackup, and waits for its end unless `wait` is False."""
+    """Create a RaftKeeperBackup and, if `wait` is set, wait for it to finish."""
     context.api.get(CLUSTERS, cluster)
-    made = context.api.create(
+    created = context.api.create(
         BACKUPS,
         {
             "apiVersion": API_VERSION,
@@ -121,16 +125,16 @@ def backup(
             "spec": {"cluster": cluster, "destination": destination},
         },
     )
-    name = str(made["metadata"]["name"])
+    name = str(created["metadata"]["name"])
     if not wait:
-        context.console.print(f"backup {name} is asked for; see `kubectl get rkb {name}`")
+        context.console.print(f"backup {name} created; see `kubectl get rkb {name}`")
         return
 
-    def look() -> Object | None:
+    def poll() -> Object | None:
         found: Object = context.api.get(BACKUPS, name).get("status") or {}
         return found if found.get("phase") in {"Succeeded", "Failed"} else None
 
-    found = context.wait(look, timeout_s, f"backup {name} did not end")
+    found = context.wait(poll, timeout_s, f"backup {name} did not finish")
     if found["phase"] == "Failed":
         raise RequestFailed(f"backup {name} failed: {found.get('message', 'no reason was given')}")
     context.console.print(
@@ -140,6 +144,6 @@ def backup(
 
 
 def destination_of_schedule(context: CommandContext, schedule: str) -> Object:
-    """Where a schedule's backups go."""
+    """Return the backup destination of a schedule."""
     found: Object = context.api.get(SCHEDULES, schedule)["spec"]["destination"]
     return found

@@ -1,4 +1,4 @@
-"""The command line of `kubectl raftkeeper`. Errors are one line, never a stack trace."""
+"""Argument parsing and entry point of `kubectl raftkeeper`."""
 
 import argparse
 import sys
@@ -13,14 +13,14 @@ from raftkeeper_operator.plugin.resources_api import KubeconfigApi, Object, Requ
 
 FAILED, TIMED_OUT = 1, 3
 PIPE_WIDTH = 100_000
-"""In characters; more than all messages in a cluster's status together."""
+"""Console width for piped output, large enough that no line is wrapped."""
 TRANSFER_TIMEOUT_S = 60.0
 PLAN_TIMEOUT_S = 1_800.0
 BACKUP_TIMEOUT_S = 3_600.0
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
-    """Runs a command. The exit code is 1 when it was refused, and 3 when it was not finished in time."""
+    """Run a command and return the exit status: 0 on success, 1 on failure, 3 on timeout."""
     parsed = build_parser().parse_args(arguments)
     try:
         api = KubeconfigApi(parsed.kubeconfig, parsed.context, parsed.namespace)
@@ -37,82 +37,105 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
 
 def open_console(file: IO[str] | None = None) -> Console:
-    """As wide as the terminal. Lines in a pipe are never cut, because another program reads them."""
+    """Create a console that wraps at the terminal width, and never wraps piped output."""
     console = Console(highlight=False, file=file)
     return console if console.is_terminal else Console(highlight=False, file=file, width=PIPE_WIDTH)
 
 
 def build_parser() -> argparse.ArgumentParser:
-    """All commands and flags."""
+    """Build the parser for all subcommands."""
     parser = argparse.ArgumentParser(
         prog="kubectl raftkeeper",
-        description="Shows RaftKeeper clusters, and sends requests to their operator.",
+        description="Inspect and manage RaftKeeper clusters.",
     )
-    _add_access(parser, None)
-    commands_of = parser.add_subparsers(dest="command", required=True, metavar="COMMAND")
+    _add_kubeconfig_flags(parser, None)
+    subparsers = parser.add_subparsers(dest="command", required=True, metavar="COMMAND")
 
     def add(name: str, text: str) -> argparse.ArgumentParser:
-        command = commands_of.add_parser(name, help=text)
+        command = subparsers.add_parser(name, help=text)
         # As with kubectl, these flags may also follow the command.
-        _add_access(command, argparse.SUPPRESS)
+        _add_kubeconfig_flags(command, argparse.SUPPRESS)
         return command
 
-    status = add("status", "show one cluster in full, or all clusters in a table")
-    status.add_argument("name", nargs="?")
+    status = add("status", "show the status of one cluster, or list all clusters")
+    status.add_argument("name", nargs="?", help="cluster name; omit to list all clusters")
 
-    members = add("members", "show the members of a cluster")
-    members.add_argument("name")
+    members = add("members", "list the members of a cluster")
+    members.add_argument("name", help="cluster name")
 
-    plan = add("plan", "show what the operator does next, or what it waits for")
-    plan.add_argument("name")
+    plan = add("plan", "show the operator's next action, or what is blocking it")
+    plan.add_argument("name", help="cluster name")
     plan.add_argument(
-        "-w", "--watch", action="store_true", help="show every step until nothing is left to do"
+        "-w", "--watch", action="store_true", help="follow the plan until the cluster is reconciled"
     )
-    plan.add_argument("--timeout", type=float, default=PLAN_TIMEOUT_S, help="seconds")
+    _add_timeout(plan, PLAN_TIMEOUT_S)
 
-    transfer = add("transfer", "make another member the leader")
-    transfer.add_argument("name")
-    transfer.add_argument("--to", help="pod or member id of the new leader; default: the best one")
-    transfer.add_argument("--timeout", type=float, default=TRANSFER_TIMEOUT_S, help="seconds")
+    transfer = add("transfer", "transfer leadership to another member")
+    transfer.add_argument("name", help="cluster name")
+    transfer.add_argument(
+        "--to", help="pod name or member ID of the new leader (default: chosen by the operator)"
+    )
+    _add_timeout(transfer, TRANSFER_TIMEOUT_S)
 
     restart = add("restart", "restart all members, one at a time")
-    restart.add_argument("name")
+    restart.add_argument("name", help="cluster name")
 
-    _add_backup(add("backup", "make a backup now"))
+    _add_backup(add("backup", "create an on-demand backup"))
     return parser
 
 
-def _add_access(parser: argparse.ArgumentParser, default: str | None) -> None:
+def _add_timeout(parser: argparse.ArgumentParser, default_s: float) -> None:
     parser.add_argument(
-        "-n", "--namespace", default=default, help="default: the namespace of the context"
+        "--timeout",
+        type=float,
+        default=default_s,
+        metavar="SECONDS",
+        help="maximum time to wait (default: %(default)g)",
     )
-    parser.add_argument("--context", default=default, help="context of the kubeconfig")
+
+
+def _add_kubeconfig_flags(parser: argparse.ArgumentParser, default: str | None) -> None:
     parser.add_argument(
-        "--kubeconfig", default=default, help="path of the kubeconfig; default: KUBECONFIG"
+        "-n",
+        "--namespace",
+        default=default,
+        help="namespace of the cluster (default: from the kubeconfig context)",
+    )
+    parser.add_argument("--context", default=default, help="kubeconfig context to use")
+    parser.add_argument(
+        "--kubeconfig", default=default, help="path to the kubeconfig file (default: $KUBECONFIG)"
     )
 
 
 def _add_backup(backup: argparse.ArgumentParser) -> None:
-    backup.add_argument("name", help="name of the cluster")
-    where = backup.add_mutually_exclusive_group(required=True)
-    where.add_argument("--to-claim", metavar="CLAIM", help="store it in this PersistentVolumeClaim")
-    where.add_argument("--to-bucket", metavar="BUCKET", help="store it in this S3 bucket")
-    where.add_argument(
+    backup.add_argument("name", help="cluster name")
+    destination = backup.add_mutually_exclusive_group(required=True)
+    destination.add_argument(
+        "--to-claim", metavar="CLAIM", help="write the backup to this PersistentVolumeClaim"
+    )
+    destination.add_argument(
+        "--to-bucket", metavar="BUCKET", help="write the backup to this S3 bucket"
+    )
+    destination.add_argument(
         "--from-schedule",
         metavar="SCHEDULE",
-        help="store it where this schedule stores its backups",
+        help="use the destination of this RaftKeeperBackupSchedule",
     )
-    backup.add_argument("--path", default="", help="folder in the volume")
-    backup.add_argument("--prefix", default="", help="prefix of the keys in the bucket")
-    backup.add_argument("--endpoint", help="URL of the S3 service; default: Amazon S3")
-    backup.add_argument("--region")
-    backup.add_argument("--credentials-secret", metavar="SECRET")
-    backup.add_argument("--no-wait", action="store_true", help="do not wait until the backup ends")
-    backup.add_argument("--timeout", type=float, default=BACKUP_TIMEOUT_S, help="seconds")
+    backup.add_argument("--path", default="", help="directory on the volume (with --to-claim)")
+    backup.add_argument("--prefix", default="", help="key prefix in the bucket (with --to-bucket)")
+    backup.add_argument("--endpoint", help="URL of the S3 endpoint (default: Amazon S3)")
+    backup.add_argument("--region", help="region of the S3 bucket")
+    backup.add_argument(
+        "--credentials-secret", metavar="SECRET", help="Secret that holds the S3 credentials"
+    )
+    backup.add_argument(
+        "--no-wait", action="store_true", help="do not wait for the backup to finish"
+    )
+    _add_timeout(backup, BACKUP_TIMEOUT_S)
 
 
 def run(parsed: argparse.Namespace, context: CommandContext) -> None:
-    """Runs the command that the user has typed."""
+    """Dispatch to the selected command."""
     match parsed.command:
         case "status":
             commands.status(context, parsed.name)
@@ -134,7 +157,7 @@ def run(parsed: argparse.Namespace, context: CommandContext) -> None:
                 timeout_s=parsed.timeout,
             )
         case _:
-            raise RequestFailed(f"{parsed.command} is not a command")
+            raise RequestFailed(f"unknown command {parsed.command!r}")
 
 
 def _destination(parsed: argparse.Namespace, context: CommandContext) -> Object:
@@ -144,7 +167,8 @@ def _destination(parsed: argparse.Namespace, context: CommandContext) -> Object:
         return {"volume": {"claimName": parsed.to_claim, "path": parsed.path}}
     if not parsed.credentials_secret:
         raise RequestFailed(
-            "--to-bucket needs --credentials-secret: a Secret with AWS_ACCESS_KEY_ID"
+            "--to-bucket requires --credentials-secret, the name of a Secret containing "
+            "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
         )
     given = {
         "bucket": parsed.to_bucket,

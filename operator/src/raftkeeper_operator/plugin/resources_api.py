@@ -1,11 +1,10 @@
-"""The plugin's access to the API server: the user's kubeconfig, and our three resources."""
+"""The plugin's client for the custom resources, authenticated with the user's kubeconfig."""
 
 from typing import Any, Protocol
 
 from raftkeeper_operator.api.labels import GROUP, VERSION
 
 REQUEST_TIMEOUT_S = 15.0
-"""A person is waiting. If the API server needs longer, it is in trouble."""
 
 Object = dict[str, Any]
 
@@ -15,11 +14,11 @@ SCHEDULES = "raftkeeperbackupschedules"
 
 
 class RequestFailed(Exception):
-    """The API server refused, or did not answer. The text is for people."""
+    """A request failed. The message is shown to the user."""
 
 
 class ResourcesApi(Protocol):
-    """What the commands need."""
+    """Operations on the custom resources that the commands use."""
 
     @property
     def namespace(self) -> str: ...
@@ -34,7 +33,7 @@ class ResourcesApi(Protocol):
 
 
 class KubeconfigApi:
-    """By the official client."""
+    """`ResourcesApi` implemented with the official Kubernetes client."""
 
     def __init__(self, kubeconfig: str | None, context: str | None, namespace: str | None) -> None:
         # This import is slow, and `--help` does not need it.
@@ -49,7 +48,7 @@ class KubeconfigApi:
                 known, _ = config.list_kube_config_contexts(config_file=kubeconfig)
                 active = next(item for item in known if item["name"] == context)
         except (config.ConfigException, StopIteration) as error:
-            raise RequestFailed(f"the kubeconfig cannot be used: {error}") from error
+            raise RequestFailed(f"cannot load the kubeconfig: {error}") from error
         self._namespace = namespace or active["context"].get("namespace") or "default"
         self._objects = client.CustomObjectsApi()
         self._error = client.ApiException
@@ -72,30 +71,30 @@ class KubeconfigApi:
     def create(self, plural: str, body: Object) -> Object:
         return self._call("create_namespaced_custom_object", plural, body)
 
-    def _call(self, function: str, plural: str, *more: Any) -> Object:
+    def _call(self, function: str, plural: str, *arguments: Any) -> Object:
         from urllib3.exceptions import HTTPError
 
         call = getattr(self._objects, function)
-        at = (GROUP, VERSION, self._namespace, plural)
+        location = (GROUP, VERSION, self._namespace, plural)
         try:
-            answer: Object = call(*at, *more, _request_timeout=REQUEST_TIMEOUT_S)
+            response: Object = call(*location, *arguments, _request_timeout=REQUEST_TIMEOUT_S)
         except self._error as error:
-            raise RequestFailed(_explain(error, plural, self._namespace)) from error
+            raise RequestFailed(_error_message(error, plural, self._namespace)) from error
         except HTTPError as error:
-            raise RequestFailed(f"the API server cannot be reached: {error}") from error
-        return answer
+            raise RequestFailed(f"cannot reach the API server: {error}") from error
+        return response
 
 
-def _explain(error: Any, plural: str, namespace: str) -> str:
-    """One line for people; the API server's own message if it has one."""
+def _error_message(error: Any, plural: str, namespace: str) -> str:
+    """Summarize an API error in one line, preferring the API server's own message."""
     import json
 
     if error.status == 403:
-        return f"you may not do that with {plural} in namespace {namespace}"
+        return f"permission denied for {plural} in namespace {namespace}"
     try:
         message = json.loads(error.body)["message"]
     except (TypeError, ValueError, KeyError):
         message = f"{error.status} {error.reason}"
     if error.status == 404 and "could not find the requested resource" in message:
-        return f"{plural} are not known here: are RaftKeeper's CRDs installed?"
+        return f"unknown resource type {plural}; are the RaftKeeper CRDs installed?"
     return f"{message} (namespace {namespace})" if error.status == 404 else str(message)

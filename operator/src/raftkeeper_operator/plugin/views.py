@@ -1,4 +1,4 @@
-"""Shows resources as tables and lines. Pure; prints nothing."""
+"""Rendering of resources as rich tables and text."""
 
 from collections.abc import Iterable
 from datetime import UTC, datetime
@@ -31,22 +31,24 @@ NONE = "-"
 
 
 def read_status(body: Object) -> ClusterStatus:
-    """Empty before the operator has seen the cluster. The spec is not read: an invalid one must not hide the
-    reason.
+    """Parse a cluster's status, which is empty until the operator has reconciled it.
+
+    The spec is deliberately not parsed, so that the status of a cluster with an invalid spec can be
+    shown.
     """
     try:
         return ClusterStatus.model_validate(body.get("status") or {})
     except ValidationError as error:
         first = error.errors()[0]
-        place = ".".join(str(part) for part in first["loc"])
+        path = ".".join(str(part) for part in first["loc"])
         raise RequestFailed(
-            f"the status of {body['metadata']['name']} is not understood at {place}: "
+            f"cannot parse field {path} in the status of {body['metadata']['name']}: "
             f"{first['msg']}; is this plugin older than the operator?"
         ) from error
 
 
 def show_clusters(bodies: Iterable[Object]) -> RenderableType:
-    """All clusters, one a line."""
+    """Render a table with one row per cluster."""
     table = _table("NAME", "READY", "LEADER", "VERSION", "ZONES", "PHASE", "PLAN")
     for body in sorted(bodies, key=lambda body: str(body["metadata"]["name"])):
         status = read_status(body)
@@ -63,7 +65,7 @@ def show_clusters(bodies: Iterable[Object]) -> RenderableType:
 
 
 def show_status(body: Object, now: datetime) -> RenderableType:
-    """One cluster: its members, its conditions, and the next step."""
+    """Render the members, conditions and plan of one cluster."""
     status = read_status(body)
     phase = status.phase or "Pending"
     wanted = (body.get("spec") or {}).get("replicas", NONE)
@@ -71,13 +73,13 @@ def show_status(body: Object, now: datetime) -> RenderableType:
         (str(body["metadata"]["name"]), "bold"),
         "  ",
         (phase, PHASE_STYLES.get(phase, WARNING)),
-        f"  {status.ready or NONE} ready, {wanted} wanted",
+        f"  {status.ready or NONE} ready, {wanted} desired",
         f"  version {status.version or NONE}",
     )
     if status.target_version and status.target_version != status.version:
         head.append(f" → {status.target_version}", WARNING)
     parts: list[RenderableType] = [head]
-    if observed := _not_yet_seen(body, status):
+    if observed := _staleness_warning(body, status):
         parts.append(observed)
     if status.endpoints and status.endpoints.client:
         parts.append(Text(f"clients connect to {status.endpoints.client}", DIM))
@@ -93,17 +95,17 @@ def show_status(body: Object, now: datetime) -> RenderableType:
     return Group(*parts)
 
 
-def _not_yet_seen(body: Object, status: ClusterStatus) -> Text | None:
+def _staleness_warning(body: Object, status: ClusterStatus) -> Text | None:
     generation = body["metadata"].get("generation")
     if status.observed_generation is None:
-        return Text("no operator has looked at it yet; is one running?", BAD)
+        return Text("the cluster has not been reconciled yet; is the operator running?", BAD)
     if generation is not None and generation > status.observed_generation:
-        return Text("the operator has not seen the newest change of the spec yet", WARNING)
+        return Text("the operator has not observed the latest spec change yet", WARNING)
     return None
 
 
 def show_members(body: Object) -> RenderableType:
-    """The membership, as last observed."""
+    """Render the last observed membership."""
     status = read_status(body)
     table = _table("ID", "POD", "ZONE", "ROLE", "STATE", "LAG", "CLIENTS", "VERSION", "REVISION")
     for member in sorted(status.members, key=lambda member: member.id):
@@ -127,7 +129,7 @@ def _member_cells(member: MemberStatus, status: ClusterStatus) -> tuple[Renderab
 
 
 def show_plan(plan: PlanStatus | None, now: datetime) -> RenderableType:
-    """The next step, or what it waits for."""
+    """Render the next action, or what is blocking it."""
     if plan is None:
         return Text("no plan yet", DIM)
     if plan.action is None and not plan.blocked_by:
@@ -143,7 +145,7 @@ def show_plan(plan: PlanStatus | None, now: datetime) -> RenderableType:
         line.append(f", for {since}", DIM)
     lines: list[RenderableType] = [line, Text(f"  {plan.message}")]
     lines += [
-        Text(f"  waits for: {blocker}", WARNING)
+        Text(f"  blocked by: {blocker}", WARNING)
         for blocker in plan.blocked_by
         if blocker != plan.message
     ]
@@ -151,7 +153,7 @@ def show_plan(plan: PlanStatus | None, now: datetime) -> RenderableType:
 
 
 def show_conditions(conditions: Iterable[Condition]) -> RenderableType:
-    """Conditions that need attention first, each with its runbook page."""
+    """Render the conditions, unhealthy ones first, with links to the runbook."""
     table = _table("CONDITION", "STATUS", "REASON", "MESSAGE", "RUNBOOK")
     for condition in sorted(conditions, key=lambda item: (_is_good(item), item.type)):
         good = _is_good(condition)
@@ -174,7 +176,7 @@ def _is_good(condition: Condition) -> bool:
 def _zones(status: ClusterStatus) -> RenderableType:
     table = _table("ZONE", "VOTERS", "IF IT FAILS")
     for zone in status.zones:
-        outcome = Text("a quorum is left", GOOD) if zone.can_lose else Text("quorum lost", BAD)
+        outcome = Text("quorum kept", GOOD) if zone.can_lose else Text("quorum lost", BAD)
         table.add_row(zone.name, str(zone.voters), outcome)
     return table
 
@@ -187,23 +189,28 @@ def _retired(status: ClusterStatus) -> RenderableType:
 
 
 def _recovery(recovery: RecoveryStatus) -> RenderableType:
-    """While a majority is lost: what the remaining voters know. Also the last recovery."""
+    """Render the voters' log positions while the majority is lost, and the last recovery."""
     lines: list[RenderableType] = []
     if recovery.evidence:
-        table = _table("LEFT OF THE VOTERS", "MEMBER", "LAST TERM", "LAST INDEX", "ANSWERS")
-        for one in recovery.evidence:
-            name = Text(one.pod, "bold" if one.pod == recovery.proposed_survivor else "")
+        table = _table("REMAINING VOTER", "MEMBER", "LAST TERM", "LAST INDEX", "REACHABLE")
+        for entry in recovery.evidence:
+            name = Text(entry.pod, "bold" if entry.pod == recovery.proposed_survivor else "")
             known = [
-                _number(value) if one.reachable else NONE for value in (one.term, one.last_index)
+                _number(value) if entry.reachable else NONE
+                for value in (entry.term, entry.last_index)
             ]
-            answers = Text("yes", GOOD) if one.reachable else Text("no", BAD)
-            table.add_row(name, _number(one.member_id), *known, answers)
+            reachable = Text("yes", GOOD) if entry.reachable else Text("no", BAD)
+            table.add_row(name, _number(entry.member_id), *known, reachable)
         lines.append(table)
-        lines.append(Text(f"knows most: {recovery.proposed_survivor or 'nobody can be asked'}"))
+        lines.append(
+            Text(
+                f"proposed survivor: {recovery.proposed_survivor or 'none, no voter is reachable'}"
+            )
+        )
     if recovery.order:
         epoch, _, survivor = recovery.order.partition("@")
         done = int(epoch) <= recovery.observed_epoch
-        outcome = Text("done", GOOD) if done else Text("under way", WARNING)
+        outcome = Text("done", GOOD) if done else Text("in progress", WARNING)
         lines.append(Text.assemble(f"recovery {epoch} of {survivor.partition('.')[0]}: ", outcome))
     return Group(*lines)
 
@@ -220,7 +227,7 @@ def _number(value: int | None) -> str:
 
 
 def _ago(since: str | None, now: datetime) -> str:
-    """How long ago, as `3m` or `2h5m`; empty if it is no time."""
+    """Format the time since `since` as `3m` or `2h5m`. Return '' if it is not a valid timestamp."""
     try:
         then = datetime.fromisoformat(since or "")
     except ValueError:

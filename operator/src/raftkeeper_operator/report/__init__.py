@@ -1,1 +1,1 @@
-"""Reports each step to people: status, conditions, events and metrics."""
+"""Reporting of each reconcile through the status, conditions, events and metrics."""

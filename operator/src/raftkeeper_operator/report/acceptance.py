@@ -1,6 +1,7 @@
-"""The condition SpecAccepted: fields without effect, unusable Secrets, and names that are taken. Pure.
+"""The SpecAccepted condition, which reports ignored fields and name conflicts.
 
-It is not in `cluster_conditions`, because the observed state does not contain these facts.
+It is separate from `cluster_conditions` because it needs the full observation, not only the
+observed state.
 """
 
 from collections.abc import Iterator, Sequence
@@ -21,14 +22,14 @@ C, R = ConditionType, Reason
 def judge_acceptance(
     verdicts: Sequence[Verdict], seen: Observation, report: Report | None
 ) -> list[Verdict]:
-    """Adds SpecAccepted to the verdicts, and sets CertificatesValid to False for an unusable Secret."""
+    """Add SpecAccepted to the conditions, and set CertificatesValid to False if a Secret is unusable."""
     found = [verdict for verdict in verdicts if verdict[0] != C.SPEC_ACCEPTED]
     found.append(_accepted(seen, report))
     secrets = seen.referenced_secrets
-    if sentences := secrets.expired or secrets.missing:
+    if problems := secrets.expired or secrets.missing:
         reason = R.CERTIFICATE_EXPIRED if secrets.expired else R.CERTIFICATE_MISSING
         found = [verdict for verdict in found if verdict[0] != C.CERTIFICATES_VALID]
-        found.append((C.CERTIFICATES_VALID.value, "False", reason.value, "; ".join(sentences)))
+        found.append((C.CERTIFICATES_VALID.value, "False", reason.value, "; ".join(problems)))
     return found
 
 
@@ -41,14 +42,14 @@ def _accepted(seen: Observation, report: Report | None) -> Verdict:
         return kind, "False", R.NAME_CONFLICT.value, "; ".join(dict.fromkeys(foreign))
     if ignored := list(_ignored(seen)):
         return kind, "False", R.FIELDS_IGNORED.value, "; ".join(ignored)
-    return kind, "True", R.SPEC_VALID.value, "everything in the spec is in use"
+    return kind, "True", R.SPEC_VALID.value, "the spec is valid"
 
 
-def _about_storage(seen: Observation) -> Iterator[str]:
-    """Changes of the spec that existing volumes cannot follow."""
-    asked, used = part(seen.body, "spec", "storage", "log"), seen.cluster.spec.storage.log
-    if (asked is None) != (used is None):
-        yield "storage.log: the ensemble was bootstrapped before this was changed, and a log does not move"
+def _ignored_storage_changes(seen: Observation) -> Iterator[str]:
+    """Yield a message for each storage change that cannot be applied to existing volumes."""
+    requested, used = part(seen.body, "spec", "storage", "log"), seen.cluster.spec.storage.log
+    if (requested is None) != (used is None):
+        yield "storage.log: changed after bootstrap, and the log cannot be moved between volumes"
     desired = seen.state.desired
     for name, wanted in (("data", desired.data_class), ("log", desired.log_class)):
         others = [
@@ -66,37 +67,41 @@ def _about_storage(seen: Observation) -> Iterator[str]:
 
 
 def _ignored(seen: Observation) -> Iterator[str]:
-    """A sentence for each field without effect."""
+    """Yield a message for each spec field that has no effect."""
     if seen.template.ignored:
         fields = ", ".join(seen.template.ignored)
-        yield f"podTemplate: these fields belong to the operator and are ignored: {fields}"
+        yield f"podTemplate: these fields are managed by the operator and are ignored: {fields}"
     yield from ignored_fields(seen.cluster)
-    yield from _about_storage(seen)
+    yield from _ignored_storage_changes(seen)
     placement = seen.cluster.spec.placement
     named = placement.zones or placement.topology_key != DEFAULT_TOPOLOGY_KEY
     if seen.without_zones and named:
         yield (
-            f"placement.topologyKey: no node has the label {placement.topology_key}, so no zone is "
-            "known and members are not spread by it"
+            f"placement.topologyKey: no node has the label {placement.topology_key}, so members "
+            "cannot be spread across zones"
         )
     wanted = {body["kind"] for body in wanted_objects(seen.cluster)}
-    for kind, why in sorted(seen.objects.unreadable.items()):
+    for kind, error in sorted(seen.objects.unreadable.items()):
         if kind in wanted:
-            yield f"{kind}: cannot be read, so it is neither created nor changed: {why}"
+            yield f"{kind}: cannot be read, so it is not created or updated: {error}"
 
 
 def ignored_fields(cluster: ClusterContext) -> Iterator[str]:
-    """A sentence for each field that has no effect, because another field is not set. This is no error, so the API
-    server accepts it, and the user has to be told.
+    """Yield a message for each field that is ineffective because of another field.
+
+    The API server accepts these combinations, so the status is the only place to report them.
     """
     client, policy = cluster.spec.services.client, cluster.spec.network_policy
     if client.load_balancer_source_ranges and client.type != "LoadBalancer":
         yield (
-            "services.client.loadBalancerSourceRanges: is for type LoadBalancer only, so nobody is "
-            f"kept out of this {client.type}; networkPolicy.clients does that"
+            "services.client.loadBalancerSourceRanges: applies only to type LoadBalancer and "
+            f"does not restrict this {client.type} Service; use networkPolicy.clients instead"
         )
     for name, sources in (("clients", policy.clients), ("monitoring", policy.monitoring)):
         if sources and not policy.enabled:
-            yield f"networkPolicy.{name}: holds only with networkPolicy.enabled, so everybody is let in"
+            yield (
+                f"networkPolicy.{name}: has no effect unless networkPolicy.enabled is set, so all "
+                "sources are allowed"
+            )
     for setting in outranked_settings(cluster):
-        yield f"keeper.extra: {setting} outranks the field of the spec for it, which says something else"
+        yield f"keeper.extra: {setting} overrides a different value in the corresponding spec field"

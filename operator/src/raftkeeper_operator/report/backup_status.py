@@ -1,4 +1,4 @@
-"""The status of backups and schedules, and the cluster's condition for its backups. Pure."""
+"""Status of backups and schedules, and the cluster's BackupHealthy condition."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -17,9 +17,9 @@ Status = dict[str, Any]
 
 
 def judge_waiting(observed: ObservedBackups) -> tuple[Status, Verdict]:
-    """For a backup that has not started."""
-    why = observed.why_not or "other backups of the cluster run first"
-    message = f"it waits: {why}"
+    """Return the status and condition of a backup that has not started."""
+    why = observed.why_not or "other backups of the cluster are ahead in the queue"
+    message = f"waiting: {why}"
     return {"phase": "Pending", "message": message}, (
         "Complete",
         "False",
@@ -31,43 +31,43 @@ def judge_waiting(observed: ObservedBackups) -> tuple[Status, Verdict]:
 def schedule_report(
     observed: ObservedBackups, schedule: ObservedSchedule, before: Mapping[str, Any]
 ) -> tuple[Status, Verdict]:
-    """For a schedule: its last backups, and when the next one is due."""
+    """Return the status and condition of a schedule."""
     status: Status = {
         key: before[key] for key in ("lastScheduledAt", "lastBackup") if before.get(key)
     }
-    made = observed.of(schedule.name)
-    succeeded = [backup for backup in made if backup.phase == "Succeeded"]
+    backups = observed.of(schedule.name)
+    succeeded = [backup for backup in backups if backup.phase == "Succeeded"]
     if succeeded:
         status["lastSuccessfulAt"] = timestamp(succeeded[0].completed_ms)
     elif before.get("lastSuccessfulAt"):
         status["lastSuccessfulAt"] = before["lastSuccessfulAt"]
     if due_ms := next_due_ms(schedule, observed.now_ms):
         status["nextScheduledAt"] = timestamp(due_ms)
-    return status, _judge(observed, schedule)
+    return status, _schedule_condition(observed, schedule)
 
 
-def _judge(observed: ObservedBackups, schedule: ObservedSchedule) -> Verdict:
+def _schedule_condition(observed: ObservedBackups, schedule: ObservedSchedule) -> Verdict:
     if schedule.spec.suspend:
         return "Scheduled", "False", "Suspended", "spec.suspend is set"
     try:
         parse_schedule(schedule.spec.schedule)
     except InvalidSchedule as error:
         return "Scheduled", "False", "ScheduleInvalid", f"spec.schedule: {error}"
-    made = observed.of(schedule.name)
-    ended = [backup for backup in made if backup.ended]
+    backups = observed.of(schedule.name)
+    ended = [backup for backup in backups if backup.ended]
     if ended and ended[0].phase == "Failed":
-        message = f"{ended[0].name} failed; the next one is made when it is due"
+        message = f"{ended[0].name} failed; the next backup will run as scheduled"
         return "Scheduled", "True", "OnSchedule", message
-    waiting = f"; none while {observed.why_not}" if observed.why_not else ""
-    return "Scheduled", "True", "OnSchedule", f"backups are made when they are due{waiting}"
+    waiting = f"; on hold while {observed.why_not}" if observed.why_not else ""
+    return "Scheduled", "True", "OnSchedule", f"backups run as scheduled{waiting}"
 
 
 def judge_backups(observed: ObservedBackups | None, before: Mapping[str, Any]) -> Verdict:
-    """The cluster's condition, by the newest finished backup. It does not change when backups could not be read."""
+    """Compute BackupHealthy from the latest finished backup. Keep `before` if backups could not be listed."""
     kind = "BackupHealthy"
     if observed is None and before:
         return kind, before["status"], before["reason"], before.get("message", "")
-    ended = _ended(observed)
+    ended = _finished(observed)
     if not ended:
         return kind, "Unknown", "NoBackup", "there is no backup of this cluster"
     if ended[-1].phase == "Failed":
@@ -76,8 +76,8 @@ def judge_backups(observed: ObservedBackups | None, before: Mapping[str, Any]) -
 
 
 def last_backup(observed: ObservedBackups | None, before: Mapping[str, Any]) -> Status:
-    """The part of the cluster's status that names the newest backup that succeeded."""
-    succeeded = [backup for backup in _ended(observed) if backup.phase == "Succeeded"]
+    """Return the `lastBackup` field of the cluster status."""
+    succeeded = [backup for backup in _finished(observed) if backup.phase == "Succeeded"]
     if succeeded:
         newest = succeeded[-1]
         return {"lastBackup": {"name": newest.name, "at": timestamp(newest.completed_ms)}}
@@ -85,7 +85,7 @@ def last_backup(observed: ObservedBackups | None, before: Mapping[str, Any]) -> 
     return {"lastBackup": kept} if kept else {}
 
 
-def _ended(observed: ObservedBackups | None) -> list[ObservedBackup]:
-    """Oldest first."""
+def _finished(observed: ObservedBackups | None) -> list[ObservedBackup]:
+    """Return the finished backups, oldest first."""
     backups = observed.backups if observed is not None else ()
     return sorted((b for b in backups if b.ended), key=lambda b: (b.completed_ms, b.name))

@@ -1,8 +1,8 @@
-"""Conditions and phase of a cluster. Pure.
+"""Conditions and phase of a cluster.
 
-Each condition is judged by itself, from the observed state; the plan only says what is being done about it.
-Reasons come from `api.conditions`, so each has a page in the runbook. A condition that only a leader could
-answer is Unknown without one; it never keeps its old value.
+Each condition is computed independently from the observed state. The plan contributes only to
+Progressing and to the bootstrap message. Conditions that depend on the leader become Unknown when
+there is none, instead of keeping a stale value.
 """
 
 from collections import Counter
@@ -38,29 +38,29 @@ from raftkeeper_operator.report.verdict import Judge, Verdict, no, unknown, yes
 C, R = ConditionType, Reason
 
 LEARNER_STALLED_MS = 30 * 60_000
-"""Even a snapshot of many gigabytes over a busy network takes less time than this."""
+"""Time after which a learner is reported as stalled. Enough to transfer a multi-gigabyte snapshot."""
 
 
-def judge(state: ObservedState, plan: Plan) -> tuple[str, list[Verdict]]:
-    """Phase and conditions."""
+def evaluate_cluster(state: ObservedState, plan: Plan) -> tuple[str, list[Verdict]]:
+    """Return the cluster's phase and conditions."""
     facts = Facts(state)
     verdicts = [_ready(facts, plan), _progressing(facts, plan)]
-    return phase_of(facts), [*verdicts, *(judge_one(facts) for judge_one in JUDGES)]
+    return phase_of(facts), [*verdicts, *(evaluate(facts) for evaluate in EVALUATORS)]
 
 
 def judge_unseen(message: str) -> list[Verdict]:
-    """For a cluster whose spec cannot be used. It was not observed, so nothing is known about it."""
+    """Return the conditions of a cluster that could not be observed because its spec is invalid."""
     found: list[Verdict] = [
         (C.SPEC_ACCEPTED.value, "False", R.SPEC_INVALID.value, message),
-        (C.PROGRESSING.value, "True", R.BLOCKED.value, f"the spec cannot be used: {message}"),
+        (C.PROGRESSING.value, "True", R.BLOCKED.value, f"invalid spec: {message}"),
     ]
-    unseen = "not observed while the spec cannot be used; members keep running"
-    kinds = (C.READY, *UNSEEN)
-    return found + [(kind.value, "Unknown", R.SPEC_INVALID.value, unseen) for kind in kinds]
+    not_observed = "not observed while the spec is invalid; members keep running"
+    kinds = (C.READY, *EVALUATED_TYPES)
+    return found + [(kind.value, "Unknown", R.SPEC_INVALID.value, not_observed) for kind in kinds]
 
 
 def phase_of(facts: Facts) -> str:
-    """One word for the column of `kubectl get`. The conditions say more."""
+    """Summarize the cluster's state in one word, for `kubectl get`."""
     state = facts.state
     if state.deleting:
         return "Deleting"
@@ -82,11 +82,11 @@ def phase_of(facts: Facts) -> str:
 def _phase_without_leader(facts: Facts) -> str:
     if not facts.cluster_id:
         return "Bootstrapping" if facts.state.pods else "Pending"
-    lost = majority_is_lost(facts) or _leaderless_for_long(facts)
+    lost = majority_is_lost(facts) or _leaderless_too_long(facts)
     return "QuorumLost" if lost and not facts.members_unreachable else "Repairing"
 
 
-def _leaderless_for_long(facts: Facts) -> bool:
+def _leaderless_too_long(facts: Facts) -> bool:
     since_ms = facts.state.previous.leaderless_since_ms
     return bool(since_ms) and facts.state.now_ms - since_ms >= LEADERLESS_PATIENCE_MS
 
@@ -104,28 +104,31 @@ def _ready(facts: Facts, plan: Plan) -> Verdict:
     if facts.members_unreachable:
         return unknown(C.READY, facts)
     if facts.desired.hibernate and ensemble is None:
-        return no(C.READY, R.HIBERNATED, "spec.hibernate is set; the volumes stay")
+        return no(C.READY, R.HIBERNATED, "spec.hibernate is set; volumes are retained")
     if (foreign := explain_cluster_id_mismatch(facts)) is not None:
         return no(C.READY, R.CLUSTER_ID_MISMATCH, foreign.message)
     if ensemble is not None:
         leader = ensemble.member(ensemble.leader_id)
-        where = f"{leader.pod} leads" if leader is not None else "a leader serves"
-        well = facts.count_healthy(ensemble.voters)
+        where = f"{leader.pod} is the leader" if leader is not None else "a leader is elected"
+        healthy = facts.count_healthy(ensemble.voters)
         return yes(
             C.READY,
             R.QUORUM_AVAILABLE,
-            f"{where}; {well} of {len(ensemble.voters)} voters are healthy",
+            f"{where}; {healthy} of {len(ensemble.voters)} voters are healthy",
         )
     if not facts.cluster_id:
         return no(C.READY, R.BOOTSTRAPPING, plan.message)
-    lines = "; ".join(evidence(facts)) or "all voters answer"
-    if majority_is_lost(facts) or _leaderless_for_long(facts):
+    lines = "; ".join(evidence(facts)) or "all voters are reachable"
+    if majority_is_lost(facts) or _leaderless_too_long(facts):
         return no(C.READY, R.QUORUM_LOST, lines)
     return no(C.READY, R.NO_LEADER, lines)
 
 
 def _memory_healthy(facts: Facts) -> Verdict:
-    """Report the replicated memory alarm as the leader sees it. It never blocks a rollout, which is its remedy."""
+    """Report the replicated memory alarm as seen by the leader.
+
+    The alarm must not block a rollout, because a rollout is how the memory limit is raised.
+    """
     ensemble = facts.state.ensemble
     nodes = {pod.node.member_id: pod.node for pod in facts.state.pods if pod.node is not None}
     leader = nodes.get(ensemble.leader_id) if ensemble is not None else None
@@ -159,10 +162,10 @@ def _replicated(facts: Facts) -> Verdict:
     down = [voter for voter in ensemble.voters if not voter.active or facts.pod_of(voter) is None]
     if down:
         why = "; ".join(
-            f"{names([voter])}: {why_unavailable(facts, facts.state.pod(voter.pod)) or 'it does not answer'}"
+            f"{names([voter])}: {why_unavailable(facts, facts.state.pod(voter.pod)) or 'not responding'}"
             for voter in down
         )
-        return no(kind, R.MEMBER_DOWN, f"not there: {why}")
+        return no(kind, R.MEMBER_DOWN, f"unavailable: {why}")
     behind = [voter for voter in ensemble.voters if not facts.healthy(voter)]
     if behind:
         return no(kind, R.MEMBER_LAGGING, f"not caught up or not ready: {names(behind)}")
@@ -189,14 +192,14 @@ def _size(facts: Facts) -> Verdict:
                 C.SIZE_ALIGNED,
                 R.LEARNER_STALLED,
                 f"member {learner.id} of {learner.pod} has {learner.match_index} of "
-                f"{ensemble.commit_index} entries and does not catch up",
+                f"{ensemble.commit_index} entries and is not catching up",
             )
     if missing or learners:
         joining = ", ".join([*(learner.pod for learner in learners), *missing])
         return no(C.SIZE_ALIGNED, R.SCALING_UP, f"to be added: {joining}")
     if extra:
         return no(C.SIZE_ALIGNED, R.SCALING_DOWN, f"to be removed: {', '.join(extra)}")
-    return yes(C.SIZE_ALIGNED, R.SIZE_REACHED, f"{len(ensemble.voters)} voters, as the spec asks")
+    return yes(C.SIZE_ALIGNED, R.SIZE_REACHED, f"{len(ensemble.voters)} voters, matching the spec")
 
 
 def _upgraded(facts: Facts) -> Verdict:
@@ -208,19 +211,19 @@ def _upgraded(facts: Facts) -> Verdict:
         return no(
             C.UPGRADED,
             R.ROLLED_BACK,
-            f"revision {facts.desired.revision} failed{rejection_reason(facts)}; {target} runs in its place",
+            f"revision {facts.desired.revision} failed{rejection_reason(facts)}; rolled back to {target}",
         )
     if refusal := refuse_version(facts, target):
         return no(C.UPGRADED, R.VERSION_SKEW, refusal.message)
     if (skewed := incompatible_new_pod(facts)) is not None:
         return no(C.UPGRADED, R.VERSION_SKEW, f"{skewed[0].name}: {skewed[1]}")
     if (stalled := stalled_pod(facts)) is not None:
-        trouble = stalled.trouble or facts.obstacle(stalled) or "it does not become ready"
+        trouble = stalled.trouble or facts.obstacle(stalled) or "did not become ready"
         return no(C.UPGRADED, R.UPGRADE_STALLED, f"{stalled.name}: {trouble}")
     untried = target != facts.state.revisions.good
     for pod in facts.state.pods if untried else ():
         if pod.revision == target and pod.trouble and not pod.ready:
-            return no(C.UPGRADED, R.POD_NOT_RUNNING, f"{pod.name} does not run: {pod.trouble}")
+            return no(C.UPGRADED, R.POD_NOT_RUNNING, f"{pod.name} is not running: {pod.trouble}")
     not_running = pod_not_running(facts)
     tried = not_running is not None and target not in {facts.state.revisions.good, ""}
     if not_running is not None and (old or tried):
@@ -229,8 +232,8 @@ def _upgraded(facts: Facts) -> Verdict:
         )
     if old:
         return no(C.UPGRADED, R.ROLLING_OUT, f"to be restarted: {', '.join(old)}")
-    if coming := [pod.name for pod in facts.state.pods if untried and not pod.ready]:
-        return no(C.UPGRADED, R.ROLLING_OUT, f"not ready yet: {', '.join(coming)}")
+    if starting := [pod.name for pod in facts.state.pods if untried and not pod.ready]:
+        return no(C.UPGRADED, R.ROLLING_OUT, f"not ready yet: {', '.join(starting)}")
     return yes(C.UPGRADED, R.UP_TO_DATE, f"all pods run revision {target}")
 
 
@@ -243,15 +246,15 @@ def _disruption(facts: Facts) -> Verdict:
         return no(kind, R.CHANGE_IN_PROGRESS, blockers[0])
     if len(ensemble.voters) < 3:
         return no(
-            kind, R.TOO_FEW_VOTERS, f"with {len(ensemble.voters)} voters none can be taken down"
+            kind, R.TOO_FEW_VOTERS, f"{len(ensemble.voters)} voter(s) cannot tolerate a disruption"
         )
-    unwell = [voter for voter in ensemble.voters if not facts.healthy(voter)]
-    if unwell:
-        pods = [facts.pod_of(voter) for voter in unwell if voter.active]
-        here = [pod for pod in pods if pod is not None and not pod.terminating]
-        reason = R.MEMBER_LAGGING if len(here) == len(unwell) else R.MEMBER_DOWN
-        return no(kind, reason, f"not healthy: {names(unwell)}")
-    # After an election the operator waits for some seconds. Nobody needs to be told of that.
+    unhealthy = [voter for voter in ensemble.voters if not facts.healthy(voter)]
+    if unhealthy:
+        pods = [facts.pod_of(voter) for voter in unhealthy if voter.active]
+        present = [pod for pod in pods if pod is not None and not pod.terminating]
+        reason = R.MEMBER_LAGGING if len(present) == len(unhealthy) else R.MEMBER_DOWN
+        return no(kind, reason, f"not healthy: {names(unhealthy)}")
+    # The short settling delay after an election is not worth reporting.
     blockers = disruption_blockers(facts, ensemble, ensemble.voters[0])
     if others := [blocker for blocker in blockers if blocker != LEADER_IS_NEW]:
         return no(kind, R.CHANGE_IN_PROGRESS, others[0])
@@ -266,15 +269,19 @@ def _zones(facts: Facts) -> Verdict:
     if blockers := change_blockers(ensemble):
         return kind.value, "Unknown", R.CHANGE_IN_PROGRESS.value, blockers[0]
     total = len(ensemble.voters)
-    held = Counter(voter.zone for voter in ensemble.voters)
-    known = sorted(zone for zone in held if zone)
-    fatal = [zone for zone in sorted(held) if total - held[zone] < quorum(total)]
-    if len(known) < 3 and (fatal or len(known) < len(held)):
-        where = ", ".join(known) or "no zone that is known"
-        return no(kind, R.TOO_FEW_ZONES, f"the {total} voters are in {where}; three are needed")
-    if fatal or len(known) < len(held):
+    voters_per_zone = Counter(voter.zone for voter in ensemble.voters)
+    known = sorted(zone for zone in voters_per_zone if zone)
+    fatal = [
+        zone for zone in sorted(voters_per_zone) if total - voters_per_zone[zone] < quorum(total)
+    ]
+    if len(known) < 3 and (fatal or len(known) < len(voters_per_zone)):
+        where = ", ".join(known) or "no known zone"
+        return no(
+            kind, R.TOO_FEW_ZONES, f"the {total} voters are in {where}; three zones are required"
+        )
+    if fatal or len(known) < len(voters_per_zone):
         losses = ", ".join(
-            f"{zone or 'unknown'} ({held[zone]} of {total} voters)" for zone in fatal
+            f"{zone or 'unknown'} ({voters_per_zone[zone]} of {total} voters)" for zone in fatal
         )
         return no(
             kind,
@@ -282,10 +289,13 @@ def _zones(facts: Facts) -> Verdict:
             f"the quorum is lost if this zone fails: {losses or 'unknown'}",
         )
     if needed := [zone for zone in known if not facts.can_lose(ensemble, zone)]:
-        unwell = names(voter for voter in ensemble.voters if not facts.healthy(voter))
-        why = f"until these are healthy, none of {', '.join(needed)} may fail: {unwell}"
+        unhealthy = names(voter for voter in ensemble.voters if not facts.healthy(voter))
+        why = (
+            f"quorum cannot survive the loss of any of {', '.join(needed)} until these members are "
+            f"healthy: {unhealthy}"
+        )
         return no(kind, R.MEMBER_DOWN, why)
-    return yes(kind, R.ZONES_BALANCED, f"any of {', '.join(known)} may fail")
+    return yes(kind, R.ZONES_BALANCED, f"quorum survives the loss of any one of {', '.join(known)}")
 
 
 def _certificates(facts: Facts) -> Verdict:
@@ -301,16 +311,16 @@ def _certificates(facts: Facts) -> Verdict:
             )
     for certificate in facts.state.certificates:
         if now_ms >= certificate.renew_ms or not certificate.covers_all:
-            doing = (
+            renewal = (
                 "is not renewed while spec.paused is set; it expires at"
                 if facts.desired.paused
-                else ("is being renewed; it would expire at")
+                else "is being renewed; it expires at"
             )
             expires = timestamp(certificate.not_after_ms)
             return yes(
-                kind, R.RENEWAL_DUE, f"the certificate in {certificate.name} {doing} {expires}"
+                kind, R.RENEWAL_DUE, f"the certificate in {certificate.name} {renewal} {expires}"
             )
-    return yes(kind, R.CERTIFICATES_CURRENT, "all certificates are valid for a while")
+    return yes(kind, R.CERTIFICATES_CURRENT, "all certificates are valid")
 
 
 def _recovery(facts: Facts) -> Verdict:
@@ -318,10 +328,10 @@ def _recovery(facts: Facts) -> Verdict:
     lost = facts.state.ensemble is None and bool(facts.cluster_id) and majority_is_lost(facts)
     if lost and not facts.desired.hibernate:
         return yes(kind, R.PERMANENT_QUORUM_LOSS, "; ".join(evidence(facts)))
-    return no(kind, R.NO_RECOVERY_NEEDED, "a majority is there, or can come back by itself")
+    return no(kind, R.NO_RECOVERY_NEEDED, "a majority is available or can recover automatically")
 
 
-UNSEEN = (
+EVALUATED_TYPES = (
     C.FULLY_REPLICATED,
     C.SIZE_ALIGNED,
     C.UPGRADED,
@@ -332,8 +342,8 @@ UNSEEN = (
     C.CERTIFICATES_VALID,
     C.RECOVERY_REQUIRED,
 )
-"""The conditions that the functions below judge."""
-JUDGES: tuple[Judge, ...] = (
+"""Condition types computed by `EVALUATORS`."""
+EVALUATORS: tuple[Judge, ...] = (
     _replicated,
     _size,
     _upgraded,

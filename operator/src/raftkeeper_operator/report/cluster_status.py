@@ -1,7 +1,6 @@
-"""The status of a cluster, from the observed state and the plan. It is for people; no decision relies on it
-alone. Pure.
+"""Construction of the cluster status from the observed state and the plan.
 
-A time in the status stays the same until the fact that it belongs to changes.
+Timestamps in the status change only when the fact that they describe changes.
 """
 
 from collections import Counter
@@ -10,7 +9,6 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any
 
-from raftkeeper_operator.api import labels
 from raftkeeper_operator.api.names import CLIENT_PORT, CLIENT_TLS_PORT, selector
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import Plan, TransferLeadership
@@ -23,25 +21,25 @@ from raftkeeper_operator.observe.observer import Observation
 from raftkeeper_operator.observe.spec import TRANSFER_REQUEST
 
 LAG_ENTRIES = 1_000
-"""A member counts as lagging if it is further behind the commit index: some seconds of writes at most."""
+"""Number of entries behind the commit index above which a member is reported as lagging."""
 REQUESTS_MAX = 16
 RETIRED_MAX = 64
-"""The status lists at most so many retired volumes, because people read it."""
+"""Maximum number of retired volumes to report, to keep the status readable."""
 
 
 @dataclass(frozen=True, slots=True)
 class PlanResult:
-    """The plan of a step, and what became of it."""
+    """A plan and the outcome of executing it."""
 
     plan: Plan
-    refusal: str = ""
-    """Why the plan's action was not carried out."""
+    failure: str = ""
+    """Error message if the action was rejected or failed."""
     done: bool = False
-    """The action was carried out."""
+    """Whether the action succeeded."""
 
 
 def build_status(seen: Observation, result: PlanResult) -> Object:
-    """The status without conditions and phase."""
+    """Build the cluster status, excluding conditions and phase."""
     state, cluster = seen.state, seen.cluster
     ensemble, before = state.ensemble, part(seen.body, "status") or {}
     facts = Facts(state)
@@ -71,11 +69,11 @@ def build_status(seen: Observation, result: PlanResult) -> Object:
 
 
 def _ensemble(state: ObservedState, ensemble: Ensemble | None, before: Mapping[str, Any]) -> Object:
-    """What the leader reports. Without a leader it is the last known state, so that an outage can be understood."""
+    """Return the membership fields. Without a leader, keep the last known values to help diagnose the outage."""
     if ensemble is None:
         kept = ("configIndex", "term", "voters", "learners", "zonesSummary", "zones")
         found: Object = {key: before.get(key) for key in kept}
-        found["members"] = [_silent(row, state) for row in before.get("members") or []]
+        found["members"] = [_last_known_member(row, state) for row in before.get("members") or []]
         return found
     leader = ensemble.member(ensemble.leader_id)
     zones = _zones(Facts(state), ensemble)
@@ -117,8 +115,8 @@ def _member(
         "incarnation": member.incarnation,
     }
     if not member.active:
-        heard_ms = state.now_ms - member.last_contact_ms
-        row["lastSeen"] = seen.get(member.id) or timestamp(heard_ms)
+        last_contact_ms = state.now_ms - member.last_contact_ms
+        row["lastSeen"] = seen.get(member.id) or timestamp(last_contact_ms)
     return {key: value for key, value in row.items() if value not in (None, "")}
 
 
@@ -127,8 +125,8 @@ def _state(state: ObservedState, ensemble: Ensemble, member: Member) -> str:
         return "Retiring"
     pod = state.pod(member.pod)
     if pod is not None and pod.node is not None:
-        other_life = pod.node.incarnation not in {"", member.incarnation}
-        if pod.node.corruption or other_life:
+        other_incarnation = pod.node.incarnation not in {"", member.incarnation}
+        if pod.node.corruption or other_incarnation:
             return "VolumeLost"
         if pod.node.draining:
             return "Retiring"
@@ -140,8 +138,8 @@ def _state(state: ObservedState, ensemble: Ensemble, member: Member) -> str:
     return "Lagging" if behind or not member.caught_up else "Healthy"
 
 
-def _silent(row: Mapping[str, Any], state: ObservedState) -> Object:
-    """A member as it was last known, and whether its pod answers now."""
+def _last_known_member(row: Mapping[str, Any], state: ObservedState) -> Object:
+    """Return a member's last known status, updated with its pod's current reachability."""
     pod = state.pod(str(row.get("pod") or ""))
     seen = pod is not None and pod.node is not None
     kept = {key: value for key, value in row.items() if key not in {"lag", "clients"}}
@@ -150,24 +148,24 @@ def _silent(row: Mapping[str, Any], state: ObservedState) -> Object:
 
 
 def _zones(facts: Facts, ensemble: Ensemble) -> list[Object]:
-    held = Counter(voter.zone for voter in ensemble.voters if voter.zone)
+    voters_per_zone = Counter(voter.zone for voter in ensemble.voters if voter.zone)
     return [
-        {"name": zone, "voters": held[zone], "canLose": facts.can_lose(ensemble, zone)}
-        for zone in sorted(held)
+        {"name": zone, "voters": voters_per_zone[zone], "canLose": facts.can_lose(ensemble, zone)}
+        for zone in sorted(voters_per_zone)
     ]
 
 
 def _failures(seen: Observation, result: PlanResult) -> list[str]:
-    """Why the action of this step failed, and why others are in back-off."""
-    now = [result.refusal] if result.refusal else []
-    return [*now, *(one.message for one in seen.state.backed_off)]
+    """Return the errors of this reconcile's action and of all actions in backoff."""
+    now = [result.failure] if result.failure else []
+    return [*now, *(entry.message for entry in seen.state.backed_off)]
 
 
 def describe_plan(
-    plan: Plan, refusals: Sequence[str], before: Mapping[str, Any], now_ms: int
+    plan: Plan, failures: Sequence[str], before: Mapping[str, Any], now_ms: int
 ) -> Object:
-    """`before` is the last status. `since` stays the same while the plan does."""
-    blockers = list(dict.fromkeys([*plan.blocked_by, *refusals]))
+    """Build `status.plan`, preserving `since` from the previous status if the plan is unchanged."""
+    blockers = list(dict.fromkeys([*plan.blocked_by, *failures]))
     found: Object = {
         "action": plan.name if plan.action is not None else None,
         "target": plan.target,
@@ -211,7 +209,7 @@ def _endpoints(seen: Observation) -> Object:
 
 
 def _requests(state: ObservedState, result: PlanResult, before: Mapping[str, Any]) -> list[Object]:
-    """Requests by annotation. Each token is answered once."""
+    """Build `status.requests`, the results of requests made through annotations."""
     rows = {str(row.get("name")): dict(row) for row in before.get("requests") or []}
     action = result.plan.action
     if isinstance(action, TransferLeadership) and action.token and result.done:
@@ -225,7 +223,7 @@ def _requests(state: ObservedState, result: PlanResult, before: Mapping[str, Any
 
 
 def _recovery(state: ObservedState) -> Object:
-    """Which members have the newest data, when a majority is lost: a person needs this to decide."""
+    """Build `status.recovery`, which helps an administrator choose a survivor after a majority is lost."""
     facts = Facts(state)
     epoch, survivor = facts.recovered_epoch, propose_survivor(facts)
     found: Object = {"observedEpoch": epoch} if epoch else {}
@@ -235,13 +233,13 @@ def _recovery(state: ObservedState) -> Object:
         found["proposedSurvivor"] = survivor
         found["evidence"] = [
             {
-                "pod": one.pod,
-                "memberId": one.member_id,
-                "term": one.term,
-                "lastIndex": one.last_index,
-                "reachable": one.reachable,
+                "pod": entry.pod,
+                "memberId": entry.member_id,
+                "term": entry.term,
+                "lastIndex": entry.last_index,
+                "reachable": entry.reachable,
             }
-            for one in gather_evidence(facts)
+            for entry in gather_evidence(facts)
         ]
     return found
 
@@ -252,7 +250,7 @@ def _is_ready(state: ObservedState, member: Member) -> bool:
 
 
 def _pod_of(state: ObservedState, member: Member) -> Pod | None:
-    """The pod that runs this member. A pod of this name with another disk does not count."""
+    """Return the pod that runs this member, ignoring a pod of the same name with different data."""
     pod = state.pod(member.pod)
     if pod is None or pod.node is None or pod.node.member_id != member.id:
         return None
@@ -260,8 +258,5 @@ def _pod_of(state: ObservedState, member: Member) -> Pod | None:
 
 
 def timestamp(milliseconds: int) -> str:
-    """As Kubernetes writes times."""
+    """Format Unix milliseconds as an RFC 3339 timestamp."""
     return datetime.fromtimestamp(milliseconds / 1000, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
-
-
-__all__ = ["PlanResult", "build_status", "labels", "timestamp"]

@@ -1,7 +1,7 @@
-"""Records one Kubernetes Event for each decision, so that `kubectl describe` shows what happened.
+"""Kubernetes Events for the operator's decisions.
 
-The same event is not repeated within a while, and their number is limited, so that a cluster in trouble does
-not flood the API. If an event cannot be written, nothing else fails.
+Events are deduplicated and rate-limited, so that a failing cluster does not flood the API server. A
+failure to write an event is logged and otherwise ignored.
 """
 
 import hashlib
@@ -21,18 +21,18 @@ from raftkeeper_operator.observe.fields import Object, name_of, part, uid_of
 log = structlog.get_logger(__name__)
 
 REPEAT_S = 600.0
-"""The same event is recorded again only after this time."""
+"""Minimum interval between identical events."""
 BURST = 25
-"""So many events of one cluster are allowed at once. The creation of a cluster takes about twenty decisions."""
+"""Token bucket size per cluster. Creating a cluster produces about twenty events."""
 REFILL_S = 2.0
-"""One more event is allowed after each such interval."""
+"""Interval at which one token is added to the bucket."""
 NOTE_CHARACTERS_MAX = 1024
-"""Limit of the API."""
+"""Maximum length of an event note that the API server accepts."""
 CACHED_RESULTS_MAX = 256
-"""Limit for the remembered events of one cluster."""
+"""Maximum number of events remembered per cluster for deduplication."""
 
 QUIET = frozenset({"Reconciled", "Hibernated", "Paused"})
-"""Reasons of plans that do nothing. They cause no event."""
+"""Reasons of idle plans, for which no event is recorded."""
 WARNINGS = frozenset(
     {
         "ActionBackOff",
@@ -52,12 +52,12 @@ WARNINGS = frozenset(
         "VolumeNotExpandable",
     }
 )
-"""Reasons that a person should look at."""
+"""Reasons that are recorded as Warning events."""
 
 
 @dataclass
-class _Recorded:
-    """Of one cluster."""
+class _RateLimit:
+    """Deduplication and token bucket state of one cluster."""
 
     at: dict[str, float] = field(default_factory=dict)
     tokens: float = BURST
@@ -65,7 +65,7 @@ class _Recorded:
 
 
 class EventRecorder:
-    """Records events within these limits."""
+    """Rate-limited writer of Kubernetes Events."""
 
     def __init__(
         self, kube: Kube, reporter: str, clock: Callable[[], float] = time.monotonic
@@ -73,24 +73,30 @@ class EventRecorder:
         self._kube = kube
         self._reporter = reporter
         self._clock = clock
-        self._recorded: dict[str, _Recorded] = {}
+        self._recorded: dict[str, _RateLimit] = {}
 
     def forget(self, uid: str) -> None:
         self._recorded.pop(uid, None)
 
     async def record(
-        self, cluster: Object, plan: Plan, refusal: str = "", regarding: Object | None = None
+        self, cluster: Object, plan: Plan, failure: str = "", regarding: Object | None = None
     ) -> None:
-        """Records the plan, and why its action failed. `regarding` is the object where people will look for the
-        event, if it is not the cluster.
+        """Record an event for a plan.
+
+        Args:
+            cluster: The RaftKeeperCluster object.
+            plan: The plan that was chosen.
+            failure: The error message, if the plan's action failed.
+            regarding: The object to attach the event to, if not the cluster.
         """
         if plan.reason in QUIET:
             return
-        warning = plan.reason in WARNINGS or bool(refusal)
-        note = f"{plan.message}: {refusal}" if refusal else plan.message
-        # The message of a plan that waits changes every second. Its reason and its target do not.
-        about = f"{plan.reason}\0{plan.target}" + ("" if plan.action is None else f"\0{note}")
-        if not self._may_record(uid_of(cluster), about):
+        warning = plan.reason in WARNINGS or bool(failure)
+        note = f"{plan.message}: {failure}" if failure else plan.message
+        # The message of a blocked plan can change every second, so deduplicate it by reason and
+        # target only.
+        key = f"{plan.reason}\0{plan.target}" + ("" if plan.action is None else f"\0{note}")
+        if not self._may_record(uid_of(cluster), key):
             return
         try:
             event = self._event(cluster, plan, note, warning=warning)
@@ -102,16 +108,16 @@ class EventRecorder:
         except KubeError as error:
             log.warning("event.write_failed", cluster=name_of(cluster), error=str(error))
 
-    def _may_record(self, uid: str, about: str) -> bool:
+    def _may_record(self, uid: str, key: str) -> bool:
         now = self._clock()
-        recorded = self._recorded.setdefault(uid, _Recorded(refilled=now))
+        recorded = self._recorded.setdefault(uid, _RateLimit(refilled=now))
         recorded.tokens = min(BURST, recorded.tokens + (now - recorded.refilled) / REFILL_S)
         recorded.refilled = now
-        if now - recorded.at.get(about, -REPEAT_S) < REPEAT_S or recorded.tokens < 1:
+        if now - recorded.at.get(key, -REPEAT_S) < REPEAT_S or recorded.tokens < 1:
             return False
         if len(recorded.at) >= CACHED_RESULTS_MAX:
             recorded.at.clear()
-        recorded.at[about] = now
+        recorded.at[key] = now
         recorded.tokens -= 1
         return True
 

@@ -1,7 +1,7 @@
-"""Labels pods and volume claims with their member, so that the owner of the data is known for ever.
+"""Labeling of pods and volume claims with their member ID and role.
 
-A claim is labelled as soon as its pod has answered. Later there may be no pod to ask, and nobody has to guess
-whose data a volume holds.
+A claim is labeled as soon as its pod responds, so that the owner of its data is still known when
+the pod is gone.
 """
 
 import asyncio
@@ -20,7 +20,7 @@ log = structlog.get_logger(__name__)
 
 
 async def label_members(kube: Kube, seen: Observation) -> None:
-    """Writes only labels that have changed. If that fails, the next step tries again."""
+    """Patch the labels that have changed. Failed patches are retried in the next reconcile."""
     ensemble = seen.state.ensemble
     changes = []
     for pod in seen.state.pods:
@@ -31,24 +31,24 @@ async def label_members(kube: Kube, seen: Observation) -> None:
         wanted: dict[str, str | None] = {labels.MEMBER: str(node.member_id)}
         if ensemble is not None:
             votes = member is not None and member.votes
-            # The disruption budget selects by this label. Until a change of the voters is committed, the old
-            # ones are needed too.
+            # The PodDisruptionBudget selects on this label. Do not add voters to it until the
+            # membership change is committed.
             if ensemble.settled or not votes:
                 wanted[labels.VOTER] = "true" if votes else None
             wanted[labels.ROLE] = _role(ensemble, member)
         changes.append(_label(kube, PODS, seen.objects.get(PODS, pod.name), wanted))
         if node.corruption:
-            # One of its volumes may be new, and then it holds no data of this member.
+            # One of the volumes may be a replacement that holds none of this member's data.
             continue
         for volume in seen.state.volumes_of(pod.stateful_set, pod.ordinal):
             if not volume.owned or volume.terminating:
                 continue
             claim = seen.objects.get(VOLUME_CLAIMS, volume.name)
-            living: dict[str, str | None] = {
+            claim_labels: dict[str, str | None] = {
                 labels.MEMBER: str(node.member_id),
                 labels.ENSEMBLE: node.cluster_id,
             }
-            changes.append(_label(kube, VOLUME_CLAIMS, claim, living))
+            changes.append(_label(kube, VOLUME_CLAIMS, claim, claim_labels))
     await asyncio.gather(*changes)
 
 

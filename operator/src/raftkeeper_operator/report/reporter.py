@@ -1,6 +1,6 @@
-"""Reports what a step has observed and done: status (only when it has changed), event, labels, metrics.
+"""Publication of a reconcile's result as status, events, labels and metrics.
 
-The next step does not need any of this. So an error here never stops a step; the next one writes again.
+A failed write does not abort the reconcile. The next reconcile writes again.
 """
 
 import time
@@ -21,7 +21,7 @@ from raftkeeper_operator.observe.fields import Object, condition, name_of, part,
 from raftkeeper_operator.observe.observer import Observation
 from raftkeeper_operator.report.acceptance import judge_acceptance
 from raftkeeper_operator.report.backup_status import judge_backups, last_backup
-from raftkeeper_operator.report.cluster_conditions import judge, judge_unseen
+from raftkeeper_operator.report.cluster_conditions import evaluate_cluster, judge_unseen
 from raftkeeper_operator.report.cluster_status import PlanResult, build_status, describe_plan
 from raftkeeper_operator.report.events import EventRecorder
 from raftkeeper_operator.report.pod_labels import label_members
@@ -30,13 +30,13 @@ from raftkeeper_operator.report.verdict import merge_conditions
 log = structlog.get_logger(__name__)
 
 VOLATILE_S = 30.0
-"""Some values change with every write of a client. They alone cause a write of the status only after this time."""
+"""Minimum interval between status writes that change only `VOLATILE` fields."""
 VOLATILE = frozenset({"matchIndex", "lag", "clients"})
-"""These values, for each member."""
+"""Member status fields that change continuously under client load."""
 
 
 class Reporter:
-    """Of all clusters."""
+    """Publisher of reconcile results for all clusters."""
 
     def __init__(
         self,
@@ -53,30 +53,28 @@ class Reporter:
         self._blocked: dict[str, tuple[str, float]] = {}
 
     def forget(self, uid: str) -> None:
-        """The cluster is gone."""
+        """Drop the state kept for a deleted cluster."""
         self._events.forget(uid)
         self._written.pop(uid, None)
         self._blocked.pop(uid, None)
 
     async def report(self, seen: Observation, plan: Plan, report: Report | None) -> None:
-        """Reports a step."""
+        """Publish the result of one reconcile. `report` is None if the plan had no action."""
         done = report is not None and report.result is Result.DONE
-        refusal = ""
+        failure = ""
         if report is not None and report.result in {Result.REFUSED, Result.FAILED}:
-            refusal = report.message
+            failure = report.message
         if report is None or report.result is not Result.STALE:
-            await self._events.record(seen.body, plan, refusal, _object_asked(seen, plan))
-        self._count(seen, plan, report)
+            await self._events.record(seen.body, plan, failure, _event_subject(seen, plan))
+        self._update_metrics(seen, plan, report)
         await label_members(self._kube, seen)
-        await self._write(seen, PlanResult(plan, refusal, done), report)
+        await self._write(seen, PlanResult(plan, failure, done), report)
 
     async def report_unusable(self, body: Object, message: str) -> None:
-        """Reports that the spec cannot be used. The cluster was not observed, so the known status of its
-        members stays.
-        """
+        """Report an invalid spec, keeping the last known member status."""
         plan = wait("SpecInvalid", message)
         await self._events.record(body, plan)
-        self._count_unusable(body)
+        self._update_metrics_for_invalid_spec(body)
         before, now_ms = part(body, "status") or {}, time.time_ns() // 1_000_000
         generation = int(part(body, "metadata", "generation") or 0)
         verdicts = judge_unseen(message)
@@ -95,7 +93,7 @@ class Reporter:
     async def _write(self, seen: Observation, result: PlanResult, report: Report | None) -> None:
         before = part(seen.body, "status") or {}
         state = seen.state
-        phase, verdicts = judge(state, result.plan)
+        phase, verdicts = evaluate_cluster(state, result.plan)
         verdicts = judge_acceptance(verdicts, seen, report)
         verdicts.append(judge_backups(seen.backups, condition(seen.body, "BackupHealthy")))
         status = (
@@ -112,7 +110,7 @@ class Reporter:
             return
         uid, now = uid_of(seen.body), self._clock()
         fresh = now - self._written.get(uid, float("-inf")) < VOLATILE_S
-        if fresh and _lasting(status) == _lasting(before):
+        if fresh and _without_volatile_fields(status) == _without_volatile_fields(before):
             return
         if await self._put(seen.body, status):
             self._written[uid] = now
@@ -138,10 +136,8 @@ class Reporter:
             return False
         return True
 
-    def _count_unusable(self, body: Object) -> None:
-        """Old values would be taken for current ones, so they are removed. The metric for a blocked plan says
-        that nothing happens.
-        """
+    def _update_metrics_for_invalid_spec(self, body: Object) -> None:
+        """Remove the cluster's now stale gauges, and report its plan as blocked."""
         cluster = (str(part(body, "metadata", "namespace")), name_of(body))
         self._metrics.forget(*cluster)
         self._metrics.blocked_seconds.labels(*cluster, "SpecInvalid").set(
@@ -155,7 +151,7 @@ class Reporter:
         self._blocked[uid] = (reason, since)
         return self._clock() - since
 
-    def _count(self, seen: Observation, plan: Plan, report: Report | None) -> None:
+    def _update_metrics(self, seen: Observation, plan: Plan, report: Report | None) -> None:
         state, metrics = seen.state, self._metrics
         cluster = (state.namespace, state.name)
         if report is not None:
@@ -175,7 +171,7 @@ class Reporter:
             {"namespace": state.namespace, "cluster": state.name}
         )
         uid = uid_of(seen.body)
-        # A hibernated cluster waits for nothing: this is what the user asked for.
+        # Hibernation is requested by the user, so it does not count as blocked.
         if plan.action is None and plan.blocked_by and plan.reason != Reason.HIBERNATED:
             blocked_s = self._blocked_for(uid, plan.reason)
             metrics.blocked_seconds.labels(*cluster, plan.reason).set(blocked_s)
@@ -183,17 +179,16 @@ class Reporter:
             self._blocked.pop(uid, None)
 
 
-def _object_asked(seen: Observation, plan: Plan) -> Object | None:
-    """The StatefulSet, if the plan answers `kubectl rollout restart`; None for other plans."""
+def _event_subject(seen: Observation, plan: Plan) -> Object | None:
+    """Return the StatefulSet if the plan responds to `kubectl rollout restart`, otherwise None."""
     stateful_set = seen.objects.get(STATEFUL_SETS, plan.target)
     if plan.reason != ROLLOUT_RESTART_IGNORED or stateful_set is None:
         return None
-    # Objects in a list do not name their kind.
+    # Items of a list response do not include their kind.
     return {**stateful_set, "apiVersion": STATEFUL_SETS.api_version, "kind": STATEFUL_SETS.kind}
 
 
-def _lasting(status: Mapping[str, Any]) -> Object:
-    """The status without the values that change all the time."""
+def _without_volatile_fields(status: Mapping[str, Any]) -> Object:
     members = [
         {key: value for key, value in row.items() if key not in VOLATILE}
         for row in status.get("members") or []

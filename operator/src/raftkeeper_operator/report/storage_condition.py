@@ -1,4 +1,4 @@
-"""The condition StorageHealthy: whether each member has its volumes, undamaged and with free space. Pure."""
+"""The StorageHealthy condition."""
 
 from collections.abc import Iterator
 
@@ -11,11 +11,11 @@ R = Reason
 KIND = ConditionType.STORAGE_HEALTHY
 
 NEARLY_FULL_PERCENT = 10
-"""A volume with less free space is reported: a new snapshot is written before the oldest one is deleted."""
+"""Free space threshold. Headroom is needed because a new snapshot is written before the oldest is deleted."""
 
 
 def judge_storage(facts: Facts) -> Verdict:
-    """True only if every member has its volumes, and has just reported free space on them."""
+    """Compute StorageHealthy. It is True only if every member has just reported intact volumes with free space."""
     if lost := lost_disks(facts):
         return no(KIND, R.VOLUME_LOST, "; ".join(lost))
     if pending := list(_pending(facts)):
@@ -23,65 +23,65 @@ def judge_storage(facts: Facts) -> Verdict:
     nodes = [(pod, pod.node) for pod in facts.state.pods if pod.node is not None]
     if diverged := [f"{pod.name}: {node.diverged}" for pod, node in nodes if node.diverged]:
         return no(KIND, R.STATE_DIVERGED, "; ".join(diverged))
-    if refused := [
+    if rejecting := [
         f"{pod.name}: {node.writes_rejected}" for pod, node in nodes if node.writes_rejected
     ]:
-        return no(KIND, R.WRITES_REJECTED, "; ".join(refused))
+        return no(KIND, R.WRITES_REJECTED, "; ".join(rejecting))
     if (sizes := _sizes(facts)) is not None:
         return sizes
     if full := nearly_full(facts):
         return no(KIND, R.VOLUME_NEARLY_FULL, "; ".join(full))
     if facts.members_unreachable or not _voters(facts) or not facts.state.pods:
         return unknown(KIND, facts)
-    if silent := [slot.pod for slot in facts.occupied_slots if not _has_spoken(facts, slot)]:
-        message = f"no information about the disks of {', '.join(sorted(set(silent)))}"
+    if unreported := [slot.pod for slot in facts.occupied_slots if not _has_reported(facts, slot)]:
+        message = f"no information about the disks of {', '.join(sorted(set(unreported)))}"
         return KIND.value, "Unknown", R.MEMBER_DOWN.value, message
     return yes(KIND, R.VOLUMES_HEALTHY, "every member has its volumes, with free space")
 
 
-def _has_spoken(facts: Facts, slot: Slot) -> bool:
+def _has_reported(facts: Facts, slot: Slot) -> bool:
     pod = facts.pod_at(slot)
     return pod is not None and pod.node is not None
 
 
 def _voters(facts: Facts) -> tuple[Member, ...]:
-    """The voters that the leader names, or that the last leader named."""
+    """Return the voters reported by the current leader, or by the last known one."""
     ensemble = facts.state.ensemble
     members = ensemble.members if ensemble is not None else facts.state.previous.members
     return tuple(member for member in members if member.votes and facts.is_ours(member))
 
 
 def lost_disks(facts: Facts) -> list[str]:
-    """Voters whose disk is gone, empty or damaged."""
+    """Return a message for each voter whose volume is missing, empty or corrupt."""
     found = []
     for voter in _voters(facts):
         pod = facts.state.pod(voter.pod)
         node = pod.node if pod is not None else None
         volumes = facts.volumes_at(Slot.of(voter.pod))
-        gone = [volume for volume in volumes if volume.lost]
-        going = [volume for volume in volumes if volume.terminating]
+        lost_volumes = [volume for volume in volumes if volume.lost]
+        terminating = [volume for volume in volumes if volume.terminating]
         if node is not None and node.corruption:
             found.append(f"{voter.pod}: {node.corruption}")
         elif facts.has_other_disk(voter):
-            found.append(f"{voter.pod}: another disk than member {voter.id} had")
-        elif gone:
-            found.append(f"{voter.pod}: volume {gone[0].name} is lost")
-        elif going:
-            found.append(f"{voter.pod}: volume {going[0].name} is being deleted")
+            found.append(f"{voter.pod}: the volume does not hold the data of member {voter.id}")
+        elif lost_volumes:
+            found.append(f"{voter.pod}: volume {lost_volumes[0].name} is lost")
+        elif terminating:
+            found.append(f"{voter.pod}: volume {terminating[0].name} is being deleted")
         elif facts.volume_at(Slot.of(voter.pod)) is None:
-            found.append(f"{voter.pod}: its volume is gone")
+            found.append(f"{voter.pod}: volume is missing")
     return found
 
 
 def _pending(facts: Facts) -> Iterator[str]:
-    """Volumes that members wait for. Of pods that are no members yet, only volumes that will never be created."""
+    """Yield a message for each unbound member volume, and for any other volume that cannot be provisioned."""
     for slot in dict.fromkeys(facts.occupied_slots):
         volumes = facts.volumes_at(slot)
         waiting = [volume for volume in volumes if volume.unbound]
         if not volumes:
             yield f"{slot.pod} has no volume yet"
         elif waiting:
-            yield f"{waiting[0].name}: {waiting[0].class_trouble or 'it has no storage yet'}"
+            yield f"{waiting[0].name}: {waiting[0].class_trouble or 'not bound yet'}"
     occupied_slots = {slot.pod for slot in facts.occupied_slots}
     for volume in facts.state.volumes:
         if (
@@ -92,7 +92,7 @@ def _pending(facts: Facts) -> Iterator[str]:
 
 
 def _sizes(facts: Facts) -> Verdict | None:
-    """For volumes that are smaller than the spec; None when there are none."""
+    """Return the condition for volumes that are smaller than the spec, or None if there are none."""
     for volume in facts.state.volumes:
         if volume.resize_trouble:
             return no(KIND, R.VOLUME_RESIZE_FAILED, f"{volume.name}: {volume.resize_trouble}")
@@ -105,12 +105,12 @@ def _sizes(facts: Facts) -> Verdict | None:
             why = f"{volume.name}: its storage class does not allow expansion"
             return no(KIND, R.VOLUME_RESIZE_FAILED, why)
         if 0 < volume.capacity_bytes < max(wanted_bytes, volume.requested_bytes):
-            return no(KIND, R.VOLUME_RESIZING, f"{volume.name} is growing")
+            return no(KIND, R.VOLUME_RESIZING, f"{volume.name} is being expanded")
     return None
 
 
 def nearly_full(facts: Facts) -> list[str]:
-    """Volumes with little room left."""
+    """Return a message for each volume that is low on free space."""
     found = []
     for pod in facts.state.pods:
         if pod.node is None:

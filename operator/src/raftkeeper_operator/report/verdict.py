@@ -1,4 +1,4 @@
-"""The value of one condition, and how such values become the conditions of the status. Pure."""
+"""Helpers for building status conditions."""
 
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, TypeAlias
@@ -13,32 +13,32 @@ Judge: TypeAlias = Callable[[Facts], Verdict]
 
 
 def yes(kind: ConditionType, reason: Reason, message: str) -> Verdict:
-    """True, as just observed."""
+    """Return a condition with status True."""
     return kind.value, "True", reason.value, message
 
 
 def no(kind: ConditionType, reason: Reason, message: str) -> Verdict:
-    """False, as just observed."""
+    """Return a condition with status False."""
     return kind.value, "False", reason.value, message
 
 
 def unknown(kind: ConditionType, facts: Facts) -> Verdict:
-    """Unknown: only members can answer this, and there is no leader, or the operator cannot reach them."""
+    """Return a condition with status Unknown, for when there is no leader or the members are unreachable."""
     if facts.members_unreachable:
         return kind.value, "Unknown", Reason.MEMBERS_UNREACHABLE.value, facts.members_unreachable
     reason = Reason.NO_LEADER if facts.cluster_id else Reason.BOOTSTRAPPING
     if facts.desired.hibernate:
         reason = Reason.HIBERNATED
-    return kind.value, "Unknown", reason.value, "there is no leader, so this is not known"
+    return kind.value, "Unknown", reason.value, "unknown while there is no leader"
 
 
 def merge_conditions(
     before: Sequence[Mapping[str, Any]], verdicts: Sequence[Verdict], generation: int, now_ms: int
 ) -> list[dict[str, Any]]:
-    """The conditions for the status. The time of a condition changes only with its status.
+    """Build `status.conditions`, updating lastTransitionTime only when a condition's status changes.
 
-    The end of a hibernation counts as a change too. Otherwise a cluster would seem to be without a leader since
-    it was stopped.
+    Waking from hibernation also counts as a transition. Otherwise the cluster would appear to have
+    been leaderless since it was stopped.
     """
     old = {item.get("type"): item for item in before}
     found = []

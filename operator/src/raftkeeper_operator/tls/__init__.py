@@ -1,1 +1,1 @@
-"""The CA that the operator creates for each cluster, and the certificates that it signs. No I/O, no clock."""
+"""Pure functions for the per-cluster CA and the certificates that it issues."""

@@ -1,7 +1,6 @@
-"""Creates and reads certificates: a CA for each cluster, and leaf certificates for its members.
+"""Creation and parsing of the per-cluster CA and the members' leaf certificates.
 
-Time and names are arguments; only the keys are random. Keys use the curve P-256: they are small, handshakes are
-fast, and every TLS library supports it.
+Keys use P-256, which is compact, fast and supported by every TLS library.
 """
 
 from collections.abc import Sequence
@@ -15,22 +14,22 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 AUTHORITY_DAYS = 3650
-"""Clients have the CA's certificate in their own configuration, so it should seldom change."""
+"""Lifetime of the CA. Long, because clients keep its certificate in their configuration."""
 LEAF_DAYS = 90
-"""Renewal is automatic and needs no restart. Because it happens often, a failure is noticed early."""
+"""Lifetime of a leaf certificate. Short, so that a broken renewal is noticed early."""
 BACKDATED = timedelta(minutes=5)
-"""Clocks of different machines differ, and a certificate from the future would be refused."""
+"""Amount by which certificates are backdated, to tolerate clock skew."""
 COMMON_NAME_CHARACTERS_MAX = 64
-"""Limit of X.509. This name is for people; programs check the alternative names."""
+"""Maximum length of an X.509 common name. Verification uses the subject alternative names instead."""
 
 
 class BadCertificate(ValueError):
-    """The data are no certificate, or no key."""
+    """The PEM data is not a valid certificate or key."""
 
 
 @dataclass(frozen=True, slots=True)
 class Issued:
-    """A certificate and its key, as PEM."""
+    """A PEM-encoded certificate and private key."""
 
     certificate: str
     key: str = field(repr=False)
@@ -38,7 +37,7 @@ class Issued:
 
 @dataclass(frozen=True, slots=True)
 class CertificateInfo:
-    """What a certificate says."""
+    """The validity period and DNS names of a certificate."""
 
     not_before_ms: int
     not_after_ms: int
@@ -46,12 +45,12 @@ class CertificateInfo:
 
     @property
     def renew_ms(self) -> int:
-        """Two thirds of its life."""
+        """Time at which two thirds of the lifetime has elapsed."""
         return self.not_before_ms + (self.not_after_ms - self.not_before_ms) * 2 // 3
 
 
 def make_authority(common_name: str, now_ms: int) -> Issued:
-    """A self-signed CA that may sign leaves and nothing else."""
+    """Generate a self-signed CA that can sign only leaf certificates."""
     key = ec.generate_private_key(ec.SECP256R1())
     start = _start(now_ms)
     end = start + timedelta(days=AUTHORITY_DAYS)
@@ -64,7 +63,7 @@ def make_authority(common_name: str, now_ms: int) -> Issued:
 
 
 def issue(authority: Issued, names: Sequence[str], now_ms: int) -> Issued:
-    """A leaf certificate for these names, valid for server and client. It never outlives its CA."""
+    """Issue a leaf certificate for server and client authentication. It never outlives its CA."""
     ca = _certificate(authority.certificate)
     ca_key = _key(authority.key)
     key = ec.generate_private_key(ec.SECP256R1())
@@ -93,7 +92,7 @@ def issue(authority: Issued, names: Sequence[str], now_ms: int) -> Issued:
 
 
 def read_certificate_info(certificate: str) -> CertificateInfo:
-    """Reads the first certificate of a PEM; BadCertificate when there is none."""
+    """Parse the first certificate in a PEM string. Raise BadCertificate if there is none."""
     found = _certificate(certificate)
     try:
         names = found.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
@@ -104,7 +103,7 @@ def read_certificate_info(certificate: str) -> CertificateInfo:
 
 
 def is_signed_by(certificate: str, authority: str) -> bool:
-    """Whether the CA's key signed it."""
+    """Return whether the certificate was issued directly by this CA."""
     try:
         _certificate(certificate).verify_directly_issued_by(_certificate(authority))
     except (ValueError, TypeError, InvalidSignature):
@@ -113,22 +112,22 @@ def is_signed_by(certificate: str, authority: str) -> bool:
 
 
 def fits(certificate: str, key: str) -> bool:
-    """Whether the key belongs to the certificate."""
+    """Return whether the private key matches the certificate."""
     return bool(_certificate(certificate).public_key() == _key(key).public_key())
 
 
 def bundle(*certificates: str) -> str:
-    """Several certificates in one PEM, without empty ones and duplicates."""
+    """Concatenate PEM certificates, dropping empty strings and duplicates."""
     return "".join(dict.fromkeys(c.strip() + "\n" for c in certificates if c.strip()))
 
 
 def certificates_in(pem: str) -> list[str]:
-    """Each certificate of a PEM, in order; none if one of them cannot be read."""
+    """Split a PEM bundle into certificates. Return an empty list if any is malformed."""
     try:
         found = x509.load_pem_x509_certificates(pem.encode())
     except ValueError:
         return []
-    return [one.public_bytes(serialization.Encoding.PEM).decode() for one in found]
+    return [certificate.public_bytes(serialization.Encoding.PEM).decode() for certificate in found]
 
 
 def _builder(
@@ -189,16 +188,16 @@ def _certificate(pem: str) -> x509.Certificate:
     try:
         return x509.load_pem_x509_certificate(pem.encode())
     except ValueError as error:
-        raise BadCertificate(f"this is no certificate: {error}") from error
+        raise BadCertificate(f"invalid certificate: {error}") from error
 
 
 def _key(pem: str) -> ec.EllipticCurvePrivateKey:
     try:
         key = serialization.load_pem_private_key(pem.encode(), password=None)
     except (ValueError, TypeError) as error:
-        raise BadCertificate("this is no private key") from error
+        raise BadCertificate("invalid private key") from error
     if not isinstance(key, ec.EllipticCurvePrivateKey):
-        raise BadCertificate("this is no key of an elliptic curve")
+        raise BadCertificate("the private key is not an elliptic curve key")
     return key
 
 

@@ -1,24 +1,22 @@
-"""When certificates are renewed, and how a CA is replaced while all members keep trusting each other.
+"""Certificate renewal and CA rotation, as pure functions of Secret data.
 
-The problem: two members can connect only if each of them trusts the CA that has signed the other's certificate.
-They read new files at different moments, minutes apart. If the CA and the certificates changed together, the
-members with new files and those with old ones would refuse each other.
+Two members can connect only if each trusts the CA that signed the other's certificate. Members pick
+up new files minutes apart, so changing the CA and the certificates together would partition them.
 
-So a new CA is first only trusted. It signs when every member has had time to read the new bundle:
+A new CA is therefore trusted first, and starts signing only after every member has had time to load
+the new bundle:
 
-    trusted (`ca.crt` of the members)      signs
-    A                                      A
-    A and B (`next`)                       A        for SPREAD_MS
-    A (`previous`) and B                   B        until the next replacement
+    trusted (the members' `ca.crt`)     signing
+    A                                   A
+    A and B (`next`)                    A        for PROPAGATION_MS
+    A (`previous`) and B                B        until the next rotation
 
-If the CA's Secret is lost, that CA signs no more, but members still use certificates from it. Its certificate is
-still in their bundle, and becomes the `previous` one of the new CA.
+If the CA's Secret is lost, members still use certificates that it signed. Its certificate remains
+in their bundle and becomes the new CA's `previous`.
 
-Invariant: a CA signs only after it has been in the members' bundle for a while (`trusted-since-ms`), unless there
-is no usable certificate at all. Each step follows from the Secrets alone, so another operator can continue after
-any of them.
-
-Pure: data of Secrets in, data of Secrets out.
+Invariant: a CA signs only after it has been in the members' bundle for `PROPAGATION_MS` (tracked in
+`trusted-since-ms`), unless there is no usable certificate at all. Each step is derived from the
+Secrets alone, so rotation can resume after a restart at any point.
 """
 
 from collections.abc import Mapping, Sequence
@@ -37,18 +35,19 @@ from raftkeeper_operator.tls.authority import (
 )
 
 SPREAD_MS = 10 * 60_000
-"""Time until every member trusts a changed bundle. The kubelet updates a Secret in pods within two minutes, and
-nodes check their files every few seconds."""
+"""Time allowed for a new bundle to reach every member.
+
+The kubelet syncs Secrets within two minutes, and nodes check their files every few seconds.
+"""
 
 CERTIFICATE, KEY, BUNDLE = "tls.crt", "tls.key", "ca.crt"
 NEXT_CERTIFICATE, NEXT_KEY, NEXT_SINCE = "next.crt", "next.key", "next-since-ms"
 PREVIOUS_CERTIFICATE = "previous.crt"
 TRUSTED_SINCE = "trusted-since-ms"
-"""In the Secret with the members' certificate: when the newest CA was added to its bundle. Absent if the bundle
-has never changed."""
+"""Key in the members' Secret that records when the newest CA was added. Absent until the bundle changes."""
 
 PREVIOUS_MAX = 4
-"""So many certificates of lost CAs stay trusted. There is one more each time that somebody deletes the Secret."""
+"""Maximum number of lost CAs that remain trusted. Each deletion of the CA Secret adds one."""
 
 Data = Mapping[str, str]
 """The decoded data of a Secret."""
@@ -56,7 +55,7 @@ Data = Mapping[str, str]
 
 @dataclass(frozen=True, slots=True)
 class Due:
-    """When a certificate has to be renewed, and until when it is valid."""
+    """The renewal and expiry times of a certificate."""
 
     renew_ms: int
     not_after_ms: int
@@ -64,11 +63,11 @@ class Due:
 
 
 NOW = Due(0, 0, covers_all=False)
-"""The certificate cannot be used."""
+"""Marker for an unusable certificate, which must be renewed immediately."""
 
 
 def authority_due(data: Data) -> Due:
-    """For the CA's Secret."""
+    """Return when the CA's Secret needs its next rotation step."""
     try:
         info = read_certificate_info(data.get(CERTIFICATE, ""))
         if not fits(data[CERTIFICATE], data.get(KEY, "")):
@@ -80,19 +79,19 @@ def authority_due(data: Data) -> Due:
 
 
 def renew_authority(data: Data, leaf: Data, common_name: str, now_ms: int) -> dict[str, str]:
-    """The next step for the CA: the first CA, or a next one that is only trusted, or the change to the next
-    one.
+    """Return the CA Secret after its next step: create the first CA, stage the next one, or switch to it.
 
-    `leaf` is the members' current certificate. It shows which CAs they trust, if the CA's own Secret does not.
+    `leaf` is the members' Secret, from which the trusted CAs are recovered if the CA Secret was
+    lost.
     """
     if authority_due(data) == NOW:
-        made = make_authority(common_name, now_ms)
-        first = {CERTIFICATE: made.certificate, KEY: made.key}
+        issued = make_authority(common_name, now_ms)
+        first = {CERTIFICATE: issued.certificate, KEY: issued.key}
         lost = _trusted_by(leaf)[:PREVIOUS_MAX]
         return {**first, PREVIOUS_CERTIFICATE: bundle(*lost)} if lost else first
     if not _next_since(data):
-        made = make_authority(common_name, now_ms)
-        following = {NEXT_CERTIFICATE: made.certificate, NEXT_KEY: made.key}
+        issued = make_authority(common_name, now_ms)
+        following = {NEXT_CERTIFICATE: issued.certificate, NEXT_KEY: issued.key}
         kept = {name: data[name] for name in (CERTIFICATE, KEY)}
         return {**kept, **following, NEXT_SINCE: str(now_ms)}
     return {
@@ -103,14 +102,16 @@ def renew_authority(data: Data, leaf: Data, common_name: str, now_ms: int) -> di
 
 
 def trusted(authority: Data) -> str:
-    """The bundle: the certificates of all trusted CAs."""
+    """Return the bundle of all trusted CA certificates."""
     names = (CERTIFICATE, NEXT_CERTIFICATE, PREVIOUS_CERTIFICATE)
     return bundle(*(authority.get(name, "") for name in names))
 
 
 def leaf_due(data: Data, authority: Data, names: Sequence[str]) -> Due:
-    """When the members' certificate is due. At once if the bundle has changed; if the CA has changed, as soon
-    as members trust the new one.
+    """Return when the members' Secret needs renewal.
+
+    A changed bundle is due immediately. A certificate from a new CA is due once the members trust
+    that CA.
     """
     try:
         info = read_certificate_info(data.get(CERTIFICATE, ""))
@@ -122,51 +123,50 @@ def leaf_due(data: Data, authority: Data, names: Sequence[str]) -> Due:
         return Due(0, info.not_after_ms, covers_all=covers)
     if is_signed_by(data[CERTIFICATE], authority.get(CERTIFICATE, "")):
         return Due(info.renew_ms, info.not_after_ms, covers_all=covers)
-    if usable and _is_of_another(data, authority):
-        # A missing name has to wait too: members would not trust a new certificate yet.
+    if usable and _is_signed_by_trusted_ca(data, authority):
+        # Wait even if a name is missing, because members would not trust a new certificate yet.
         return Due(min(_since(data) + SPREAD_MS, info.not_after_ms), info.not_after_ms)
     return Due(0, info.not_after_ms, covers_all=covers)
 
 
 def renew_leaf(data: Data, authority: Data, names: Sequence[str], now_ms: int) -> dict[str, str]:
-    """A new certificate with the current bundle. If only the bundle has changed, the old certificate stays."""
-    around = {BUNDLE: trusted(authority)}
+    """Return the renewed members' Secret, keeping the certificate if only the bundle has changed."""
+    trust_data = {BUNDLE: trusted(authority)}
     since = 0
     if _is_usable(data):
         before = certificates_in(data.get(BUNDLE, ""))
-        is_new = set(certificates_in(around[BUNDLE])) - set(before)
+        is_new = set(certificates_in(trust_data[BUNDLE])) - set(before)
         since = now_ms if is_new else _since(data)
-        around |= {TRUSTED_SINCE: str(since)} if since else {}
-    if _may_stay(data, authority, names, now_ms, since):
-        return {CERTIFICATE: data[CERTIFICATE], KEY: data[KEY], **around}
-    made = issue(Issued(authority[CERTIFICATE], authority[KEY]), names, now_ms)
-    return {CERTIFICATE: made.certificate, KEY: made.key, **around}
+        trust_data |= {TRUSTED_SINCE: str(since)} if since else {}
+    if _can_keep(data, authority, names, now_ms, since):
+        return {CERTIFICATE: data[CERTIFICATE], KEY: data[KEY], **trust_data}
+    issued = issue(Issued(authority[CERTIFICATE], authority[KEY]), names, now_ms)
+    return {CERTIFICATE: issued.certificate, KEY: issued.key, **trust_data}
 
 
-def _may_stay(
+def _can_keep(
     data: Data, authority: Data, names: Sequence[str], now_ms: int, since_ms: int
 ) -> bool:
-    """Whether the certificate can stay: it is valid, or members do not trust the new CA yet."""
+    """Return whether the certificate is still current, or the new CA is not yet trusted by all members."""
     if not _is_usable(data):
         return False
     info = read_certificate_info(data[CERTIFICATE])
     if is_signed_by(data[CERTIFICATE], authority[CERTIFICATE]):
         return info.names >= set(names) and now_ms < info.renew_ms
     is_early = now_ms < min(since_ms + SPREAD_MS, info.not_after_ms)
-    return is_early and _is_of_another(data, authority)
+    return is_early and _is_signed_by_trusted_ca(data, authority)
 
 
-def _is_of_another(data: Data, authority: Data) -> bool:
-    """Whether a CA signed it that members still trust."""
-    return any(is_signed_by(data[CERTIFICATE], one) for one in certificates_in(trusted(authority)))
+def _is_signed_by_trusted_ca(data: Data, authority: Data) -> bool:
+    return any(is_signed_by(data[CERTIFICATE], ca) for ca in certificates_in(trusted(authority)))
 
 
 def _trusted_by(leaf: Data) -> list[str]:
-    """The CAs that the members trust: first the one that signed their certificate, then the newest."""
+    """Return the CAs in the members' bundle, starting with the one that signed their certificate."""
     if not _is_usable(leaf):
         return []
     found = certificates_in(leaf.get(BUNDLE, ""))
-    return sorted(found, key=lambda one: not is_signed_by(leaf[CERTIFICATE], one))
+    return sorted(found, key=lambda ca: not is_signed_by(leaf[CERTIFICATE], ca))
 
 
 def _is_usable(data: Data) -> bool:
@@ -177,13 +177,13 @@ def _is_usable(data: Data) -> bool:
 
 
 def _since(data: Data) -> int:
-    """When the newest CA was added to the bundle; 0 if the bundle has never changed."""
-    moment = data.get(TRUSTED_SINCE, "")
-    return int(moment) if moment.isdecimal() else 0
+    """Return when the newest CA was added to the bundle, or 0 if the bundle has never changed."""
+    text = data.get(TRUSTED_SINCE, "")
+    return int(text) if text.isdecimal() else 0
 
 
 def _next_since(data: Data) -> int:
-    """Since when there is a usable next CA; 0 when there is none."""
+    """Return when the next CA was staged, or 0 if there is no usable one."""
     try:
         usable = fits(data.get(NEXT_CERTIFICATE, ""), data.get(NEXT_KEY, ""))
     except BadCertificate:
