@@ -82,7 +82,7 @@ def _do(cluster: provider.Provider, command: str, values: list[str]) -> None:
 
 
 def _show(cluster: provider.Provider, command: str) -> None:
-    from e2e.demos import cost, life, life_picture
+    from e2e.demos import cost, life, life_chart
     from e2e.framework import images
     from e2e.framework.api import api_of
     from e2e.framework.operator_release import Operator
@@ -92,7 +92,7 @@ def _show(cluster: provider.Provider, command: str) -> None:
             Operator(cluster, api).install()
     elif command == "life":
         images.provide_next(cluster)
-        life_picture.write(life.record(cluster))
+        life_chart.write(life.record(cluster))
     else:
         cost.measure(cluster)
 

@@ -4,7 +4,6 @@ It uses kubectl as a user would and samples the visible state twice a second. Th
 to build/e2e/life.json.
 """
 
-import datetime as dt
 import json
 import threading
 import time
@@ -40,7 +39,7 @@ class Command:
 
 
 @dataclass(frozen=True, slots=True)
-class Look:
+class Sample:
     """The visible state of the cluster at one point in time."""
 
     at: float
@@ -54,11 +53,10 @@ class Look:
 
 @dataclass(slots=True)
 class Recording:
-    """One run. `decisions` are the operator's Events."""
+    """The commands and samples of one run."""
 
     commands: list[Command] = field(default_factory=list)
-    looks: list[Look] = field(default_factory=list)
-    decisions: list[tuple[float, str]] = field(default_factory=list)
+    samples: list[Sample] = field(default_factory=list)
     settled: list[float] = field(default_factory=list)
     """The time at which the cluster converged after each command."""
     summary: dict[str, int] = field(default_factory=dict)
@@ -73,8 +71,7 @@ def read() -> Recording:
     kept = json.loads(RECORDING.read_text())
     return Recording(
         [Command(**item) for item in kept["commands"]],
-        [Look(**item) for item in kept["looks"]],
-        [(float(at), str(text)) for at, text in kept["decisions"]],
+        [Sample(**item) for item in kept["samples"]],
         [float(at) for at in kept["settled"]],
         kept["summary"],
     )
@@ -88,7 +85,6 @@ def record(provider: Provider) -> Recording:
         recorder = _Recorder(provider, ensemble, load)
         with recorder.watching():
             _live(recorder, ensemble, load)
-        recorder.read_decisions()
         report = load.finish(ensemble.addresses())
         names = ("acknowledged", "gap_max_ms", "unknown", "reconnects", "expired", "missing_count")
         recorder.recording.summary = {name: int(report.counts[name]) for name in names}
@@ -125,13 +121,12 @@ class _Recorder:
         self._ensemble = ensemble
         self._load = load
         self._started = time.monotonic()
-        self._started_at = _wall_clock()
         self._stop = threading.Event()
 
     def do(self, text: str, *args: str, stdin: str | None = None) -> None:
         """Run a kubectl command. `text` is its label in the chart."""
         if not self.recording.commands:
-            self._started, self._started_at = time.monotonic(), _wall_clock()
+            self._started = time.monotonic()
         self.recording.commands.append(Command(self._now(), f"kubectl {text}"))
         progress(f"kubectl {text}")
         run(*self._kubectl, "--namespace", NAMESPACE, *args, stdin=stdin)
@@ -151,14 +146,6 @@ class _Recorder:
         finally:
             self._stop.set()
             thread.join()
-
-    def read_decisions(self) -> None:
-        """Record the operator's events, as `kubectl describe` shows them."""
-        for event in self._ensemble.api.list("events", NAMESPACE):
-            if event["involvedObject"].get("kind") == "RaftKeeperCluster" and event["eventTime"]:
-                at = _seconds(event["eventTime"]) - self._started_at
-                self.recording.decisions.append((round(at, 2), event["message"]))
-        self.recording.decisions.sort()
 
     def _now(self) -> float:
         return round(time.monotonic() - self._started, 2)
@@ -183,7 +170,7 @@ class _Recorder:
         roles = {item["pod"]: item["role"] for item in cluster.get("status", {}).get("members", [])}
         states = {name_of(pod): _state(pod, roles) for pod in pods}
         images = {name_of(pod): image_of(pod).rpartition(":")[2] for pod in pods}
-        self.recording.looks.append(Look(at, acknowledged, states, images))
+        self.recording.samples.append(Sample(at, acknowledged, states, images))
 
 
 def _state(pod: Object, roles: dict[str, str]) -> str:
@@ -192,13 +179,3 @@ def _state(pod: Object, roles: dict[str, str]) -> str:
     if role != "learner" and not is_ready(pod):
         return "starting"
     return role
-
-
-def _seconds(stamp: str) -> float:
-    """Convert a Kubernetes MicroTime to a Unix timestamp."""
-    return dt.datetime.fromisoformat(stamp).timestamp()
-
-
-def _wall_clock() -> float:
-    """Return the wall-clock time, which is assumed to match the operator's."""
-    return dt.datetime.now(dt.UTC).timestamp()

@@ -111,7 +111,7 @@ def test_kubeconfig_provider_requires_a_registry(
     from e2e.framework.shell import MissingTool
     from e2e.providers import existing
 
-    monkeypatch.setattr(existing, "need", lambda *_: None)
+    monkeypatch.setattr(existing, "require", lambda *_: None)
     monkeypatch.setattr(existing, "REGISTRY", "")
     with pytest.raises(MissingTool, match="RAFTKEEPER_E2E_REGISTRY"):
         existing.ExistingCluster().check()
