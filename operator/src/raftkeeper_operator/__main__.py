@@ -45,7 +45,7 @@ def main() -> None:
     set_up_logging(level=settings.log_level, console=settings.log_format == "console")
     components = _Components(settings, Metrics(__version__), Progress())
     try:
-        failpoints = Failpoints(settings.failpoint, obeys_annotations=settings.cluster_failpoints)
+        failpoints = Failpoints(settings.failpoint, honor_annotations=settings.cluster_failpoints)
         lease_access = KubeAccess.from_environment(settings.kubeconfig, connections=1)
         access = KubeAccess.from_environment(
             settings.kubeconfig, connections=32, count=components.metrics.request_done

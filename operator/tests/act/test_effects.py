@@ -25,9 +25,9 @@ from raftkeeper_operator.observe.drift import Applied
 from raftkeeper_operator.observe.infrastructure import Infrastructure
 from raftkeeper_operator.observe.observer import Observation, Observer
 from raftkeeper_operator.tls.authority import is_signed_by
-from raftkeeper_operator.tls.rotation import SPREAD_MS
+from raftkeeper_operator.tls.rotation import PROPAGATION_MS
 
-DONE, STALE, REFUSED, FAILED = Result.DONE, Result.STALE, Result.REFUSED, Result.FAILED
+DONE, STALE, REJECTED, FAILED = Result.DONE, Result.STALE, Result.REJECTED, Result.FAILED
 
 
 class Stage:
@@ -118,7 +118,7 @@ async def test_an_object_of_somebody_else_is_left_alone(bare: Stage) -> None:
     meta = {"namespace": SPACE, "name": "zoo", "labels": {"app": "theirs"}}
     bare.api.put({"kind": "Service", "metadata": meta, "spec": {"theirs": True}})
     report = await bare.act(plans.ApplyObject("Service", "zoo"))
-    assert report.result is REFUSED
+    assert report.result is REJECTED
     assert "does not belong" in report.message
     assert bare.of("services", "zoo")["spec"] == {"theirs": True}
 
@@ -132,7 +132,7 @@ async def test_name_conflict_is_reported(bare: Stage, kind: str) -> None:
         "ConfigMap": ("zoo-bootstrap", plans.CreateBootstrapConfig(((1, "a:1"),))),
         "PodDisruptionBudget": ("zoo", plans.SetDisruptionBudget(2)),
     }[kind]
-    for cluster, result, foreign in (("other", REFUSED, True), ("zoo", STALE, False)):
+    for cluster, result, foreign in (("other", REJECTED, True), ("zoo", STALE, False)):
         marks = {labels.CLUSTER: cluster, labels.CLUSTER_UID: "another"}
         meta = {"namespace": SPACE, "name": name, "labels": marks}
         theirs = bare.api.put({"kind": kind, "metadata": meta, "spec": {}})
@@ -188,7 +188,7 @@ async def test_a_lost_ca_is_followed_by_one_that_signs_later(stage: Stage) -> No
     assert second["tls.crt"] == first["tls.crt"]
     assert second["ca.crt"] == authority["tls.crt"] + first["ca.crt"]
     assert stage.of("configmaps", "zoo-ca-bundle")["data"]["ca.crt"] == second["ca.crt"]
-    await stage.controllers.tick(SPREAD_MS / 1000)
+    await stage.controllers.tick(PROPAGATION_MS / 1000)
     await stage.settle()
     third = decode(stage.of("secrets", "zoo-tls"))
     assert is_signed_by(third["tls.crt"], authority["tls.crt"])
@@ -463,7 +463,7 @@ async def test_an_eviction_waits_for_the_budget(stage: Stage) -> None:
     """The report says that the budget forbids it now."""
     stage.of("poddisruptionbudgets", "zoo")["status"] = {"disruptionsAllowed": 0}
     report = await stage.act(plans.EvictPod("zoo-0", stage.uid("pods", "zoo-0")))
-    assert (report.result, "budget" in report.message) == (REFUSED, True)
+    assert (report.result, "budget" in report.message) == (REJECTED, True)
 
 
 async def test_a_volume_of_a_member_is_never_deleted(stage: Stage) -> None:

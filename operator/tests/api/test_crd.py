@@ -138,7 +138,7 @@ def test_every_reason_belongs_to_a_condition() -> None:
     assert {reason for reasons in REASONS.values() for reason in reasons} == set(Reason)
 
 
-REFUSED = ROOT / "tests" / "e2e" / "specs" / "invalid.yaml"
+REJECTED = ROOT / "tests" / "e2e" / "specs" / "invalid.yaml"
 # Messages of the API server itself, for types and limits.
 GENERIC = ("should ", "Duplicate value", "Required value", "unknown field")
 
@@ -153,7 +153,7 @@ def test_every_rule_has_a_spec_that_it_refuses() -> None:
     }
     said = [
         case["message"]
-        for case in yaml.safe_load(REFUSED.read_text(encoding="utf-8"))
+        for case in yaml.safe_load(REJECTED.read_text(encoding="utf-8"))
         if not case["message"].startswith(GENERIC)
     ]
     assert [says for says in said if not any(says in message for message in messages)] == []

@@ -44,10 +44,10 @@ def test_own_certificate_is_a_members() -> None:
     names, other = Names("zoo", "ns"), Names("other", "ns")
     patterns = names.member_patterns()
 
-    def fits(certificate: tuple[str, ...]) -> bool:
+    def key_matches(certificate: tuple[str, ...]) -> bool:
         return any(fnmatchcase(name, pattern) for name in certificate for pattern in patterns)
 
-    assert fits(names.certificate_names())
-    assert fits((names.pod_host("zoo-0"),))
-    assert not fits(other.certificate_names())
-    assert not fits((names.client_service, f"{names.client_service}.ns.svc"))
+    assert key_matches(names.certificate_names())
+    assert key_matches((names.pod_host("zoo-0"),))
+    assert not key_matches(other.certificate_names())
+    assert not key_matches((names.client_service, f"{names.client_service}.ns.svc"))

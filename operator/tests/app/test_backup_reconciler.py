@@ -10,7 +10,7 @@ from tests.fake_api.server import FakeApi
 from tests.manifests.clusters import make_cluster
 
 from raftkeeper_operator.api.cluster import ClusterSpec
-from raftkeeper_operator.app.backup_reconciler import explain_orphans, reconcile_backups
+from raftkeeper_operator.app.backup_reconciler import reconcile_backups, report_orphans
 from raftkeeper_operator.clients.kube import Kube
 from raftkeeper_operator.clients.resources import BACKUPS, JOBS, SCHEDULES
 from raftkeeper_operator.manifests.bootstrap_config import build_closed_bootstrap_config
@@ -20,7 +20,7 @@ from raftkeeper_operator.observe.objects import Objects
 from raftkeeper_operator.observe.observed_state import ObservedState
 from raftkeeper_operator.observe.observer import Observation
 from raftkeeper_operator.observe.referenced_objects import find_restore
-from raftkeeper_operator.report.backup_status import judge_backups, last_backup
+from raftkeeper_operator.report.backup_status import backup_condition, last_backup
 
 Object = dict[str, Any]
 RESULT = {"index": 9, "term": 2, "zxid": 255, "znodes": 5, "bytes": 100, "sha256": "ab"}
@@ -102,7 +102,7 @@ async def test_a_backup_runs_as_members_that_are_well_do(api: FakeApi, kube: Kub
     put_backup(api)
     overlay = {"spec": {"nodeSelector": {"disk": "fast"}, "tolerations": [{"key": "dedicated"}]}}
     good = build_pod_template(make_cluster({"image": {"tag": "good"}, "podTemplate": overlay}))
-    seen = replace(observation(), proven=good.template)
+    seen = replace(observation(), last_good=good.template)
     await reconcile_backups(kube, seen)
     job = await kube.get(JOBS, "default", "b-backup")
     assert job is not None
@@ -180,10 +180,10 @@ async def test_a_schedule_makes_backups_and_says_when(api: FakeApi, kube: Kube) 
 async def test_backups_of_no_cluster_are_told_so(api: FakeApi, kube: Kube) -> None:
     """No cluster's task reads them, so the regular list of all clusters reports it."""
     put_backup(api)
-    await explain_orphans(kube, (), {("default", "other")})
+    await report_orphans(kube, (), {("default", "other")})
     assert (await status(kube))["conditions"][0]["reason"] == "ClusterNotFound"
     writes = len(api.writes())
-    await explain_orphans(kube, (), {("default", "zoo")})
+    await report_orphans(kube, (), {("default", "zoo")})
     assert len(api.writes()) == writes
 
 
@@ -197,8 +197,8 @@ async def test_a_restore_finds_its_backup_until_the_ensemble_is_bootstrapped(
     body = put_backup(api)
     assert "has not succeeded" in (await find_restore(kube, cluster, Objects()))[1]
     api.put(body, status={"phase": "Succeeded", "file": "b.snap"})
-    source, trouble = await find_restore(kube, cluster, Objects())
-    assert trouble == ""
+    source, problem = await find_restore(kube, cluster, Objects())
+    assert problem == ""
     assert source is not None
     assert source.file == "b.snap"
     bootstrapped = build_closed_bootstrap_config(cluster, "c1")
@@ -209,16 +209,16 @@ async def test_a_restore_finds_its_backup_until_the_ensemble_is_bootstrapped(
 async def test_a_cluster_tells_of_its_newest_backup(api: FakeApi, kube: Kube) -> None:
     """BackupHealthy and status.lastBackup show it. They stay as they are if backups cannot be read."""
     seen, _ = await reconcile_backups(kube, observation())
-    assert judge_backups(seen.backups, {})[2] == "NoBackup"
+    assert backup_condition(seen.backups, {})[2] == "NoBackup"
     put_backup(api)
     await reconcile_backups(kube, observation())
     await end_job(api, kube, "b-backup", json.dumps(RESULT))
     await reconcile_backups(kube, observation())
     seen, _ = await reconcile_backups(kube, observation())
-    assert judge_backups(seen.backups, {})[1:3] == ("True", "LastBackupSucceeded")
+    assert backup_condition(seen.backups, {})[1:3] == ("True", "LastBackupSucceeded")
     assert last_backup(seen.backups, {})["lastBackup"]["name"] == "b"
     before = {"status": "True", "reason": "LastBackupSucceeded", "message": "b succeeded"}
-    assert judge_backups(None, before) == (
+    assert backup_condition(None, before) == (
         "BackupHealthy",
         "True",
         "LastBackupSucceeded",

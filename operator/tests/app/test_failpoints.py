@@ -12,7 +12,7 @@ def passes(
     """The numbers of the calls at which the process would have ended."""
     deaths: list[int] = []
     now = [0]
-    failpoints = Failpoints(everywhere, lambda: deaths.append(now[0]), obeys_annotations=obeys)
+    failpoints = Failpoints(everywhere, lambda: deaths.append(now[0]), honor_annotations=obeys)
     for number, (place, action) in enumerate(visits):
         now[0] = number
         failpoints.check(place, action, annotation)

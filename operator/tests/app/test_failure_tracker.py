@@ -3,7 +3,7 @@
 from raftkeeper_operator.act.executor import Report, Result
 from raftkeeper_operator.app import failure_tracker as module
 from raftkeeper_operator.app.failure_tracker import FailureTracker
-from raftkeeper_operator.decide.back_off import key_of
+from raftkeeper_operator.decide.backoff import key_of
 from raftkeeper_operator.decide.plan import (
     ApplyObject,
     DeletePod,
@@ -17,7 +17,7 @@ KEY = ("ns", "zoo")
 BUDGET = Plan(SetDisruptionBudget(2, "7"), "UpdatingDisruptionBudget", "…")
 OTHER = Plan(DeletePod("zoo-0", "uid"), "ReplacingBrokenPod", "…", target="zoo-0")
 DONE = Report(Result.DONE)
-FOREIGN = Report(Result.REFUSED, "it is theirs", foreign=True)
+FOREIGN = Report(Result.REJECTED, "it is theirs", foreign=True)
 
 
 class Clock:
@@ -38,7 +38,9 @@ def refused(refusals: FailureTracker, generation: int = 1) -> list[str]:
     return [one.message for one in refusals.of(KEY, generation)]
 
 
-def fail(refusals: FailureTracker, times: int = module.TRIES, report: Report = FOREIGN) -> None:
+def fail(
+    refusals: FailureTracker, times: int = module.ATTEMPTS_MAX, report: Report = FOREIGN
+) -> None:
     for _ in range(times):
         refusals.note(KEY, BUDGET, report)
 
@@ -68,9 +70,9 @@ def test_anything_else_between_begins_anew() -> None:
 
 def test_what_fails_again_and_again_is_left_out_for_a_while() -> None:
     """The kind of failure does not matter, nor do other actions in between. The error message is kept."""
-    for result in (Result.REFUSED, Result.FAILED, Result.STALE):
+    for result in (Result.REJECTED, Result.FAILED, Result.STALE):
         refusals = started(Clock())
-        for _ in range(module.TRIES - 1):
+        for _ in range(module.ATTEMPTS_MAX - 1):
             fail(refusals, 1, Report(result, "no"))
             refusals.note(KEY, OTHER, DONE)
         assert refused(refusals) == []
@@ -87,9 +89,9 @@ def test_it_is_tried_once_more_and_then_left_out_for_longer() -> None:
     refusals = started(clock)
     fail(refusals)
     for aside_s in (
-        module.BACK_OFF_FIRST_S,
-        2 * module.BACK_OFF_FIRST_S,
-        *[module.BACK_OFF_MAX_S] * 3,
+        module.BACKOFF_FIRST_S,
+        2 * module.BACKOFF_FIRST_S,
+        *[module.BACKOFF_MAX_S] * 3,
     ):
         clock.now += aside_s - 0.5
         assert refused(refusals) == ["it is theirs"], aside_s
@@ -97,16 +99,16 @@ def test_it_is_tried_once_more_and_then_left_out_for_longer() -> None:
         clock.now += 1.0
         assert refused(refusals) == []
         fail(refusals, 1)
-    clock.now += module.BACK_OFF_MAX_S
+    clock.now += module.BACKOFF_MAX_S
     refusals.note(KEY, BUDGET, DONE)
-    fail(refusals, module.TRIES - 1)
+    fail(refusals, module.ATTEMPTS_MAX - 1)
     assert refused(refusals) == []
 
 
 def test_what_is_done_and_undone_is_left_out_too() -> None:
     """Such an action would also keep later rules from acting."""
     refusals = started(Clock())
-    for _ in range(module.UNDONE_TRIES - 1):
+    for _ in range(module.REVERTS_MAX - 1):
         refusals.note(KEY, BUDGET, DONE)
     assert refused(refusals) == []
     refusals.note(KEY, BUDGET, DONE)
@@ -120,7 +122,7 @@ def test_another_spec_is_another_chance() -> None:
     fail(refusals)
     assert refused(refusals) == ["it is theirs"]
     assert refused(refusals, generation=2) == []
-    fail(refusals, module.TRIES - 1)
+    fail(refusals, module.ATTEMPTS_MAX - 1)
     clock.now += module.FORGET_S + 1
     fail(refusals, 1)
     assert refused(refusals, generation=2) == []
@@ -146,7 +148,7 @@ def test_no_more_than_some_are_remembered() -> None:
     refusals = started(Clock())
     for number in range(module.FAILURES_MAX + 5):
         plan = Plan(DeletePod(f"zoo-{number}", "uid"), "…", "…")
-        for _ in range(module.TRIES):
+        for _ in range(module.ATTEMPTS_MAX):
             refusals.note(KEY, plan, Report(Result.FAILED, str(number)))
     found = refused(refusals)
     assert len(found) == module.FAILURES_MAX

@@ -10,8 +10,8 @@ import pytest
 
 from raftkeeper_operator.app import health
 from raftkeeper_operator.app.health import (
-    LOOP_SILENCE_S,
-    STEP_S,
+    LOOP_STALL_S,
+    RECONCILE_HUNG_S,
     WITHOUT_TASK_S,
     HealthServer,
     Progress,
@@ -40,28 +40,28 @@ def clock() -> Clock:
 def test_a_replica_that_waits_is_alive(clock: Clock) -> None:
     """Before the event loop starts, no heartbeat is expected."""
     progress = Progress(clock)
-    clock.now += 10 * LOOP_SILENCE_S
-    assert progress.why_dead() == ""
+    clock.now += 10 * LOOP_STALL_S
+    assert progress.unhealthy_reason() == ""
 
 
 def test_a_loop_that_stands_still_is_dead(clock: Clock) -> None:
     """Its heartbeat is missing."""
     progress = Progress(clock)
     progress.beat()
-    clock.now += LOOP_SILENCE_S - 1
-    assert progress.why_dead() == ""
+    clock.now += LOOP_STALL_S - 1
+    assert progress.unhealthy_reason() == ""
     clock.now += 2
-    assert "event loop" in progress.why_dead()
+    assert "event loop" in progress.unhealthy_reason()
 
 
 def test_a_step_that_does_not_end_is_dead(clock: Clock) -> None:
     """A step that has ended does not count, however long ago it began."""
     progress = Progress(clock)
-    progress.step_started(KEY)
-    clock.now += STEP_S + 1
-    assert "ns/c" in progress.why_dead()
-    progress.step_ended(KEY)
-    assert progress.why_dead() == ""
+    progress.reconcile_started(KEY)
+    clock.now += RECONCILE_HUNG_S + 1
+    assert "ns/c" in progress.unhealthy_reason()
+    progress.reconcile_ended(KEY)
+    assert progress.unhealthy_reason() == ""
 
 
 def test_cluster_without_a_task_is_noticed(clock: Clock) -> None:
@@ -70,16 +70,16 @@ def test_cluster_without_a_task_is_noticed(clock: Clock) -> None:
     progress.clusters_listed({KEY})
     clock.now += WITHOUT_TASK_S / 2
     progress.clusters_listed({KEY})
-    assert progress.why_dead() == ""
+    assert progress.unhealthy_reason() == ""
     clock.now += WITHOUT_TASK_S / 2 + 1
-    assert "ns/c has had no task" in progress.why_dead()
+    assert "ns/c has had no task" in progress.unhealthy_reason()
     progress.task_started(KEY)
-    assert progress.why_dead() == ""
+    assert progress.unhealthy_reason() == ""
     progress.task_ended(KEY)
     progress.clusters_listed({KEY})
     progress.clusters_listed(set())
     clock.now += WITHOUT_TASK_S + 1
-    assert progress.why_dead() == ""
+    assert progress.unhealthy_reason() == ""
 
 
 def test_pages_are_served_from_a_thread_of_their_own(clock: Clock) -> None:
@@ -105,8 +105,8 @@ def test_pages_are_served_from_a_thread_of_their_own(clock: Clock) -> None:
     assert 'raftkeeper_operator_info{version="1.2.3"} 1.0' in page
     assert 'raftkeeper_operator_actions_total{action="PromoteLearner",result="done"} 1.0' in page
     assert get("/")[0] == 404
-    progress.step_started(KEY)
-    clock.now += STEP_S + 1
+    progress.reconcile_started(KEY)
+    clock.now += RECONCILE_HUNG_S + 1
     assert get("/health/live")[0] == 503
     server.stop()
 

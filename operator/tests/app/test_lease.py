@@ -106,11 +106,11 @@ def test_it_is_lost_when_nobody_answers_for_too_long(api: FakeApi) -> None:
     lease = make(api, "one", lost.set, lambda: now[0])
     assert acquire_within(lease, DEADLINE_S)
     api.faults.append(lambda _method, _path: Refusal(503, "ServiceUnavailable", "down"))
-    now[0] = lease_module.GIVE_UP_S - 0.1
+    now[0] = lease_module.RENEW_DEADLINE_S - 0.1
     asked = len(api.requests)
     wait_until(lambda: len(api.requests) > asked + 2)
     assert not lost.is_set()
-    now[0] = lease_module.GIVE_UP_S + 0.1
+    now[0] = lease_module.RENEW_DEADLINE_S + 0.1
     assert lost.wait(DEADLINE_S)
 
 

@@ -27,7 +27,7 @@ WITHOUT_FALLBACK_TIMERS = (
     """
 import runpy
 from raftkeeper_operator.app import reconciler, supervisor
-reconciler.IDLE_S = supervisor.EXIT_PATIENCE_S = 3600
+reconciler.IDLE_S = supervisor.SHUTDOWN_GRACE_S = 3600
 runpy.run_module("raftkeeper_operator", run_name="__main__")
 """,
 )

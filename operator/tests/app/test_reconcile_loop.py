@@ -65,7 +65,7 @@ async def test_a_failing_step_is_repeated_for_ever() -> None:
     await asyncio.wait_for(done.wait(), 20)
     assert not task.done()
     assert b'reconcile_total{result="failed"} 3.0' in harness.metrics.page()
-    await harness.loops.leave(5)
+    await harness.loops.shut_down(5)
     await task
 
 
@@ -88,7 +88,7 @@ async def test_failures_are_repeated_later_each_time(monkeypatch: pytest.MonkeyP
         await asyncio.sleep(0.005)
         harness.wakeups.wake(KEY, "pods")
     assert calls == 1
-    await harness.loops.leave(5)
+    await harness.loops.shut_down(5)
     await task
 
 
@@ -105,7 +105,7 @@ async def test_event_ends_the_pause() -> None:
     for _ in range(3):
         await asyncio.wait_for(looked.get(), 20)
         harness.wakeups.wake(KEY, "pods")
-    await harness.loops.leave(5)
+    await harness.loops.shut_down(5)
     await task
 
 
@@ -126,7 +126,7 @@ async def test_event_during_a_step_is_not_lost() -> None:
     task = harness.start()
     await asyncio.wait_for(looked.get(), 20)
     await asyncio.wait_for(looked.get(), 20)
-    await harness.loops.leave(5)
+    await harness.loops.shut_down(5)
     await task
 
 
@@ -164,7 +164,7 @@ async def test_end_waits_for_the_running_step() -> None:
     harness = Harness(reconcile)
     task = harness.start()
     await inside.wait()
-    leaving = asyncio.ensure_future(harness.loops.leave(5))
+    leaving = asyncio.ensure_future(harness.loops.shut_down(5))
     await asyncio.sleep(0.01)
     assert not leaving.done()
     go_on.set()
@@ -175,7 +175,7 @@ async def test_end_waits_for_the_running_step() -> None:
 
 async def test_a_step_has_a_deadline(monkeypatch: pytest.MonkeyPatch) -> None:
     """A step that hangs is cancelled, and tried again."""
-    monkeypatch.setattr(reconcile_loop, "STEP_DEADLINE_S", 0.01)
+    monkeypatch.setattr(reconcile_loop, "RECONCILE_TIMEOUT_S", 0.01)
     calls = 0
     again = asyncio.Event()
 
@@ -190,7 +190,7 @@ async def test_a_step_has_a_deadline(monkeypatch: pytest.MonkeyPatch) -> None:
     harness = Harness(reconcile)
     task = harness.start()
     await asyncio.wait_for(again.wait(), 20)
-    await harness.loops.leave(5)
+    await harness.loops.shut_down(5)
     await task
 
 
@@ -208,4 +208,4 @@ async def test_many_clusters_take_turns(monkeypatch: pytest.MonkeyPatch) -> None
 
     harness = Harness(reconcile)
     await asyncio.gather(*(harness.start(("ns", f"c{n}")) for n in range(40)))
-    assert most == reconcile_loop.RECONCILES_AT_ONCE
+    assert most == reconcile_loop.CONCURRENT_RECONCILES_MAX

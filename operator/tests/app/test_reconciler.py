@@ -13,14 +13,14 @@ BUDGET = Plan(SetDisruptionBudget(2), "UpdatingDisruptionBudget", "…")
 @pytest.mark.parametrize(
     ("plan", "result", "pause_s"),
     [
-        (BUDGET, Result.DONE, step_module.AT_ONCE_S),
-        (BUDGET, Result.STALE, step_module.AT_ONCE_S),
-        (BUDGET, Result.REFUSED, step_module.REFUSED_S),
+        (BUDGET, Result.DONE, step_module.IMMEDIATE_S),
+        (BUDGET, Result.STALE, step_module.IMMEDIATE_S),
+        (BUDGET, Result.REJECTED, step_module.REJECTED_S),
         (BUDGET, Result.FAILED, step_module.FAILED_S),
         (wait("MemberDown", "…"), None, step_module.BLOCKED_S),
         (wait("WaitingForPod", "…", recheck_ms=1_500), None, 1.5),
         (wait("VolumeUnavailable", "…", recheck_ms=1_800_000), None, step_module.IDLE_S),
-        (wait("Hibernated", "…"), None, step_module.ASLEEP_S),
+        (wait("Hibernated", "…"), None, step_module.DORMANT_S),
         (Plan(None, "Reconciled", "…"), None, step_module.IDLE_S),
     ],
 )

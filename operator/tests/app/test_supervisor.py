@@ -28,7 +28,7 @@ async def why_dead_after_looking(api: FakeApi, kube: Kube) -> str:
     await supervisor.check_clusters(kube)
     now[0] += WITHOUT_TASK_S + 1
     await supervisor.check_clusters(kube)
-    return progress.why_dead()
+    return progress.unhealthy_reason()
 
 
 async def test_cluster_that_waits_for_a_foreign_finalizer_needs_no_task(

@@ -23,7 +23,7 @@ from raftkeeper_operator.clients.keeper import (
     open_session,
     trust,
 )
-from raftkeeper_operator.observe.members import ask_members
+from raftkeeper_operator.observe.members import query_members
 from raftkeeper_operator.tls.rotation import renew_authority, renew_leaf
 
 START_S = 40.0
@@ -66,11 +66,11 @@ async def test_a_real_members_word_is_understood(client: KeeperClient, node: str
     """The observer can read the status and the membership of a real node."""
     async with asyncio.timeout(START_S):
         while True:
-            answers = await ask_members(client, ACCESS, {"zoo-0": node})
-            if answers.ensemble is not None:
+            responses = await query_members(client, ACCESS, {"zoo-0": node})
+            if responses.ensemble is not None:
                 break
             await asyncio.sleep(0.05)
-    status, ensemble = answers.nodes["zoo-0"], answers.ensemble
+    status, ensemble = responses.nodes["zoo-0"], responses.ensemble
     assert (status.state, status.member_id, status.role) == ("member", 1, "leader")
     assert len(status.incarnation) == 32
     assert status.version
@@ -161,13 +161,13 @@ async def test_silence_and_nonsense_are_no_answers(
 ) -> None:
     """The client gives up within the deadline, whatever answers at the address."""
     monkeypatch.setattr(keeper_module, "STATUS_DEADLINE_S", 0.2)
-    with socket.create_server(("127.0.0.1", 0)) as silent:
-        host, port = silent.getsockname()
+    with socket.create_server(("127.0.0.1", 0)) as unresponsive:
+        host, port = unresponsive.getsockname()
         assert await refusal(client.status(ACCESS, f"{host}:{port}")) == "UNREACHABLE"
     assert await refusal(client.status(ACCESS, "127.0.0.1:9")) == "UNREACHABLE"
 
     async def page(request: web.Request) -> web.Response:
-        return web.Response(text="<html>" * (keeper_module.ANSWER_BYTES_MAX // 3))
+        return web.Response(text="<html>" * (keeper_module.RESPONSE_BYTES_MAX // 3))
 
     app = web.Application()
     app.router.add_get("/v1/status", page)

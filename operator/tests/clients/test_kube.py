@@ -12,7 +12,7 @@ from raftkeeper_operator.clients import kube as kube_module
 from raftkeeper_operator.clients.errors import (
     Conflict,
     KubeError,
-    Refused,
+    Rejected,
     TooManyRequests,
     Unreachable,
 )
@@ -110,7 +110,7 @@ async def test_evict_obeys_the_budget(api: FakeApi, kube: Kube) -> None:
 
 @pytest.mark.parametrize(
     ("status", "error"),
-    [(403, Refused), (422, Refused), (429, TooManyRequests), (503, Unreachable)],
+    [(403, Rejected), (422, Rejected), (429, TooManyRequests), (503, Unreachable)],
 )
 async def test_answers_have_their_exceptions(
     api: FakeApi, kube: Kube, status: int, error: type[KubeError]

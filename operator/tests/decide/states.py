@@ -199,7 +199,7 @@ def change_node(state: ObservedState, pod: str, /, **changes: Any) -> ObservedSt
     return change_pod(state, pod, node=replace(found.node, **changes))
 
 
-def break_pod(state: ObservedState, name: str, trouble: str = "CrashLoopBackOff") -> ObservedState:
+def break_pod(state: ObservedState, name: str, problem: str = "CrashLoopBackOff") -> ObservedState:
     """The pod's container does not run, and the leader does not hear its member."""
     found = state.pod(name)
     assert found is not None
@@ -210,7 +210,7 @@ def break_pod(state: ObservedState, name: str, trouble: str = "CrashLoopBackOff"
         ready=False,
         ready_since_ms=0,
         unready_since_ms=LONG_AGO,
-        trouble=trouble,
+        problem=problem,
         node=None,
     )
     if state.ensemble is None:
@@ -286,5 +286,5 @@ def leaderless(state: ObservedState, since_ms: int = LONG_AGO) -> ObservedState:
 def unreachable(**volume: object) -> ObservedState:
     """The pod x-1 cannot run, because the Kubernetes node that holds its disk is gone."""
     state = break_pod(well(), "x-1")
-    state = change_pod(state, "x-1", unschedulable="no node", trouble="")
+    state = change_pod(state, "x-1", unschedulable="no node", problem="")
     return change_volume(state, "data-x-1", **{"lost": True, "lost_since_ms": LONG_AGO, **volume})

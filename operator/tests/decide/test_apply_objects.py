@@ -14,7 +14,7 @@ from tests.decide.states import (
     well,
 )
 
-from raftkeeper_operator.decide.apply_objects import keep_budget
+from raftkeeper_operator.decide.apply_objects import reconcile_budget
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import (
     ApplyObject,
@@ -71,7 +71,7 @@ def test_budget_follows_the_voters(voters: int, stay: int) -> None:
     state = replace(well(replicas=9), budget=None)
     for member_id in range(voters + 1, 10):
         state = drop_member(state, member_id)
-    plan = keep_budget(Facts(state))
+    plan = reconcile_budget(Facts(state))
     assert plan is not None
     assert plan.action == SetDisruptionBudget(stay)
 
@@ -85,7 +85,7 @@ def test_single_member_can_be_held_against_drains() -> None:
 def test_learners_do_not_count_in_the_budget() -> None:
     """Only committed voters count."""
     state = change_member(well(replicas=5), 3, role="learner")
-    plan = keep_budget(Facts(state))
+    plan = reconcile_budget(Facts(state))
     assert plan is not None
     assert plan.action == SetDisruptionBudget(3, "rv-budget")
 
@@ -106,11 +106,11 @@ def test_budget_goes_when_it_is_not_wanted() -> None:
 def test_budget_is_lowered_only_when_the_change_is_committed() -> None:
     """The voters that the change removes are needed to commit it."""
     state = replace(drop_member(well(), 3), budget=DisruptionBudget(3, 0, "1"))
-    plan = keep_budget(Facts(state))
+    plan = reconcile_budget(Facts(state))
     assert plan is not None
     assert plan.action == SetDisruptionBudget(2, "1")
     pending = change_ensemble(state, config_index=101)
-    assert keep_budget(Facts(pending)) is None
-    low = keep_budget(Facts(replace(pending, budget=DisruptionBudget(1, 0, "1"))))
+    assert reconcile_budget(Facts(pending)) is None
+    low = reconcile_budget(Facts(replace(pending, budget=DisruptionBudget(1, 0, "1"))))
     assert low is not None
     assert low.action == SetDisruptionBudget(2, "1")

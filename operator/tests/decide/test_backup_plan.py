@@ -6,7 +6,7 @@ from typing import Any
 
 from raftkeeper_operator.api.backup import BackupScheduleSpec, BackupSpec
 from raftkeeper_operator.decide.backup_plan import (
-    RUNNING_AT_ONCE,
+    CONCURRENT_BACKUPS_MAX,
     CreateBackup,
     DeleteBackup,
     DeleteBackupFile,
@@ -54,13 +54,15 @@ def test_a_new_backup_is_started() -> None:
     started = decide_backups(observed(*many))
     assert started == (StartBackup("b4", "uid-b4"), StartBackup("b3", "uid-b3"))
     running = [backup(f"r{n}", "Running", job=ObservedJob("j", "u", done=False)) for n in range(2)]
-    assert len(running) == RUNNING_AT_ONCE
+    assert len(running) == CONCURRENT_BACKUPS_MAX
     assert decide_backups(observed(*many, *running)) == ()
 
 
 def test_nothing_is_started_without_a_leader() -> None:
     """The backup waits until there is a leader."""
-    waiting = replace(observed(backup("b"), schedules=(schedule(last_h=9),)), why_not="no leader")
+    waiting = replace(
+        observed(backup("b"), schedules=(schedule(last_h=9),)), blocked_reason="no leader"
+    )
     assert decide_backups(waiting) == ()
 
 

@@ -24,7 +24,7 @@ from tests.decide.states import (
 )
 
 from raftkeeper_operator.decide.bootstrap import (
-    NOBODY,
+    PLACEHOLDER_ADDRESS,
     adopt_volumes,
     bootstrap_ensemble,
     create_stateful_sets,
@@ -157,7 +157,7 @@ def test_recovery_that_members_have_been_through_is_written_down_again() -> None
     """The order was deleted with a former cluster of this name, but older disks must still be set aside."""
     state = change_ensemble(replace(well(), bootstrap=CLOSED), recovery_epoch=2)
     plan = plan_of(bootstrap_ensemble(Facts(state)))
-    assert plan.action == CloseBootstrap(CLUSTER_ID, "rv", f"2@{NOBODY}")
+    assert plan.action == CloseBootstrap(CLUSTER_ID, "rv", f"2@{PLACEHOLDER_ADDRESS}")
 
 
 def test_bootstrap_waits_for_a_leader() -> None:

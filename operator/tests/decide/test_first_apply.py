@@ -40,7 +40,7 @@ from raftkeeper_operator.observe.observed_state import BootstrapConfig, Observed
 MISTYPED = {
     "unbound": True,
     "storage_class": "fst",
-    "class_trouble": "there is no StorageClass fst",
+    "class_error": "there is no StorageClass fst",
 }
 CLOSED = BootstrapConfig(False, "rv")
 
@@ -168,7 +168,7 @@ def test_claims_of_a_former_cluster_that_were_never_bound_are_not_taken_up() -> 
 
 def test_claims_that_pods_wait_for_stay() -> None:
     """A claim is unbound until its pod has a node, which is normal."""
-    plain = {"unbound": True, "class_trouble": "", "storage_class": ""}
+    plain = {"unbound": True, "class_error": "", "storage_class": ""}
     state = want(hanging(), data_class="")
     state = change_stateful_set(state, "x", data_class="")
     for at in range(3):

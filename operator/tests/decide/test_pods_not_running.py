@@ -44,7 +44,7 @@ def crowded(**pod: object) -> ObservedState:
 
 def test_what_would_help_is_named() -> None:
     """The message names the field of the spec, and the time of the scheduler's message, which may be old."""
-    plan = decide(want(crowded(unschedulable_ms=0), own_node=True))
+    plan = decide(want(crowded(unschedulable_ms=0), requires_own_node=True))
     assert plan.action is None
     assert "placement.nodeAntiAffinity is Required" in plan.message
     assert "existing pods anti-affinity" in plan.message
@@ -63,7 +63,7 @@ def test_it_is_made_anew_when_another_pod_has_got_a_node_since() -> None:
 
 def test_a_running_cluster_grows_again_when_its_class_is_put_right() -> None:
     """The StatefulSet is created again without its pods, and then the claim with the wrong class is deleted."""
-    wrong = {"unbound": True, "storage_class": "fst", "class_trouble": "there is no such class"}
+    wrong = {"unbound": True, "storage_class": "fst", "class_error": "there is no such class"}
     state = want(change_volume(crowded(), "data-x-3", **wrong), data_class="fast")
     state = replace(
         change_stateful_set(state, "x", data_class="fst"),

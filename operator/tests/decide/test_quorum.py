@@ -49,7 +49,7 @@ def test_voters_that_all_answer_and_elect_nobody_are_named() -> None:
             change_pod(AWAY, "x-1", ready=False, unschedulable="no room"),
             "no node accepts it: no room",
         ),
-        (change_pod(AWAY, "x-1", trouble="OOM"), "its container does not run: OOM"),
+        (change_pod(AWAY, "x-1", problem="OOM"), "its container does not run: OOM"),
         (change_pod(AWAY, "x-1", terminating=True), "its pod is stopping"),
         (change_pod(AWAY, "x-1", node=None), "it does not answer"),
         (change_node(AWAY, "x-1", corruption="bad CRC"), "its disk is damaged: bad CRC"),
@@ -97,7 +97,7 @@ def test_foreign_ensemble_is_left_alone() -> None:
 
 def test_bootstrap_is_explained_by_pod() -> None:
     """Until the ensemble exists, the plan says what each pod waits for."""
-    pods = (make_pod("x-0", make_waiting("l")), make_pod("x-1", None, trouble="ErrImagePull"))
+    pods = (make_pod("x-0", make_waiting("l")), make_pod("x-1", None, problem="ErrImagePull"))
     members = "1=x-0.s,2=x-1.s,3=x-2.s"
     stateful_sets = well().stateful_sets
     state = replace(

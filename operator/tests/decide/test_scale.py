@@ -32,7 +32,7 @@ from tests.decide.states import (
     without_budget,
 )
 
-from raftkeeper_operator.decide.back_off import key_of
+from raftkeeper_operator.decide.backoff import key_of
 from raftkeeper_operator.decide.facts import Facts, Slot
 from raftkeeper_operator.decide.plan import (
     AddLearner,
@@ -51,7 +51,7 @@ from raftkeeper_operator.decide.rules import decide
 from raftkeeper_operator.decide.scale import remove_voter
 from raftkeeper_operator.observe.desired_state import WhenScaled
 from raftkeeper_operator.observe.observed_state import (
-    BackOff,
+    Backoff,
     DisruptionBudget,
     ObservedState,
     PreviousStatus,
@@ -184,7 +184,7 @@ def test_budget_is_raised_before_a_vote_is_given() -> None:
     assert decide(replace(state, budget=None)).action == SetDisruptionBudget(2)
     raised = replace(state, budget=DisruptionBudget(2, 0, "2"))
     assert decide(raised).action == PromoteLearner(2, 7)
-    theirs = (BackOff(key_of(SetDisruptionBudget(2)), "theirs"),)
+    theirs = (Backoff(key_of(SetDisruptionBudget(2)), "theirs"),)
     assert decide(replace(state, budget=None, backed_off=theirs)).action == PromoteLearner(2, 7)
 
 

@@ -98,7 +98,7 @@ def test_template_that_does_not_come_up_is_rejected() -> None:
 
 def test_pod_that_runs_and_is_not_ready_stalls_too() -> None:
     """The message contains the node's own reason."""
-    state = change_pod(stalled(), "x-2", running=True, trouble="", node=well().pods[2].node)
+    state = change_pod(stalled(), "x-2", running=True, problem="", node=well().pods[2].node)
     state = change_node(state, "x-2", reason="it cannot read its configuration")
     plan = decide(state)
     assert plan.action == RejectRevision("v2")
@@ -146,19 +146,19 @@ def test_stalled_rollout_waits_for_a_person(state: ObservedState) -> None:
 
 def test_time_of_an_empty_disk_does_not_count_when_it_has_become_a_learner() -> None:
     """The pod has waited for a leader for a long time, and catches up now. The template is not the reason."""
-    age = {"created_ms": LONG_AGO, "unready_since_ms": LONG_AGO, "tried_since_ms": LONG_AGO}
-    waiting = change_pod(stalled(), "x-2", running=True, trouble="", node=make_waiting("l"), **age)
+    age = {"created_ms": LONG_AGO, "unready_since_ms": LONG_AGO, "runnable_since_ms": LONG_AGO}
+    waiting = change_pod(stalled(), "x-2", running=True, problem="", node=make_waiting("l"), **age)
     assert decide(waiting).name != "RejectRevision"
     joined = change_pod(waiting, "x-2", node=make_node(4))
     learner = make_member(4, "x-2", "learner", caught_up=False)
     assert decide(add_member(joined, learner)).reason == "LearnerCatchingUp"
-    broken = change_pod(joined, "x-2", running=False, trouble="CrashLoopBackOff", node=None)
+    broken = change_pod(joined, "x-2", running=False, problem="CrashLoopBackOff", node=None)
     assert decide(add_member(broken, learner)).action == RejectRevision("v2")
 
 
 def test_time_without_a_leader_does_not_count_when_there_is_one_again() -> None:
     """The members become ready some seconds later."""
-    led = change_pod(stalled(), "x-2", running=True, trouble="", node=make_node(3))
+    led = change_pod(stalled(), "x-2", running=True, problem="", node=make_node(3))
     assert decide(led).action == RejectRevision("v2")
     assert decide(change_ensemble(led, leader_since_ms=NOW - 1_000)).name != "RejectRevision"
 
@@ -177,7 +177,7 @@ def test_pods_that_nothing_is_wrong_with_do_not_stall_a_rollout() -> None:
     assert decide(good).name != "RejectRevision"
 
 
-NO_NODE = change_pod(stalled(), "x-2", unschedulable="0/3 nodes are available", trouble="")
+NO_NODE = change_pod(stalled(), "x-2", unschedulable="0/3 nodes are available", problem="")
 
 
 def test_pod_that_no_node_takes_is_not_the_templates_fault() -> None:
@@ -193,9 +193,9 @@ def test_pod_that_no_node_takes_is_not_the_templates_fault() -> None:
 
 def test_deadline_counts_from_when_the_pod_could_run() -> None:
     """The pod got its node a second ago. The time before that is not the template's fault."""
-    just_now = change_pod(stalled(), "x-2", tried_since_ms=NOW - 1_000)
+    just_now = change_pod(stalled(), "x-2", runnable_since_ms=NOW - 1_000)
     assert decide(just_now).reason == "WaitingForPod"
-    for_long = change_pod(stalled(), "x-2", tried_since_ms=LONG_AGO)
+    for_long = change_pod(stalled(), "x-2", runnable_since_ms=LONG_AGO)
     assert decide(for_long).action == RejectRevision("v2")
 
 
@@ -211,7 +211,7 @@ def test_template_that_asks_more_of_nodes_than_the_good_one_is_to_blame() -> Non
 
 def test_damaged_disk_where_no_member_lives_is_excused() -> None:
     """It will be deleted. The damaged disk of a member may be the template's fault."""
-    state = change_pod(stalled(), "x-2", running=True, trouble="")
+    state = change_pod(stalled(), "x-2", running=True, problem="")
     damaged = change_pod(
         state, "x-2", node=replace(make_node(0), state="starting", corruption="rotten")
     )
@@ -224,7 +224,7 @@ def test_damaged_disk_where_no_member_lives_is_excused() -> None:
 def test_learner_without_a_leader_is_excused_as_well() -> None:
     """The only voter is another member and is down, so no pod can become ready."""
     state = leaderless(stalled())
-    state = change_pod(state, "x-2", running=True, trouble="", node=make_node(3))
+    state = change_pod(state, "x-2", running=True, problem="", node=make_node(3))
     one = (make_member(1, "x-0"), make_member(3, "x-2", "learner"))
     previous = replace(state.previous, members=one)
     assert decide(replace(state, previous=previous)).name != "RejectRevision"
@@ -250,5 +250,5 @@ def test_only_voter_that_does_not_become_ready_is_rolled_back() -> None:
 def test_start_that_takes_some_seconds_is_nothing_to_tell() -> None:
     """Kubernetes needs this time to attach volumes and to set up the network."""
     young = {"created_ms": NOW - 5_000, "unready_since_ms": NOW - 5_000}
-    state = change_pod(stalled(), "x-2", start_blocker="its node has not …", trouble="", **young)
+    state = change_pod(stalled(), "x-2", start_blocker="its node has not …", problem="", **young)
     assert decide(state).reason == "WaitingForPod"

@@ -35,7 +35,7 @@ def grown() -> ObservedState:
 
 def test_growth_is_waited_for() -> None:
     """If the storage has a problem, the plan contains its message."""
-    state = change_volume(grown(), "data-x-1", capacity_bytes=GIB, resize_trouble="no room")
+    state = change_volume(grown(), "data-x-1", capacity_bytes=GIB, resize_error="no room")
     plan = decide(state)
     assert (plan.action, plan.reason) == (None, "VolumeResizing")
     assert "no room" in plan.message

@@ -48,7 +48,7 @@ class Row:
     zone: str = ""
 
 
-class Refused(Exception):
+class Rejected(Exception):
     """An error of the admin API."""
 
     def __init__(self, status: int, code: str) -> None:
@@ -169,7 +169,7 @@ class Keepers:
 
     def members(self, node: Node) -> dict[str, Any]:
         if self.status(node)["role"] != "leader":
-            raise Refused(421, "NOT_LEADER")
+            raise Rejected(421, "NOT_LEADER")
         rows = [
             {
                 "id": row.id,
@@ -199,12 +199,12 @@ class Keepers:
         """Changes the membership, if the config index is the current one."""
         asked = f"{what} {json.dumps(body, sort_keys=True)}"
         if self.operations.setdefault(operation, asked) != asked:
-            raise Refused(409, "OPERATION_ID_REUSED")
+            raise Rejected(409, "OPERATION_ID_REUSED")
         if operation in self.done:
             return
         if index != self.config_index:
             del self.operations[operation]
-            raise Refused(412, "CONFIG_INDEX_STALE")
+            raise Rejected(412, "CONFIG_INDEX_STALE")
         getattr(self, f"_{what}")(body)
         self.config_index += 1
         self.done.append(operation)
@@ -233,7 +233,7 @@ class Keepers:
     def row(self, member: int) -> Row:
         found = next((row for row in self.rows if row.id == member), None)
         if found is None:
-            raise Refused(404, "UNKNOWN_MEMBER")
+            raise Rejected(404, "UNKNOWN_MEMBER")
         return found
 
     def transfer(self, leaving: int, to: int) -> None:
@@ -288,9 +288,9 @@ class KeeperServers:
             body.pop("timeout_ms", None)
             try:
                 if request.headers.get("Authorization") != f"Bearer {self.keepers.token}":
-                    raise Refused(401, "UNAUTHENTICATED")
+                    raise Rejected(401, "UNAUTHENTICATED")
                 return web.json_response(self._answer(request, node, body))
-            except Refused as refusal:
+            except Rejected as refusal:
                 error = {"code": refusal.code, "message": refusal.code, "hint": ""}
                 return web.json_response({"error": error}, status=refusal.status)
 
@@ -320,5 +320,5 @@ class KeeperServers:
             case ("POST" | "DELETE") as method, ["drain"]:
                 node.draining = method == "POST"
             case _:
-                raise Refused(404, "NOT_FOUND")
+                raise Rejected(404, "NOT_FOUND")
         return {"changed": True}

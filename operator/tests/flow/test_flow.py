@@ -68,7 +68,7 @@ class World:
             clock_ms=clock_ms,
         )
         clients = Clients(self._kube, self._keeper, applied, clock_ms)
-        executor = Executor(clients, Failpoints(failpoint, die, obeys_annotations=True))
+        executor = Executor(clients, Failpoints(failpoint, die, honor_annotations=True))
         reporter = Reporter(
             self._kube, EventRecorder(self._kube, "test", seconds), Metrics("1.0.0"), seconds
         )

@@ -17,7 +17,7 @@ class Broken(AssertionError):
     """The operator has broken a promise."""
 
 
-class Refused(Exception):
+class Rejected(Exception):
     """The node refused the request and did nothing."""
 
 
@@ -165,19 +165,19 @@ class ModelEnsemble:
         if config_index < 1:
             raise Broken("a membership call without compare-and-swap")
         if not self.leader_id or not self.has_quorum():
-            raise Refused("NO_LEADER")
+            raise Rejected("NO_LEADER")
         if config_index != self.config_index:
-            raise Refused("CONFIG_INDEX_STALE")
+            raise Rejected("CONFIG_INDEX_STALE")
         if self.before is not None:
-            raise Refused("CHANGE_IN_PROGRESS")
+            raise Rejected("CHANGE_IN_PROGRESS")
         voters = {member.id for member in members if member.votes}
         old = {member.id for member in self.members if member.votes}
         if not voters:
-            raise Refused("LAST_VOTER")
+            raise Rejected("LAST_VOTER")
         if voters != old and len(voters & self.up) < quorum(len(voters)):
-            raise Refused("QUORUM_AT_RISK")
+            raise Rejected("QUORUM_AT_RISK")
         if any(not self.caught_up(member) for member in voters - old):
-            raise Refused("NOT_CAUGHT_UP")
+            raise Rejected("NOT_CAUGHT_UP")
         self.before = (self.members, self.config_index, self.next_id)
         self.members = tuple(members)
         self.next_id += adds
@@ -187,8 +187,8 @@ class ModelEnsemble:
     def transfer(self, leaving: int, to: int) -> None:
         """Transfers leadership to `to`, if `leaving` leads and `to` has caught up."""
         if self.leader_id != leaving or self.before is not None:
-            raise Refused("NOT_LEADER")
+            raise Rejected("NOT_LEADER")
         if to not in self.up or not self.caught_up(to):
-            raise Refused("TRANSFER_REJECTED")
+            raise Rejected("TRANSFER_REJECTED")
         self.leader_id = to
         self.term += 1

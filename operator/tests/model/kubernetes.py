@@ -6,7 +6,7 @@ is a process that runs or not, and a claim holds a disk.
 
 from dataclasses import dataclass, field
 
-from tests.model.ensemble import Disk, Refused
+from tests.model.ensemble import Disk, Rejected
 
 
 @dataclass
@@ -29,7 +29,7 @@ class ModelStatefulSet:
     def touch(self, seen: str) -> None:
         """Checks the resource version and changes it."""
         if seen != str(self.version):
-            raise Refused(f"Conflict: {self.name}")
+            raise Rejected(f"Conflict: {self.name}")
         self.version += 1
         self.observed = False
 
@@ -95,7 +95,7 @@ class ModelPod:
     """It has the label by which the disruption budget counts it."""
     scheduled_ms: int = 0
     """When a node took it first."""
-    tried_since_ms: int = 0
+    runnable_since_ms: int = 0
     """Since when it could run there."""
     may_bootstrap: str = ""
     """The initial members that its container was started with; '' when it may not create an ensemble."""
@@ -215,7 +215,7 @@ class ModelKubernetes:
         """The scheduler's message. A pod that has a node keeps it while its zone exists."""
         if pod.zone in self.zones_down:
             return "the zone is down"
-        if pod.tried_since_ms:
+        if pod.runnable_since_ms:
             return ""
         if any(claim and self.has_no_class(claim) for claim in self.claims_of(pod)):
             return "unbound PersistentVolumeClaims"
@@ -231,8 +231,8 @@ class ModelKubernetes:
         for claim in self.claims_of(pod):
             if claim is not None:
                 claim.bound = True
-        if not pod.tried_since_ms:
-            pod.tried_since_ms = now_ms
+        if not pod.runnable_since_ms:
+            pod.runnable_since_ms = now_ms
         pod.scheduled_ms = pod.scheduled_ms or now_ms
         if pod.revision in self.bad_revisions:
             return
@@ -258,25 +258,25 @@ class ModelKubernetes:
         pod.ready_since_ms = 0
         pod.unready_since_ms = now_ms
         if pod.zone in self.zones_down:
-            pod.tried_since_ms = 0
-        elif pod.tried_since_ms:
-            pod.tried_since_ms = now_ms
+            pod.runnable_since_ms = 0
+        elif pod.runnable_since_ms:
+            pod.runnable_since_ms = now_ms
 
     def pod_with(self, name: str, uid: str) -> ModelPod:
         pod = self.pods.get(name)
         if pod is None or pod.uid != uid or pod.terminating:
-            raise Refused(f"NotFound or Conflict: pod {name}")
+            raise Rejected(f"NotFound or Conflict: pod {name}")
         return pod
 
     def claim_with(self, name: str, uid: str) -> ModelClaim:
         claim = self.claims.get(name)
         if claim is None or claim.uid != uid or claim.terminating:
-            raise Refused(f"NotFound or Conflict: volume {name}")
+            raise Rejected(f"NotFound or Conflict: volume {name}")
         return claim
 
     def stateful_set_with(self, name: str, seen: str) -> ModelStatefulSet:
         stateful_set = self.stateful_sets.get(name)
         if stateful_set is None:
-            raise Refused(f"NotFound: StatefulSet {name}")
+            raise Rejected(f"NotFound: StatefulSet {name}")
         stateful_set.touch(seen)
         return stateful_set

@@ -2,7 +2,7 @@
 
 from typing import TYPE_CHECKING
 
-from tests.model.ensemble import Broken, Refused
+from tests.model.ensemble import Broken, Rejected
 from tests.model.kubernetes import ModelClaim, ModelPod, why_damaged
 
 from raftkeeper_operator.decide.facts import Facts, Slot, quorum
@@ -58,7 +58,7 @@ def check_deletion(world: "World", claim: ModelClaim, *, late: bool) -> None:
         disk = whose[0] if whose else disk
     if disk.member_id in named and disk.cluster_id == ensemble.cluster_id:
         if late:
-            raise Refused("a member lives on it")
+            raise Rejected("a member lives on it")
         raise Broken(f"volume {claim.name} of member {disk.member_id} is deleted")
     # If the slot has a voter whose disk was lost, the volume may be deleted without asking a person.
     slot = claim.name.partition("-")[2]
@@ -77,11 +77,11 @@ def check_empty_deletion(world: "World", claim: ModelClaim, *, fresh: bool) -> N
     bootstrap = world.kube.bootstrap or {"open": "true", "cluster_id": ""}
     if claim.disk.member_id:
         problem = f"volume {claim.name} is discarded, and holds member {claim.disk.member_id}"
-        raise (Broken if fresh else Refused)(problem)
+        raise (Broken if fresh else Rejected)(problem)
     pod = world.kube.pods.get(claim.name.partition("-")[2])
     is_open = bootstrap["open"] == "true" or bootstrap["cluster_id"]
     if is_open or pod is None or not pod.running:
-        raise Refused("its node does not say that it is empty, and stays so")
+        raise Rejected("its node does not say that it is empty, and stays so")
 
 
 def is_damaged(world: "World", claim: ModelClaim) -> bool:

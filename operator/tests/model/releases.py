@@ -11,7 +11,7 @@ def level_of(revision: str) -> int:
     return next((level for name, level in LEVELS.items() if revision.startswith(name)), 1)
 
 
-def fits(revision: str, used: int) -> bool:
+def key_matches(revision: str, used: int) -> bool:
     """Whether its nodes can work where this level is in use. 0 means that no level is in use yet."""
     return not used or used <= level_of(revision) <= used + 1
 

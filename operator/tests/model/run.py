@@ -6,9 +6,9 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Any, TypeAlias
 
-from tests.model.ensemble import Broken, Refused
+from tests.model.ensemble import Broken, Rejected
 from tests.model.losses import whole_voters
-from tests.model.releases import fits, fitting, level_of
+from tests.model.releases import fitting, key_matches, level_of
 from tests.model.truths import check_truths
 from tests.model.world import World, want
 
@@ -25,7 +25,7 @@ Move: TypeAlias = tuple[str, int]
 
 KEY = ("ns", "x")
 
-BUDGET_REFUSED, STATEFUL_SET_REFUSED, MONITOR_REFUSED = REFUSED = (
+BUDGET_REFUSED, STATEFUL_SET_REFUSED, MONITOR_REFUSED = REJECTED = (
     "SetDisruptionBudget/",
     "CreateStatefulSet/x-d/",
     "ApplyObject/ServiceMonitor/",
@@ -111,7 +111,7 @@ class Run:
         check_truths(self.world, state, plan)
         self._act(plan, late=False, fresh=True)
         if plan.action is not None:
-            self.refusals.note(KEY, plan, Report(Result.DONE if self.acted else Result.REFUSED))
+            self.refusals.note(KEY, plan, Report(Result.DONE if self.acted else Result.REJECTED))
         if dies:
             self.refusals.forget(KEY)
         else:
@@ -143,7 +143,7 @@ class Run:
         try:
             self.world.carry_out(plan.action, late=late, fresh=fresh)
             self.acted = True
-        except Refused as refusal:
+        except Rejected as refusal:
             self.history.append(f"  refused: {refusal}")
 
     # ---- moves -----------------------------------------------------------------------------------
@@ -192,7 +192,7 @@ class Run:
             case "deafen":
                 world.deaf_ticks = number % 4
             case "refuse":
-                self._refuse(REFUSED[number % len(REFUSED)])
+                self._refuse(REJECTED[number % len(REJECTED)])
             case "full":
                 world.kube.full_zones ^= {("", *"abcd")[number % 5]}
             case "spec":
@@ -377,7 +377,7 @@ class Run:
     def can_come_up(self, revision: str) -> bool:
         """Whether pods with this revision can start."""
         wrong = self.world.kube.bad_revisions | self.world.kube.greedy_revisions
-        return revision not in wrong and fits(revision, self.world.level_in_use)
+        return revision not in wrong and key_matches(revision, self.world.level_in_use)
 
     def check_arrived(self) -> None:
         """There are exactly the wanted members with the wanted template, and no superfluous objects."""

@@ -105,10 +105,10 @@ def _see_pod(world: "World", pod: ModelPod) -> Pod:
         unready_since_ms=pod.unready_since_ms,
         terminating=pod.terminating,
         unschedulable=why if not pod.running else "",
-        start_blocker="" if pod.tried_since_ms else "it has no node yet",
+        start_blocker="" if pod.runnable_since_ms else "it has no node yet",
         scheduled_ms=pod.scheduled_ms,
-        tried_since_ms=pod.tried_since_ms,
-        trouble="ImagePullBackOff" if bad else "",
+        runnable_since_ms=pod.runnable_since_ms,
+        problem="ImagePullBackOff" if bad else "",
         zone=pod.zone,
         node=_see_node(world, pod) if pod.running and not world.deaf_ticks else None,
     )
@@ -159,5 +159,5 @@ def _see_claim(world: "World", claim: ModelClaim) -> Volume:
         owner_uids=claim.owner_uids,
         storage_class=claim.storage_class,
         unbound=not claim.bound,
-        class_trouble="there is no such class" if world.kube.has_no_class(claim) else "",
+        class_error="there is no such class" if world.kube.has_no_class(claim) else "",
     )

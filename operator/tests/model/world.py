@@ -7,7 +7,7 @@ pass. Each action is checked against the promises of the operator.
 from dataclasses import replace
 from typing import Any
 
-from tests.model.ensemble import Broken, Disk, ModelEnsemble, Refused
+from tests.model.ensemble import Broken, Disk, ModelEnsemble, Rejected
 from tests.model.kubernetes import (
     ModelClaim,
     ModelKubernetes,
@@ -23,11 +23,11 @@ from tests.model.promises import (
     check_empty_deletion,
     check_removal,
 )
-from tests.model.releases import can_meet, fits, level_of
+from tests.model.releases import can_meet, key_matches, level_of
 from tests.model.view import see
 
 from raftkeeper_operator.decide import plan as acts
-from raftkeeper_operator.decide.back_off import key_of
+from raftkeeper_operator.decide.backoff import key_of
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.version_skew import level_in_use
 from raftkeeper_operator.observe.desired_state import DesiredState, WhenScaled
@@ -148,7 +148,7 @@ class World:
     def is_whole(self, pod: ModelPod) -> bool:
         """Whether the pod's disk is complete, and its release can work with the others."""
         corruption = why_damaged(self.claim_of(pod), self.log_of(pod))
-        return not corruption and fits(pod.revision, self.level_in_use)
+        return not corruption and key_matches(pod.revision, self.level_in_use)
 
     def _obey(self, pod: ModelPod) -> None:
         """Carries out `ensemble.recovery`, as a node does before it connects to anybody."""
@@ -326,7 +326,7 @@ class World:
         `fresh`: it was decided on the current state, so it must be right.
         """
         if key_of(action).startswith(tuple(self.refuses)):
-            raise Refused("it belongs to somebody else")
+            raise Rejected("it belongs to somebody else")
         self._do(action, late=late, fresh=fresh)
         check_drains(self)
 
@@ -353,7 +353,7 @@ class World:
             case acts.EvictPod(name, uid):
                 pod = self.kube.pod_with(name, uid)
                 if pod.ready_since_ms and not self.allowed():
-                    raise Refused("TooManyRequests: the budget allows nothing")
+                    raise Rejected("TooManyRequests: the budget allows nothing")
                 self._take_down(pod, fresh=fresh)
             case acts.DeletePod(name, uid):
                 self._take_down(self.kube.pod_with(name, uid), fresh=fresh)
@@ -406,7 +406,7 @@ class World:
 
     def _check_role(self, found: dict[int, Member], member_id: int, role: str) -> None:
         if member_id not in found or found[member_id].role != role:
-            raise Refused("WRONG_ROLE")
+            raise Rejected("WRONG_ROLE")
 
     def _take_down(self, pod: ModelPod, *, fresh: bool) -> None:
         member = self.member_of(pod)
@@ -441,7 +441,7 @@ class World:
         match action:
             case acts.CreateBootstrapConfig(members, recovery):
                 if kube.bootstrap is not None:
-                    raise Refused("AlreadyExists: bootstrap")
+                    raise Rejected("AlreadyExists: bootstrap")
                 self._write_bootstrap(members, recovery=recovery)
             case acts.OpenBootstrap(members, seen):
                 self._check_bootstrap(seen)
@@ -453,7 +453,7 @@ class World:
                 self._order_recovery(action, fresh=fresh)
             case acts.CreateStatefulSet(name, zone, replicas, revision, size, log_size):
                 if name in kube.stateful_sets:
-                    raise Refused(f"AlreadyExists: {name}")
+                    raise Rejected(f"AlreadyExists: {name}")
                 uid = kube.fresh("stateful_set")
                 kube.stateful_sets[name] = ModelStatefulSet(
                     name, zone, uid, replicas, revision, size, kube.made
@@ -469,7 +469,7 @@ class World:
                 self._set_replicas(name, replicas, seen)
             case acts.SetPodTemplate(name, revision, seen):
                 if revision not in {*self.revisions.known, self.desired.revision}:
-                    raise (Refused if late else Broken)(f"template {revision} is not known")
+                    raise (Rejected if late else Broken)(f"template {revision} is not known")
                 kube.stateful_set_with(name, seen).revision = revision
                 known = tuple({*self.revisions.known, revision})
                 self._write_record(replace(self.revisions, known=known))
@@ -485,12 +485,12 @@ class World:
             case acts.RejectRevision(revision, _, seen):
                 self._check_record(seen)
                 wrong = kube.bad_revisions | kube.greedy_revisions
-                if fresh and revision not in wrong and fits(revision, self.level_in_use):
+                if fresh and revision not in wrong and key_matches(revision, self.level_in_use):
                     raise Broken(f"revision {revision} is rejected, and nothing is wrong with it")
                 self._write_record(replace(self.revisions, rejected=revision))
             case acts.SetDisruptionBudget(min_available, seen):
                 if seen != ("" if kube.budget is None else str(kube.budget_version)):
-                    raise Refused("Conflict: budget")
+                    raise Rejected("Conflict: budget")
                 kube.budget, kube.budget_version = min_available, kube.budget_version + 1
             case acts.FinishDeletion():
                 pass
@@ -499,14 +499,14 @@ class World:
 
     def _drop_stateful_set(self, name: str, uid: str) -> None:
         if name not in self.kube.stateful_sets or self.kube.stateful_sets[name].uid != uid:
-            raise Refused(f"Conflict: {name}")
+            raise Rejected(f"Conflict: {name}")
         del self.kube.stateful_sets[name]
         for claim in self.kube.claims.values():
             claim.owner_uids -= {uid}
 
     def _check_record(self, seen: str) -> None:
         if seen != self.revisions.resource_version:
-            raise Refused("Conflict: revisions")
+            raise Rejected("Conflict: revisions")
 
     def _write_record(self, record: Revisions) -> None:
         version = str(int(self.revisions.resource_version or 0) + 1)
@@ -527,7 +527,7 @@ class World:
 
     def _check_bootstrap(self, seen: str) -> None:
         if self.kube.bootstrap is None or seen != str(self.kube.bootstrap_version):
-            raise Refused("Conflict: bootstrap")
+            raise Rejected("Conflict: bootstrap")
 
     def _order_recovery(self, action: acts.StartRecovery, *, fresh: bool) -> None:
         """The checks of the effect must also hold on the current state."""
@@ -535,11 +535,11 @@ class World:
         there = {pod.uid for pod in self.kube.pods.values()}
         there |= {claim.uid for claim in self.kube.claims.values()}
         if there - {*action.pods, *action.volumes}:
-            raise Refused("something appeared since the observation")
+            raise Rejected("something appeared since the observation")
         if self.ensemble.view() is not None:
-            raise (Broken if fresh else Refused)("a recovery is ordered while somebody leads")
+            raise (Broken if fresh else Rejected)("a recovery is ordered while somebody leads")
         if not self.majority_is_gone():
-            raise (Broken if fresh else Refused)("a recovery is ordered, and a majority is there")
+            raise (Broken if fresh else Rejected)("a recovery is ordered, and a majority is there")
         if fresh and self.desired.force_quorum and not self.desired.force_quorum.survivor:
             voters = {member.id for member in self.ensemble.members if member.votes}
             asked = [pod for pod in self.kube.pods.values() if self.member_of(pod) in voters]

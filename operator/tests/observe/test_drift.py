@@ -3,7 +3,7 @@
 from copy import deepcopy
 from typing import Any
 
-from raftkeeper_operator.observe.drift import Applied, is_as_wanted, with_digest
+from raftkeeper_operator.observe.drift import Applied, is_up_to_date, with_digest
 
 DESIRED: dict[str, Any] = {
     "apiVersion": "v1",
@@ -23,25 +23,25 @@ def as_listed() -> dict[str, Any]:
 
 def test_applied_object_is_not_applied_again_by_the_next_process() -> None:
     """A new process remembers nothing. If it applied all objects again, each crash would cause events."""
-    assert is_as_wanted(DESIRED, as_listed(), Applied())
+    assert is_up_to_date(DESIRED, as_listed(), Applied())
 
 
 def test_object_that_somebody_changed_is_applied_again() -> None:
     """One of our fields has another value, or is missing."""
     changed = as_listed() | {"automountServiceAccountToken": True}
-    assert not is_as_wanted(DESIRED, changed, Applied())
+    assert not is_up_to_date(DESIRED, changed, Applied())
     stripped = as_listed()
     del stripped["metadata"]["labels"]
-    assert not is_as_wanted(DESIRED, stripped, Applied())
+    assert not is_up_to_date(DESIRED, stripped, Applied())
 
 
 def test_object_of_another_apply_is_applied_again() -> None:
     """The earlier object may have had fields that are not wanted any more."""
     other = as_listed()
     other["metadata"]["annotations"] = dict.fromkeys(other["metadata"]["annotations"], "other")
-    assert not is_as_wanted(DESIRED, other, Applied())
+    assert not is_up_to_date(DESIRED, other, Applied())
 
 
 def test_missing_object_is_applied() -> None:
     """A missing object counts as drift."""
-    assert not is_as_wanted(DESIRED, None, Applied())
+    assert not is_up_to_date(DESIRED, None, Applied())

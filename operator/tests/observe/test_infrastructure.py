@@ -10,7 +10,12 @@ from tests.fake_api.server import FakeApi
 
 from raftkeeper_operator.clients.kube import Kube
 from raftkeeper_operator.observe import infrastructure as infrastructure_module
-from raftkeeper_operator.observe.infrastructure import FRESH_S, RETRY_S, Infrastructure, read_node
+from raftkeeper_operator.observe.infrastructure import (
+    CACHE_TTL_S,
+    RETRY_S,
+    Infrastructure,
+    read_node,
+)
 
 NODES_PATH = "/api/v1/nodes"
 IMAGE = {"names": ["example.test/image@sha256:0123456789abcdef"], "sizeBytes": 1}
@@ -47,7 +52,7 @@ async def test_all_clusters_share_one_reading(api: FakeApi, kube: Kube) -> None:
     found = await asyncio.gather(*(kube_nodes.kube_nodes() for _ in range(8)))
     assert asked(api, NODES_PATH) == 1
     assert {each.zones("topology.kubernetes.io/zone")["n1"] for each in found} == {"zone-1"}
-    now[0] += FRESH_S
+    now[0] += CACHE_TTL_S
     await asyncio.gather(kube_nodes.kube_nodes(), kube_nodes.storage([]))
     assert asked(api, NODES_PATH) == 2
 

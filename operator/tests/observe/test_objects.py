@@ -7,7 +7,7 @@ from tests.manifests.clusters import make_cluster
 
 from raftkeeper_operator.clients.errors import KubeError
 from raftkeeper_operator.clients.kube import Kube
-from raftkeeper_operator.observe.drift import Applied, find_resources
+from raftkeeper_operator.observe.drift import Applied, find_drift
 from raftkeeper_operator.observe.objects import read_objects
 
 MONITORED = make_cluster({"monitoring": {"serviceMonitor": True, "prometheusRule": True}})
@@ -31,7 +31,7 @@ async def test_a_broken_kind_of_others_keeps_nobody_from_looking(
     assert set(objects.unreadable) == {"Certificate", "ServiceMonitor"}
     assert "does not answer" in objects.unreadable["Certificate"]
     assert objects.absent_kinds == frozenset()
-    wanted = {each.kind for each in find_resources(MONITORED, objects, Applied())}
+    wanted = {each.kind for each in find_drift(MONITORED, objects, Applied())}
     assert "ServiceMonitor" not in wanted
     assert {"Service", "PrometheusRule"} <= wanted
 

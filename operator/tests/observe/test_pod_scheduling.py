@@ -8,8 +8,8 @@ from raftkeeper_operator.observe.fields import milliseconds
 from raftkeeper_operator.observe.infrastructure import KubernetesNodes, read_node
 from raftkeeper_operator.observe.pod_scheduling import (
     NodeReadiness,
+    runnable_since_ms,
     start_blocker_of,
-    tried_since_ms,
     why_unschedulable,
 )
 
@@ -70,12 +70,12 @@ def test_time_counts_from_the_last_thing_that_was_missing() -> None:
         condition("PodScheduled", "True", lastTransitionTime=T1),
         condition("PodReadyToStartContainers", "True", lastTransitionTime=T2),
     )
-    assert tried_since_ms(body, UP) == milliseconds(T2)
-    assert tried_since_ms(body, {"node1": NodeReadiness(True, milliseconds(T3))}) == milliseconds(
-        T3
-    )
-    assert tried_since_ms(body, None) == milliseconds(T2)
-    assert tried_since_ms(body, {}) == 0
+    assert runnable_since_ms(body, UP) == milliseconds(T2)
+    assert runnable_since_ms(
+        body, {"node1": NodeReadiness(True, milliseconds(T3))}
+    ) == milliseconds(T3)
+    assert runnable_since_ms(body, None) == milliseconds(T2)
+    assert runnable_since_ms(body, {}) == 0
 
 
 def test_nodes_that_may_not_be_read_are_unknown() -> None:

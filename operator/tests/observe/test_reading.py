@@ -37,7 +37,7 @@ def test_a_pod_is_matched_by_its_name() -> None:
 
 
 @pytest.mark.parametrize(
-    ("status", "trouble"),
+    ("status", "problem"),
     [
         ({}, ""),
         ({"phase": "Failed", "reason": "Evicted", "message": "disk pressure"}, "disk pressure"),
@@ -72,9 +72,9 @@ def test_a_pod_is_matched_by_its_name() -> None:
         ),
     ],
 )
-def test_trouble_is_said_in_the_kubelets_words(status: dict[str, Any], trouble: str) -> None:
+def test_trouble_is_said_in_the_kubelets_words(status: dict[str, Any], problem: str) -> None:
     """A state that ends by itself, such as ContainerCreating, is no trouble."""
-    assert read_pod(pod(**status), {}, None).trouble == trouble
+    assert read_pod(pod(**status), {}, None).problem == problem
 
 
 def test_a_pod_that_no_node_takes_says_why() -> None:
@@ -172,7 +172,7 @@ def test_a_failed_growth_is_seen() -> None:
     """The text is the storage's own message."""
     body = claim()
     body["status"]["allocatedResourceStatuses"] = {"storage": "NodeResizeInfeasible"}
-    assert read_volume(body, "uid", Storage({}, None, {})).resize_trouble == "NodeResizeInfeasible"
+    assert read_volume(body, "uid", Storage({}, None, {})).resize_error == "NodeResizeInfeasible"
 
 
 def test_only_nodes_that_take_pods_make_a_zone_live() -> None:

@@ -9,7 +9,7 @@ from raftkeeper_operator.manifests.pod_template import PodTemplate, build_pod_te
 from raftkeeper_operator.manifests.supporting_objects import build_client_service
 from raftkeeper_operator.observe.stored_state import (
     client_ports_of,
-    proven_template,
+    last_good_template,
     read_revisions,
     target_template,
     templates_of,
@@ -68,12 +68,12 @@ def test_a_rejected_template_is_not_what_pods_become() -> None:
     body = kept(PLAIN, TLS, good=PLAIN.revision, rejected=TLS.revision)
     revisions = read_revisions(body, TLS)
     assert target_template(TLS, revisions, body) == PLAIN.template
-    assert proven_template(revisions, body) == PLAIN.template
+    assert last_good_template(revisions, body) == PLAIN.template
     body = kept(PLAIN, TLS, good=PLAIN.revision)
     assert target_template(TLS, read_revisions(body, TLS), body) == TLS.template
-    assert proven_template(read_revisions(body, TLS), body) == PLAIN.template
+    assert last_good_template(read_revisions(body, TLS), body) == PLAIN.template
     assert target_template(TLS, read_revisions(None, TLS), None) == TLS.template
-    assert proven_template(read_revisions(None, TLS), None) is None
+    assert last_good_template(read_revisions(None, TLS), None) is None
 
 
 def test_a_service_without_pods_follows_the_spec() -> None:

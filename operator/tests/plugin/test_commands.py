@@ -60,11 +60,11 @@ STATUS: Object = {
 
 
 class Resources:
-    """Resources in memory. `answers` are the statuses that the operator writes, one for each read."""
+    """Resources in memory. `responses` are the statuses that the operator writes, one for each read."""
 
     namespace = "default"
 
-    def __init__(self, status: Object | None = None, answers: list[Object] | None = None) -> None:
+    def __init__(self, status: Object | None = None, responses: list[Object] | None = None) -> None:
         self.clusters: dict[str, Object] = {
             "zoo": {
                 "metadata": {"name": "zoo", "generation": 3},
@@ -72,7 +72,7 @@ class Resources:
                 "status": status,
             }
         }
-        self.answers = answers or []
+        self.responses = responses or []
         self.annotated: dict[str, str] = {}
         self.created: list[tuple[str, Object]] = []
         self.backup_status: Object = {}
@@ -82,8 +82,8 @@ class Resources:
             return {"spec": {"destination": {"s3": {"bucket": "b"}}}, "status": self.backup_status}
         if name not in self.clusters:
             raise RequestFailed(f"{name} not found")
-        if self.annotated and self.answers:
-            self.clusters[name]["status"] = self.answers.pop(0)
+        if self.annotated and self.responses:
+            self.clusters[name]["status"] = self.responses.pop(0)
         return self.clusters[name]
 
     def list_all(self, plural: str) -> list[Object]:

@@ -53,7 +53,7 @@ FOREIGN_V2 = change_node(
     "x-0",
     feature_level=1,
 )
-NO_NODE_V2 = change_pod(BAD_V2, "x-2", unschedulable="no node", trouble="")
+NO_NODE_V2 = change_pod(BAD_V2, "x-2", unschedulable="no node", problem="")
 
 
 FIRST_MINUTE = change_pod(BAD_V2, "x-2", created_ms=NOW - 1, unready_since_ms=NOW - 1)
@@ -61,9 +61,9 @@ ASLEEP = replace(leaderless(well()), pods=())
 UNREACHABLE = leaderless(well())
 for pod in UNREACHABLE.pods:
     UNREACHABLE = change_pod(
-        UNREACHABLE, pod.name, node=None, silence="Secret x-admin is not there"
+        UNREACHABLE, pod.name, node=None, status_error="Secret x-admin is not there"
     )
-NO_CLASS = {"unbound": True, "class_trouble": "there is no StorageClass fst", "capacity_bytes": 0}
+NO_CLASS = {"unbound": True, "class_error": "there is no StorageClass fst", "capacity_bytes": 0}
 PENDING = replace(
     empty(), volumes=tuple(replace(v, member_id=0, **NO_CLASS) for v in well().volumes)
 )
@@ -117,7 +117,7 @@ CASES: list[tuple[str, ObservedState, str, str]] = [
     ("Upgraded", FOREIGN_V2, "False", "VersionSkew"),
     ("Upgraded", NO_NODE_V2, "False", "PodNotRunning"),
     ("Upgraded", FIRST_MINUTE, "False", "PodNotRunning"),
-    ("Upgraded", change_pod(FIRST_MINUTE, "x-2", trouble=""), "False", "RollingOut"),
+    ("Upgraded", change_pod(FIRST_MINUTE, "x-2", problem=""), "False", "RollingOut"),
     ("Upgraded", ASLEEP, "Unknown", "NoLeader"),
     (
         "Upgraded",
@@ -207,7 +207,7 @@ CASES: list[tuple[str, ObservedState, str, str]] = [
     ("StorageHealthy", want(ASLEEP, hibernate=True), "Unknown", "Hibernated"),
     (
         "StorageHealthy",
-        change_volume(well(), "data-x-1", resize_trouble="no"),
+        change_volume(well(), "data-x-1", resize_error="no"),
         "False",
         "VolumeResizeFailed",
     ),

@@ -9,7 +9,7 @@ from raftkeeper_operator.decide.rules import decide
 from raftkeeper_operator.manifests.pod_template import build_pod_template
 from raftkeeper_operator.observe.fields import Object
 from raftkeeper_operator.observe.objects import Objects
-from raftkeeper_operator.observe.observed_state import BackOff, ObservedState
+from raftkeeper_operator.observe.observed_state import Backoff, ObservedState
 from raftkeeper_operator.observe.observer import Observation
 from raftkeeper_operator.report.cluster_status import PlanResult, build_status, timestamp
 
@@ -34,7 +34,7 @@ def test_member_that_is_away_was_last_seen_when_the_leader_last_heard_of_it() ->
 
 def test_what_was_refused_is_told_beside_what_is_done() -> None:
     """People want to know both."""
-    refused = (BackOff("SetDisruptionBudget/2", "theirs"), BackOff("other", "no"))
+    refused = (Backoff("SetDisruptionBudget/2", "theirs"), Backoff("other", "no"))
     plan = status_of(replace(want(well(), replicas=5), backed_off=refused))["plan"]
     assert (plan["action"], plan["blockedBy"]) == ("ScaleStatefulSet", ["theirs", "no"])
     plan = status_of(replace(well(), budget=None, backed_off=refused))["plan"]

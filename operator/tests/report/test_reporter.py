@@ -53,7 +53,7 @@ async def test_a_spec_that_cannot_be_used_is_all_that_is_known(api: FakeApi, kub
     await office.report(well())
     before = office.body()["status"]
     assert (before["phase"], before["plan"]["reason"]) == ("Running", "Reconciled")
-    await office.reporter.report_unusable(office.body(), "spec.replicas: is no number")
+    await office.reporter.report_invalid_spec(office.body(), "spec.replicas: is no number")
     status, conditions = office.body()["status"], office.conditions()
     assert set(conditions) == set(ConditionType) - OF_BACKUPS
     assert conditions["SpecAccepted"]["status"] == "False"
@@ -71,10 +71,10 @@ async def test_a_spec_that_cannot_be_used_is_counted_and_told_once(
     """Old metrics are removed, an alert can see how long the error exists, and the status is written only once."""
     office = Office(api, kube)
     await office.report(well())
-    await office.reporter.report_unusable(office.body(), "spec.replicas: is no number")
+    await office.reporter.report_invalid_spec(office.body(), "spec.replicas: is no number")
     version = office.body()["metadata"]["resourceVersion"]
     office.now += 1800
-    await office.reporter.report_unusable(office.body(), "spec.replicas: is no number")
+    await office.reporter.report_invalid_spec(office.body(), "spec.replicas: is no number")
     assert office.body()["metadata"]["resourceVersion"] == version
     page = office.metrics.page().decode()
     assert "cluster_ready{" not in page

@@ -15,9 +15,9 @@ from raftkeeper_operator.tls.authority import (
     Issued,
     bundle,
     certificates_in,
-    fits,
     is_signed_by,
     issue,
+    key_matches,
     make_authority,
     read_certificate_info,
 )
@@ -27,7 +27,7 @@ from raftkeeper_operator.tls.rotation import (
     KEY,
     NOW,
     PREVIOUS_MAX,
-    SPREAD_MS,
+    PROPAGATION_MS,
     authority_due,
     leaf_due,
     renew_authority,
@@ -149,11 +149,11 @@ def test_what_cannot_be_used_is_made_anew(broken: dict[str, str] | str) -> None:
 
 def test_every_step_of_a_new_ca_is_trusted_by_the_step_before(tmp_path: Path) -> None:
     """A member with old files can still connect to a member with new ones."""
-    start = now_ms() - 2 * SPREAD_MS
+    start = now_ms() - 2 * PROPAGATION_MS
     ca = renew_authority({}, {}, "c", start)
     leaf = renew_leaf({}, ca, NAMES, start)
     steps = [(ca, leaf)]
-    for pause in (0, SPREAD_MS):
+    for pause in (0, PROPAGATION_MS):
         ca = renew_authority(ca, leaf, "c", start + pause)
         assert leaf_due(leaf, ca, NAMES).renew_ms == 0
         leaf = renew_leaf(leaf, ca, NAMES, start + pause)
@@ -170,24 +170,24 @@ def test_every_step_of_a_new_ca_is_trusted_by_the_step_before(tmp_path: Path) ->
 def test_the_next_ca_signs_only_after_everybody_had_time_to_trust_it() -> None:
     """The second step is due when all members have read the bundle."""
     ca = renew_authority(renew_authority({}, {}, "c", NOW_MS), {}, "c", NOW_MS + DAY_MS)
-    assert authority_due(ca).renew_ms == NOW_MS + DAY_MS + SPREAD_MS
+    assert authority_due(ca).renew_ms == NOW_MS + DAY_MS + PROPAGATION_MS
 
 
 def test_members_still_trust_each_other_when_the_ca_is_lost(tmp_path: Path) -> None:
     """The new CA signs only when all members have had time to read the bundle that contains it."""
-    start = now_ms() - 3 * SPREAD_MS
+    start = now_ms() - 3 * PROPAGATION_MS
     leaf = renew_leaf({}, renew_authority({}, {}, "c", start), NAMES, start)
-    lost = start + SPREAD_MS
+    lost = start + PROPAGATION_MS
     ca = renew_authority({}, leaf, "c", lost)
     assert leaf_due(leaf, ca, NAMES).renew_ms == 0, "the bundle is to have the new CA"
     # The operator stopped after it had written the first of the two Secrets.
-    seen = lost + SPREAD_MS // 2
+    seen = lost + PROPAGATION_MS // 2
     waiting = renew_leaf(leaf, ca, [*NAMES, "new"], seen)
     assert waiting[CERTIFICATE] == leaf[CERTIFICATE]
     due = leaf_due(waiting, ca, [*NAMES, "new"])
-    assert (due.renew_ms, due.covers_all) == (seen + SPREAD_MS, True)
-    assert renew_leaf(waiting, ca, NAMES, seen + SPREAD_MS - 1) == waiting
-    signed = renew_leaf(waiting, ca, NAMES, seen + SPREAD_MS)
+    assert (due.renew_ms, due.covers_all) == (seen + PROPAGATION_MS, True)
+    assert renew_leaf(waiting, ca, NAMES, seen + PROPAGATION_MS - 1) == waiting
+    signed = renew_leaf(waiting, ca, NAMES, seen + PROPAGATION_MS)
     assert is_signed_by(signed[CERTIFICATE], ca[CERTIFICATE])
     assert leaf_due(signed, ca, NAMES).renew_ms > now_ms()
     name = "c-members.ns.svc"
@@ -232,6 +232,6 @@ def test_garbage_is_named() -> None:
     with pytest.raises(BadCertificate, match="no certificate"):
         read_certificate_info(ca.key)
     with pytest.raises(BadCertificate, match="no private key"):
-        fits(ca.certificate, ca.certificate)
+        key_matches(ca.certificate, ca.certificate)
     assert not is_signed_by(ca.certificate, "x")
     assert not is_signed_by(Issued("", "").certificate, ca.certificate)

@@ -36,12 +36,12 @@ class Clients:
 class ActionContext:
     """The observation on which an action was decided, and the clients to execute it with."""
 
-    seen: Observation
+    observation: Observation
     clients: Clients
 
     @property
     def namespace(self) -> str:
-        return self.seen.cluster.namespace
+        return self.observation.cluster.namespace
 
 
 async def get_owned(context: ActionContext, resource: Resource, name: str) -> Object | None:
@@ -52,7 +52,7 @@ async def get_owned(context: ActionContext, resource: Resource, name: str) -> Ob
         NameConflict: The object has an unrelated owner.
     """
     found = await context.clients.kube.get(resource, context.namespace, name)
-    cluster = context.seen.cluster
+    cluster = context.observation.cluster
     if found is None or is_owned(found, cluster.uid):
         return found
     conflict = f"{resource.kind} {name} exists and does not belong to this cluster"

@@ -44,7 +44,7 @@ class BackupContext:
     """Inputs shared by the backup action handlers."""
 
     kube: Kube
-    seen: Observation
+    observation: Observation
     observed: ObservedBackups
     backups: Bodies
     schedules: Bodies
@@ -72,14 +72,14 @@ async def act_on_backup(context: BackupContext, action: BackupAction) -> None:
             await _create(context, action)
         case DeleteBackupFile():
             spec = _spec_of(context, action.backup)
-            cluster = context.seen.cluster
+            cluster = context.observation.cluster
             await context.kube.create(
                 build_removal_job(
-                    cluster, context.seen.working_template, action.backup, action.uid, spec
+                    cluster, context.observation.working_template, action.backup, action.uid, spec
                 )
             )
         case DeleteBackup():
-            namespace = context.seen.cluster.namespace
+            namespace = context.observation.cluster.namespace
             await context.kube.delete(BACKUPS, namespace, action.backup, uid=action.uid)
 
 
@@ -88,11 +88,11 @@ def _spec_of(context: BackupContext, name: str) -> Any:
 
 
 async def _start(context: BackupContext, action: StartBackup) -> None:
-    pods = tuple(sorted(pod.name for pod in context.seen.state.pods if pod.node is not None))
+    pods = tuple(sorted(pod.name for pod in context.observation.state.pods if pod.node is not None))
     spec = _spec_of(context, action.backup)
     job = build_backup_job(
-        context.seen.cluster,
-        context.seen.working_template,
+        context.observation.cluster,
+        context.observation.working_template,
         action.backup,
         action.uid,
         spec,
@@ -148,10 +148,10 @@ async def _create(context: BackupContext, action: CreateBackup) -> None:
         "kind": BACKUPS.kind,
         "metadata": {
             "name": action.backup,
-            "namespace": context.seen.cluster.namespace,
+            "namespace": context.observation.cluster.namespace,
             "labels": {
                 labels.SCHEDULE: action.schedule[:63],
-                labels.CLUSTER: context.seen.cluster.name,
+                labels.CLUSTER: context.observation.cluster.name,
             },
         },
         "spec": {key: spec[key] for key in ("cluster", "destination", "timeout")},

@@ -20,7 +20,7 @@ from raftkeeper_operator.manifests.bootstrap_config import (
     build_recovery_config,
 )
 from raftkeeper_operator.observe.fields import Object, label, name_of, uid_of
-from raftkeeper_operator.observe.members import ask_members
+from raftkeeper_operator.observe.members import query_members
 from raftkeeper_operator.observe.observed_state import RecoveryOrder
 from raftkeeper_operator.observe.volume_claims import is_member_claim
 
@@ -29,7 +29,7 @@ async def create_bootstrap_config(context: ActionContext, action: CreateBootstra
     """Create the bootstrap ConfigMap. Raise Conflict if it already exists."""
     now_ms = context.clients.clock_ms()
     config_map = build_bootstrap_config(
-        context.seen.cluster, action.members, now_ms, action.recovery
+        context.observation.cluster, action.members, now_ms, action.recovery
     )
     await create_owned(context, config_map)
 
@@ -37,7 +37,7 @@ async def create_bootstrap_config(context: ActionContext, action: CreateBootstra
 async def open_bootstrap(context: ActionContext, action: OpenBootstrap) -> None:
     """Open the bootstrap for the given initial members."""
     config_map = build_bootstrap_config(
-        context.seen.cluster, action.members, context.clients.clock_ms()
+        context.observation.cluster, action.members, context.clients.clock_ms()
     )
     await _replace(context, config_map, action.resource_version)
 
@@ -45,7 +45,7 @@ async def open_bootstrap(context: ActionContext, action: OpenBootstrap) -> None:
 async def close_bootstrap(context: ActionContext, action: CloseBootstrap) -> None:
     """Close the bootstrap."""
     config_map = build_closed_bootstrap_config(
-        context.seen.cluster, action.cluster_id, action.recovery
+        context.observation.cluster, action.cluster_id, action.recovery
     )
     await _replace(context, config_map, action.resource_version)
 
@@ -56,14 +56,14 @@ async def start_recovery(context: ActionContext, action: StartRecovery) -> None:
     await _check_majority_is_lost(context)
     order = RecoveryOrder(action.epoch, action.survivor)
     config_map = build_recovery_config(
-        context.seen.cluster, action.cluster_id, order.text, action.pods
+        context.observation.cluster, action.cluster_id, order.text, action.pods
     )
     await _replace(context, config_map, action.resource_version)
 
 
 async def _check_no_new_objects(context: ActionContext, action: StartRecovery) -> None:
     """Fail if a pod or volume appeared after the observation, since it may hold data presumed lost."""
-    selector = f"{labels.CLUSTER}={context.seen.cluster.name}"
+    selector = f"{labels.CLUSTER}={context.observation.cluster.name}"
     kube, namespace = context.clients.kube, context.namespace
     pods = await kube.list_objects(PODS, namespace, labels=selector)
     claims = await kube.list_objects(VOLUME_CLAIMS, namespace, labels=selector)
@@ -75,10 +75,10 @@ async def _check_no_new_objects(context: ActionContext, action: StartRecovery) -
 
 
 async def _check_majority_is_lost(context: ActionContext) -> None:
-    access, state = context.seen.access, context.seen.state
+    access, state = context.observation.access, context.observation.state
     if access is None:
         raise PreconditionFailed("cannot query the members to check for a leader")
-    responses = await ask_members(context.clients.keeper, access, context.seen.endpoints)
+    responses = await query_members(context.clients.keeper, access, context.observation.endpoints)
     pods = tuple(replace(pod, node=responses.nodes.get(pod.name)) for pod in state.pods)
     facts = Facts(replace(state, pods=pods, ensemble=responses.ensemble))
     if facts.state.ensemble is not None:

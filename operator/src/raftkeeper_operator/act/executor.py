@@ -40,7 +40,7 @@ class Result(Enum):
     DONE = "done"
     STALE = "stale"
     """Not executed, because the state changed after the observation. Reconcile again immediately."""
-    REFUSED = "rejected"
+    REJECTED = "rejected"
     """Not executed, and cannot succeed yet. The message gives the reason."""
     FAILED = "failed"
     """The outcome is unknown until the next observation."""
@@ -125,32 +125,32 @@ class Executor:
         self._clients = clients
         self._failpoints = failpoints
 
-    async def act(self, seen: Observation, action: Action) -> Report:
+    async def act(self, observation: Observation, action: Action) -> Report:
         """Execute an action, reporting API and admin API errors in the result instead of raising them."""
         name = type(action).__name__
-        failpoint = annotation(seen.body, ANNOTATION)
+        failpoint = annotation(observation.body, ANNOTATION)
         self._failpoints.check("before", name, failpoint)
-        report = await self._execute(seen, action)
+        report = await self._execute(observation, action)
         self._failpoints.check("after", name, failpoint)
         log.info(
             "reconcile.action_executed",
-            namespace=seen.cluster.namespace,
-            cluster=seen.cluster.name,
+            namespace=observation.cluster.namespace,
+            cluster=observation.cluster.name,
             action=repr(action),
             result=report.result.value,
             message=report.message,
         )
         return report
 
-    async def _execute(self, seen: Observation, action: Action) -> Report:
+    async def _execute(self, observation: Observation, action: Action) -> Report:
         try:
-            await EFFECTS[type(action)](ActionContext(seen, self._clients), action)
+            await EFFECTS[type(action)](ActionContext(observation, self._clients), action)
         except NameConflict as error:
-            return Report(Result.REFUSED, str(error), foreign=True)
+            return Report(Result.REJECTED, str(error), foreign=True)
         except (PreconditionFailed, Conflict, NotFound) as error:
             return Report(Result.STALE, str(error))
         except TooManyRequests as error:
-            return Report(Result.REFUSED, str(error))
+            return Report(Result.REJECTED, str(error))
         except KubeError as error:
             return Report(Result.FAILED, str(error))
         except KeeperError as error:
@@ -163,5 +163,5 @@ def _classify(error: KeeperError) -> Report:
     if error.code in STALE_CODES:
         return Report(Result.STALE, message)
     if error.code in WAIT_CODES:
-        return Report(Result.REFUSED, message)
+        return Report(Result.REJECTED, message)
     return Report(Result.FAILED, message)

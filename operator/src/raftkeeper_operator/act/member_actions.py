@@ -85,16 +85,16 @@ async def undrain(context: ActionContext, action: UndrainMember) -> None:
 
 
 def _leader(context: ActionContext) -> tuple[KeeperAccess, str]:
-    access, pod = context.seen.access, context.seen.answers.leader_pod
-    endpoint = context.seen.endpoints.get(pod, "")
+    access, pod = context.observation.access, context.observation.responses.leader_pod
+    endpoint = context.observation.endpoints.get(pod, "")
     if access is None or not endpoint:
         raise PreconditionFailed("there is no leader")
     return access, endpoint
 
 
 def _pod(context: ActionContext, pod: str, uid: str) -> tuple[KeeperAccess, str]:
-    access, endpoint = context.seen.access, context.seen.endpoints.get(pod, "")
-    observed = context.seen.state.pod(pod)
+    access, endpoint = context.observation.access, context.observation.endpoints.get(pod, "")
+    observed = context.observation.state.pod(pod)
     if access is None or not endpoint or observed is None or observed.uid != uid:
         raise PreconditionFailed(f"the admin API of {pod} is unavailable")
     return access, endpoint
@@ -105,6 +105,6 @@ def _change(context: ActionContext, action: Action, config_index: int) -> Change
 
 
 def _operation_id(context: ActionContext, action: Action) -> str:
-    body = context.seen.body
+    body = context.observation.body
     generation = int(part(body, "metadata", "generation") or 0)
     return operation_id(uid_of(body), generation, action)

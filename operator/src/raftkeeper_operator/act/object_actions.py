@@ -25,10 +25,10 @@ async def apply_object(context: ActionContext, action: ApplyObject) -> None:
     resource = resource_of(action.kind)
     if action.unwanted:
         await _remove(context, resource, action.name)
-    elif (resource, action.name) == (SECRETS, context.seen.cluster.names.admin_secret):
+    elif (resource, action.name) == (SECRETS, context.observation.cluster.names.admin_secret):
         await _ensure_admin_secret(context)
     else:
-        for desired in find_wanted(context.seen.cluster, context.seen.objects):
+        for desired in find_wanted(context.observation.cluster, context.observation.objects):
             if (desired["kind"], name_of(desired)) == (action.kind, action.name):
                 await apply_owned(context, desired)
                 return
@@ -44,7 +44,7 @@ async def apply_owned(context: ActionContext, desired: Object) -> None:
 
 async def set_budget(context: ActionContext, action: SetDisruptionBudget) -> None:
     """Apply or delete the PodDisruptionBudget, provided that it is unchanged since the observation."""
-    cluster, version = context.seen.cluster, action.resource_version
+    cluster, version = context.observation.cluster, action.resource_version
     name = cluster.names.disruption_budget
     if action.min_available is None:
         await _remove(context, BUDGETS, name, version)
@@ -59,7 +59,7 @@ async def set_budget(context: ActionContext, action: SetDisruptionBudget) -> Non
 
 async def renew_certificate(context: ActionContext, action: RenewCertificate) -> None:
     """Advance the rotation of the CA or the members' certificate by one step, based on the current Secrets."""
-    cluster, kube = context.seen.cluster, context.clients.kube
+    cluster, kube = context.observation.cluster, context.clients.kube
     names, now_ms = cluster.names, context.clients.clock_ms()
     authority_now = await get_owned(context, SECRETS, names.ca_secret)
     authority = decode(authority_now)
@@ -88,7 +88,7 @@ async def renew_certificate(context: ActionContext, action: RenewCertificate) ->
 
 async def _ensure_admin_secret(context: ActionContext) -> None:
     """Generate the admin token and the peer secret if they are missing, keeping existing values."""
-    cluster, kube = context.seen.cluster, context.clients.kube
+    cluster, kube = context.observation.cluster, context.clients.kube
     before = await get_owned(context, SECRETS, cluster.names.admin_secret)
     data = {key: randomness.token_urlsafe(SECRET_BYTES) for key in missing_secrets(before)}
     desired = build_admin_secret(cluster, decode(before) | data)
@@ -102,5 +102,5 @@ async def _ensure_admin_secret(context: ActionContext) -> None:
 async def _remove(context: ActionContext, resource: Resource, name: str, version: str = "") -> None:
     kube = context.clients.kube
     found = await kube.get(resource, context.namespace, name)
-    if found is not None and is_owned(found, context.seen.cluster.uid):
+    if found is not None and is_owned(found, context.observation.cluster.uid):
         await kube.delete(resource, context.namespace, name, uid=uid_of(found), version=version)

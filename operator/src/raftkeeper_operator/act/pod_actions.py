@@ -16,7 +16,7 @@ from raftkeeper_operator.decide.plan import (
 )
 from raftkeeper_operator.observe.ensemble import Ensemble
 from raftkeeper_operator.observe.fields import Object, label, ordinal_of, part, uid_of
-from raftkeeper_operator.observe.members import ask_members
+from raftkeeper_operator.observe.members import query_members
 from raftkeeper_operator.observe.stored_state import read_bootstrap_config
 from raftkeeper_operator.observe.volume_claims import is_unbound, stateful_set_owners
 
@@ -33,7 +33,7 @@ async def delete_pod(context: ActionContext, action: DeletePod) -> None:
 
 async def retire_volume(context: ActionContext, action: RetireVolume) -> None:
     """Mark a claim as retired with a label and timestamps."""
-    retention = context.seen.cluster.spec.storage.retention
+    retention = context.observation.cluster.spec.storage.retention
     now_s = context.clients.clock_ms() // 1000
     annotations = {labels.RETIRED_AT: str(now_s)}
     if retention.when_scaled == "Quarantine":
@@ -53,7 +53,7 @@ async def adopt_volume(context: ActionContext, action: AdoptVolume) -> None:
         action.volume,
         action.uid,
         {
-            "labels": {labels.CLUSTER_UID: context.seen.cluster.uid, labels.RETIRED: None},
+            "labels": {labels.CLUSTER_UID: context.observation.cluster.uid, labels.RETIRED: None},
             "annotations": {labels.RETIRED_AT: None, labels.DELETE_AFTER: None},
         },
     )
@@ -87,7 +87,7 @@ async def delete_volume(context: ActionContext, action: DeleteVolume) -> None:
     The check is skipped when the whole cluster is being deleted.
     """
     claim = await _claim(context, action.volume, action.uid)
-    if not context.seen.state.deleting:
+    if not context.observation.state.deleting:
         _check_not_in_use(claim, await _membership(context))
     await context.clients.kube.delete(
         VOLUME_CLAIMS,
@@ -114,14 +114,19 @@ async def delete_empty_volume(context: ActionContext, action: DeleteEmptyVolume)
 
 async def _check_disk_is_empty(context: ActionContext, pod: str) -> None:
     """Fail unless the bootstrap is provisionally closed and the pod's node is still waiting to be added."""
-    names = context.seen.cluster.names
+    names = context.observation.cluster.names
     bootstrap = read_bootstrap_config(
         await context.clients.kube.get(CONFIG_MAPS, context.namespace, names.bootstrap_config)
     )
-    if bootstrap is None or bootstrap.open or bootstrap.cluster_id or context.seen.access is None:
+    if (
+        bootstrap is None
+        or bootstrap.open
+        or bootstrap.cluster_id
+        or context.observation.access is None
+    ):
         raise PreconditionFailed(f"{pod} may have joined an ensemble since it was observed")
-    responses = await ask_members(
-        context.clients.keeper, context.seen.access, context.seen.endpoints
+    responses = await query_members(
+        context.clients.keeper, context.observation.access, context.observation.endpoints
     )
     node = responses.nodes.get(pod)
     if node is None or node.state != "waiting" or node.member_id or responses.ensemble is not None:
@@ -129,11 +134,13 @@ async def _check_disk_is_empty(context: ActionContext, pod: str) -> None:
 
 
 async def _membership(context: ActionContext) -> Ensemble:
-    access = context.seen.access
+    access = context.observation.access
     if access is None:
         raise PreconditionFailed("cannot query the members to check whether the volume is in use")
     try:
-        responses = await ask_members(context.clients.keeper, access, context.seen.endpoints)
+        responses = await query_members(
+            context.clients.keeper, access, context.observation.endpoints
+        )
     except KeeperError as error:
         raise PreconditionFailed(
             f"cannot query the members to check whether the volume is in use: {error}"

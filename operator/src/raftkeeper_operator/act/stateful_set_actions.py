@@ -48,7 +48,7 @@ async def create_stateful_set(context: ActionContext, action: CreateStatefulSet)
     """Create a StatefulSet. Raise Conflict if it already exists."""
     template = await _ensure_template_recorded(context, action.revision)
     manifest = build_stateful_set(
-        context.seen.cluster,
+        context.observation.cluster,
         action.zone or None,
         replicas=action.replicas,
         template=template,
@@ -61,7 +61,7 @@ async def create_stateful_set(context: ActionContext, action: CreateStatefulSet)
 
 async def update_stateful_set(context: ActionContext, action: UpdateStatefulSet) -> None:
     """Update everything except the replica count, the claim templates and the pod template's revision."""
-    observed = context.seen.state.stateful_set(action.stateful_set)
+    observed = context.observation.state.stateful_set(action.stateful_set)
     if observed is None:
         raise PreconditionFailed(f"StatefulSet {action.stateful_set} does not exist")
     template = await _ensure_template_recorded(context, observed.revision)
@@ -69,7 +69,11 @@ async def update_stateful_set(context: ActionContext, action: UpdateStatefulSet)
     def change(body: Object) -> None:
         zone = zone_of_label(label(body, labels.ZONE))
         wanted = build_stateful_set(
-            context.seen.cluster, zone, replicas=0, template=template, revision=observed.revision
+            context.observation.cluster,
+            zone,
+            replicas=0,
+            template=template,
+            revision=observed.revision,
         )
         for kind in ("labels", "annotations"):
             desired = wanted["metadata"].get(kind) or {}
@@ -106,7 +110,7 @@ async def set_template(context: ActionContext, action: SetPodTemplate) -> None:
 
     def change(body: Object) -> None:
         zone = zone_of_label(label(body, labels.ZONE))
-        manifest = for_stateful_set(context.seen.cluster, template, action.revision, zone)
+        manifest = for_stateful_set(context.observation.cluster, template, action.revision, zone)
         body["spec"]["template"] = manifest
 
     await _change(context, action.stateful_set, action.resource_version, change)
@@ -136,7 +140,7 @@ async def delete_stateful_set(context: ActionContext, action: DeleteStatefulSet)
 
 async def record_good_revision(context: ActionContext, action: RecordGoodRevision) -> None:
     """Record the good and rejected revisions, and prune all other templates except the desired one."""
-    wanted = context.seen.template
+    wanted = context.observation.template
     kept = {action.revision, action.rejected, wanted.revision}
 
     def change(data: dict[str, str]) -> None:
@@ -182,9 +186,9 @@ async def _ensure_template_recorded(context: ActionContext, revision: str) -> Ob
     kept = templates_of(await _revisions(context))
     if revision in kept:
         return kept[revision]
-    if revision != context.seen.template.revision:
+    if revision != context.observation.template.revision:
         raise PreconditionFailed(f"the template of revision {revision} was not recorded")
-    template = context.seen.template.template
+    template = context.observation.template.template
 
     def change(data: dict[str, str]) -> None:
         data[TEMPLATE_PREFIX + revision] = _as_text(template)
@@ -198,14 +202,14 @@ def _as_text(template: Object) -> str:
 
 
 async def _revisions(context: ActionContext) -> Object | None:
-    return await get_owned(context, CONFIG_MAPS, context.seen.cluster.names.revisions_config)
+    return await get_owned(context, CONFIG_MAPS, context.observation.cluster.names.revisions_config)
 
 
 async def _record(
     context: ActionContext, change: Callable[[dict[str, str]], None], version: str | None = None
 ) -> None:
     """Update the revisions ConfigMap, conditional on `version` unless that is None."""
-    cluster, kube = context.seen.cluster, context.clients.kube
+    cluster, kube = context.observation.cluster, context.clients.kube
     body = await _revisions(context)
     if version is not None and version_of(body or {}) != version:
         raise PreconditionFailed("the revisions ConfigMap has changed since the decision")

@@ -18,7 +18,7 @@ from raftkeeper_operator.observe.backup_reader import read_backups
 from raftkeeper_operator.observe.fields import name_of, part
 from raftkeeper_operator.observe.observed_backups import ObservedBackups
 from raftkeeper_operator.observe.observer import Observation
-from raftkeeper_operator.report.backup_status import judge_waiting, schedule_report
+from raftkeeper_operator.report.backup_status import pending_backup_report, schedule_report
 
 log = structlog.get_logger(__name__)
 
@@ -27,25 +27,25 @@ RUNNING_S = 5.0
 """Polling interval while a Job is running, in case its completion event is missed."""
 
 
-async def reconcile_backups(kube: Kube, seen: Observation) -> tuple[Observation, float]:
+async def reconcile_backups(kube: Kube, observation: Observation) -> tuple[Observation, float]:
     """Execute all due backup actions.
 
     Returns:
         The observation with its backups filled in, and the number of seconds until the next action
         is due.
     """
-    if seen.state.deleting or seen.state.desired.paused:
-        return seen, NOTHING_DUE_S
+    if observation.state.deleting or observation.state.desired.paused:
+        return observation, NOTHING_DUE_S
     try:
-        observed, backups, schedules = await read_backups(kube, seen)
-        context = BackupContext(kube, seen, observed, backups, schedules)
+        observed, backups, schedules = await read_backups(kube, observation)
+        context = BackupContext(kube, observation, observed, backups, schedules)
         acted = await _act(context)
         if not acted:
             await _report(context)
     except KubeError as error:
-        log.warning("backups.failed", cluster=seen.cluster.name, error=str(error))
-        return seen, RUNNING_S
-    return replace(seen, backups=observed), 0.0 if acted else _seconds_until_due(observed)
+        log.warning("backups.failed", cluster=observation.cluster.name, error=str(error))
+        return observation, RUNNING_S
+    return replace(observation, backups=observed), 0.0 if acted else _seconds_until_due(observed)
 
 
 async def _act(context: BackupContext) -> bool:
@@ -57,7 +57,9 @@ async def _act(context: BackupContext) -> bool:
             log.info("backups.stale", action=repr(action), error=str(error))
         else:
             log.info(
-                "backups.action_executed", cluster=context.seen.cluster.name, action=repr(action)
+                "backups.action_executed",
+                cluster=context.observation.cluster.name,
+                action=repr(action),
             )
     if actions:
         await _report_schedules(context)
@@ -68,7 +70,7 @@ async def _report(context: BackupContext) -> None:
     observed = context.observed
     for backup in observed.backups:
         body = context.backups[backup.name]
-        if backup.phase in {"", "Pending"} and (found := judge_waiting(observed)):
+        if backup.phase in {"", "Pending"} and (found := pending_backup_report(observed)):
             status, verdict = found
             await put_status(context.kube, BACKUPS, body, status, verdict, now_ms=observed.now_ms)
     await _report_schedules(context)
@@ -94,7 +96,7 @@ def _seconds_until_due(observed: ObservedBackups) -> float:
     return min(NOTHING_DUE_S, max(1.0, (soonest - observed.now_ms) / 1000))
 
 
-async def explain_orphans(kube: Kube, namespaces: tuple[str, ...], clusters: set[Key]) -> None:
+async def report_orphans(kube: Kube, namespaces: tuple[str, ...], clusters: set[Key]) -> None:
     """Set ClusterNotFound on backups and schedules whose cluster does not exist."""
     now_ms = time.time_ns() // 1_000_000
     for resource, kind in ((BACKUPS, "Complete"), (SCHEDULES, "Scheduled")):

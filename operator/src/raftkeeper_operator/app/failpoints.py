@@ -28,7 +28,7 @@ class Failpoints:
         global_failpoint: str = "",
         die: Callable[[], None] | None = None,
         *,
-        obeys_annotations: bool = False,
+        honor_annotations: bool = False,
     ) -> None:
         if global_failpoint and not _FORM.fullmatch(global_failpoint):
             raise ValueError(
@@ -36,7 +36,7 @@ class Failpoints:
                 "after:PromoteLearner or before:*#3"
             )
         self._global_failpoint = global_failpoint
-        self._obeys_annotations = obeys_annotations
+        self._obeys_annotations = honor_annotations
         self._die = die if die is not None else _exit
         self._counts: dict[tuple[str, str], int] = {}
 

@@ -15,9 +15,9 @@ import structlog
 
 from raftkeeper_operator.act.executor import Report, Result
 from raftkeeper_operator.app.health import Key
-from raftkeeper_operator.decide.back_off import key_of
+from raftkeeper_operator.decide.backoff import key_of
 from raftkeeper_operator.decide.plan import Plan
-from raftkeeper_operator.observe.observed_state import BackOff
+from raftkeeper_operator.observe.observed_state import Backoff
 
 log = structlog.get_logger(__name__)
 
@@ -27,12 +27,12 @@ REPEAT_FIRST_S = 1.0
 REPEAT_MAX_S = 30.0
 """Upper bound of the exponential delay between further repeats."""
 
-TRIES = 5
+ATTEMPTS_MAX = 5
 """Failures before an action enters backoff. Enough to outlast a conflict or a busy member."""
-UNDONE_TRIES = 8
+REVERTS_MAX = 8
 """Consecutive successes of the same action after which it is assumed to be reverted externally."""
-BACK_OFF_FIRST_S = 30.0
-BACK_OFF_MAX_S = 120.0
+BACKOFF_FIRST_S = 30.0
+BACKOFF_MAX_S = 120.0
 """Upper bound of the exponential backoff. Kept short, because the cause may clear without an event."""
 FORGET_S = 600.0
 """Age after which a failure is no longer counted."""
@@ -46,9 +46,9 @@ class _Failures:
 
     count: int = 0
     failed_at: float = 0.0
-    back_off_s: float = 0.0
+    backoff_s: float = 0.0
     until: float = 0.0
-    back_off: BackOff | None = None
+    backoff: Backoff | None = None
 
 
 @dataclass
@@ -68,7 +68,7 @@ class FailureTracker:
         self._clock = clock
         self._clusters: dict[Key, _Cluster] = {}
 
-    def of(self, key: Key, generation: int) -> tuple[BackOff, ...]:
+    def of(self, key: Key, generation: int) -> tuple[Backoff, ...]:
         """Return the actions currently in backoff. A spec change clears all backoffs."""
         cluster = self._clusters.setdefault(key, _Cluster())
         if cluster.generation != generation:
@@ -76,9 +76,9 @@ class FailureTracker:
             cluster.failures.clear()
         now = self._clock()
         return tuple(
-            failures.back_off
+            failures.backoff
             for failures in cluster.failures.values()
-            if failures.back_off and now < failures.until
+            if failures.backoff and now < failures.until
         )
 
     def forget(self, key: Key) -> None:
@@ -95,7 +95,7 @@ class FailureTracker:
         is_done = report.result is Result.DONE
         cluster.in_a_row += 1
         cluster.done_in_a_row = cluster.done_in_a_row + 1 if is_done else 0
-        is_undone = cluster.done_in_a_row >= UNDONE_TRIES
+        is_undone = cluster.done_in_a_row >= REVERTS_MAX
         if is_done and not is_undone:
             cluster.failures.pop(name, None)
         else:
@@ -113,23 +113,23 @@ class FailureTracker:
         found.count, found.failed_at = found.count + 1, now
         if len(cluster.failures) > FAILURES_MAX:
             del cluster.failures[next(iter(cluster.failures))]
-        if found.count < TRIES and not is_undone:
+        if found.count < ATTEMPTS_MAX and not is_undone:
             return
         message = report.message or "the action keeps failing"
         if is_undone:
             message = (
                 f"applied {cluster.done_in_a_row} times in a row, but reverted externally each time"
             )
-        found.back_off_s = min(BACK_OFF_MAX_S, found.back_off_s * 2 or BACK_OFF_FIRST_S)
-        found.until = now + found.back_off_s
-        found.back_off = BackOff(name, message, foreign=report.foreign)
+        found.backoff_s = min(BACKOFF_MAX_S, found.backoff_s * 2 or BACKOFF_FIRST_S)
+        found.until = now + found.backoff_s
+        found.backoff = Backoff(name, message, foreign=report.foreign)
         log.warning(
             "reconcile.backed_off",
             namespace=key[0],
             cluster=key[1],
             action=name,
             error=message,
-            next=f"retrying in {found.back_off_s:g}s; other actions continue",
+            next=f"retrying in {found.backoff_s:g}s; other actions continue",
         )
 
 

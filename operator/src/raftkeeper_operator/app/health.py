@@ -17,9 +17,9 @@ from typing import Any, TypeAlias
 Key: TypeAlias = tuple[str, str]
 """A cluster's (namespace, name)."""
 
-LOOP_SILENCE_S = 30.0
+LOOP_STALL_S = 30.0
 """Time without a heartbeat after which the event loop is considered deadlocked."""
-STEP_S = 300.0
+RECONCILE_HUNG_S = 300.0
 """Time after which a reconcile is considered hung. Exceeds the sum of all request timeouts."""
 WITHOUT_TASK_S = 180.0
 """Time that a listed cluster may go without a task. Normally a watch event starts one immediately."""
@@ -57,12 +57,12 @@ class Progress:
             self._with_task.discard(key)
             self._steps.pop(key, None)
 
-    def step_started(self, key: Key) -> None:
+    def reconcile_started(self, key: Key) -> None:
         """Record that a reconcile has started."""
         with self._lock:
             self._steps[key] = self._clock()
 
-    def step_ended(self, key: Key) -> None:
+    def reconcile_ended(self, key: Key) -> None:
         """Record that a reconcile has ended, successfully or not."""
         with self._lock:
             self._steps.pop(key, None)
@@ -75,14 +75,14 @@ class Progress:
                 key: self._without_task.get(key, now) for key in keys - self._with_task
             }
 
-    def why_dead(self) -> str:
+    def unhealthy_reason(self) -> str:
         """Return why the operator is unhealthy, or '' if it is healthy."""
         with self._lock:
             now = self._clock()
-            if self._beat is not None and now - self._beat > LOOP_SILENCE_S:
+            if self._beat is not None and now - self._beat > LOOP_STALL_S:
                 return f"the event loop has been stalled for {now - self._beat:.0f}s"
             for (namespace, name), since in self._steps.items():
-                if now - since > STEP_S:
+                if now - since > RECONCILE_HUNG_S:
                     return f"the reconcile of {namespace}/{name} has been running for {now - since:.0f}s"
             for (namespace, name), since in self._without_task.items():
                 if now - since > WITHOUT_TASK_S:
@@ -166,7 +166,7 @@ def _respond(
 ) -> tuple[HTTPStatus, bytes]:
     match path.partition("?")[0]:
         case "/health/live" | "/health/ready":
-            if why := progress.why_dead():
+            if why := progress.unhealthy_reason():
                 return HTTPStatus.SERVICE_UNAVAILABLE, f"{why}\n".encode()
             return HTTPStatus.OK, b"ok\n"
         case "/metrics":

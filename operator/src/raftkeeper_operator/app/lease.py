@@ -27,7 +27,7 @@ log = structlog.get_logger(__name__)
 
 DURATION_S = 15.0
 """Time without a renewal after which another replica may take over."""
-GIVE_UP_S = 8.0
+RENEW_DEADLINE_S = 8.0
 """Time without a successful renewal after which the process exits.
 
 Adding the longest possible attempt (one retry interval and two timed-out calls) still stays below
@@ -122,7 +122,7 @@ class Lease:
     def _renew_until_lost(self) -> None:
         while not self._stop.wait(RETRY_S):
             outcome = self._try()
-            late = self._clock() - self._renewed_at > GIVE_UP_S
+            late = self._clock() - self._renewed_at > RENEW_DEADLINE_S
             if outcome is _Outcome.TAKEN or (outcome is _Outcome.UNKNOWN and late):
                 return
 

@@ -2,7 +2,7 @@
 
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram, generate_latest
 
-STEP_BUCKETS_S = (0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0)
+RECONCILE_BUCKETS_S = (0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0)
 
 
 class Metrics:
@@ -34,7 +34,7 @@ class Metrics:
         self.reconcile_seconds = Histogram(
             f"{prefix}reconcile_duration_seconds",
             "Duration of reconciles.",
-            buckets=STEP_BUCKETS_S,
+            buckets=RECONCILE_BUCKETS_S,
             registry=registry,
         )
         self.actions = Counter(

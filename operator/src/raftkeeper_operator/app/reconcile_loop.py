@@ -18,9 +18,9 @@ from raftkeeper_operator.app.wakeups import Wakeups
 
 log = structlog.get_logger(__name__)
 
-RECONCILES_AT_ONCE = 8
+CONCURRENT_RECONCILES_MAX = 8
 """Maximum number of concurrent reconciles across all clusters, to limit load on the API server."""
-STEP_DEADLINE_S = 120.0
+RECONCILE_TIMEOUT_S = 120.0
 """Timeout for one reconcile. A safety net, since each request has a shorter timeout."""
 SPACING_S = 0.25
 """Minimum interval between reconciles of a cluster, which coalesces bursts of events."""
@@ -34,7 +34,7 @@ class ReconcileResult:
 
     next_s: float
     """Delay before the next reconcile if no event arrives."""
-    least_s: float = 0.0
+    min_delay_s: float = 0.0
     """Minimum delay before the next reconcile, even if events arrive."""
     finished: bool = False
     """Whether the cluster is deleted and its task should end."""
@@ -56,7 +56,7 @@ class ReconcileLoops:
         self._wakeups = wakeups
         self._progress = progress
         self._metrics = metrics
-        self._slots = asyncio.Semaphore(RECONCILES_AT_ONCE)
+        self._slots = asyncio.Semaphore(CONCURRENT_RECONCILES_MAX)
         self._running: set[Key] = set()
         self._shutting_down = asyncio.Event()
         self._empty = asyncio.Event()
@@ -66,7 +66,7 @@ class ReconcileLoops:
     def running(self) -> frozenset[Key]:
         return frozenset(self._running)
 
-    async def leave(self, timeout_s: float) -> None:
+    async def shut_down(self, timeout_s: float) -> None:
         """Stop each task after its current reconcile, waiting at most `timeout_s` for them to finish."""
         self._shutting_down.set()
         for key in self._running:
@@ -109,31 +109,31 @@ class ReconcileLoops:
                 return
             failures = 0 if outcome is not None else failures + 1
             if outcome is not None:
-                await self._sleep(wake, outcome.next_s, max(outcome.least_s, SPACING_S))
+                await self._sleep(wake, outcome.next_s, max(outcome.min_delay_s, SPACING_S))
             else:
                 # Events do not shorten the backoff after a failure.
                 backoff_s = _backoff_s(failures)
                 await self._sleep(wake, backoff_s, backoff_s)
 
-    async def _sleep(self, wake: asyncio.Event, pause_s: float, least_s: float) -> None:
-        """Sleep for `pause_s` or until an event arrives, but for at least `least_s`."""
+    async def _sleep(self, wake: asyncio.Event, pause_s: float, min_delay_s: float) -> None:
+        """Sleep for `pause_s` or until an event arrives, but for at least `min_delay_s`."""
         try:
-            await asyncio.wait_for(self._shutting_down.wait(), least_s)
+            await asyncio.wait_for(self._shutting_down.wait(), min_delay_s)
             return
         except TimeoutError:
             pass
         try:
-            await asyncio.wait_for(wake.wait(), max(0.0, pause_s - least_s))
+            await asyncio.wait_for(wake.wait(), max(0.0, pause_s - min_delay_s))
         except TimeoutError:
             self._metrics.wakeups.labels("clock").inc()
 
     async def _reconcile_once(self, key: Key) -> ReconcileResult | None:
         """Run one reconcile, returning None if it failed."""
         async with self._slots:
-            self._progress.step_started(key)
+            self._progress.reconcile_started(key)
             try:
                 with self._metrics.reconcile_seconds.time():
-                    async with asyncio.timeout(STEP_DEADLINE_S):
+                    async with asyncio.timeout(RECONCILE_TIMEOUT_S):
                         outcome = await self._reconcile(key)
             except Exception as error:
                 self._metrics.reconciles.labels("failed").inc()
@@ -150,7 +150,7 @@ class ReconcileLoops:
                 self._metrics.reconciles.labels("done").inc()
                 return outcome
             finally:
-                self._progress.step_ended(key)
+                self._progress.reconcile_ended(key)
 
 
 async def _wake_when(stopped: Callable[[], Awaitable[object]], wake: asyncio.Event) -> None:

@@ -14,22 +14,22 @@ from raftkeeper_operator.clients.resources import CLUSTERS
 from raftkeeper_operator.decide.plan import FinishDeletion, Plan
 from raftkeeper_operator.decide.rules import decide
 from raftkeeper_operator.observe.fields import uid_of
-from raftkeeper_operator.observe.observer import Observer, SpecUnusable
+from raftkeeper_operator.observe.observer import InvalidSpec, Observer
 from raftkeeper_operator.report.reporter import Reporter
 
 log = structlog.get_logger(__name__)
 
-AT_ONCE_S = 0.0
+IMMEDIATE_S = 0.0
 """Delay after a successful action, which is usually followed by another."""
 BLOCKED_S = 2.0
 """Polling interval while blocked, since member state changes produce no Kubernetes events."""
-REFUSED_S = 3.0
+REJECTED_S = 3.0
 FAILED_S = 5.0
 IDLE_S = 30.0
 """Polling interval while idle, to detect changes that produce no event, such as a disconnected member."""
-ASLEEP_S = 60.0
+DORMANT_S = 60.0
 """Polling interval for a hibernated or paused cluster, which changes only through its spec."""
-UNUSABLE_S = 60.0
+INVALID_SPEC_S = 60.0
 
 QUIET = frozenset({"Hibernated", "Paused"})
 
@@ -50,36 +50,38 @@ class ClusterReconciler:
     async def __call__(self, key: Key) -> ReconcileResult:
         """Reconcile one cluster and return when to do so again."""
         try:
-            seen = await self._observer.observe(*key)
-        except SpecUnusable as error:
+            observation = await self._observer.observe(*key)
+        except InvalidSpec as error:
             return await self._handle_invalid_spec(key, error)
-        if seen is None:
+        if observation is None:
             self._forget(key)
-            return ReconcileResult(AT_ONCE_S, finished=True)
-        self._uids[key] = uid_of(seen.body)
-        backoffs = self._failures.of(key, seen.state.generation)
-        seen = replace(seen, state=replace(seen.state, backed_off=backoffs))
-        plan = decide(seen.state)
+            return ReconcileResult(IMMEDIATE_S, finished=True)
+        self._uids[key] = uid_of(observation.body)
+        backoffs = self._failures.of(key, observation.state.generation)
+        observation = replace(observation, state=replace(observation.state, backed_off=backoffs))
+        plan = decide(observation.state)
         report = None
         if plan.action is not None:
-            report = await self._executor.act(seen, plan.action)
+            report = await self._executor.act(observation, plan.action)
         if isinstance(plan.action, FinishDeletion):
             self._forget(key)
-            return ReconcileResult(AT_ONCE_S, finished=True)
-        seen, backups_due_s = await reconcile_backups(self._kube, seen)
-        await self._reporter.report(seen, plan, report)
-        least_s = self._failures.note(key, plan, report)
-        return ReconcileResult(max(least_s, min(_pause_s(plan, report), backups_due_s)), least_s)
+            return ReconcileResult(IMMEDIATE_S, finished=True)
+        observation, backups_due_s = await reconcile_backups(self._kube, observation)
+        await self._reporter.report(observation, plan, report)
+        min_delay_s = self._failures.note(key, plan, report)
+        return ReconcileResult(
+            max(min_delay_s, min(_pause_s(plan, report), backups_due_s)), min_delay_s
+        )
 
-    async def _handle_invalid_spec(self, key: Key, error: SpecUnusable) -> ReconcileResult:
+    async def _handle_invalid_spec(self, key: Key, error: InvalidSpec) -> ReconcileResult:
         body = await self._kube.get(CLUSTERS, *key)
         if body is None or body["metadata"].get("deletionTimestamp"):
             # An invalid spec must not block deletion of the cluster.
             self._forget(key)
-            return ReconcileResult(AT_ONCE_S, finished=True)
+            return ReconcileResult(IMMEDIATE_S, finished=True)
         log.warning("reconcile.spec_invalid", namespace=key[0], cluster=key[1], error=str(error))
-        await self._reporter.report_unusable(body, str(error))
-        return ReconcileResult(UNUSABLE_S)
+        await self._reporter.report_invalid_spec(body, str(error))
+        return ReconcileResult(INVALID_SPEC_S)
 
     def _forget(self, key: Key) -> None:
         uid = self._uids.pop(key, "")
@@ -90,10 +92,10 @@ class ClusterReconciler:
 
 def _pause_s(plan: Plan, report: Report | None) -> float:
     if report is not None:
-        pauses = {Result.REFUSED: REFUSED_S, Result.FAILED: FAILED_S}
-        return pauses.get(report.result, AT_ONCE_S)
+        pauses = {Result.REJECTED: REJECTED_S, Result.FAILED: FAILED_S}
+        return pauses.get(report.result, IMMEDIATE_S)
     if plan.recheck_ms:
         return min(plan.recheck_ms / 1000, IDLE_S)
     if plan.reason in QUIET:
-        return ASLEEP_S
+        return DORMANT_S
     return BLOCKED_S if plan.blocked_by else IDLE_S

@@ -13,7 +13,7 @@ from raftkeeper_operator.act.action_context import Clients
 from raftkeeper_operator.act.executor import Executor
 from raftkeeper_operator.api import labels
 from raftkeeper_operator.app import kopf_app
-from raftkeeper_operator.app.backup_reconciler import explain_orphans
+from raftkeeper_operator.app.backup_reconciler import report_orphans
 from raftkeeper_operator.app.failpoints import Failpoints
 from raftkeeper_operator.app.health import Key, Progress
 from raftkeeper_operator.app.metrics import Metrics
@@ -39,7 +39,7 @@ log = structlog.get_logger(__name__)
 BEAT_S = 1.0
 LIST_S = 60.0
 CRD_RETRY_S = 5.0
-EXIT_PATIENCE_S = 15.0
+SHUTDOWN_GRACE_S = 15.0
 """Grace period for in-flight reconciles at shutdown. The next leader resumes any interrupted work."""
 
 
@@ -103,7 +103,7 @@ class Supervisor:
         shutting_down = asyncio.ensure_future(self._shutting_down.wait())
         await asyncio.wait({kopf, shutting_down}, return_when=asyncio.FIRST_COMPLETED)
         # Stop the cluster tasks first, so that kopf has nothing to cancel.
-        await loops.leave(EXIT_PATIENCE_S)
+        await loops.shut_down(SHUTDOWN_GRACE_S)
         stop.set()
         shutting_down.cancel()
         await kopf
@@ -127,12 +127,12 @@ class Supervisor:
         except KubeError as error:
             log.warning("operator.list_clusters_failed", error=str(error))
             return
-        self._progress.clusters_listed({_key(body) for body in bodies if needs_attention(body)})
-        await self._explain_orphans(kube, {_key(body) for body in bodies})
+        self._progress.clusters_listed({_key(body) for body in bodies if needs_task(body)})
+        await self._report_orphans(kube, {_key(body) for body in bodies})
 
-    async def _explain_orphans(self, kube: Kube, found: set[Key]) -> None:
+    async def _report_orphans(self, kube: Kube, found: set[Key]) -> None:
         try:
-            await explain_orphans(kube, self._settings.namespaces, found)
+            await report_orphans(kube, self._settings.namespaces, found)
         except KubeError as error:
             log.warning("operator.list_backups_failed", error=str(error))
 
@@ -159,7 +159,7 @@ class Supervisor:
         return False
 
 
-def needs_attention(body: Object) -> bool:
+def needs_task(body: Object) -> bool:
     """Return whether the cluster should have a task.
 
     A terminating cluster without our finalizer does not. It may wait indefinitely for other

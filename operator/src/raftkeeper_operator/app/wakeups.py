@@ -25,7 +25,7 @@ WATCHED = (*CORE, JOBS)
 """Kinds to watch, so that a deleted Service or Secret, for example, is recreated immediately."""
 STREAM_S = 240
 """Server-side timeout of each watch."""
-SILENCE_S = 300.0
+READ_TIMEOUT_S = 300.0
 """Client-side read timeout, after which the connection is presumed dead."""
 PAUSE_S = 2.0
 PAUSE_MAX_S = 60.0
@@ -126,7 +126,9 @@ class Watches:
             ("timeoutSeconds", str(STREAM_S)),
         ]
         query += [("resourceVersion", version)] if version else []
-        for body in self._access.watch(Call("GET", resource.path(namespace), query), SILENCE_S):
+        for body in self._access.watch(
+            Call("GET", resource.path(namespace), query), READ_TIMEOUT_S
+        ):
             if self._stop.is_set():
                 break
             meta = body.get("metadata") or {}

@@ -18,7 +18,7 @@ class Conflict(KubeError):
     """A precondition failed or the object already exists (409, 412)."""
 
 
-class Refused(KubeError):
+class Rejected(KubeError):
     """The request is invalid or not permitted, and retrying will not help (400, 401, 403, 422)."""
 
 
@@ -33,14 +33,14 @@ class Unreachable(KubeError):
 def from_status(status: int, reason: str, message: str) -> KubeError:
     """Return the exception that corresponds to an HTTP status."""
     kinds: dict[int, type[KubeError]] = {
-        400: Refused,
-        401: Refused,
-        403: Refused,
+        400: Rejected,
+        401: Rejected,
+        403: Rejected,
         404: NotFound,
         409: Conflict,
         410: NotFound,
         412: Conflict,
-        422: Refused,
+        422: Rejected,
         429: TooManyRequests,
     }
     kind = kinds.get(status, Unreachable if status >= 500 else KubeError)

@@ -23,7 +23,7 @@ POD_PREREQUISITES: Final = frozenset(
 """Kinds that a pod needs in order to start or to be discovered by its peers."""
 
 
-def why_unprepared(facts: Facts) -> str:
+def missing_prerequisite(facts: Facts) -> str:
     """Describe a missing object that would block a new pod, or return '' if there is none."""
     for resource in facts.state.drifted:
         if resource.missing and resource.kind in POD_PREREQUISITES:
@@ -117,10 +117,10 @@ def raise_budget(facts: Facts, voters: int) -> Plan | None:
         "UpdatingDisruptionBudget",
         f"raising minAvailable to {wanted} before growing to {voters} voters",
     )
-    return plan if facts.back_off(plan) is None else None
+    return plan if facts.backoff(plan) is None else None
 
 
-def keep_budget(facts: Facts) -> Plan | None:
+def reconcile_budget(facts: Facts) -> Plan | None:
     """Update the PodDisruptionBudget to match the number of committed voters."""
     budget = facts.state.budget
     if not facts.desired.pod_disruption_budget:

@@ -18,7 +18,7 @@ from raftkeeper_operator.observe.observed_backups import (
     ObservedSchedule,
 )
 
-RUNNING_AT_ONCE = 2
+CONCURRENT_BACKUPS_MAX = 2
 """Maximum number of concurrent backups per cluster.
 
 A member streams at most four snapshots at a time, and some of that capacity is needed by its peers.
@@ -125,17 +125,17 @@ def _parse_result(termination_message: str) -> dict[str, Any]:
 
 
 def _start(observed: ObservedBackups) -> list[BackupAction]:
-    if observed.why_not:
+    if observed.blocked_reason:
         return []
     running = sum(backup.phase == "Running" for backup in observed.backups)
     waiting = [backup for backup in observed.backups if backup.phase in {"", "Pending"}]
     waiting.sort(key=lambda backup: (backup.created_ms, backup.name))
-    capacity = max(0, RUNNING_AT_ONCE - running)
+    capacity = max(0, CONCURRENT_BACKUPS_MAX - running)
     return [StartBackup(backup.name, backup.uid) for backup in waiting[:capacity]]
 
 
 def _create_due(observed: ObservedBackups, schedule: ObservedSchedule) -> Iterator[BackupAction]:
-    if schedule.spec.suspend or observed.why_not:
+    if schedule.spec.suspend or observed.blocked_reason:
         return
     if any(not backup.ended for backup in observed.of(schedule.name)):
         # Do not overlap backups of one schedule, even if a backup outlasts the interval.

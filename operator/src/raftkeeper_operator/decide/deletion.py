@@ -60,7 +60,7 @@ def delete_cluster(facts: Facts) -> Plan | None:
 def retain_volumes(facts: Facts) -> Plan | None:
     """Protect retained volumes even in a paused or hibernated cluster, which can be deleted at any time."""
     plan = detach_volumes(facts)
-    if plan is None or plan.action is None or facts.back_off(plan) is not None:
+    if plan is None or plan.action is None or facts.backoff(plan) is not None:
         return None
     return plan
 

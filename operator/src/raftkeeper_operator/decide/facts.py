@@ -9,12 +9,12 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from functools import cached_property
 
-from raftkeeper_operator.decide.back_off import back_off_of
+from raftkeeper_operator.decide.backoff import backoff_of
 from raftkeeper_operator.decide.plan import Plan
 from raftkeeper_operator.observe.desired_state import DesiredState
 from raftkeeper_operator.observe.ensemble import Ensemble, Member
 from raftkeeper_operator.observe.observed_state import (
-    BackOff,
+    Backoff,
     ObservedState,
     Pod,
     RecoveryOrder,
@@ -274,7 +274,7 @@ class Facts:
         foreign = volume.cluster_id and volume.cluster_id != ensemble.cluster_id
         return bool(foreign) or ensemble.member(volume.member_id) is None
 
-    def is_given_up(self, volume: Volume) -> bool:
+    def is_abandoned(self, volume: Volume) -> bool:
         """Return whether the volume's node has been gone for `replaceAfter`.
 
         False while the whole zone is down, because the volume is expected to return with the zone.
@@ -301,20 +301,20 @@ class Facts:
         serving = [pod for pod in pods if pod.ready]
         if self.state.ensemble is not None or not serving or any(pod.node for pod in pods):
             return ""
-        why = serving[0].silence or "no response"
+        why = serving[0].status_error or "no response"
         return f"{len(serving)} of {len(pods)} pods are ready, but the operator cannot reach them: {why}"
 
     # ---- backoff ---------------------------------------------------------------------------------
 
-    def back_off(self, plan: Plan) -> BackOff | None:
+    def backoff(self, plan: Plan) -> Backoff | None:
         """Return the backoff of the plan's action, or None if the action may be attempted."""
-        return back_off_of(plan, self.state.backed_off)
+        return backoff_of(plan, self.state.backed_off)
 
     def first_possible(self, plans: Iterable[Plan]) -> Plan | None:
         """Return the first plan whose action is not in backoff, or else the first plan."""
         first = None
         for plan in plans:
-            if self.back_off(plan) is None:
+            if self.backoff(plan) is None:
                 return plan
             first = first or plan
         return first
@@ -333,11 +333,13 @@ class Facts:
         if pod.ready:
             return ""
         for volume in self.volumes_at(Slot(stateful_set=pod.stateful_set, ordinal=pod.ordinal)):
-            if volume.class_trouble:
-                return f"its volume {volume.name} cannot be created: {volume.class_trouble}"
+            if volume.class_error:
+                return f"its volume {volume.name} cannot be created: {volume.class_error}"
         if not pod.unschedulable:
             return pod.start_blocker
-        blocked_by_anti_affinity = self.desired.own_node and ANTI_AFFINITY in pod.unschedulable
+        blocked_by_anti_affinity = (
+            self.desired.requires_own_node and ANTI_AFFINITY in pod.unschedulable
+        )
         since = ""
         if pod.unschedulable_ms:
             moment = datetime.fromtimestamp(pod.unschedulable_ms / 1000, UTC)

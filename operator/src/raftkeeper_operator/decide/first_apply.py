@@ -29,7 +29,7 @@ def delete_unbound_volumes(facts: Facts) -> Plan | None:
     Otherwise a later cluster of the same name would adopt them and wait for storage indefinitely.
     """
     plan = facts.first_possible(delete_empty_volume(volume) for volume in _unbound(facts))
-    return plan if plan is not None and facts.back_off(plan) is None else None
+    return plan if plan is not None and facts.backoff(plan) is None else None
 
 
 def _unbound(facts: Facts) -> Iterator[Volume]:
@@ -117,7 +117,7 @@ def _immutable_difference(facts: Facts, bootstrap: BootstrapConfig) -> str:
 def differs_from_spec(facts: Facts, volume: Volume) -> bool:
     """Return whether a volume's class or size differs from the spec. An unset class matches any existing one."""
     wanted = facts.desired.log_class if volume.is_log else facts.desired.data_class
-    other_class = volume.storage_class != wanted if wanted else bool(volume.class_trouble)
+    other_class = volume.storage_class != wanted if wanted else bool(volume.class_error)
     other_class = other_class and bool(volume.storage_class)
     return other_class or volume.requested_bytes != facts.wanted_bytes(volume)
 

@@ -39,7 +39,7 @@ def best_new_leader(
     )
 
 
-def answer_transfer_request(facts: Facts) -> Plan | None:
+def handle_transfer_request(facts: Facts) -> Plan | None:
     """Transfer leadership as requested by the transfer-leader annotation."""
     request = facts.state.transfer_request
     ensemble = facts.state.ensemble

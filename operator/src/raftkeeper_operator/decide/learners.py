@@ -95,12 +95,12 @@ def _finish(facts: Facts, ensemble: Ensemble, slot: Slot, learner: Member) -> Pl
     if not pod.ready and not (pod.node is not None and pod.node.draining):
         # Wait before promoting, or the time to become ready would count against the rollout
         # deadline.
-        trouble = (
+        problem = (
             pod.node.reason if pod.node is not None else ""
         ) or "its readiness probe has not succeeded yet"
         return wait(
             "LearnerNotReady",
-            f"member {learner.id} of {slot.pod} has caught up but is not ready: {trouble}",
+            f"member {learner.id} of {slot.pod} has caught up but is not ready: {problem}",
             f"{slot.pod} must become ready",
             target=slot.pod,
             recheck_ms=1_000,
@@ -141,7 +141,9 @@ def _removal_reason(facts: Facts, slot: Slot, learner: Member) -> str:
             return f"its disk belongs to removed member {pod.node.member_id}"
         if pod.node.corruption:
             return f"its disk is corrupt: {pod.node.corruption}"
-    if abandoned := [volume.name for volume in facts.volumes_at(slot) if facts.is_given_up(volume)]:
+    if abandoned := [
+        volume.name for volume in facts.volumes_at(slot) if facts.is_abandoned(volume)
+    ]:
         return f"its volume {abandoned[0]} is lost, or its node has been deleted"
     ensemble = facts.state.ensemble
     voters = [m for m in ensemble.at(slot.pod) if m.votes] if ensemble is not None else []

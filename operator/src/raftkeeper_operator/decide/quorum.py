@@ -23,7 +23,7 @@ from collections.abc import Iterable
 
 from raftkeeper_operator.decide.facts import Facts, Slot, quorum
 from raftkeeper_operator.decide.plan import Plan, wait
-from raftkeeper_operator.decide.rollout import LEADERLESS_PATIENCE_MS
+from raftkeeper_operator.decide.rollout import LEADERLESS_TIMEOUT_MS
 from raftkeeper_operator.observe.ensemble import Member, NodeStatus
 from raftkeeper_operator.observe.observed_state import Pod
 
@@ -65,8 +65,8 @@ def why_unavailable(facts: Facts, pod: Pod | None) -> str:
         return "its pod does not exist"
     if pod.unschedulable:
         return facts.obstacle(pod)
-    if pod.trouble:
-        return f"its container is not running: {pod.trouble}"
+    if pod.problem:
+        return f"its container is not running: {pod.problem}"
     if pod.terminating:
         return "its pod is stopping"
     if pod.node is None:
@@ -157,7 +157,7 @@ def explain_leaderless(facts: Facts) -> Plan | None:
         return wait(
             "QuorumLost", f"there is no leader: {'; '.join(lines)}", *lines, recheck_ms=2_000
         )
-    if since_ms and facts.state.now_ms - since_ms >= LEADERLESS_PATIENCE_MS:
+    if since_ms and facts.state.now_ms - since_ms >= LEADERLESS_TIMEOUT_MS:
         return wait(
             "NoLeader",
             "all voters are reachable but no leader is elected; check that they can reach each "

@@ -45,7 +45,7 @@ def repair_lost_volumes(facts: Facts) -> Plan | None:
     return blocked
 
 
-def give_up_lost_disks(facts: Facts) -> Plan | None:
+def remove_members_with_lost_disks(facts: Facts) -> Plan | None:
     """Remove a voter whose disk has been unavailable for `replaceAfter`, so that it can rejoin with a new one.
 
     A disk counts as available while its Kubernetes node exists, even if the node is cordoned, full
@@ -64,22 +64,22 @@ def give_up_lost_disks(facts: Facts) -> Plan | None:
         if old is None or len(members) > 1 or pod is None or not pod.unready_since_ms:
             continue
         mismatch = _volume_mismatch(facts, slot, pod, old)
-        trouble, since_ms = _why_disk_unavailable(facts, slot, pod)
-        trouble = mismatch or trouble
-        if not trouble or (replace_after_ms is None and not mismatch):
+        problem, since_ms = _why_disk_unavailable(facts, slot, pod)
+        problem = mismatch or problem
+        if not problem or (replace_after_ms is None and not mismatch):
             continue
         left_ms = since_ms + (replace_after_ms or 0) - facts.state.now_ms
         left_ms = 0 if mismatch else left_ms
         if left_ms > 0:
             blocked = blocked or wait(
                 "VolumeUnavailable",
-                f"member {old.id} of {slot.pod} will be removed in {left_ms // 1000}s: {trouble}",
+                f"member {old.id} of {slot.pod} will be removed in {left_ms // 1000}s: {problem}",
                 f"{slot.pod} may still come back",
                 target=slot.pod,
                 recheck_ms=left_ms,
             )
             continue
-        plan = _remove(facts, ensemble, slot, old, trouble)
+        plan = _remove(facts, ensemble, slot, old, problem)
         if plan.action is not None:
             return plan
         blocked = blocked or plan

@@ -19,7 +19,7 @@ A rollback is an ordinary rollout to a different target revision.
 
 from collections.abc import Sequence
 
-from raftkeeper_operator.decide.apply_objects import why_unprepared
+from raftkeeper_operator.decide.apply_objects import missing_prerequisite
 from raftkeeper_operator.decide.disruption_check import change_blockers, disruption_blockers
 from raftkeeper_operator.decide.facts import Facts, quorum
 from raftkeeper_operator.decide.leadership import best_new_leader, stays
@@ -29,12 +29,12 @@ from raftkeeper_operator.decide.target_template import (
     incompatible_new_pod,
     target_revision,
 )
-from raftkeeper_operator.decide.version_skew import refuse_version
+from raftkeeper_operator.decide.version_skew import reject_incompatible_version
 from raftkeeper_operator.observe.desired_state import Strategy
 from raftkeeper_operator.observe.ensemble import Ensemble, Member
 from raftkeeper_operator.observe.observed_state import Pod
 
-LEADERLESS_PATIENCE_MS = 60_000
+LEADERLESS_TIMEOUT_MS = 60_000
 """Time without a leader or a ready pod after which restarts are safe. Far longer than an election or startup."""
 
 
@@ -57,9 +57,9 @@ def roll_out(facts: Facts) -> Plan | None:
             "UpgradePaused",
             f"{names} are outdated, and upgrade.strategy is {facts.desired.strategy}",
         )
-    if rejection := refuse_version(facts, target):
+    if rejection := reject_incompatible_version(facts, target):
         return rejection
-    if why := why_unprepared(facts):
+    if why := missing_prerequisite(facts):
         return wait("ObjectMissing", f"rollout is blocked: {why}")
     if facts.terminating is not None:
         return wait("PodTerminating", f"{facts.terminating.name} is stopping")
@@ -86,7 +86,7 @@ def _without_leader(facts: Facts, outdated: list[Pod], target: str) -> Plan | No
             return _replace_broken(pod, "it is not running")
     since_ms = facts.state.previous.leaderless_since_ms
     none_ready = not any(pod.ready for pod in facts.state.pods)
-    timed_out = since_ms and facts.state.now_ms - since_ms >= LEADERLESS_PATIENCE_MS
+    timed_out = since_ms and facts.state.now_ms - since_ms >= LEADERLESS_TIMEOUT_MS
     if none_ready and timed_out:
         return _replace_broken(outdated[0], "there is no leader and no pod is ready")
     return None
@@ -97,7 +97,7 @@ def _replace_broken(pod: Pod, why: str) -> Plan:
         DeletePod(pod.name, pod.uid),
         "ReplacingBrokenPod",
         f"recreating {pod.name} with the new template: {why}"
-        + (f" ({pod.trouble})" if pod.trouble else ""),
+        + (f" ({pod.problem})" if pod.problem else ""),
         pod.name,
     )
 
@@ -107,11 +107,11 @@ def _replace_broken(pod: Pod, why: str) -> Plan:
 
 def _with_leader(facts: Facts, ensemble: Ensemble, outdated: list[Pod], target: str) -> Plan:
     if unsettled := _unsettled(facts, ensemble, target):
-        trouble = f"; it is not running: {unsettled.trouble}" if unsettled.trouble else ""
+        problem = f"; it is not running: {unsettled.problem}" if unsettled.problem else ""
         return wait(
             "WaitingForPod",
             f"{unsettled.name} was restarted and must be healthy for "
-            f"{facts.desired.min_healthy_ms // 1000}s before the next restart{trouble}",
+            f"{facts.desired.min_healthy_ms // 1000}s before the next restart{problem}",
             f"{unsettled.name} must be healthy",
             target=unsettled.name,
             recheck_ms=1_000,

@@ -35,8 +35,12 @@ action that is not in backoff (see `Facts.first_possible`).
 from collections.abc import Callable
 from typing import TypeAlias
 
-from raftkeeper_operator.decide.apply_objects import apply_objects, keep_budget, renew_certificates
-from raftkeeper_operator.decide.back_off import wait_for_back_off
+from raftkeeper_operator.decide.apply_objects import (
+    apply_objects,
+    reconcile_budget,
+    renew_certificates,
+)
+from raftkeeper_operator.decide.backoff import wait_for_backoff
 from raftkeeper_operator.decide.bootstrap import (
     adopt_volumes,
     bootstrap_ensemble,
@@ -47,7 +51,7 @@ from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.first_apply import delete_unbound_volumes, restart_bootstrap
 from raftkeeper_operator.decide.hibernation import hibernate, wake
 from raftkeeper_operator.decide.leadership import (
-    answer_transfer_request,
+    handle_transfer_request,
     move_leader,
     update_member_zones,
 )
@@ -56,7 +60,7 @@ from raftkeeper_operator.decide.plan import Plan, wait
 from raftkeeper_operator.decide.pods_not_running import explain_pod_not_running, retry_unscheduled
 from raftkeeper_operator.decide.quorum import explain_cluster_id_mismatch, explain_leaderless
 from raftkeeper_operator.decide.recovery import accept_recovered, force_recovery
-from raftkeeper_operator.decide.repair import give_up_lost_disks, repair_lost_volumes
+from raftkeeper_operator.decide.repair import remove_members_with_lost_disks, repair_lost_volumes
 from raftkeeper_operator.decide.rollout import roll_out
 from raftkeeper_operator.decide.scale import (
     delete_empty_stateful_sets,
@@ -65,8 +69,8 @@ from raftkeeper_operator.decide.scale import (
     undrain_members,
 )
 from raftkeeper_operator.decide.target_template import (
-    answer_rollout_restart,
     explain_rollback,
+    handle_rollout_restart,
     record_good_revision,
     roll_back,
     set_pod_templates,
@@ -110,19 +114,19 @@ RULES: tuple[Rule, ...] = (
     shrink_stateful_sets,
     repair_lost_volumes,
     wipe_removed,
-    give_up_lost_disks,
-    keep_budget,
+    remove_members_with_lost_disks,
+    reconcile_budget,
     # User-requested changes must not delay certificate renewal.
     renew_certificates,
     # User-requested changes. Templates come last, because pods depend on the supporting objects.
-    answer_transfer_request,
+    handle_transfer_request,
     undrain_members,
     scale,
     apply_objects,
     record_good_revision,
     roll_back,
     explain_pod_not_running,
-    answer_rollout_restart,
+    handle_rollout_restart,
     set_pod_templates,
     roll_out,
     # Low-priority work.
@@ -148,10 +152,10 @@ def decide(state: ObservedState) -> Plan:
     for rule in RULES:
         plan = rule(facts)
         if plan is not None and plan.action is not None:
-            back_off = facts.back_off(plan)
-            if back_off is None:
+            backoff = facts.backoff(plan)
+            if backoff is None:
                 return plan
-            backed_off = backed_off or wait_for_back_off(plan, back_off)
+            backed_off = backed_off or wait_for_backoff(plan, backoff)
         else:
             waiting = waiting or plan
     return waiting or backed_off or Plan(None, "Reconciled", "the cluster matches its spec")

@@ -142,8 +142,8 @@ def _join(facts: Facts, ensemble: Ensemble, slot: Slot, pod: Pod) -> Plan | None
         return wait(
             "PodUnschedulable", f"{pod.name} cannot run: {facts.obstacle(pod)}", target=pod.name
         )
-    trouble = pod.trouble or (pod.node.reason if pod.node else "") or "it is not responding yet"
-    return wait("PodNotReady", f"waiting to add {pod.name}: {trouble}", target=pod.name)
+    problem = pod.problem or (pod.node.reason if pod.node else "") or "it is not responding yet"
+    return wait("PodNotReady", f"waiting to add {pod.name}: {problem}", target=pod.name)
 
 
 # ---- scaling down ----------------------------------------------------------------------------------

@@ -5,7 +5,7 @@ restarts.
 """
 
 from raftkeeper_operator.api import labels
-from raftkeeper_operator.decide.apply_objects import why_unprepared
+from raftkeeper_operator.decide.apply_objects import missing_prerequisite
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import (
     Plan,
@@ -15,7 +15,11 @@ from raftkeeper_operator.decide.plan import (
     act,
     wait,
 )
-from raftkeeper_operator.decide.version_skew import incompatible_pod, level_in_use, refuse_version
+from raftkeeper_operator.decide.version_skew import (
+    incompatible_pod,
+    level_in_use,
+    reject_incompatible_version,
+)
 from raftkeeper_operator.observe.desired_state import OnFailure, Strategy
 from raftkeeper_operator.observe.observed_state import Pod
 
@@ -77,7 +81,7 @@ def stalled_pod(facts: Facts) -> Pod | None:
             or _is_unready_for_other_reason(facts, pod)
         ):
             continue
-        since_ms = max(pod.created_ms, pod.unready_since_ms, pod.tried_since_ms, led_since_ms)
+        since_ms = max(pod.created_ms, pod.unready_since_ms, pod.runnable_since_ms, led_since_ms)
         if facts.state.now_ms - since_ms >= facts.desired.progress_deadline_ms:
             return pod
     return None
@@ -113,9 +117,9 @@ def roll_back(facts: Facts) -> Plan | None:
     pod = stalled_pod(facts)
     if pod is None:
         return None
-    trouble = pod.trouble or facts.obstacle(pod) or (pod.node.reason if pod.node else "")
-    trouble = trouble or "it did not become ready"
-    return _abort_rollout(facts, pod, trouble, "UpgradeStalled", "failed to start")
+    problem = pod.problem or facts.obstacle(pod) or (pod.node.reason if pod.node else "")
+    problem = problem or "it did not become ready"
+    return _abort_rollout(facts, pod, problem, "UpgradeStalled", "failed to start")
 
 
 def incompatible_new_pod(facts: Facts) -> tuple[Pod, str] | None:
@@ -126,17 +130,17 @@ def incompatible_new_pod(facts: Facts) -> tuple[Pod, str] | None:
     return incompatible_pod(facts, target)
 
 
-def _abort_rollout(facts: Facts, pod: Pod, trouble: str, reason: str, symptom: str) -> Plan:
+def _abort_rollout(facts: Facts, pod: Pod, problem: str, reason: str, symptom: str) -> Plan:
     revisions, used = facts.state.revisions, level_in_use(facts)
     level_too_old = 0 < revisions.good_level < used
     known = bool(revisions.good) and revisions.good in revisions.known
     if facts.desired.on_failure is OnFailure.ROLLBACK and known and not level_too_old:
         return act(
             RejectRevision(
-                facts.desired.revision, f"{pod.name}: {trouble}", revisions.resource_version
+                facts.desired.revision, f"{pod.name}: {problem}", revisions.resource_version
             ),
             "RollingBack",
-            f"{pod.name} {symptom} on revision {pod.revision} ({trouble}); rolling back to {revisions.good}",
+            f"{pod.name} {symptom} on revision {pod.revision} ({problem}); rolling back to {revisions.good}",
             pod.name,
         )
     why = "onFailure is Pause" if known else "no earlier revision is known to be good"
@@ -147,8 +151,8 @@ def _abort_rollout(facts: Facts, pod: Pod, trouble: str, reason: str, symptom: s
         )
     return wait(
         reason,
-        f"{pod.name} {symptom} on revision {pod.revision} ({trouble}); {why}; change the spec to continue",
-        f"{pod.name}: {trouble}",
+        f"{pod.name} {symptom} on revision {pod.revision} ({problem}); {why}; change the spec to continue",
+        f"{pod.name}: {problem}",
         target=pod.name,
     )
 
@@ -171,7 +175,7 @@ def rejection_reason(facts: Facts) -> str:
     return f" ({why})" if why else ""
 
 
-def answer_rollout_restart(facts: Facts) -> Plan | None:
+def handle_rollout_restart(facts: Facts) -> Plan | None:
     """Revert `kubectl rollout restart`, which has no effect with OnDelete, and point to the alternative."""
     return facts.first_possible(
         act(
@@ -195,9 +199,9 @@ def set_pod_templates(facts: Facts) -> Plan | None:
         return None
     if facts.desired.strategy is Strategy.PAUSED:
         return wait("UpgradePaused", f"revision {target} is on hold: upgrade.strategy is Paused")
-    if rejection := refuse_version(facts, target):
+    if rejection := reject_incompatible_version(facts, target):
         return rejection
-    if why := why_unprepared(facts):
+    if why := missing_prerequisite(facts):
         return wait("ObjectMissing", f"revision {target} is on hold: {why}")
     return facts.first_possible(
         act(

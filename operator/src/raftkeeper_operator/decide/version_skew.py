@@ -63,7 +63,7 @@ def _leading_pod(facts: Facts) -> Pod | None:
     return facts.pod_of(leader) if leader is not None else None
 
 
-def refuse_version(facts: Facts, target: str) -> Plan | None:
+def reject_incompatible_version(facts: Facts, target: str) -> Plan | None:
     """Block a rollout to a version that is more than one minor version from the running one."""
     wanted = _major_minor(facts.desired.version)
     if target != facts.desired.revision or wanted is None:

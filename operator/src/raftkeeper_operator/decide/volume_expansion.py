@@ -29,10 +29,10 @@ def expand_volumes(facts: Facts) -> Plan | None:
         return plan
     for volume in in_use:
         if volume.capacity_bytes and volume.capacity_bytes < volume.requested_bytes:
-            trouble = volume.resize_trouble or "in progress"
+            problem = volume.resize_error or "in progress"
             return wait(
                 "VolumeResizing",
-                f"volume {volume.name} is being expanded to {volume.requested_bytes} bytes: {trouble}",
+                f"volume {volume.name} is being expanded to {volume.requested_bytes} bytes: {problem}",
                 target=volume.name,
             )
     return _recreate_stateful_sets(facts)

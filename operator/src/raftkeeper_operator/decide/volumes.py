@@ -112,7 +112,7 @@ def wipe_removed(facts: Facts) -> Plan | None:
                 return act(
                     DeleteVolume(volume.name, volume.uid),
                     "ReplacingVolume",
-                    f"volume {volume.name} {if_lost if facts.is_given_up(volume) else if_intact}",
+                    f"volume {volume.name} {if_lost if facts.is_abandoned(volume) else if_intact}",
                     volume.name,
                 )
         if not pod.terminating:
@@ -176,5 +176,6 @@ def _belongs_to_removed_member(
         same = node.cluster_id == ensemble.cluster_id
         return same and node.state == "member" and ensemble.member(node.member_id) is None
     return any(
-        (v.member_id or facts.is_given_up(v)) and facts.volume_is_free(v, ensemble) for v in volumes
+        (v.member_id or facts.is_abandoned(v)) and facts.volume_is_free(v, ensemble)
+        for v in volumes
     )

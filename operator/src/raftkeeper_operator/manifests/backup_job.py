@@ -8,7 +8,7 @@ from raftkeeper_operator.api.backup import BackupSpec
 from raftkeeper_operator.api.names import ADMIN_PORT
 from raftkeeper_operator.manifests.backup_storage import BackupStorage, backup_storage_of
 from raftkeeper_operator.manifests.cluster_context import ClusterContext, Object
-from raftkeeper_operator.manifests.node_config import PEER_TLS_FOLDER, TOKEN_FILE, TOKEN_FOLDER
+from raftkeeper_operator.manifests.node_config import PEER_TLS_DIR, TOKEN_DIR, TOKEN_FILE
 from raftkeeper_operator.manifests.pod_security import container_security, pod_security
 from raftkeeper_operator.manifests.pod_template import node_container
 
@@ -160,8 +160,8 @@ def _pod_spec(
                 "securityContext": container_security(),
                 "volumeMounts": [
                     {"name": "temporary", "mountPath": "/tmp"},  # noqa: S108  # an emptyDir volume
-                    {"name": "admin", "mountPath": TOKEN_FOLDER, "readOnly": True},
-                    {"name": "authority", "mountPath": PEER_TLS_FOLDER, "readOnly": True},
+                    {"name": "admin", "mountPath": TOKEN_DIR, "readOnly": True},
+                    {"name": "authority", "mountPath": PEER_TLS_DIR, "readOnly": True},
                     *storage.mounts,
                 ],
             }
@@ -208,9 +208,9 @@ def _arguments(
         "--endpoints",
         endpoints,
         "--token-file",
-        f"{TOKEN_FOLDER}/{TOKEN_FILE}",
+        f"{TOKEN_DIR}/{TOKEN_FILE}",
         "--ca",
-        f"{PEER_TLS_FOLDER}/ca.crt",
+        f"{PEER_TLS_DIR}/ca.crt",
         "--to",
         address,
         "--name",

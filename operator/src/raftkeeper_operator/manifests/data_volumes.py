@@ -13,10 +13,10 @@ from raftkeeper_operator.api.storage import DataVolume, LogVolume
 from raftkeeper_operator.manifests.cluster_context import ClusterContext, Object
 
 DATA_MOUNT: Final = "/var/lib/raftkeeper"
-FOLDER_NAME: Final = "data"
-DATA_FOLDER: Final = f"{DATA_MOUNT}/{FOLDER_NAME}"
+DATA_DIR_NAME: Final = "data"
+DATA_DIR: Final = f"{DATA_MOUNT}/{DATA_DIR_NAME}"
 """The data directory. Not the volume root, which may contain lost+found."""
-LOG_FOLDER: Final = f"{DATA_FOLDER}/log"
+LOG_DIR: Final = f"{DATA_DIR}/log"
 
 
 def data_mounts(cluster: ClusterContext) -> list[Object]:
@@ -24,8 +24,8 @@ def data_mounts(cluster: ClusterContext) -> list[Object]:
     if cluster.spec.storage.log is None:
         return [{"name": DATA_CLAIM, "mountPath": DATA_MOUNT}]
     return [
-        {"name": DATA_CLAIM, "mountPath": DATA_FOLDER, "subPath": FOLDER_NAME},
-        {"name": LOG_CLAIM, "mountPath": LOG_FOLDER},
+        {"name": DATA_CLAIM, "mountPath": DATA_DIR, "subPath": DATA_DIR_NAME},
+        {"name": LOG_CLAIM, "mountPath": LOG_DIR},
     ]
 
 

@@ -19,16 +19,16 @@ from raftkeeper_operator.api.names import (
 )
 from raftkeeper_operator.api.scalars import parse_quantity
 from raftkeeper_operator.manifests.cluster_context import ClusterContext, Object
-from raftkeeper_operator.manifests.data_volumes import DATA_FOLDER
+from raftkeeper_operator.manifests.data_volumes import DATA_DIR
 
-CONFIG_FOLDER: Final = "/etc/raftkeeper/config"
+CONFIG_DIR: Final = "/etc/raftkeeper/config"
 CONFIG_FILE: Final = "raftkeeper.toml"
-TOKEN_FOLDER: Final = "/etc/raftkeeper/admin"  # noqa: S105  # a path, not a password
+TOKEN_DIR: Final = "/etc/raftkeeper/admin"  # noqa: S105  # a path, not a password
 TOKEN_FILE: Final = "token"  # noqa: S105
 MEMBERS_SECRET_FILE: Final = "members-secret"  # noqa: S105
 """Key of the shared secret for peer authentication. Certificates alone are not enough if the CA is shared."""
-PEER_TLS_FOLDER: Final = "/etc/raftkeeper/peer-tls"
-CLIENT_TLS_FOLDER: Final = "/etc/raftkeeper/client-tls"
+PEER_TLS_DIR: Final = "/etc/raftkeeper/peer-tls"
+CLIENT_TLS_DIR: Final = "/etc/raftkeeper/client-tls"
 
 ALL_INTERFACES: Final = "::"
 """Dual-stack listen address. The node falls back to IPv4 on hosts without IPv6."""
@@ -53,7 +53,7 @@ def node_settings(cluster: ClusterContext) -> dict[str, Section]:
     return settings
 
 
-def outranked_settings(cluster: ClusterContext) -> tuple[str, ...]:
+def overridden_settings(cluster: ClusterContext) -> tuple[str, ...]:
     """Return the `keeper.extra` keys that conflict with a non-default spec field."""
     from_spec, defaults = (
         _own_settings(cluster),
@@ -79,7 +79,7 @@ def _own_settings(cluster: ClusterContext) -> dict[str, Section]:
             "min_timeout_ms": keeper.min_session_timeout_ms,
             "max_timeout_ms": keeper.max_session_timeout_ms,
         },
-        "storage": {"data_dir": DATA_FOLDER},
+        "storage": {"data_dir": DATA_DIR},
         "snapshot": {
             "every_log_bytes": parse_quantity(raft.snapshot_every_log_bytes),
             "every_entries": raft.snapshot_every_entries,
@@ -94,10 +94,10 @@ def _own_settings(cluster: ClusterContext) -> dict[str, Section]:
             "enabled": True,
             "listen": ALL_INTERFACES,
             "port": PEER_PORT,
-            "secret_file": f"{TOKEN_FOLDER}/{MEMBERS_SECRET_FILE}",
-            "tls_certificate": f"{PEER_TLS_FOLDER}/tls.crt",
-            "tls_key": f"{PEER_TLS_FOLDER}/tls.key",
-            "tls_ca": f"{PEER_TLS_FOLDER}/ca.crt",
+            "secret_file": f"{TOKEN_DIR}/{MEMBERS_SECRET_FILE}",
+            "tls_certificate": f"{PEER_TLS_DIR}/tls.crt",
+            "tls_key": f"{PEER_TLS_DIR}/tls.key",
+            "tls_ca": f"{PEER_TLS_DIR}/ca.crt",
             # Restrict peers by name, because the CA may also sign other certificates, such as
             # clients'.
             "tls_names": list(cluster.names.member_patterns()),
@@ -105,9 +105,9 @@ def _own_settings(cluster: ClusterContext) -> dict[str, Section]:
         "admin": {
             "listen": ALL_INTERFACES,
             "port": ADMIN_PORT,
-            "token_file": f"{TOKEN_FOLDER}/{TOKEN_FILE}",
-            "tls_certificate": f"{PEER_TLS_FOLDER}/tls.crt",
-            "tls_key": f"{PEER_TLS_FOLDER}/tls.key",
+            "token_file": f"{TOKEN_DIR}/{TOKEN_FILE}",
+            "tls_certificate": f"{PEER_TLS_DIR}/tls.crt",
+            "tls_key": f"{PEER_TLS_DIR}/tls.key",
         },
         "http": {"listen": ALL_INTERFACES, "port": HTTP_PORT},
         "features": {"ttl_nodes": keeper.ttl_nodes},
@@ -134,12 +134,12 @@ def _client(cluster: ClusterContext) -> Section:
         section |= {
             "plaintext": cluster.serves_plain,
             "tls_port": CLIENT_TLS_PORT,
-            "tls_certificate": f"{CLIENT_TLS_FOLDER}/tls.crt",
-            "tls_key": f"{CLIENT_TLS_FOLDER}/tls.key",
+            "tls_certificate": f"{CLIENT_TLS_DIR}/tls.crt",
+            "tls_key": f"{CLIENT_TLS_DIR}/tls.key",
             "tls_client_auth": tls.client_auth.lower(),
         }
         if tls.client_auth != "None":
-            section["tls_ca"] = f"{CLIENT_TLS_FOLDER}/ca.crt"
+            section["tls_ca"] = f"{CLIENT_TLS_DIR}/ca.crt"
     return section
 
 

@@ -35,7 +35,7 @@ _NODE_CONTAINER_OWNED: Final = frozenset(
 _OWNED_LABELS: Final = (f"{GROUP}/", "app.kubernetes.io/")
 
 
-def lay_over(template: Object, overlay: PodTemplateSpec) -> tuple[Object, tuple[str, ...]]:
+def apply_overlay(template: Object, overlay: PodTemplateSpec) -> tuple[Object, tuple[str, ...]]:
     """Return the merged template and the paths of the overrides that were ignored."""
     ignored: list[str] = []
     wanted = {

@@ -21,18 +21,18 @@ from raftkeeper_operator.api.names import (
 )
 from raftkeeper_operator.manifests.bootstrap_config import OPTIONAL, VARIABLES
 from raftkeeper_operator.manifests.cluster_context import ClusterContext, Object
-from raftkeeper_operator.manifests.data_volumes import DATA_FOLDER, data_mounts
+from raftkeeper_operator.manifests.data_volumes import DATA_DIR, data_mounts
 from raftkeeper_operator.manifests.node_config import (
-    CLIENT_TLS_FOLDER,
+    CLIENT_TLS_DIR,
+    CONFIG_DIR,
     CONFIG_FILE,
-    CONFIG_FOLDER,
-    PEER_TLS_FOLDER,
+    PEER_TLS_DIR,
+    TOKEN_DIR,
     TOKEN_FILE,
-    TOKEN_FOLDER,
     digest,
     node_config_name,
 )
-from raftkeeper_operator.manifests.overlay import NODE_CONTAINER, lay_over
+from raftkeeper_operator.manifests.overlay import NODE_CONTAINER, apply_overlay
 from raftkeeper_operator.manifests.pod_security import container_security, pod_security
 from raftkeeper_operator.manifests.restore_container import add_restore
 
@@ -76,7 +76,7 @@ def build_pod_template(cluster: ClusterContext) -> PodTemplate:
         },
         "spec": _pod_spec(cluster),
     }
-    template, ignored = lay_over(own, cluster.spec.pod_template)
+    template, ignored = apply_overlay(own, cluster.spec.pod_template)
     return PodTemplate(digest(template), template, ignored)
 
 
@@ -177,7 +177,7 @@ def _node_container(cluster: ClusterContext) -> Object:
         "name": NODE_CONTAINER,
         "image": cluster.image,
         "imagePullPolicy": cluster.spec.image.pull_policy,
-        "args": ["server", "--config", f"{CONFIG_FOLDER}/{CONFIG_FILE}"],
+        "args": ["server", "--config", f"{CONFIG_DIR}/{CONFIG_FILE}"],
         "env": _environment(cluster),
         "ports": _ports(cluster),
         "startupProbe": _probe(
@@ -190,12 +190,12 @@ def _node_container(cluster: ClusterContext) -> Object:
         "volumeMounts": [
             *data_mounts(cluster),
             {"name": "temporary", "mountPath": "/tmp"},  # noqa: S108  # an emptyDir volume
-            {"name": "config", "mountPath": CONFIG_FOLDER, "readOnly": True},
-            {"name": "admin", "mountPath": TOKEN_FOLDER, "readOnly": True},
-            {"name": "peer-tls", "mountPath": PEER_TLS_FOLDER, "readOnly": True},
+            {"name": "config", "mountPath": CONFIG_DIR, "readOnly": True},
+            {"name": "admin", "mountPath": TOKEN_DIR, "readOnly": True},
+            {"name": "peer-tls", "mountPath": PEER_TLS_DIR, "readOnly": True},
         ]
         + (
-            [{"name": "client-tls", "mountPath": CLIENT_TLS_FOLDER, "readOnly": True}]
+            [{"name": "client-tls", "mountPath": CLIENT_TLS_DIR, "readOnly": True}]
             if cluster.serves_tls
             else []
         ),
@@ -210,7 +210,7 @@ def _environment(cluster: ClusterContext) -> list[Object]:
             "value": cluster.names.peer_address("$(POD_NAME)"),
         },
         # Override the image's default, which would take precedence over the configuration file.
-        {"name": "RAFTKEEPER__STORAGE__DATA_DIR", "value": DATA_FOLDER},
+        {"name": "RAFTKEEPER__STORAGE__DATA_DIR", "value": DATA_DIR},
         *_tool_environment(cluster),
     ]
     bootstrap = cluster.names.bootstrap_config
@@ -239,8 +239,8 @@ def _tool_environment(cluster: ClusterContext) -> list[Object]:
     host = cluster.names.pod_host("$(POD_NAME)")
     return [
         {"name": "RAFTKEEPER_ADMIN_ENDPOINTS", "value": f"{host}:{ADMIN_PORT}"},
-        {"name": "RAFTKEEPER_ADMIN_TOKEN_FILE", "value": f"{TOKEN_FOLDER}/{TOKEN_FILE}"},
-        {"name": "RAFTKEEPER_ADMIN_CA", "value": f"{PEER_TLS_FOLDER}/ca.crt"},
+        {"name": "RAFTKEEPER_ADMIN_TOKEN_FILE", "value": f"{TOKEN_DIR}/{TOKEN_FILE}"},
+        {"name": "RAFTKEEPER_ADMIN_CA", "value": f"{PEER_TLS_DIR}/ca.crt"},
     ]
 
 

@@ -10,7 +10,7 @@ from typing import Final
 from raftkeeper_operator.api.backup import BackupSource
 from raftkeeper_operator.manifests.backup_storage import backup_storage_of
 from raftkeeper_operator.manifests.cluster_context import ClusterContext, Object
-from raftkeeper_operator.manifests.data_volumes import DATA_FOLDER, data_mounts
+from raftkeeper_operator.manifests.data_volumes import DATA_DIR, data_mounts
 from raftkeeper_operator.manifests.overlay import NODE_CONTAINER
 from raftkeeper_operator.manifests.pod_security import container_security
 
@@ -30,7 +30,7 @@ def add_restore(
             "restore",
             f"{storage.address}/{source.file}",
             "--data-dir",
-            DATA_FOLDER,
+            DATA_DIR,
             "--founder-only",
         ],
         "env": [*environment, *storage.environment],

@@ -32,9 +32,11 @@ log = structlog.get_logger(__name__)
 Bodies = Mapping[str, Object]
 
 
-async def read_backups(kube: Kube, seen: Observation) -> tuple[ObservedBackups, Bodies, Bodies]:
+async def read_backups(
+    kube: Kube, observation: Observation
+) -> tuple[ObservedBackups, Bodies, Bodies]:
     """Return the observed backups, followed by the raw backup and schedule objects keyed by name."""
-    namespace, cluster = seen.cluster.namespace, seen.cluster.name
+    namespace, cluster = observation.cluster.namespace, observation.cluster.name
     backups = _for_cluster(await kube.list_objects(BACKUPS, namespace), cluster)
     schedules = _for_cluster(await kube.list_objects(SCHEDULES, namespace), cluster)
     jobs: dict[str, Object] = {}
@@ -48,8 +50,8 @@ async def read_backups(kube: Kube, seen: Observation) -> tuple[ObservedBackups, 
     ]
     return (
         ObservedBackups(
-            seen.state.now_ms,
-            _blocked_reason(seen),
+            observation.state.now_ms,
+            _blocked_reason(observation),
             tuple(observed_backups),
             tuple(schedule for body in schedules.values() if (schedule := _read_schedule(body))),
         ),
@@ -66,12 +68,12 @@ def _for_cluster(bodies: list[Object], cluster: str) -> dict[str, Object]:
     }
 
 
-def _blocked_reason(seen: Observation) -> str:
-    if seen.state.deleting:
+def _blocked_reason(observation: Observation) -> str:
+    if observation.state.deleting:
         return "the cluster is being deleted"
-    if seen.state.desired.hibernate:
+    if observation.state.desired.hibernate:
         return "the cluster is hibernated"
-    return "" if seen.state.ensemble is not None else "the cluster has no leader"
+    return "" if observation.state.ensemble is not None else "the cluster has no leader"
 
 
 def _backup_spec(body: Object) -> BackupSpec | None:

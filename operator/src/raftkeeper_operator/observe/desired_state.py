@@ -52,7 +52,7 @@ class DesiredState:
     version: str = ""
     zones: tuple[str, ...] = ()
     leader_zones: tuple[str, ...] = ()
-    own_node: bool = False
+    requires_own_node: bool = False
     """Whether each member requires its own Kubernetes node (`nodeAntiAffinity: Required`)."""
     paused: bool = False
     hibernate: bool = False

@@ -61,7 +61,7 @@ class Applied:
         return bool(version_of(actual)) and self._versions.get(uid) == version_of(actual)
 
 
-def is_as_wanted(desired: Object, actual: Object | None, applied: Applied) -> bool:
+def is_up_to_date(desired: Object, actual: Object | None, applied: Applied) -> bool:
     """Return whether the object exists, has all desired fields, and has no obsolete ones."""
     if actual is None or not was_applied(desired, actual):
         return False
@@ -79,7 +79,7 @@ def find_wanted(cluster: ClusterContext, objects: Objects) -> tuple[Object, ...]
     return wanted
 
 
-def find_resources(
+def find_drift(
     cluster: ClusterContext, objects: Objects, applied: Applied
 ) -> tuple[DriftedObject, ...]:
     """Return all drifted objects, in the order in which they should be reconciled."""
@@ -92,7 +92,7 @@ def find_resources(
         if kind in objects.absent_kinds or kind in objects.unreadable:
             continue
         actual = objects.get(resource_of(kind), name)
-        if not is_as_wanted(desired, actual, applied):
+        if not is_up_to_date(desired, actual, applied):
             found.append(DriftedObject(kind, name, missing=actual is None))
     for unwanted in unwanted_objects(cluster):
         kind, name = unwanted["kind"], name_of(unwanted)

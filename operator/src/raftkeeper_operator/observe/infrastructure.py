@@ -14,7 +14,7 @@ from typing import Any
 
 import structlog
 
-from raftkeeper_operator.clients.errors import KubeError, Refused, Unreachable
+from raftkeeper_operator.clients.errors import KubeError, Rejected, Unreachable
 from raftkeeper_operator.clients.kube import Kube
 from raftkeeper_operator.clients.resources import NODES, STORAGE_CLASSES, VOLUMES
 from raftkeeper_operator.observe.fields import (
@@ -159,7 +159,7 @@ class Infrastructure:
         try:
             async for page in self._kube.pages(NODES, objects=NODES_PAGE):
                 found += [read_node(body) for body in page]
-        except Refused as error:
+        except Rejected as error:
             self._warn_once(NODES.plural, error)
             return KubernetesNodes()
         return KubernetesNodes(tuple(found), known=True)
@@ -167,7 +167,7 @@ class Infrastructure:
     async def _read_classes(self) -> dict[str, bool] | None:
         try:
             return dict(map(_read_class, await self._kube.list_objects(STORAGE_CLASSES)))
-        except Refused as error:
+        except Rejected as error:
             self._warn_once(STORAGE_CLASSES.plural, error)
             return None
 
@@ -177,7 +177,7 @@ class Infrastructure:
         if key not in self._topologies:
             try:
                 body = await self._kube.get(VOLUMES, "", volume)
-            except Refused as error:
+            except Rejected as error:
                 self._warn_once(VOLUMES.plural, error)
                 return VolumeTopology()
             if body is None:
@@ -187,7 +187,7 @@ class Infrastructure:
             self._topologies[key] = read_volume_topology(body)
         return self._topologies[key]
 
-    def _warn_once(self, what: str, error: Refused) -> None:
+    def _warn_once(self, what: str, error: Rejected) -> None:
         if what not in self._forbidden:
             self._forbidden.add(what)
             log.warning("observe.forbidden", what=what, error=str(error))

@@ -15,23 +15,23 @@ from raftkeeper_operator.observe.fields import part
 
 
 @dataclass(frozen=True, slots=True)
-class MemberAnswers:
+class MemberResponses:
     """The responses from all members."""
 
     nodes: Mapping[str, NodeStatus]
     """Status of each pod that responded, keyed by pod name."""
-    silent: Mapping[str, str]
+    unresponsive: Mapping[str, str]
     """Error for each pod that did not respond, keyed by pod name."""
     ensemble: Ensemble | None = None
     leader_pod: str = ""
 
 
-async def ask_members(
+async def query_members(
     keeper: KeeperClient, access: KeeperAccess, endpoints: Mapping[str, str]
-) -> MemberAnswers:
+) -> MemberResponses:
     """Query all pods concurrently, then get the membership from the leader with the highest term."""
     nodes: dict[str, NodeStatus] = {}
-    silent: dict[str, str] = {}
+    unresponsive: dict[str, str] = {}
     responses = await asyncio.gather(
         *(keeper.status(access, endpoint) for endpoint in endpoints.values()),
         return_exceptions=True,
@@ -39,7 +39,7 @@ async def ask_members(
     leaders: list[tuple[int, str, dict[str, Any]]] = []
     for pod, response in zip(endpoints, responses, strict=True):
         if isinstance(response, KeeperError):
-            silent[pod] = str(response)
+            unresponsive[pod] = str(response)
         elif isinstance(response, BaseException):
             raise response
         else:
@@ -51,8 +51,8 @@ async def ask_members(
             response = await keeper.members(access, endpoints[pod])
         except KeeperError:
             continue
-        return MemberAnswers(nodes, silent, read_ensemble(response, status), pod)
-    return MemberAnswers(nodes, silent)
+        return MemberResponses(nodes, unresponsive, read_ensemble(response, status), pod)
+    return MemberResponses(nodes, unresponsive)
 
 
 def read_status(response: Mapping[str, Any]) -> NodeStatus:

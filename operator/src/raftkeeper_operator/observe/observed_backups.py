@@ -56,7 +56,7 @@ class ObservedBackups:
     """All backups and schedules of one cluster."""
 
     now_ms: int
-    why_not: str = ""
+    blocked_reason: str = ""
     """Why backups cannot run now, or '' if they can."""
     backups: tuple[ObservedBackup, ...] = ()
     schedules: tuple[ObservedSchedule, ...] = ()

@@ -72,16 +72,16 @@ class Pod:
     """Time at which the pod was scheduled, or 0 if it has not been."""
     start_blocker: str = ""
     """Why Kubernetes is not starting the containers: no node, a failed node or unmounted volumes."""
-    tried_since_ms: int = 0
+    runnable_since_ms: int = 0
     """Time since which the pod has had a ready node, volumes and network, or 0 if unknown."""
-    trouble: str = ""
+    problem: str = ""
     """The kubelet's reason why a container is not running, such as ImagePullBackOff or CrashLoopBackOff."""
     node_name: str = ""
     zone: str = ""
     """Zone of the pod's Kubernetes node."""
     node: NodeStatus | None = None
     """The RaftKeeper node's /v1/status, or None if it did not respond."""
-    silence: str = ""
+    status_error: str = ""
     """Why the node's status could not be read, or '' if it was."""
 
 
@@ -114,12 +114,12 @@ class Volume:
     """Time at which this process first saw the loss. An operator restart resets it, which errs on the safe side."""
     expandable: bool = False
     """Whether the storage class allows expansion."""
-    resize_trouble: str = ""
+    resize_error: str = ""
     """Error from the last failed expansion, or ''."""
     storage_class: str = ""
     unbound: bool = False
     """Whether the claim has never been bound, and therefore holds no data."""
-    class_trouble: str = ""
+    class_error: str = ""
     """Why an unbound claim cannot be provisioned from its storage class, or ''."""
     is_log: bool = False
     owned: bool = True
@@ -259,7 +259,7 @@ class PreviousStatus:
 
 
 @dataclass(frozen=True, slots=True)
-class BackOff:
+class Backoff:
     """An action that is temporarily suspended after repeated failures."""
 
     key: str
@@ -295,7 +295,7 @@ class ObservedState:
     """Zones that have at least one ready, schedulable node."""
     transfer_request: TransferRequest | None = None
     previous: PreviousStatus = field(default_factory=PreviousStatus)
-    backed_off: tuple[BackOff, ...] = ()
+    backed_off: tuple[Backoff, ...] = ()
     """Actions in backoff, which are skipped so that they do not block other work."""
 
     def stateful_set(self, name: str) -> StatefulSet | None:

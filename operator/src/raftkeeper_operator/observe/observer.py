@@ -28,7 +28,7 @@ from raftkeeper_operator.clients.resources import (
 )
 from raftkeeper_operator.manifests.cluster_context import ClusterContext, OperatorContext
 from raftkeeper_operator.manifests.pod_template import PodTemplate, build_pod_template
-from raftkeeper_operator.observe.drift import Applied, find_resources, is_current
+from raftkeeper_operator.observe.drift import Applied, find_drift, is_current
 from raftkeeper_operator.observe.fields import (
     Object,
     annotation,
@@ -40,7 +40,7 @@ from raftkeeper_operator.observe.fields import (
     version_of,
 )
 from raftkeeper_operator.observe.infrastructure import Infrastructure, KubernetesNodes
-from raftkeeper_operator.observe.members import MemberAnswers, ask_members
+from raftkeeper_operator.observe.members import MemberResponses, query_members
 from raftkeeper_operator.observe.objects import Objects, read_objects
 from raftkeeper_operator.observe.observed_backups import ObservedBackups
 from raftkeeper_operator.observe.observed_state import (
@@ -66,7 +66,7 @@ from raftkeeper_operator.observe.spec import (
 )
 from raftkeeper_operator.observe.stored_state import (
     client_ports_of,
-    proven_template,
+    last_good_template,
     read_bootstrap_config,
     read_revisions,
     target_template,
@@ -75,7 +75,7 @@ from raftkeeper_operator.observe.volume_claims import is_lost, is_member_claim, 
 from raftkeeper_operator.observe.workloads import read_pod, read_stateful_set
 
 
-class SpecUnusable(Exception):
+class InvalidSpec(Exception):
     """The spec cannot be parsed, or refers to a backup that cannot be restored."""
 
 
@@ -90,7 +90,7 @@ class Observation:
     template: PodTemplate
     """The desired pod template."""
     objects: Objects
-    answers: MemberAnswers = field(default_factory=lambda: MemberAnswers({}, {}))
+    responses: MemberResponses = field(default_factory=lambda: MemberResponses({}, {}))
     access: KeeperAccess | None = None
     endpoints: Mapping[str, str] = field(default_factory=dict)
     """Admin API host and port, keyed by pod name."""
@@ -98,7 +98,7 @@ class Observation:
     """Backups, added by the backup reconciler. None if they could not be listed."""
     referenced_secrets: ReferencedSecrets = field(default_factory=ReferencedSecrets)
     """Problems with Secrets that the spec references."""
-    proven: Object | None = None
+    last_good: Object | None = None
     """The last template on which all pods were healthy, or None."""
 
     without_zones: bool = False
@@ -107,7 +107,7 @@ class Observation:
     @property
     def working_template(self) -> Object:
         """The template whose image is most likely to be pullable."""
-        return self.proven or self.template.template
+        return self.last_good or self.template.template
 
 
 class Observer:
@@ -151,9 +151,9 @@ class Observer:
         if part(body, "status", "clusterId") or (bootstrap is not None and bootstrap.cluster_id):
             spec = keep_log_as_bootstrapped(cluster.spec, objects.of(STATEFUL_SETS).values())
             cluster = replace(cluster, spec=spec)
-        restore, trouble = await find_restore(self._kube, cluster, objects)
-        if trouble:
-            raise SpecUnusable(trouble)
+        restore, problem = await find_restore(self._kube, cluster, objects)
+        if problem:
+            raise InvalidSpec(problem)
         cluster = replace(cluster, restore=restore)
         pods = members_of(objects)
         template = build_pod_template(cluster)
@@ -162,20 +162,20 @@ class Observer:
         target = target_template(template, revisions, revisions_config)
         cluster = replace(cluster, served=client_ports_of(target, pods))
         endpoints = {pod: host for pod, item in pods.items() if (host := _endpoint(item))}
-        access, trouble = await self._access(cluster, objects)
-        answers = MemberAnswers({}, dict.fromkeys(endpoints, trouble))
+        access, problem = await self._access(cluster, objects)
+        responses = MemberResponses({}, dict.fromkeys(endpoints, problem))
         if access is not None and endpoints:
-            answers = await ask_members(self._keeper, access, endpoints)
+            responses = await query_members(self._keeper, access, endpoints)
         observation = Observation(
             ObservedState(0, "", "", "", 0, read_desired_of(cluster, "")),
             body,
             cluster,
             template,
             objects,
-            answers,
+            responses,
             access,
             endpoints,
-            proven=proven_template(revisions, revisions_config),
+            last_good=last_good_template(revisions, revisions_config),
             referenced_secrets=await inspect_referenced_secrets(
                 self._kube,
                 cluster,
@@ -203,7 +203,7 @@ class Observer:
         except pydantic.ValidationError as error:
             first = error.errors()[0]
             where = ".".join(map(str, first["loc"]))
-            raise SpecUnusable(f"spec.{where}: {first['msg']}") from error
+            raise InvalidSpec(f"spec.{where}: {first['msg']}") from error
         return ClusterContext(
             meta["name"],
             meta["namespace"],
@@ -225,15 +225,15 @@ class Observer:
 
     async def _state(
         self,
-        seen: Observation,
+        observation: Observation,
         pods: Mapping[str, Object],
         revisions: Revisions,
         kube_nodes: KubernetesNodes,
     ) -> ObservedState:
-        cluster, objects, body = seen.cluster, seen.objects, seen.body
+        cluster, objects, body = observation.cluster, observation.objects, observation.body
         names, topology = cluster.names, cluster.spec.placement.topology_key
         zones, now_ms = kube_nodes.zones(topology), self._clock_ms()
-        ensemble = seen.answers.ensemble
+        ensemble = observation.responses.ensemble
         if ensemble is not None:
             since_ms = self._leader_since(cluster.uid, ensemble.term, ensemble.leader_id, body)
             ensemble = replace(ensemble, leader_since_ms=since_ms)
@@ -244,15 +244,15 @@ class Observer:
             name=cluster.name,
             namespace=cluster.namespace,
             generation=int(part(body, "metadata", "generation") or 0),
-            desired=read_desired_of(cluster, seen.template.revision),
+            desired=read_desired_of(cluster, observation.template.revision),
             deleting=is_deleting(body),
-            stateful_sets=_stateful_sets(seen),
-            pods=_pods(pods, zones, seen.answers, kube_nodes.states()),
+            stateful_sets=_stateful_sets(observation),
+            pods=_pods(pods, zones, observation.responses, kube_nodes.states()),
             volumes=await self._volumes(cluster, objects),
             bootstrap=read_bootstrap_config(objects.get(CONFIG_MAPS, names.bootstrap_config)),
             revisions=revisions,
             budget=_budget(objects.get(BUDGETS, names.disruption_budget)),
-            drifted=find_resources(cluster, objects, self._applied),
+            drifted=find_drift(cluster, objects, self._applied),
             certificates=read_certificates(cluster, objects),
             ensemble=ensemble,
             live_zones=kube_nodes.live_zones(topology),
@@ -304,10 +304,12 @@ def members_of(objects: Objects) -> dict[str, Object]:
     }
 
 
-def _stateful_sets(seen: Observation) -> tuple[StatefulSet, ...]:
-    template, found = seen.template.template, seen.objects.of(STATEFUL_SETS)
+def _stateful_sets(observation: Observation) -> tuple[StatefulSet, ...]:
+    template, found = observation.template.template, observation.objects.of(STATEFUL_SETS)
     return tuple(
-        read_stateful_set(found[name], current=is_current(seen.cluster, template, found[name]))
+        read_stateful_set(
+            found[name], current=is_current(observation.cluster, template, found[name])
+        )
         for name in sorted(found)
     )
 
@@ -315,13 +317,13 @@ def _stateful_sets(seen: Observation) -> tuple[StatefulSet, ...]:
 def _pods(
     pods: Mapping[str, Object],
     zones: Mapping[str, str],
-    answers: MemberAnswers,
+    responses: MemberResponses,
     hosts: Mapping[str, NodeReadiness] | None,
 ) -> tuple[Pod, ...]:
     return tuple(
         replace(
-            read_pod(body, zones, answers.nodes.get(name), hosts),
-            silence=answers.silent.get(name, ""),
+            read_pod(body, zones, responses.nodes.get(name), hosts),
+            status_error=responses.unresponsive.get(name, ""),
         )
         for name, body in pods.items()
     )

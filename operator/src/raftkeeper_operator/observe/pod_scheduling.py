@@ -33,7 +33,7 @@ def why_unschedulable(body: Mapping[str, Any]) -> str:
     return ""
 
 
-def asked_scheduler_ms(body: Mapping[str, Any]) -> int:
+def last_scheduling_attempt_ms(body: Mapping[str, Any]) -> int:
     """Return the time of the scheduler's last attempt for an unschedulable pod, or 0 if unknown.
 
     Use the scheduler's last status write, because the condition's timestamp records only the first
@@ -74,7 +74,7 @@ def start_blocker_of(body: Mapping[str, Any], hosts: Mapping[str, NodeReadiness]
     return ""
 
 
-def tried_since_ms(body: Mapping[str, Any], hosts: Mapping[str, NodeReadiness] | None) -> int:
+def runnable_since_ms(body: Mapping[str, Any], hosts: Mapping[str, NodeReadiness] | None) -> int:
     """Return the time since which nothing has blocked the pod's containers, or 0 if blocked or unknown."""
     if start_blocker_of(body, hosts):
         return 0

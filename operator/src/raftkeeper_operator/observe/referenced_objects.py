@@ -52,9 +52,9 @@ async def inspect_referenced_secrets(
             missing.append(f"Secret {name} ({field}) is missing {', '.join(absent)}")
         elif CERTIFICATE[0] in keys:
             hosts = _hosts(cluster) if field.startswith("spec.tls.peer.") else ()
-            trouble, is_expired = _check_certificate(secret, hosts, now_ms)
-            message = f"Secret {name} ({field}): {trouble}"
-            (expired if is_expired else missing).extend([message] if trouble else [])
+            problem, is_expired = _check_certificate(secret, hosts, now_ms)
+            message = f"Secret {name} ({field}): {problem}"
+            (expired if is_expired else missing).extend([message] if problem else [])
     return ReferencedSecrets(tuple(missing), tuple(expired))
 
 

@@ -47,7 +47,7 @@ def read_desired(spec: ClusterSpec, names: Names, *, revision: str, version: str
         version=version,
         zones=tuple(spec.placement.zones),
         leader_zones=tuple(spec.placement.leader_zones),
-        own_node=spec.placement.node_anti_affinity == "Required",
+        requires_own_node=spec.placement.node_anti_affinity == "Required",
         paused=spec.paused,
         hibernate=spec.hibernate,
         storage_bytes=parse_quantity(storage.data.size),

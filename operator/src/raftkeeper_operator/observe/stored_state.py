@@ -96,7 +96,7 @@ def target_template(wanted: PodTemplate, revisions: Revisions, recorded: Object 
     return templates_of(recorded).get(revisions.target(wanted.revision), wanted.template)
 
 
-def proven_template(revisions: Revisions, recorded: Object | None) -> Object | None:
+def last_good_template(revisions: Revisions, recorded: Object | None) -> Object | None:
     """Return the last template on which all pods were healthy, or None."""
     return templates_of(recorded).get(revisions.good)
 

@@ -23,10 +23,10 @@ from raftkeeper_operator.observe.fields import (
 from raftkeeper_operator.observe.observed_state import Pod, StatefulSet
 from raftkeeper_operator.observe.pod_scheduling import (
     NodeReadiness,
-    asked_scheduler_ms,
+    last_scheduling_attempt_ms,
+    runnable_since_ms,
     scheduled_ms,
     start_blocker_of,
-    tried_since_ms,
     why_unschedulable,
 )
 
@@ -93,11 +93,11 @@ def read_pod(
         unready_since_ms=0 if is_ready else changed_ms,
         terminating=is_deleting(body),
         unschedulable=why_unschedulable(body),
-        unschedulable_ms=asked_scheduler_ms(body),
+        unschedulable_ms=last_scheduling_attempt_ms(body),
         scheduled_ms=scheduled_ms(body),
         start_blocker=start_blocker_of(body, hosts),
-        tried_since_ms=tried_since_ms(body, hosts),
-        trouble=_pod_error(body),
+        runnable_since_ms=runnable_since_ms(body, hosts),
+        problem=_pod_error(body),
         node_name=node_name,
         zone=zones.get(node_name, ""),
         node=node,

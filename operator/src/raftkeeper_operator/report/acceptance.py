@@ -10,7 +10,7 @@ from raftkeeper_operator.act.executor import Report
 from raftkeeper_operator.api.conditions import ConditionType, Reason
 from raftkeeper_operator.api.placement import DEFAULT_TOPOLOGY_KEY
 from raftkeeper_operator.manifests.cluster_context import ClusterContext
-from raftkeeper_operator.manifests.node_config import outranked_settings
+from raftkeeper_operator.manifests.node_config import overridden_settings
 from raftkeeper_operator.manifests.supporting_objects import wanted_objects
 from raftkeeper_operator.observe.fields import part
 from raftkeeper_operator.observe.observer import Observation
@@ -19,13 +19,13 @@ from raftkeeper_operator.report.verdict import Verdict
 C, R = ConditionType, Reason
 
 
-def judge_acceptance(
-    verdicts: Sequence[Verdict], seen: Observation, report: Report | None
+def with_acceptance_conditions(
+    verdicts: Sequence[Verdict], observation: Observation, report: Report | None
 ) -> list[Verdict]:
     """Add SpecAccepted to the conditions, and set CertificatesValid to False if a Secret is unusable."""
     found = [verdict for verdict in verdicts if verdict[0] != C.SPEC_ACCEPTED]
-    found.append(_accepted(seen, report))
-    secrets = seen.referenced_secrets
+    found.append(_accepted(observation, report))
+    secrets = observation.referenced_secrets
     if problems := secrets.expired or secrets.missing:
         reason = R.CERTIFICATE_EXPIRED if secrets.expired else R.CERTIFICATE_MISSING
         found = [verdict for verdict in found if verdict[0] != C.CERTIFICATES_VALID]
@@ -33,28 +33,31 @@ def judge_acceptance(
     return found
 
 
-def _accepted(seen: Observation, report: Report | None) -> Verdict:
+def _accepted(observation: Observation, report: Report | None) -> Verdict:
     kind = C.SPEC_ACCEPTED.value
-    foreign = [one.message for one in seen.state.backed_off if one.foreign]
+    foreign = [one.message for one in observation.state.backed_off if one.foreign]
     if report is not None and report.foreign:
         foreign = [report.message, *foreign]
     if foreign:
         return kind, "False", R.NAME_CONFLICT.value, "; ".join(dict.fromkeys(foreign))
-    if ignored := list(_ignored(seen)):
+    if ignored := list(_ignored(observation)):
         return kind, "False", R.FIELDS_IGNORED.value, "; ".join(ignored)
     return kind, "True", R.SPEC_VALID.value, "the spec is valid"
 
 
-def _ignored_storage_changes(seen: Observation) -> Iterator[str]:
+def _ignored_storage_changes(observation: Observation) -> Iterator[str]:
     """Yield a message for each storage change that cannot be applied to existing volumes."""
-    requested, used = part(seen.body, "spec", "storage", "log"), seen.cluster.spec.storage.log
+    requested, used = (
+        part(observation.body, "spec", "storage", "log"),
+        observation.cluster.spec.storage.log,
+    )
     if (requested is None) != (used is None):
         yield "storage.log: changed after bootstrap, and the log cannot be moved between volumes"
-    desired = seen.state.desired
+    desired = observation.state.desired
     for name, wanted in (("data", desired.data_class), ("log", desired.log_class)):
         others = [
             volume.name
-            for volume in seen.state.volumes
+            for volume in observation.state.volumes
             if volume.is_log == (name == "log")
             and not volume.retired_ms
             and wanted not in {"", volume.storage_class}
@@ -66,22 +69,22 @@ def _ignored_storage_changes(seen: Observation) -> Iterator[str]:
             )
 
 
-def _ignored(seen: Observation) -> Iterator[str]:
+def _ignored(observation: Observation) -> Iterator[str]:
     """Yield a message for each spec field that has no effect."""
-    if seen.template.ignored:
-        fields = ", ".join(seen.template.ignored)
+    if observation.template.ignored:
+        fields = ", ".join(observation.template.ignored)
         yield f"podTemplate: these fields are managed by the operator and are ignored: {fields}"
-    yield from ignored_fields(seen.cluster)
-    yield from _ignored_storage_changes(seen)
-    placement = seen.cluster.spec.placement
+    yield from ignored_fields(observation.cluster)
+    yield from _ignored_storage_changes(observation)
+    placement = observation.cluster.spec.placement
     named = placement.zones or placement.topology_key != DEFAULT_TOPOLOGY_KEY
-    if seen.without_zones and named:
+    if observation.without_zones and named:
         yield (
             f"placement.topologyKey: no node has the label {placement.topology_key}, so members "
             "cannot be spread across zones"
         )
-    wanted = {body["kind"] for body in wanted_objects(seen.cluster)}
-    for kind, error in sorted(seen.objects.unreadable.items()):
+    wanted = {body["kind"] for body in wanted_objects(observation.cluster)}
+    for kind, error in sorted(observation.objects.unreadable.items()):
         if kind in wanted:
             yield f"{kind}: cannot be read, so it is not created or updated: {error}"
 
@@ -103,5 +106,5 @@ def ignored_fields(cluster: ClusterContext) -> Iterator[str]:
                 f"networkPolicy.{name}: has no effect unless networkPolicy.enabled is set, so all "
                 "sources are allowed"
             )
-    for setting in outranked_settings(cluster):
+    for setting in overridden_settings(cluster):
         yield f"keeper.extra: {setting} overrides a different value in the corresponding spec field"

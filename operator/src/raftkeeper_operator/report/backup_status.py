@@ -16,9 +16,9 @@ from raftkeeper_operator.report.verdict import Verdict
 Status = dict[str, Any]
 
 
-def judge_waiting(observed: ObservedBackups) -> tuple[Status, Verdict]:
+def pending_backup_report(observed: ObservedBackups) -> tuple[Status, Verdict]:
     """Return the status and condition of a backup that has not started."""
-    why = observed.why_not or "other backups of the cluster are ahead in the queue"
+    why = observed.blocked_reason or "other backups of the cluster are ahead in the queue"
     message = f"waiting: {why}"
     return {"phase": "Pending", "message": message}, (
         "Complete",
@@ -58,11 +58,11 @@ def _schedule_condition(observed: ObservedBackups, schedule: ObservedSchedule) -
     if ended and ended[0].phase == "Failed":
         message = f"{ended[0].name} failed; the next backup will run as scheduled"
         return "Scheduled", "True", "OnSchedule", message
-    waiting = f"; on hold while {observed.why_not}" if observed.why_not else ""
+    waiting = f"; on hold while {observed.blocked_reason}" if observed.blocked_reason else ""
     return "Scheduled", "True", "OnSchedule", f"backups run as scheduled{waiting}"
 
 
-def judge_backups(observed: ObservedBackups | None, before: Mapping[str, Any]) -> Verdict:
+def backup_condition(observed: ObservedBackups | None, before: Mapping[str, Any]) -> Verdict:
     """Compute BackupHealthy from the latest finished backup. Keep `before` if backups could not be listed."""
     kind = "BackupHealthy"
     if observed is None and before:

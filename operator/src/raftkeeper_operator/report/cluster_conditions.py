@@ -22,18 +22,18 @@ from raftkeeper_operator.decide.quorum import (
     majority_is_lost,
     why_unavailable,
 )
-from raftkeeper_operator.decide.rollout import LEADERLESS_PATIENCE_MS
+from raftkeeper_operator.decide.rollout import LEADERLESS_TIMEOUT_MS
 from raftkeeper_operator.decide.target_template import (
     incompatible_new_pod,
     rejection_reason,
     stalled_pod,
     target_revision,
 )
-from raftkeeper_operator.decide.version_skew import refuse_version
+from raftkeeper_operator.decide.version_skew import reject_incompatible_version
 from raftkeeper_operator.observe.observed_state import ObservedState
 from raftkeeper_operator.report.cluster_status import timestamp
-from raftkeeper_operator.report.storage_condition import judge_storage
-from raftkeeper_operator.report.verdict import Judge, Verdict, no, unknown, yes
+from raftkeeper_operator.report.storage_condition import storage_condition
+from raftkeeper_operator.report.verdict import Evaluator, Verdict, no, unknown, yes
 
 C, R = ConditionType, Reason
 
@@ -48,7 +48,7 @@ def evaluate_cluster(state: ObservedState, plan: Plan) -> tuple[str, list[Verdic
     return phase_of(facts), [*verdicts, *(evaluate(facts) for evaluate in EVALUATORS)]
 
 
-def judge_unseen(message: str) -> list[Verdict]:
+def invalid_spec_conditions(message: str) -> list[Verdict]:
     """Return the conditions of a cluster that could not be observed because its spec is invalid."""
     found: list[Verdict] = [
         (C.SPEC_ACCEPTED.value, "False", R.SPEC_INVALID.value, message),
@@ -88,7 +88,7 @@ def _phase_without_leader(facts: Facts) -> str:
 
 def _leaderless_too_long(facts: Facts) -> bool:
     since_ms = facts.state.previous.leaderless_since_ms
-    return bool(since_ms) and facts.state.now_ms - since_ms >= LEADERLESS_PATIENCE_MS
+    return bool(since_ms) and facts.state.now_ms - since_ms >= LEADERLESS_TIMEOUT_MS
 
 
 def _rolling(facts: Facts) -> bool:
@@ -213,17 +213,17 @@ def _upgraded(facts: Facts) -> Verdict:
             R.ROLLED_BACK,
             f"revision {facts.desired.revision} failed{rejection_reason(facts)}; rolled back to {target}",
         )
-    if refusal := refuse_version(facts, target):
+    if refusal := reject_incompatible_version(facts, target):
         return no(C.UPGRADED, R.VERSION_SKEW, refusal.message)
     if (skewed := incompatible_new_pod(facts)) is not None:
         return no(C.UPGRADED, R.VERSION_SKEW, f"{skewed[0].name}: {skewed[1]}")
     if (stalled := stalled_pod(facts)) is not None:
-        trouble = stalled.trouble or facts.obstacle(stalled) or "did not become ready"
-        return no(C.UPGRADED, R.UPGRADE_STALLED, f"{stalled.name}: {trouble}")
+        problem = stalled.problem or facts.obstacle(stalled) or "did not become ready"
+        return no(C.UPGRADED, R.UPGRADE_STALLED, f"{stalled.name}: {problem}")
     untried = target != facts.state.revisions.good
     for pod in facts.state.pods if untried else ():
-        if pod.revision == target and pod.trouble and not pod.ready:
-            return no(C.UPGRADED, R.POD_NOT_RUNNING, f"{pod.name} is not running: {pod.trouble}")
+        if pod.revision == target and pod.problem and not pod.ready:
+            return no(C.UPGRADED, R.POD_NOT_RUNNING, f"{pod.name} is not running: {pod.problem}")
     not_running = pod_not_running(facts)
     tried = not_running is not None and target not in {facts.state.revisions.good, ""}
     if not_running is not None and (old or tried):
@@ -343,13 +343,13 @@ EVALUATED_TYPES = (
     C.RECOVERY_REQUIRED,
 )
 """Condition types computed by `EVALUATORS`."""
-EVALUATORS: tuple[Judge, ...] = (
+EVALUATORS: tuple[Evaluator, ...] = (
     _replicated,
     _size,
     _upgraded,
     _disruption,
     _zones,
-    judge_storage,
+    storage_condition,
     _memory_healthy,
     _certificates,
     _recovery,

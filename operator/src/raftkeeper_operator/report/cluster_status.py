@@ -38,10 +38,10 @@ class PlanResult:
     """Whether the action succeeded."""
 
 
-def build_status(seen: Observation, result: PlanResult) -> Object:
+def build_status(observation: Observation, result: PlanResult) -> Object:
     """Build the cluster status, excluding conditions and phase."""
-    state, cluster = seen.state, seen.cluster
-    ensemble, before = state.ensemble, part(seen.body, "status") or {}
+    state, cluster = observation.state, observation.cluster
+    ensemble, before = state.ensemble, part(observation.body, "status") or {}
     facts = Facts(state)
     voters = ensemble.voters if ensemble is not None else ()
     ready = sum(_is_ready(state, voter) for voter in voters)
@@ -58,9 +58,9 @@ def build_status(seen: Observation, result: PlanResult) -> Object:
         "selector": ",".join(f"{k}={v}" for k, v in sorted(selector(cluster.name).items())),
         "readyReplicas": sum(pod.ready for pod in state.pods),
         "updatedReplicas": sum(pod.revision == state.desired.revision for pod in state.pods),
-        "plan": describe_plan(result.plan, _failures(seen, result), before, state.now_ms),
-        "retiredVolumes": _retired(seen),
-        "endpoints": _endpoints(seen),
+        "plan": describe_plan(result.plan, _failures(observation, result), before, state.now_ms),
+        "retiredVolumes": _retired(observation),
+        "endpoints": _endpoints(observation),
         "requests": _requests(state, result, before),
         "recovery": _recovery(state),
     }
@@ -77,14 +77,14 @@ def _ensemble(state: ObservedState, ensemble: Ensemble | None, before: Mapping[s
         return found
     leader = ensemble.member(ensemble.leader_id)
     zones = _zones(Facts(state), ensemble)
-    seen = {row.get("id"): row.get("lastSeen") for row in before.get("members") or []}
+    last_seen = {row.get("id"): row.get("lastSeen") for row in before.get("members") or []}
     return {
         "configIndex": ensemble.config_index,
         "term": ensemble.term,
         "voters": len(ensemble.voters),
         "learners": len(ensemble.members) - len(ensemble.voters),
         "leader": _leader(leader, ensemble) if leader is not None else None,
-        "members": [_member(state, ensemble, member, seen) for member in ensemble.members],
+        "members": [_member(state, ensemble, member, last_seen) for member in ensemble.members],
         "zones": zones,
         "zonesSummary": " ".join(f"{zone['name']}:{zone['voters']}" for zone in zones),
     }
@@ -96,7 +96,7 @@ def _leader(leader: Member, ensemble: Ensemble) -> Object:
 
 
 def _member(
-    state: ObservedState, ensemble: Ensemble, member: Member, seen: Mapping[Any, Any]
+    state: ObservedState, ensemble: Ensemble, member: Member, last_seen: Mapping[Any, Any]
 ) -> Object:
     pod = _pod_of(state, member)
     node = pod.node if pod is not None else None
@@ -116,7 +116,7 @@ def _member(
     }
     if not member.active:
         last_contact_ms = state.now_ms - member.last_contact_ms
-        row["lastSeen"] = seen.get(member.id) or timestamp(last_contact_ms)
+        row["lastSeen"] = last_seen.get(member.id) or timestamp(last_contact_ms)
     return {key: value for key, value in row.items() if value not in (None, "")}
 
 
@@ -141,10 +141,10 @@ def _state(state: ObservedState, ensemble: Ensemble, member: Member) -> str:
 def _last_known_member(row: Mapping[str, Any], state: ObservedState) -> Object:
     """Return a member's last known status, updated with its pod's current reachability."""
     pod = state.pod(str(row.get("pod") or ""))
-    seen = pod is not None and pod.node is not None
+    reachable = pod is not None and pod.node is not None
     kept = {key: value for key, value in row.items() if key not in {"lag", "clients"}}
     role = "follower" if row.get("role") == "leader" else row.get("role")
-    return {**kept, "role": role, "state": row.get("state") if seen else "Unreachable"}
+    return {**kept, "role": role, "state": row.get("state") if reachable else "Unreachable"}
 
 
 def _zones(facts: Facts, ensemble: Ensemble) -> list[Object]:
@@ -155,10 +155,10 @@ def _zones(facts: Facts, ensemble: Ensemble) -> list[Object]:
     ]
 
 
-def _failures(seen: Observation, result: PlanResult) -> list[str]:
+def _failures(observation: Observation, result: PlanResult) -> list[str]:
     """Return the errors of this reconcile's action and of all actions in backoff."""
     now = [result.failure] if result.failure else []
-    return [*now, *(entry.message for entry in seen.state.backed_off)]
+    return [*now, *(entry.message for entry in observation.state.backed_off)]
 
 
 def describe_plan(
@@ -180,24 +180,24 @@ def describe_plan(
     return found
 
 
-def _retired(seen: Observation) -> list[Object]:
+def _retired(observation: Observation) -> list[Object]:
     found = []
-    for volume in seen.state.volumes:
+    for volume in observation.state.volumes:
         if not volume.retired_ms:
             continue
         row: Object = {"claim": volume.name, "retiredAt": timestamp(volume.retired_ms)}
         if volume.member_id:
             row["memberId"] = volume.member_id
-        retention = seen.cluster.spec.storage.retention
+        retention = observation.cluster.spec.storage.retention
         if retention.when_scaled == "Quarantine":
             row["deleteAfter"] = timestamp(volume.retired_ms + retention.quarantine_for_ms)
         found.append(row)
     return found[:RETIRED_MAX]
 
 
-def _endpoints(seen: Observation) -> Object:
-    cluster, names = seen.cluster, seen.cluster.names
-    members = seen.state.ensemble.members if seen.state.ensemble else ()
+def _endpoints(observation: Observation) -> Object:
+    cluster, names = observation.cluster, observation.cluster.names
+    members = observation.state.ensemble.members if observation.state.ensemble else ()
     ports = cluster.client_ports
     hosts = [names.pod_host(member.pod) for member in members if member.votes]
     found: Object = {"members": [f"{host}:{ports[0]}" for host in sorted(hosts)]}

@@ -19,11 +19,11 @@ from raftkeeper_operator.observe.observer import Observation
 log = structlog.get_logger(__name__)
 
 
-async def label_members(kube: Kube, seen: Observation) -> None:
+async def label_members(kube: Kube, observation: Observation) -> None:
     """Patch the labels that have changed. Failed patches are retried in the next reconcile."""
-    ensemble = seen.state.ensemble
+    ensemble = observation.state.ensemble
     changes = []
-    for pod in seen.state.pods:
+    for pod in observation.state.pods:
         node = pod.node
         if node is None or not node.member_id or node.state != "member" or pod.terminating:
             continue
@@ -36,14 +36,14 @@ async def label_members(kube: Kube, seen: Observation) -> None:
             if ensemble.settled or not votes:
                 wanted[labels.VOTER] = "true" if votes else None
             wanted[labels.ROLE] = _role(ensemble, member)
-        changes.append(_label(kube, PODS, seen.objects.get(PODS, pod.name), wanted))
+        changes.append(_label(kube, PODS, observation.objects.get(PODS, pod.name), wanted))
         if node.corruption:
             # One of the volumes may be a replacement that holds none of this member's data.
             continue
-        for volume in seen.state.volumes_of(pod.stateful_set, pod.ordinal):
+        for volume in observation.state.volumes_of(pod.stateful_set, pod.ordinal):
             if not volume.owned or volume.terminating:
                 continue
-            claim = seen.objects.get(VOLUME_CLAIMS, volume.name)
+            claim = observation.objects.get(VOLUME_CLAIMS, volume.name)
             claim_labels: dict[str, str | None] = {
                 labels.MEMBER: str(node.member_id),
                 labels.ENSEMBLE: node.cluster_id,

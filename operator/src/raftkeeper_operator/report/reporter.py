@@ -19,9 +19,9 @@ from raftkeeper_operator.decide.plan import Plan, wait
 from raftkeeper_operator.decide.target_template import ROLLOUT_RESTART_IGNORED
 from raftkeeper_operator.observe.fields import Object, condition, name_of, part, uid_of
 from raftkeeper_operator.observe.observer import Observation
-from raftkeeper_operator.report.acceptance import judge_acceptance
-from raftkeeper_operator.report.backup_status import judge_backups, last_backup
-from raftkeeper_operator.report.cluster_conditions import evaluate_cluster, judge_unseen
+from raftkeeper_operator.report.acceptance import with_acceptance_conditions
+from raftkeeper_operator.report.backup_status import backup_condition, last_backup
+from raftkeeper_operator.report.cluster_conditions import evaluate_cluster, invalid_spec_conditions
 from raftkeeper_operator.report.cluster_status import PlanResult, build_status, describe_plan
 from raftkeeper_operator.report.events import EventRecorder
 from raftkeeper_operator.report.pod_labels import label_members
@@ -58,27 +58,29 @@ class Reporter:
         self._written.pop(uid, None)
         self._blocked.pop(uid, None)
 
-    async def report(self, seen: Observation, plan: Plan, report: Report | None) -> None:
+    async def report(self, observation: Observation, plan: Plan, report: Report | None) -> None:
         """Publish the result of one reconcile. `report` is None if the plan had no action."""
         done = report is not None and report.result is Result.DONE
         failure = ""
-        if report is not None and report.result in {Result.REFUSED, Result.FAILED}:
+        if report is not None and report.result in {Result.REJECTED, Result.FAILED}:
             failure = report.message
         if report is None or report.result is not Result.STALE:
-            await self._events.record(seen.body, plan, failure, _event_subject(seen, plan))
-        self._update_metrics(seen, plan, report)
-        await label_members(self._kube, seen)
-        await self._write(seen, PlanResult(plan, failure, done), report)
+            await self._events.record(
+                observation.body, plan, failure, _event_subject(observation, plan)
+            )
+        self._update_metrics(observation, plan, report)
+        await label_members(self._kube, observation)
+        await self._write(observation, PlanResult(plan, failure, done), report)
 
-    async def report_unusable(self, body: Object, message: str) -> None:
+    async def report_invalid_spec(self, body: Object, message: str) -> None:
         """Report an invalid spec, keeping the last known member status."""
         plan = wait("SpecInvalid", message)
         await self._events.record(body, plan)
         self._update_metrics_for_invalid_spec(body)
         before, now_ms = part(body, "status") or {}, time.time_ns() // 1_000_000
         generation = int(part(body, "metadata", "generation") or 0)
-        verdicts = judge_unseen(message)
-        verdicts.append(judge_backups(None, condition(body, "BackupHealthy")))
+        verdicts = invalid_spec_conditions(message)
+        verdicts.append(backup_condition(None, condition(body, "BackupHealthy")))
         known = before.get("conditions") or []
         status = {
             **before,
@@ -90,15 +92,19 @@ class Reporter:
         if status != before:
             await self._put(body, status)
 
-    async def _write(self, seen: Observation, result: PlanResult, report: Report | None) -> None:
-        before = part(seen.body, "status") or {}
-        state = seen.state
+    async def _write(
+        self, observation: Observation, result: PlanResult, report: Report | None
+    ) -> None:
+        before = part(observation.body, "status") or {}
+        state = observation.state
         phase, verdicts = evaluate_cluster(state, result.plan)
-        verdicts = judge_acceptance(verdicts, seen, report)
-        verdicts.append(judge_backups(seen.backups, condition(seen.body, "BackupHealthy")))
+        verdicts = with_acceptance_conditions(verdicts, observation, report)
+        verdicts.append(
+            backup_condition(observation.backups, condition(observation.body, "BackupHealthy"))
+        )
         status = (
-            build_status(seen, result)
-            | last_backup(seen.backups, before)
+            build_status(observation, result)
+            | last_backup(observation.backups, before)
             | {
                 "phase": phase,
                 "conditions": merge_conditions(
@@ -108,11 +114,11 @@ class Reporter:
         )
         if status == before:
             return
-        uid, now = uid_of(seen.body), self._clock()
+        uid, now = uid_of(observation.body), self._clock()
         fresh = now - self._written.get(uid, float("-inf")) < VOLATILE_S
         if fresh and _without_volatile_fields(status) == _without_volatile_fields(before):
             return
-        if await self._put(seen.body, status):
+        if await self._put(observation.body, status):
             self._written[uid] = now
 
     async def _put(self, body: Object, status: Mapping[str, Any]) -> bool:
@@ -151,8 +157,8 @@ class Reporter:
         self._blocked[uid] = (reason, since)
         return self._clock() - since
 
-    def _update_metrics(self, seen: Observation, plan: Plan, report: Report | None) -> None:
-        state, metrics = seen.state, self._metrics
+    def _update_metrics(self, observation: Observation, plan: Plan, report: Report | None) -> None:
+        state, metrics = observation.state, self._metrics
         cluster = (state.namespace, state.name)
         if report is not None:
             metrics.actions.labels(plan.name, report.result.value).inc()
@@ -170,7 +176,7 @@ class Reporter:
         metrics.blocked_seconds.remove_by_labels(
             {"namespace": state.namespace, "cluster": state.name}
         )
-        uid = uid_of(seen.body)
+        uid = uid_of(observation.body)
         # Hibernation is requested by the user, so it does not count as blocked.
         if plan.action is None and plan.blocked_by and plan.reason != Reason.HIBERNATED:
             blocked_s = self._blocked_for(uid, plan.reason)
@@ -179,9 +185,9 @@ class Reporter:
             self._blocked.pop(uid, None)
 
 
-def _event_subject(seen: Observation, plan: Plan) -> Object | None:
+def _event_subject(observation: Observation, plan: Plan) -> Object | None:
     """Return the StatefulSet if the plan responds to `kubectl rollout restart`, otherwise None."""
-    stateful_set = seen.objects.get(STATEFUL_SETS, plan.target)
+    stateful_set = observation.objects.get(STATEFUL_SETS, plan.target)
     if plan.reason != ROLLOUT_RESTART_IGNORED or stateful_set is None:
         return None
     # Items of a list response do not include their kind.

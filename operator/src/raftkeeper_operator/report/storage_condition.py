@@ -14,7 +14,7 @@ NEARLY_FULL_PERCENT = 10
 """Free space threshold. Headroom is needed because a new snapshot is written before the oldest is deleted."""
 
 
-def judge_storage(facts: Facts) -> Verdict:
+def storage_condition(facts: Facts) -> Verdict:
     """Compute StorageHealthy. It is True only if every member has just reported intact volumes with free space."""
     if lost := lost_disks(facts):
         return no(KIND, R.VOLUME_LOST, "; ".join(lost))
@@ -81,21 +81,21 @@ def _pending(facts: Facts) -> Iterator[str]:
         if not volumes:
             yield f"{slot.pod} has no volume yet"
         elif waiting:
-            yield f"{waiting[0].name}: {waiting[0].class_trouble or 'not bound yet'}"
+            yield f"{waiting[0].name}: {waiting[0].class_error or 'not bound yet'}"
     occupied_slots = {slot.pod for slot in facts.occupied_slots}
     for volume in facts.state.volumes:
         if (
-            volume.class_trouble
+            volume.class_error
             and Slot(volume.stateful_set, volume.ordinal).pod not in occupied_slots
         ):
-            yield f"{volume.name}: {volume.class_trouble}"
+            yield f"{volume.name}: {volume.class_error}"
 
 
 def _sizes(facts: Facts) -> Verdict | None:
     """Return the condition for volumes that are smaller than the spec, or None if there are none."""
     for volume in facts.state.volumes:
-        if volume.resize_trouble:
-            return no(KIND, R.VOLUME_RESIZE_FAILED, f"{volume.name}: {volume.resize_trouble}")
+        if volume.resize_error:
+            return no(KIND, R.VOLUME_RESIZE_FAILED, f"{volume.name}: {volume.resize_error}")
     for volume in facts.state.volumes:
         wanted_bytes = facts.wanted_bytes(volume)
         slot = Slot(volume.stateful_set, volume.ordinal)

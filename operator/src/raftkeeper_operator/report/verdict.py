@@ -9,7 +9,7 @@ from raftkeeper_operator.report.cluster_status import timestamp
 
 Verdict: TypeAlias = tuple[str, str, str, str]
 """Type, status, reason and message of a condition."""
-Judge: TypeAlias = Callable[[Facts], Verdict]
+Evaluator: TypeAlias = Callable[[Facts], Verdict]
 
 
 def yes(kind: ConditionType, reason: Reason, message: str) -> Verdict:

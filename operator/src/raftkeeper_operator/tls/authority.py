@@ -111,7 +111,7 @@ def is_signed_by(certificate: str, authority: str) -> bool:
     return True
 
 
-def fits(certificate: str, key: str) -> bool:
+def key_matches(certificate: str, key: str) -> bool:
     """Return whether the private key matches the certificate."""
     return bool(_certificate(certificate).public_key() == _key(key).public_key())
 

@@ -27,14 +27,14 @@ from raftkeeper_operator.tls.authority import (
     Issued,
     bundle,
     certificates_in,
-    fits,
     is_signed_by,
     issue,
+    key_matches,
     make_authority,
     read_certificate_info,
 )
 
-SPREAD_MS = 10 * 60_000
+PROPAGATION_MS = 10 * 60_000
 """Time allowed for a new bundle to reach every member.
 
 The kubelet syncs Secrets within two minutes, and nodes check their files every few seconds.
@@ -70,12 +70,12 @@ def authority_due(data: Data) -> Due:
     """Return when the CA's Secret needs its next rotation step."""
     try:
         info = read_certificate_info(data.get(CERTIFICATE, ""))
-        if not fits(data[CERTIFICATE], data.get(KEY, "")):
+        if not key_matches(data[CERTIFICATE], data.get(KEY, "")):
             return NOW
     except BadCertificate:
         return NOW
     since = _next_since(data)
-    return Due(since + SPREAD_MS if since else info.renew_ms, info.not_after_ms)
+    return Due(since + PROPAGATION_MS if since else info.renew_ms, info.not_after_ms)
 
 
 def renew_authority(data: Data, leaf: Data, common_name: str, now_ms: int) -> dict[str, str]:
@@ -115,7 +115,7 @@ def leaf_due(data: Data, authority: Data, names: Sequence[str]) -> Due:
     """
     try:
         info = read_certificate_info(data.get(CERTIFICATE, ""))
-        usable = fits(data[CERTIFICATE], data.get(KEY, ""))
+        usable = key_matches(data[CERTIFICATE], data.get(KEY, ""))
     except BadCertificate:
         return NOW
     covers = usable and info.names >= set(names)
@@ -125,7 +125,7 @@ def leaf_due(data: Data, authority: Data, names: Sequence[str]) -> Due:
         return Due(info.renew_ms, info.not_after_ms, covers_all=covers)
     if usable and _is_signed_by_trusted_ca(data, authority):
         # Wait even if a name is missing, because members would not trust a new certificate yet.
-        return Due(min(_since(data) + SPREAD_MS, info.not_after_ms), info.not_after_ms)
+        return Due(min(_since(data) + PROPAGATION_MS, info.not_after_ms), info.not_after_ms)
     return Due(0, info.not_after_ms, covers_all=covers)
 
 
@@ -153,7 +153,7 @@ def _can_keep(
     info = read_certificate_info(data[CERTIFICATE])
     if is_signed_by(data[CERTIFICATE], authority[CERTIFICATE]):
         return info.names >= set(names) and now_ms < info.renew_ms
-    is_early = now_ms < min(since_ms + SPREAD_MS, info.not_after_ms)
+    is_early = now_ms < min(since_ms + PROPAGATION_MS, info.not_after_ms)
     return is_early and _is_signed_by_trusted_ca(data, authority)
 
 
@@ -171,7 +171,7 @@ def _trusted_by(leaf: Data) -> list[str]:
 
 def _is_usable(data: Data) -> bool:
     try:
-        return fits(data.get(CERTIFICATE, ""), data.get(KEY, ""))
+        return key_matches(data.get(CERTIFICATE, ""), data.get(KEY, ""))
     except BadCertificate:
         return False
 
@@ -185,7 +185,7 @@ def _since(data: Data) -> int:
 def _next_since(data: Data) -> int:
     """Return when the next CA was staged, or 0 if there is no usable one."""
     try:
-        usable = fits(data.get(NEXT_CERTIFICATE, ""), data.get(NEXT_KEY, ""))
+        usable = key_matches(data.get(NEXT_CERTIFICATE, ""), data.get(NEXT_KEY, ""))
     except BadCertificate:
         return 0
     since = data.get(NEXT_SINCE, "")

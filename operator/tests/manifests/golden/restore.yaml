@@ -45,7 +45,7 @@ spec:
         raftkeeper.io/cluster-uid: 0f0e0d0c
         raftkeeper.io/zone: default
       annotations:
-        raftkeeper.io/revision: f02e5001d8
+        raftkeeper.io/revision: 5c4d36cdae
     spec:
       serviceAccountName: zoo
       automountServiceAccountToken: false
@@ -192,7 +192,7 @@ spec:
           sizeLimit: 64Mi
       - name: config
         configMap:
-          name: zoo-config-3def9e1497
+          name: zoo-config-3e8826286c
           defaultMode: 292
       - name: admin
         secret:

@@ -13,7 +13,7 @@ from tests.decide.states import (
 )
 from tests.decide.test_repair import lost
 
-from raftkeeper_operator.decide.back_off import key_of
+from raftkeeper_operator.decide.backoff import key_of
 from raftkeeper_operator.decide.plan import (
     Action,
     ApplyObject,
@@ -27,7 +27,7 @@ from raftkeeper_operator.decide.plan import (
 )
 from raftkeeper_operator.decide.rules import decide
 from raftkeeper_operator.observe.observed_state import (
-    BackOff,
+    Backoff,
     Certificate,
     DriftedObject,
     ObservedState,
@@ -43,7 +43,7 @@ ZONES = well(zones=("a", "b", "c"))
 
 def refuse(state: ObservedState, *actions: Action) -> ObservedState:
     """The actions of these plans are in back-off. They were decided on an older state."""
-    return replace(state, backed_off=tuple(BackOff(key_of(a), f"no {a}") for a in actions))
+    return replace(state, backed_off=tuple(Backoff(key_of(a), f"no {a}") for a in actions))
 
 
 def test_certificates_are_renewed_before_objects_are_applied() -> None:

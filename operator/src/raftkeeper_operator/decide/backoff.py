@@ -9,7 +9,7 @@ from dataclasses import fields, replace
 from typing import Final
 
 from raftkeeper_operator.decide.plan import Action, Plan
-from raftkeeper_operator.observe.observed_state import BackOff
+from raftkeeper_operator.observe.observed_state import Backoff
 
 PRECONDITIONS: Final = frozenset({"resource_version", "config_index", "term"})
 """Action fields that record the observed version, and are excluded from the backoff key."""
@@ -27,7 +27,7 @@ def key_of(action: Action) -> str:
     return "/".join((type(action).__name__, *values))
 
 
-def back_off_of(plan: Plan, backoffs: Iterable[BackOff]) -> BackOff | None:
+def backoff_of(plan: Plan, backoffs: Iterable[Backoff]) -> Backoff | None:
     """Return the backoff of the plan's action, or None if the action may be attempted."""
     if plan.action is None:
         return None
@@ -35,13 +35,13 @@ def back_off_of(plan: Plan, backoffs: Iterable[BackOff]) -> BackOff | None:
     return next((backoff for backoff in backoffs if backoff.key == key), None)
 
 
-def wait_for_back_off(plan: Plan, back_off: BackOff) -> Plan:
+def wait_for_backoff(plan: Plan, backoff: Backoff) -> Plan:
     """Convert a plan into a blocked plan that reports the intended action and its last error."""
     return replace(
         plan,
         action=None,
         reason="ActionBackOff",
-        message=f"{plan.message}: {back_off.message}",
-        blocked_by=(back_off.message,),
+        message=f"{plan.message}: {backoff.message}",
+        blocked_by=(backoff.message,),
         recheck_ms=RECHECK_MS,
     )
