@@ -1,11 +1,11 @@
-"""What holds for all tests of the node."""
+"""Fixtures and settings shared by all node tests."""
 
 import gc
 
 import pytest
 from hypothesis import HealthCheck, settings
 
-# A machine that is busy, or stands still for a moment, says nothing about what is tested.
+# Disable Hypothesis's timing checks, which fail spuriously on a busy machine.
 settings.register_profile(
     "any_machine", deadline=None, suppress_health_check=[HealthCheck.too_slow]
 )
@@ -14,7 +14,5 @@ settings.load_profile("any_machine")
 
 @pytest.fixture(scope="module", autouse=True)
 def _no_garbage() -> None:
-    """A node in memory refers to itself. If it went with the garbage of another module's thread, its engine would
-    complain there.
-    """
+    """Collect in-memory nodes between modules, so that their engines are not dropped on another thread."""
     gc.collect()

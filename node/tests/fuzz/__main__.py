@@ -1,4 +1,4 @@
-"""Runs fuzz targets under libFuzzer, each in its own process, with coverage from both Python and Rust."""
+"""Run each fuzz target under libFuzzer in its own process, with coverage from both Python and Rust."""
 
 import argparse
 import importlib.util
@@ -11,17 +11,21 @@ from pathlib import Path
 import atheris
 
 LIMITS = ("-max_len=8192", "-timeout=30", "-rss_limit_mb=1024")
-"""An input of a few kilobytes that takes this many seconds or megabytes is a finding."""
+"""Limits on input size, time and memory. Exceeding the time or memory limit counts as a failure."""
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--engine", type=Path, required=True, help="the instrumented engine")
-    parser.add_argument("--output", type=Path, required=True, help="for corpora, logs and findings")
+    parser.add_argument(
+        "--engine", type=Path, required=True, help="path of the instrumented engine module"
+    )
+    parser.add_argument(
+        "--output", type=Path, required=True, help="directory for corpora, logs and failing inputs"
+    )
     parser.add_argument("--seconds", type=int, required=True, help="duration of each target")
     parser.add_argument("--input", type=Path, help="run this one input instead of fuzzing")
     parser.add_argument("--worker", help=argparse.SUPPRESS)
-    parser.add_argument("targets", nargs="*", help="default: all")
+    parser.add_argument("targets", nargs="*", help="fuzz targets to run (default: all)")
     options = parser.parse_args()
     if options.worker:
         fuzz(options.worker, options)

@@ -1,4 +1,4 @@
-"""Runs the fuzz targets without a fuzzer, so that they keep up with the code."""
+"""Run the fuzz targets on their seeds, without a fuzzer, to detect targets that no longer work."""
 
 from contextlib import suppress
 
@@ -17,7 +17,6 @@ def test_seeds_are_accepted(name: str) -> None:
 
 @pytest.mark.parametrize("name", TARGETS)
 def test_corrupt_seed_raises_only_expected_errors(name: str) -> None:
-    """Each of the first bytes is inverted in turn."""
     target = TARGETS[name]
     seed = next(target.seeds())
     for at, byte in enumerate(seed[:200]):

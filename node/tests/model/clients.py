@@ -1,9 +1,8 @@
-"""The clients of the model: what is asked, in which order it is answered, and what is sent to whom.
+"""A model of client connections: request ordering, responses and watch events.
 
-Requests of one connection are answered strictly in order. A write, and everything that depends on the
-log, takes effect when its batch is committed; a read takes effect when everything asked before it on
-the same connection has been answered: at once, if that is nothing. A sync waits for a barrier besides.
-Nothing here knows the engine.
+Each connection receives its responses in request order. A write takes effect when its batch
+commits. A read takes effect once all earlier requests on its connection have completed, and a sync
+also waits for a read barrier. The model is independent of the engine.
 """
 
 from __future__ import annotations
@@ -25,7 +24,7 @@ from .keeper_model import (
     Id,
     KeeperModel,
     Outcome,
-    Refused,
+    RequestError,
     allows,
 )
 from .watch_model import Mode, WatchModel
@@ -45,12 +44,12 @@ class Request:
     name: str
     values: Mapping[str, Any]
     operations: tuple[tuple[str, Mapping[str, Any]], ...] = ()
-    """Of a multi or multiRead."""
+    """The sub-requests of a multi or multiRead."""
 
 
 @dataclass(frozen=True)
 class Frame:
-    """What a client reads: a reply, or an event (xid -1, the kind as its name)."""
+    """A response, or a watch event (xid -1, with the event type as its name)."""
 
     xid: int
     zxid: int
@@ -77,8 +76,8 @@ class Client:
 
 
 @dataclass(frozen=True, eq=False)
-class Gathered:
-    """A write on its way to the log, with the identity it was asked under."""
+class PendingWrite:
+    """An uncommitted write, with the client's identities at the time of the request."""
 
     client: Client
     request: Request
@@ -91,64 +90,64 @@ def digest_id(auth: bytes) -> Id:
 
 
 class Clients:
-    """All connections of one node, and the tree behind them."""
+    """The connections of one node, and the tree that they share."""
 
     def __init__(self, keeper: KeeperModel) -> None:
         self.keeper = keeper
         self.watches = WatchModel()
         self.open: dict[int, Client] = {}
-        self.gathered: deque[Gathered] = deque()
+        self.pending_writes: deque[PendingWrite] = deque()
         self.unordered: set[int] = set()
-        """Zxids whose events may come in any order."""
+        """Zxids whose watch events may arrive in any order."""
 
-    def ask(self, client: Client, request: Request) -> None:
+    def send(self, client: Client, request: Request) -> None:
         if client.draining:
             return
         if request.name in WRITES:
             client.waiting.append(request)
             client.draining = request.name == "closeSession"
-            self.gathered.append(Gathered(client, request, tuple(client.ids)))
+            self.pending_writes.append(PendingWrite(client, request, tuple(client.ids)))
             return
         if request.name == "auth":
             self._authenticate(client, request)
         client.waiting.append(request)
-        self._answer_waiting(client)
+        self._respond_to_waiting(client)
 
     def complete_barrier(self) -> None:
-        """What was committed when the waiting syncs were asked is here."""
+        """Complete the read barrier for all waiting sync requests."""
         for client in list(self.open.values()):
             client.synced |= {one.xid for one in client.waiting if one.name == "sync"}
-            self._answer_waiting(client)
+            self._respond_to_waiting(client)
 
     def commit_one(self, conn: int) -> None:
         """Apply the oldest pending write of a connection."""
-        one = next(one for one in self.gathered if one.client.conn == conn)
-        self.gathered.remove(one)
+        one = next(one for one in self.pending_writes if one.client.conn == conn)
+        self.pending_writes.remove(one)
         client, request = one.client, one.request
-        outcome = self._take_effect(one)
-        self._tell(outcome.events)
+        outcome = self._apply_write(one)
+        self._notify(outcome.events)
         if client.conn not in self.open:
             return
         assert client.waiting.popleft() is request
         self._reply(client, request, outcome.error, outcome.body)
         if request.name == "closeSession":
-            self.lose(client)
+            self.drop(client)
         else:
-            self._answer_waiting(client)
+            self._respond_to_waiting(client)
 
-    def lose(self, client: Client) -> None:
-        """The connection is gone: nothing more is sent to it."""
+    def drop(self, client: Client) -> None:
+        """Drop a connection and its watches."""
         self.open.pop(client.conn, None)
         self.watches.forget(client.conn)
 
     def end_sessions(self, sessions: Sequence[int]) -> None:
         outcome = self.keeper.end_sessions(sessions)
         self.unordered.add(self.keeper.zxid)
-        self._tell(outcome.events)
+        self._notify(outcome.events)
 
     # ---- writes
 
-    def _take_effect(self, one: Gathered) -> Outcome:
+    def _apply_write(self, one: PendingWrite) -> Outcome:
         keeper, request, session = self.keeper, one.request, one.client.session
         match request.name:
             case "multi":
@@ -163,12 +162,12 @@ class Clients:
             case name:
                 return keeper.write(name, request.values, session, one.ids)
 
-    def _tell(self, events: Sequence[Event]) -> None:
+    def _notify(self, events: Sequence[Event]) -> None:
         for event in events:
-            hearing = {
+            allowed = {
                 conn for conn, client in self.open.items() if allows(event.acl, READ, client.ids)
             }
-            for conn in self.watches.fire(event, hearing):
+            for conn in self.watches.fire(event, allowed):
                 self._send_event(self.open[conn], event.kind, event.path, self.keeper.zxid)
 
     @staticmethod
@@ -180,26 +179,26 @@ class Clients:
         shown = body if error == OK else None
         client.out.append(Frame(request.xid, zxid, error, request.name, shown))
 
-    # ---- what this node answers
+    # ---- reads and other local requests
 
     def _authenticate(self, client: Client, request: Request) -> None:
         identity = digest_id(request.values["auth"])
         if identity not in client.ids:
             client.ids.append(identity)
 
-    def _answer_waiting(self, client: Client) -> None:
+    def _respond_to_waiting(self, client: Client) -> None:
         while client.waiting and client.waiting[0].name not in WRITES:
             if client.waiting[0].name == "sync" and client.waiting[0].xid not in client.synced:
                 return
             request = client.waiting.popleft()
             try:
-                body = self._answer(client, request)
-            except Refused as refused:
-                self._reply(client, request, refused.code, None)
+                body = self._execute(client, request)
+            except RequestError as error:
+                self._reply(client, request, error.code, None)
             else:
                 self._reply(client, request, OK, body)
 
-    def _answer(self, client: Client, request: Request) -> Any:
+    def _execute(self, client: Client, request: Request) -> Any:
         values = request.values
         match request.name:
             case "exists":
@@ -222,7 +221,7 @@ class Clients:
                 return {}
             case "sync":
                 return {"path": values["path"]}
-        raise Refused(UNIMPLEMENTED)
+        raise RequestError(UNIMPLEMENTED)
 
     def _read(self, client: Client, name: str, values: Mapping[str, Any]) -> Any:
         body = self.keeper.read(name, values, client.session, client.ids)
@@ -234,8 +233,8 @@ class Clients:
     def _exists(self, client: Client, values: Mapping[str, Any]) -> Any:
         try:
             body = self.keeper.read("exists", values, client.session, client.ids)
-        except Refused as refused:
-            if refused.code == NO_NODE and values["watch"]:
+        except RequestError as error:
+            if error.code == NO_NODE and values["watch"]:
                 self.watches.add(client.conn, values["path"], Mode.STANDARD)
             raise
         if values["watch"]:
@@ -243,15 +242,15 @@ class Clients:
         return body
 
     def _read_in_multi(self, client: Client, name: str, values: Mapping[str, Any]) -> Any:
-        """ZooKeeper forgets the watch flags of a multiRead."""
+        """Execute one multiRead sub-request. ZooKeeper ignores its watch flag."""
         try:
             return name, OK, self._read(client, name, {**values, "watch": False})
-        except Refused as refused:
-            return "error", refused.code, {"error": refused.code}
+        except RequestError as error:
+            return "error", error.code, {"error": error.code}
 
     def _add_watch(self, client: Client, values: Mapping[str, Any]) -> Any:
         if values["mode"] not in (0, 1):
-            raise Refused(BAD_ARGUMENTS)
+            raise RequestError(BAD_ARGUMENTS)
         mode = Mode.RECURSIVE if values["mode"] else Mode.PERSISTENT
         self.watches.add(client.conn, values["path"], mode)
         return {"error": 0}
@@ -259,38 +258,38 @@ class Clients:
     def _find_watches(self, client: Client, name: str, values: Mapping[str, Any]) -> Any:
         found = self.watches.find(client.conn, values["path"], values["type"])
         if not found:
-            raise Refused(NO_WATCHER)
+            raise RequestError(NO_WATCHER)
         if name == "removeWatches":
             self.watches.remove(found)
         return {}
 
     def _set_watches(self, client: Client, values: Mapping[str, Any]) -> Any:
-        """Arms again what a client had before; what happened since is told at once, if it may read it."""
+        """Re-register a client's watches, firing those whose readable znode changed while it was disconnected."""
         nodes, since = self.keeper.nodes, values["zxid"]
 
         def readable(path: str) -> bool:
             return allows(nodes[path].acl, READ, client.ids)
 
-        def told(kind: str, path: str) -> None:
+        def notify(kind: str, path: str) -> None:
             self._send_event(client, kind, path, -1)
 
         for path in values["data"]:
             if path not in nodes:
-                told("NodeDeleted", path)
+                notify("NodeDeleted", path)
             elif nodes[path].mzxid > since and readable(path):
-                told("NodeDataChanged", path)
+                notify("NodeDataChanged", path)
             else:
                 self.watches.add(client.conn, path, Mode.STANDARD)
         for path in values["exist"]:
             if path in nodes and readable(path):
-                told("NodeCreated", path)
+                notify("NodeCreated", path)
             else:
                 self.watches.add(client.conn, path, Mode.STANDARD)
         for path in values["child"]:
             if path not in nodes:
-                told("NodeDeleted", path)
+                notify("NodeDeleted", path)
             elif nodes[path].pzxid > since and readable(path):
-                told("NodeChildrenChanged", path)
+                notify("NodeChildrenChanged", path)
             else:
                 self.watches.child.add((client.conn, path, Mode.STANDARD))
         for path in values.get("persistent", ()):

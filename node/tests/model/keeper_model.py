@@ -1,8 +1,8 @@
-"""What a keeper does, as plainly as it can be said: a dict of znodes, and the rules of ZooKeeper 3.9.
+"""An executable specification of ZooKeeper 3.9's data tree.
 
-This is a specification, not an implementation: no bytes, no batches, no speed. It shares no code with
-the engine. One call is one request at the moment it takes effect; the caller decides the order. It
-must not be made to agree with the engine, only with ZooKeeper.
+The model favors clarity over speed and shares no code with the engine. Each call applies one
+request, in the order that the caller chooses. Change it only to match ZooKeeper, never to match the
+engine.
 """
 
 from __future__ import annotations
@@ -29,8 +29,8 @@ Id = tuple[str, str]
 Body = dict[str, Any]
 
 
-class Refused(Exception):
-    """A request ends with this error code."""
+class RequestError(Exception):
+    """A request failed with a ZooKeeper error code."""
 
     def __init__(self, code: int) -> None:
         super().__init__(code)
@@ -70,7 +70,7 @@ class Znode:
 
 @dataclass(frozen=True)
 class Event:
-    """Something that happened to a path; `acl` decides who may hear of it."""
+    """A watch event. Only clients that `acl` allows to read receive it."""
 
     kind: str
     path: str
@@ -79,7 +79,7 @@ class Event:
 
 @dataclass(frozen=True)
 class Outcome:
-    """What a write led to."""
+    """The result of a write and the events that it triggered."""
 
     error: int
     body: Body | list[tuple[str, int, Body]]
@@ -109,7 +109,7 @@ def is_valid(path: str) -> bool:
 
 
 def matches(entry: Acl, identity: Id) -> bool:
-    """Whether an identity is meant by an entry of an ACL."""
+    """Return whether an ACL entry applies to an identity."""
     _, scheme, wanted = entry
     if scheme != identity[0]:
         return False
@@ -130,7 +130,7 @@ def allows(acl: Sequence[Acl], permission: int, ids: Sequence[Id]) -> bool:
 
 
 def fixed_acl(acl: Sequence[Acl] | None, ids: Sequence[Id]) -> tuple[Acl, ...]:
-    """The list as it is stored: no duplicates, `auth` spelled out."""
+    """Return the ACL as it is stored, with duplicates removed and `auth` entries expanded."""
     fixed: dict[Acl, None] = {}
     for permissions, scheme, identity in dict.fromkeys(acl or ()):
         if scheme == "world" and identity == "anyone":
@@ -138,19 +138,19 @@ def fixed_acl(acl: Sequence[Acl] | None, ids: Sequence[Id]) -> tuple[Acl, ...]:
         elif scheme == "auth":
             own = [one for one in ids if one[0] == "digest"]
             if not own:
-                raise Refused(INVALID_ACL)
+                raise RequestError(INVALID_ACL)
             fixed.update({(permissions, *one): None for one in own})
         elif (scheme == "digest" and identity.count(":") == 1) or scheme == "ip":
             fixed[permissions, scheme, identity] = None
         else:
-            raise Refused(INVALID_ACL)
+            raise RequestError(INVALID_ACL)
     if not fixed:
-        raise Refused(INVALID_ACL)
+        raise RequestError(INVALID_ACL)
     return tuple(fixed)
 
 
 def in_multi(name: str, values: Mapping[str, Any]) -> tuple[str, Mapping[str, Any]]:
-    """A sub-request as ZooKeeper reads it: there the flags of a create decide which one it is."""
+    """Normalize a multi sub-request. In a multi, ZooKeeper derives the kind of create from its flags."""
     if "flags" not in values:
         return name, values
     flags = values["flags"]
@@ -160,12 +160,12 @@ def in_multi(name: str, values: Mapping[str, Any]) -> tuple[str, Mapping[str, An
     elif flags == CONTAINER_MODE:
         name = "createContainer"
     elif flags not in range(CONTAINER_MODE):
-        raise Refused(MARSHALLING)
+        raise RequestError(MARSHALLING)
     return name, values
 
 
 class KeeperModel:
-    """The tree and the sessions. `write` and `read` take the fields of a request by name."""
+    """The tree and the sessions. `write` and `read` take a request's fields by name."""
 
     def __init__(self) -> None:
         self.zxid = 0
@@ -180,7 +180,7 @@ class KeeperModel:
     # ---- writes
 
     def begin(self, time_ms: int) -> None:
-        """A batch takes effect; its time does not go back by an hour or less."""
+        """Set the timestamp for the next batch, ignoring backward clock steps of up to an hour."""
         if not 0 <= self.time_ms - time_ms <= HOUR_MS:
             self.time_ms = time_ms
 
@@ -189,7 +189,7 @@ class KeeperModel:
         self.sessions.add(session)
 
     def end_sessions(self, sessions: Sequence[int]) -> Outcome:
-        """Closes or expires them, at one zxid; the order among their ephemerals is not defined."""
+        """Close or expire sessions under one zxid. Their ephemeral znodes are deleted in no particular order."""
         self.zxid += 1
         events: list[Event] = []
         for path in [p for p, node in self.nodes.items() if node.owner in sessions]:
@@ -204,29 +204,29 @@ class KeeperModel:
         events: list[Event] = []
         try:
             body = self._change(name)(values, session, ids, events)
-        except Refused as refused:
-            return Outcome(refused.code, {})
+        except RequestError as error:
+            return Outcome(error.code, {})
         return Outcome(OK, body, tuple(events))
 
     def multi(
         self, operations: Sequence[tuple[str, Mapping[str, Any]]], session: int, ids: Sequence[Id]
     ) -> Outcome:
-        """All or nothing; the body is a list of (result name, error, fields)."""
+        """Apply operations atomically. The result's body is a list of (name, error, fields)."""
         self.zxid += 1
         try:
             operations = [in_multi(*operation) for operation in operations]
-        except Refused as refused:
-            return Outcome(refused.code, [])
+        except RequestError as error:
+            return Outcome(error.code, [])
         before = deepcopy(self.nodes)
         events: list[Event] = []
         results: list[tuple[str, int, Body]] = []
         for position, (name, values) in enumerate(operations):
             try:
                 body = self._change(name)(values, session, ids, events)
-            except Refused as refused:
+            except RequestError as error:
                 self.nodes = before
                 later = len(operations) - position - 1
-                codes = [OK] * position + [refused.code] + [RUNTIME_INCONSISTENCY] * later
+                codes = [OK] * position + [error.code] + [RUNTIME_INCONSISTENCY] * later
                 return Outcome(OK, [("error", code, {"error": code}) for code in codes])
             shown = "create2" if name in ("createContainer", "createTTL") else name
             results.append((shown, OK, body))
@@ -249,7 +249,7 @@ class KeeperModel:
 
     def _create2(self, values: Mapping[str, Any], *rest: Any) -> Body:
         if values["flags"] not in range(CONTAINER_MODE + 1):
-            raise Refused(BAD_ARGUMENTS)
+            raise RequestError(BAD_ARGUMENTS)
         return self._create(values, *rest, container=False, ttl=0)
 
     def _create_container(self, values: Mapping[str, Any], *rest: Any) -> Body:
@@ -257,7 +257,7 @@ class KeeperModel:
 
     def _create_ttl(self, values: Mapping[str, Any], *rest: Any) -> Body:
         if values["flags"] not in TTL_MODES or not 0 < values["ttl"] <= 0xFF_FFFF_FFFF:
-            raise Refused(BAD_ARGUMENTS)
+            raise RequestError(BAD_ARGUMENTS)
         return self._create(values, *rest, container=False, ttl=values["ttl"])
 
     def _create(
@@ -273,19 +273,19 @@ class KeeperModel:
         path, flags = values["path"], values["flags"]
         sequential = flags in SEQUENTIAL_MODES
         if "/" not in path or "\0" in path:
-            raise Refused(BAD_ARGUMENTS)
+            raise RequestError(BAD_ARGUMENTS)
         acl = fixed_acl(values["acl"], ids)
         parent = self._node(parent_of(path))
-        self._need(parent, CREATE, ids)
+        self._require_permission(parent, CREATE, ids)
         if sequential:
             path += f"{parent.creates:010d}"
-        # ZooKeeper looks closely at the path only here, where the number is at its end.
+        # ZooKeeper fully validates the path only after appending the sequence number.
         if not is_valid(path):
-            raise Refused(BAD_ARGUMENTS)
+            raise RequestError(BAD_ARGUMENTS)
         if path in self.nodes:
-            raise Refused(NODE_EXISTS)
+            raise RequestError(NODE_EXISTS)
         if parent.owner:
-            raise Refused(NO_CHILDREN_FOR_EPHEMERALS)
+            raise RequestError(NO_CHILDREN_FOR_EPHEMERALS)
         owner = session if flags in EPHEMERAL_MODES and not container and not ttl else 0
         zxid, now = self.zxid, self.time_ms
         node = Znode(values["data"], acl, zxid, zxid, zxid, now, now, owner=owner)
@@ -299,14 +299,15 @@ class KeeperModel:
 
     def _delete(self, values: Mapping[str, Any], _: int, ids: Sequence[Id], events: Any) -> Body:
         path = values["path"]
-        # ZooKeeper looks no closer at the path of a delete: what is not there cannot be deleted.
+        # ZooKeeper does not fully validate the path of a delete. Other invalid paths fail with
+        # NONODE.
         if "/" not in path or "\0" in path or path in SPECIAL:
-            raise Refused(BAD_ARGUMENTS)
-        self._need(self._node(parent_of(path)), DELETE, ids)
+            raise RequestError(BAD_ARGUMENTS)
+        self._require_permission(self._node(parent_of(path)), DELETE, ids)
         node = self._node(path)
-        self._agree(values["version"], node.version)
+        self._check_version(values["version"], node.version)
         if node.children:
-            raise Refused(NOT_EMPTY)
+            raise RequestError(NOT_EMPTY)
         self._remove(path, events)
         return {}
 
@@ -319,10 +320,10 @@ class KeeperModel:
 
     def _set_data(self, values: Mapping[str, Any], _: int, ids: Sequence[Id], events: Any) -> Body:
         if not is_valid(values["path"]):
-            raise Refused(BAD_ARGUMENTS)
+            raise RequestError(BAD_ARGUMENTS)
         node = self._node(values["path"])
-        self._need(node, WRITE, ids)
-        self._agree(values["version"], node.version)
+        self._require_permission(node, WRITE, ids)
+        self._check_version(values["version"], node.version)
         node.data, node.mzxid, node.mtime = values["data"], self.zxid, self.time_ms
         node.version += 1
         events.append(Event("NodeDataChanged", values["path"], node.acl))
@@ -330,27 +331,27 @@ class KeeperModel:
 
     def _set_acl(self, values: Mapping[str, Any], _: int, ids: Sequence[Id], __: Any) -> Body:
         if not is_valid(values["path"]):
-            raise Refused(BAD_ARGUMENTS)
+            raise RequestError(BAD_ARGUMENTS)
         acl = fixed_acl(values["acl"], ids)
         node = self._node(values["path"])
-        self._need(node, ADMIN, ids)
-        self._agree(values["version"], node.aversion)
+        self._require_permission(node, ADMIN, ids)
+        self._check_version(values["version"], node.aversion)
         node.acl = acl
         node.aversion += 1
         return {"stat": node.stat()}
 
     def _check(self, values: Mapping[str, Any], _: int, ids: Sequence[Id], __: Any) -> Body:
         if not is_valid(values["path"]):
-            raise Refused(BAD_ARGUMENTS)
+            raise RequestError(BAD_ARGUMENTS)
         node = self._node(values["path"])
-        self._need(node, READ, ids)
-        self._agree(values["version"], node.version)
+        self._require_permission(node, READ, ids)
+        self._check_version(values["version"], node.version)
         return {}
 
     # ---- reads
 
     def read(self, name: str, values: Mapping[str, Any], session: int, ids: Sequence[Id]) -> Body:
-        """Raises Refused."""
+        """Return the response body of a read, or raise `RequestError`."""
         if name == "getEphemerals":
             prefix = values["prefix"] or "/"
             own = [path for path, node in self.nodes.items() if node.owner == session]
@@ -358,9 +359,9 @@ class KeeperModel:
         node = self._node(values["path"])
         if name == "getACL":
             if not (allows(node.acl, READ, ids) or allows(node.acl, ADMIN, ids)):
-                raise Refused(NO_AUTH)
-            return {"acl": list(self._shown_acl(node, ids)), "stat": node.stat()}
-        self._need(node, READ, ids)
+                raise RequestError(NO_AUTH)
+            return {"acl": list(self._visible_acl(node, ids)), "stat": node.stat()}
+        self._require_permission(node, READ, ids)
         match name:
             case "exists":
                 return {"stat": node.stat()}
@@ -376,8 +377,8 @@ class KeeperModel:
                 return {"number": len(below)}
         raise AssertionError(name)
 
-    def _shown_acl(self, node: Znode, ids: Sequence[Id]) -> Iterator[Acl]:
-        """Whoever may not administer a znode does not see the digests of its ids."""
+    def _visible_acl(self, node: Znode, ids: Sequence[Id]) -> Iterator[Acl]:
+        """Yield the ACL entries, masking digests unless the client has the ADMIN permission."""
         plain = allows(node.acl, ADMIN, ids)
         for permissions, scheme, identity in node.acl:
             masked = scheme == "digest" and not plain
@@ -386,15 +387,15 @@ class KeeperModel:
     def _node(self, path: str) -> Znode:
         node = self.nodes.get(path)
         if node is None:
-            raise Refused(NO_NODE)
+            raise RequestError(NO_NODE)
         return node
 
     @staticmethod
-    def _need(node: Znode, permission: int, ids: Sequence[Id]) -> None:
+    def _require_permission(node: Znode, permission: int, ids: Sequence[Id]) -> None:
         if not allows(node.acl, permission, ids):
-            raise Refused(NO_AUTH)
+            raise RequestError(NO_AUTH)
 
     @staticmethod
-    def _agree(wanted: int, version: int) -> None:
+    def _check_version(wanted: int, version: int) -> None:
         if wanted not in (-1, version):
-            raise Refused(BAD_VERSION)
+            raise RequestError(BAD_VERSION)

@@ -1,10 +1,10 @@
-"""The engine and the model side by side: one sequence of requests, and every answer compared.
+"""Run the same requests against the engine and the model, and compare every response.
 
-The engine is driven as a node drives it: bytes of a socket in, batches out, entries back in. The log
-is a list. Nothing here knows what an answer should be.
+The engine is driven through the same calls as in a real node, with a list standing in for the log.
 
-Fair queuing leaves two choices to the engine, and the model follows both: when a pipelined request is accepted, and how
-the writes of different connections are interleaved in the log. Each connection's own order is checked.
+Fair queuing leaves two choices to the engine, and the model follows both: when a pipelined request
+is accepted, and how the writes of different connections are interleaved in the log. Each
+connection's own order is checked.
 """
 
 from __future__ import annotations
@@ -32,9 +32,9 @@ FIRST_SESSION = 0x1000
 TIMEOUT_MS = 10_000
 TICK_US = 100_000
 EXPIRY_TICKS_MAX = 3 * TIMEOUT_MS * 1000 // TICK_US
-"""A session that is not gone after three times its timeout never will be."""
-PIECE_BYTES = 700
-"""Small, so that pieces of a snapshot end anywhere."""
+"""The number of ticks (three session timeouts) within which a session must expire."""
+CHUNK_BYTES = 700
+"""A small chunk size, so that snapshot chunks split records at arbitrary offsets."""
 WANTS_BATCH, WANTS_REPLIES, WANTS_BARRIER = 1, 2, 4
 CLOSE, ABORT, STOP_READING, READ_AGAIN = 1, 2, 3, 4
 ENTRY_HEADER_BYTES, BATCH_HEADER_BYTES = 9, 30
@@ -84,13 +84,13 @@ def writers(payload: bytes) -> Iterator[int]:
         rest = rest[4 + length :]
 
 
-def shown(name: str, value: Any) -> Any:
-    """Lists without an order, in one."""
+def normalize_field(name: str, value: Any) -> Any:
+    """Sort the value if the field is an unordered list."""
     return sorted(value) if name in ("children", "ephemerals", "ids") else value
 
 
 def fields(decoded: Sequence[tuple[str, str, Any]]) -> dict[str, Any]:
-    return {name: shown(name, value) for name, _, value in decoded}
+    return {name: normalize_field(name, value) for name, _, value in decoded}
 
 
 class Pair:
@@ -102,7 +102,7 @@ class Pair:
         self.now_ms = 1_700_000_000_000
         self.clients: list[Client] = []
         self.received: dict[int, bytes] = {}
-        self._asked: dict[tuple[int, int], list[str]] = {}
+        self._sent: dict[tuple[int, int], list[str]] = {}
         self._apply(
             self.engine.bootstrap_entry(
                 cluster_id=bytes(16), secret=b"s" * 32, first_session=FIRST_SESSION, now_ms=1
@@ -112,14 +112,14 @@ class Pair:
     # ---- steps
 
     def connect(self) -> None:
-        """A new client with a new session."""
+        """Connect a client with a new session."""
         self.commit()
         client = self._handshake(0, bytes(16))
         self.model.keeper.open_session(client.session)
         self.clients.append(client)
 
-    def take_up(self, client: Client) -> None:
-        """The client's session on a new connection; the old one, if there still is one, is cut off."""
+    def reconnect(self, client: Client) -> None:
+        """Move the client's session to a new connection, and check that the old one is closed."""
         self.commit()
         if client.session not in self.model.keeper.sessions:
             return
@@ -127,23 +127,23 @@ class Pair:
         taken = self._handshake(client.session, client.password)
         assert taken.session == client.session
         if old in self.model.open:
-            assert (old, ABORT) in self._obey()
-            self.model.lose(client)
+            assert (old, ABORT) in self._apply_actions()
+            self.model.drop(client)
         self.clients[self.clients.index(client)] = taken
 
-    def ask(self, client: Client, requests: Sequence[Request]) -> None:
-        """All of them in one read of the socket."""
+    def send(self, client: Client, requests: Sequence[Request]) -> None:
+        """Feed the requests to the engine as a single socket read."""
         if client.conn not in self.model.open:
             return
         for request in requests:
-            self._asked.setdefault((client.conn, request.xid), []).append(request.name)
+            self._sent.setdefault((client.conn, request.xid), []).append(request.name)
         client.unread.extend(requests)
         self._receive(client.conn, b"".join(encode(request) for request in requests))
         self._accept()
         self.compare()
 
     def commit(self) -> None:
-        """Everything gathered goes through the log, batch by batch."""
+        """Commit and apply all pending writes, one batch at a time."""
         self.now_ms += 7
         self.model.keeper.begin(self.now_ms)
         self._pass_barrier()
@@ -155,19 +155,19 @@ class Pair:
                     self.model.commit_one(conn)
                 self._accept()
             self._pass_barrier()
-        assert not self.model.gathered
+        assert not self.model.pending_writes
         assert not any(c.unread for c in self.model.open.values())
-        self._obey()
+        self._apply_actions()
         self.compare()
 
     def disconnect(self, client: Client) -> None:
         self.commit()
         if client.conn in self.model.open:
             self.engine.disconnect(client.conn)
-            self.model.lose(client)
+            self.model.drop(client)
 
     def expire(self) -> None:
-        """Time goes by until the sessions without a connection are gone, and no other."""
+        """Advance time until exactly the sessions without a connection have expired."""
         self.commit()
         keeper = self.model.keeper
         held = {c.session for c in self.clients if c.conn in self.model.open}
@@ -191,17 +191,17 @@ class Pair:
         assert keeper.sessions == held
 
     def restart(self, *, snapshot: bool) -> None:
-        """A new engine, from a snapshot or from the whole log; all connections are gone."""
+        """Replace the engine with one restored from a snapshot or the full log, and reconnect the clients."""
         self.commit()
         for client in self.clients:
-            self.model.lose(client)
+            self.model.drop(client)
             client.conn = NO_CONNECTION
         old, self.engine = self.engine, new_engine()
         if snapshot:
             index, _ = old.snapshot_begin()
             self.engine.restore_begin()
-            while piece := old.snapshot_next(PIECE_BYTES):
-                self.engine.restore_chunk(piece)
+            while chunk := old.snapshot_next(CHUNK_BYTES):
+                self.engine.restore_chunk(chunk)
             self.engine.restore_end()
             assert self.engine.applied_index == index == len(self.entries)
         else:
@@ -210,70 +210,70 @@ class Pair:
                 assert self.engine.take_replies() == []
         assert self.engine.last_zxid == self.model.keeper.zxid
         self.received.clear()
-        self._asked.clear()
+        self._sent.clear()
         for client in list(self.clients):
-            self.take_up(client)
+            self.reconnect(client)
 
     def compare(self) -> None:
-        """Everything sent since the last time, connection by connection, frame by frame."""
+        """Assert that the engine and the model sent the same frames since the last comparison."""
         assert self.engine.last_zxid == self.model.keeper.zxid
         for client in self.clients:
             expected, client.out = client.out, []
-            sent, meant = self._in_order(self._decode(client.conn)), self._in_order(expected)
-            assert sent == meant, f"the engine:\n{lines(sent)}\nthe model:\n{lines(meant)}"
-        assert not any(self.received.values()), "a connection is sent what it should not get"
+            sent, wanted = self._in_order(self._decode(client.conn)), self._in_order(expected)
+            assert sent == wanted, f"the engine:\n{lines(sent)}\nthe model:\n{lines(wanted)}"
+        assert not any(self.received.values()), "the engine sent data to an unexpected connection"
 
-    # ---- the engine's side
+    # ---- driving the engine
 
     def _handshake(self, session: int, password: bytes) -> Client:
         conn = self.engine.connect("127.0.0.1", self.now_us)
-        asked = struct.pack(">iqiqi16s?", 0, 0, TIMEOUT_MS, session, 16, password, False)
-        self._receive(conn, framed(asked))
+        request = struct.pack(">iqiqi16s?", 0, 0, TIMEOUT_MS, session, 16, password, False)
+        self._receive(conn, framed(request))
         payload = self.engine.take_entry(self.now_ms)
         assert payload is not None
         self._apply(payload)
-        answer = struct.unpack(">iiiqi16s?", self.received.pop(conn))
-        client = Client(conn, session=answer[3], password=answer[5])
+        response = struct.unpack(">iiiqi16s?", self.received.pop(conn))
+        client = Client(conn, session=response[3], password=response[5])
         self.model.open[conn] = client
         return client
 
     def _keep_alive(self) -> None:
         for client in self.clients:
-            self.ask(client, [Request(-2, "ping", {})])
+            self.send(client, [Request(-2, "ping", {})])
 
     def _receive(self, conn: int, data: bytes) -> None:
-        self._took(conn, self.engine.feed(conn, data, self.now_us))
+        self._record_output(conn, self.engine.feed(conn, data, self.now_us))
 
     def _accept(self) -> None:
-        """Pass the model those requests that the engine has accepted by now."""
+        """Send the model the requests that the engine has accepted so far."""
         for connection in self.engine.connections():
             client = self.model.open.get(connection["conn"])
             while client and client.accepted_count < connection["received"]:
                 client.accepted_count += 1
-                self.model.ask(client, client.unread.popleft())
+                self.model.send(client, client.unread.popleft())
 
     def _apply(self, payload: bytes) -> None:
         self.entries.append(payload)
         self.engine.apply(len(self.entries), payload, self.now_us)
         for conn, data in self.engine.take_replies():
-            self._took(conn, data)
+            self._record_output(conn, data)
 
-    def _took(self, conn: int, data: bytes) -> None:
+    def _record_output(self, conn: int, data: bytes) -> None:
         self.received[conn] = self.received.get(conn, b"") + data
 
     def _pass_barrier(self) -> None:
-        """Everything committed is applied here, so whoever asked for a barrier gets it."""
+        """Complete any requested read barrier. All committed entries are already applied."""
         self.model.complete_barrier()
         if self.engine.pending_work & WANTS_BARRIER:
             token = self.engine.take_barrier()
             assert token is not None
             self.engine.complete_barrier(token, len(self.entries))
             for conn, data in self.engine.take_replies():
-                self._took(conn, data)
+                self._record_output(conn, data)
             self._accept()
 
-    def _obey(self) -> list[tuple[int, int]]:
-        """Connections that the engine wants closed are."""
+    def _apply_actions(self) -> list[tuple[int, int]]:
+        """Close the connections that the engine asks to close, and return all requested actions."""
         actions = [(conn, action) for conn, action, _ in self.engine.take_actions()]
         for conn, action in actions:
             if action in (CLOSE, ABORT):
@@ -293,7 +293,7 @@ class Pair:
                 assert state == 3
                 frames.append(Frame(xid, zxid, error, EVENTS[kind], path))
             else:
-                name = self._asked[conn, xid].pop(0)
+                name = self._sent[conn, xid].pop(0)
                 frames.append(Frame(xid, zxid, error, name, self._body(name, error, reader)))
             assert reader.rest == b""
         return frames
@@ -307,10 +307,12 @@ class Pair:
         return fields(decode_reply(name, reader))
 
     def _in_order(self, frames: Sequence[Frame]) -> list[Frame]:
-        """Bodies without the order of sets, and events of one session's end in one order."""
+        """Normalize unordered lists, and sort the events of each session close, so that frames can be compared."""
         out: list[Frame] = []
         for frame in frames:
-            out.append(Frame(frame.xid, frame.zxid, frame.error, frame.name, plain(frame.body)))
+            out.append(
+                Frame(frame.xid, frame.zxid, frame.error, frame.name, normalize_body(frame.body))
+            )
             at = len(out) - 1
             while at and _may_swap(out[at - 1], out[at], self.model.unordered):
                 out[at - 1], out[at] = out[at], out[at - 1]
@@ -331,9 +333,9 @@ def lines(frames: Sequence[Frame]) -> str:
     return "\n".join(f"  {frame}" for frame in frames)
 
 
-def plain(body: Any) -> Any:
+def normalize_body(body: Any) -> Any:
     if isinstance(body, dict):
-        return {name: shown(name, value) for name, value in body.items()}
+        return {name: normalize_field(name, value) for name, value in body.items()}
     if isinstance(body, list):
-        return [(kind, code, plain(found)) for kind, code, found in body]
+        return [(kind, code, normalize_body(found)) for kind, code, found in body]
     return body

@@ -1,9 +1,9 @@
-"""The engine answers exactly as the model does, whatever is asked, in whatever order.
+"""Model-based test: the engine must respond exactly like the model to any sequence of requests.
 
-Hypothesis draws a story of several clients over few paths, so that they meet: writes that wait for
-their batch with reads behind them, multis that fail half-way, watches of all kinds, lost and taken-up
-connections, expiry, restarts from a snapshot or from the log. `RAFTKEEPER_HYPOTHESIS=deep` runs more.
-That it can fail is shown by deliberate mistakes, each of which must be noticed: `mutations.py`.
+Hypothesis generates scenarios in which several clients contend for a few paths. They cover
+pipelining, failing multis, all watch types, reconnects, session expiry and restarts. Set
+`RAFTKEEPER_HYPOTHESIS=deep` to run more examples. The bugs in `mutations.py` verify that the
+comparison can fail.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ pytestmark = pytest.mark.slow
 
 CLIENTS = 3
 STEPS_MIN = 15
-"""Shorter stories seldom get to where something interesting is there to be told of."""
+"""The minimum scenario length. Shorter scenarios rarely trigger watch events."""
 DEEP = os.environ.get("RAFTKEEPER_HYPOTHESIS") == "deep"
 
 paths = st.sampled_from(["/a", "/b", "/a/x", "/a/x", "/a/y", "/a/x/1", "/a/s", "/e", "/p", "/q"])
@@ -75,7 +75,7 @@ LISTS = {
 }
 watch_fields = {"data": watch_lists, "exist": watch_lists, "child": watch_lists}
 since = st.integers(0, 60)
-ALONE = {
+SINGLE_REQUESTS = {
     **{name: one for name, one in CHANGES.items() if name != "check"},
     **LISTS,
     "setACL": values(path=some_path, acl=acls, version=versions),
@@ -114,27 +114,27 @@ multis = st.tuples(st.just("multi"), st.lists(named(CHANGES), max_size=4))
 multi_reads = st.tuples(st.just("multiRead"), st.lists(named(LISTS), max_size=3))
 RARELY = ("closeSession", "reconfig", "unknown", "sync", "ping", "check")
 requests = st.one_of(
-    *[st.tuples(st.just(name), ALONE[name]) for name in OFTEN] * 3,
+    *[st.tuples(st.just(name), SINGLE_REQUESTS[name]) for name in OFTEN] * 3,
     *[multis] * 4,
     multi_reads,
-    *[named({name: one for name, one in ALONE.items() if name not in RARELY})] * 8,
-    named(ALONE),
+    *[named({name: one for name, one in SINGLE_REQUESTS.items() if name not in RARELY})] * 8,
+    named(SINGLE_REQUESTS),
 )
 plain = {"data": b"", "acl": [(31, "world", "anyone")], "flags": 0}
-who = st.integers(0, CLIENTS - 1)
-asks = st.tuples(st.just("ask"), who, st.lists(requests, min_size=4, max_size=12))
+client_numbers = st.integers(0, CLIENTS - 1)
+sends = st.tuples(st.just("send"), client_numbers, st.lists(requests, min_size=4, max_size=12))
 steps = st.one_of(
-    *[asks] * 14,
-    *[st.tuples(st.just("commit"), who)] * 6,
-    st.tuples(st.just("disconnect"), who),
-    st.tuples(st.just("take up"), who),
-    st.tuples(st.just("expire"), who),
-    st.tuples(st.sampled_from(["snapshot", "replay"]), who),
+    *[sends] * 14,
+    *[st.tuples(st.just("commit"), client_numbers)] * 6,
+    st.tuples(st.just("disconnect"), client_numbers),
+    st.tuples(st.just("reconnect"), client_numbers),
+    st.tuples(st.just("expire"), client_numbers),
+    st.tuples(st.sampled_from(["snapshot", "replay"]), client_numbers),
 )
 
 
-class Story:
-    """Carries out the steps that Hypothesis drew."""
+class Scenario:
+    """Executes the steps that Hypothesis generated."""
 
     def __init__(self) -> None:
         self.pair = Pair()
@@ -142,21 +142,23 @@ class Story:
         for _ in range(CLIENTS):
             self.pair.connect()
 
-    def step(self, what: str, number: int, asked: list[tuple[str, Any]] | None = None) -> None:
+    def step(
+        self, action: str, number: int, requests_to_send: list[tuple[str, Any]] | None = None
+    ) -> None:
         pair, client = self.pair, self.pair.clients[number]
-        match what:
-            case "ask":
-                pair.ask(client, [self._request(*one) for one in asked or ()])
+        match action:
+            case "send":
+                pair.send(client, [self._request(*one) for one in requests_to_send or ()])
             case "commit":
                 pair.commit()
             case "disconnect":
                 pair.disconnect(client)
-            case "take up":
-                pair.take_up(client)
+            case "reconnect":
+                pair.reconnect(client)
             case "expire":
                 pair.expire()
             case "snapshot" | "replay":
-                pair.restart(snapshot=what == "snapshot")
+                pair.restart(snapshot=action == "snapshot")
 
     def _request(self, name: str, parts: Any) -> Request:
         self.xid += 1
@@ -173,41 +175,39 @@ SHORT = settings(
     suppress_health_check=[HealthCheck.too_slow, HealthCheck.data_too_large],
 )
 LONG = settings(SHORT, max_examples=20_000, derandomize=False, print_blob=True)
-stories = st.lists(steps, min_size=STEPS_MIN, max_size=3 * STEPS_MIN)
+scenarios = st.lists(steps, min_size=STEPS_MIN, max_size=3 * STEPS_MIN)
 
 
-def follow(story: list[tuple[Any, ...]]) -> None:
-    run = Story()
-    run.step("ask", 0, [("create", plain | {"path": path}) for path in ("/a", "/b", "/a/x")])
-    run.step("ask", 1, [("auth", {"type": 0, "scheme": "digest", "auth": b"ann:secret"})])
-    run.step("ask", 2, [("create", plain | {"path": "/e", "flags": 1})])
+def run_scenario(scenario: list[tuple[Any, ...]]) -> None:
+    run = Scenario()
+    run.step("send", 0, [("create", plain | {"path": path}) for path in ("/a", "/b", "/a/x")])
+    run.step("send", 1, [("auth", {"type": 0, "scheme": "digest", "auth": b"ann:secret"})])
+    run.step("send", 2, [("create", plain | {"path": "/e", "flags": 1})])
     ann = (31, *digest_id(b"ann:secret"))
     secret, shown = plain | {"acl": [ann]}, plain | {"acl": [ann, (1, "world", "anyone")]}
-    run.step("ask", 1, [("create", secret | {"path": "/p"}), ("create", shown | {"path": "/q"})])
-    for step in story:
+    run.step("send", 1, [("create", secret | {"path": "/p"}), ("create", shown | {"path": "/q"})])
+    for step in scenario:
         run.step(*step)
     run.pair.commit()
 
 
 @pytest.mark.timeout(7200 if DEEP else 900)
 @settings(LONG if DEEP else SHORT)
-@given(stories)
-def test_every_reply_and_event_is_the_models(story: list[tuple[Any, ...]]) -> None:
-    """Field by field and in order, for every client."""
-    follow(story)
+@given(scenarios)
+def test_engine_responses_and_events_match_model(scenario: list[tuple[Any, ...]]) -> None:
+    run_scenario(scenario)
 
 
 @pytest.mark.parametrize("name", MUTATIONS)
-def test_mistake_is_noticed(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The same stories, told of a model with one mistake, end in a disagreement."""
+def test_injected_bug_is_detected(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     MUTATIONS[name](monkeypatch)
 
     @settings(
         SHORT, max_examples=1500, phases=[Phase.generate], database=None, report_multiple_bugs=False
     )
-    @given(stories)
-    def tell(story: list[tuple[Any, ...]]) -> None:
-        follow(story)
+    @given(scenarios)
+    def check(scenario: list[tuple[Any, ...]]) -> None:
+        run_scenario(scenario)
 
     with pytest.raises(AssertionError):
-        tell()
+        check()

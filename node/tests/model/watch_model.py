@@ -1,8 +1,8 @@
-"""Watches of one node, as a specification: who is told what, and who is told only once.
+"""An executable specification of ZooKeeper's watches.
 
-Three kinds of registration per connection and path: standard ones (gone once they fire), persistent,
-and persistent recursive. ZooKeeper keeps them in a table for data and one for children; a persistent
-watch stands in both, a recursive one in the first.
+A watch is standard (removed when it fires), persistent or recursive. ZooKeeper has one table for
+data watches and one for child watches. A persistent watch is in both, and a recursive watch only in
+the data table.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ class Mode(Enum):
 
 
 Registration = tuple[int, str, Mode]
-"""(connection, path, mode)"""
+"""A watch, as (connection, path, mode)."""
 
 
 class WatchModel:
@@ -37,28 +37,28 @@ class WatchModel:
         if mode is Mode.PERSISTENT:
             self.child.add((conn, path, mode))
 
-    def fire(self, event: Event, hearing: set[int]) -> set[int]:
-        """The connections that are to be told, of those that may hear of it; the others keep their watches."""
+    def fire(self, event: Event, allowed: set[int]) -> set[int]:
+        """Return the connections to notify, among those in `allowed`. All others keep their watches."""
         if event.kind == "NodeChildrenChanged":
-            return self._fire(self.child, event.path, hearing)
-        reached = self._fire(self.data, event.path, hearing) | {
+            return self._fire(self.child, event.path, allowed)
+        reached = self._fire(self.data, event.path, allowed) | {
             conn
             for conn, path, mode in self.data
-            if mode is Mode.RECURSIVE and path in ancestors(event.path) and conn in hearing
+            if mode is Mode.RECURSIVE and path in ancestors(event.path) and conn in allowed
         }
         if event.kind == "NodeDeleted":
-            reached |= self._fire(self.child, event.path, hearing)
+            reached |= self._fire(self.child, event.path, allowed)
         return reached
 
     @staticmethod
-    def _fire(table: set[Registration], path: str, hearing: set[int]) -> set[int]:
-        there = {one for one in table if one[1] == path and one[0] in hearing}
+    def _fire(table: set[Registration], path: str, allowed: set[int]) -> set[int]:
+        there = {one for one in table if one[1] == path and one[0] in allowed}
         hit = {one for one in there if one[2] is not Mode.RECURSIVE}
         table -= {one for one in hit if one[2] is Mode.STANDARD}
         return {conn for conn, _, _ in hit}
 
     def find(self, conn: int, path: str, kind: int) -> set[tuple[str, Registration]]:
-        """What checkWatches and removeWatches mean by a type: (table, registration)."""
+        """Return the (table, registration) pairs that a checkWatches or removeWatches type selects."""
         wanted = {
             1: [("child", Mode.STANDARD)],
             2: [("data", Mode.STANDARD)],
@@ -78,7 +78,7 @@ class WatchModel:
 
 
 def ancestors(path: str) -> Iterator[str]:
-    """The path itself and all above it."""
+    """Yield the path and all of its ancestors."""
     yield path
     while path != "/":
         path = parent_of(path)
