@@ -5,6 +5,7 @@ instance metadata. This module adds timeouts, bounded retries and transfers that
 """
 
 import os
+import re
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from datetime import timedelta
@@ -21,7 +22,7 @@ if TYPE_CHECKING:
 SCHEMES = ("s3", "gs", "az")
 
 PART_BYTES = 8 * 1024 * 1024
-"""Size of one uploaded part or downloaded range."""
+"""Size of one uploaded part or downloaded chunk."""
 
 PARTS_MAX = 10_000
 """S3's limit on the parts of one upload. Larger files use larger parts."""
@@ -31,7 +32,9 @@ UPLOAD_CONCURRENCY = 2
 
 CONNECT_TIMEOUT = timedelta(seconds=10)
 REQUEST_TIMEOUT = timedelta(seconds=120)
-"""Deadline for one request, which transfers at most one part."""
+"""Deadline for a request that transfers at most one part, and the idle timeout of a download."""
+
+DOWNLOAD_TIMEOUT = timedelta(hours=6)
 
 RETRY: "RetryConfig" = {
     "max_retries": 3,
@@ -49,6 +52,11 @@ _ENDPOINT_VARIABLES = {
     "az": ("AZURE_STORAGE_ENDPOINT", "AZURE_ENDPOINT"),
 }
 
+_NETWORK_CAUSE = re.compile(
+    r'Connection re\w+|TimedOut|failed to lookup address[^"]*|UnknownIssuer|NotValidForName|Expired'
+)
+"""Common root causes of network errors, which obstore's summary line omits."""
+
 _MISSING_BUCKET_CODES = ("NoSuchBucket", "ContainerNotFound")
 
 
@@ -62,7 +70,10 @@ class Bucket:
     def __init__(self, scheme: str, name: str) -> None:
         self.url = f"{scheme}://{name}"
         with self._translate_errors("open", ""):
-            self._store = _open_store(scheme, name)
+            self._store = _open_store(scheme, name, {"timeout": REQUEST_TIMEOUT})
+            self._download_store = _open_store(
+                scheme, name, {"timeout": DOWNLOAD_TIMEOUT, "read_timeout": REQUEST_TIMEOUT}
+            )
 
     def keys(self, prefix: str) -> list[str]:
         """Return the keys directly under `prefix`, which is empty or ends with a slash."""
@@ -86,13 +97,13 @@ class Bucket:
             self._store.put(key, data, use_multipart=False)
 
     def download(self, key: str, target: Path, progress: Callable[[int, int], None]) -> None:
-        """Copy an object to a file in ranges, calling `progress(done, total)` after each range."""
+        """Stream an object to a file, calling `progress(done, total)` after each chunk."""
         with self._translate_errors("download", key), target.open("wb") as file:
-            size = self._store.head(key)["size"]
-            for start in range(0, size, PART_BYTES):
-                end = min(start + PART_BYTES, size)
-                file.write(self._store.get_range(key, start=start, end=end))
-                progress(end, size)
+            response = self._download_store.get(key)
+            size = response.meta["size"]
+            for chunk in response.stream(min_chunk_size=PART_BYTES):
+                file.write(chunk)
+                progress(file.tell(), size)
 
     def upload(self, key: str, source: Path, progress: Callable[[int, int], None]) -> None:
         """Copy a file to an object, which becomes visible only when it is complete."""
@@ -127,15 +138,17 @@ class Bucket:
         try:
             yield
         except (BaseError, OSError, ValueError) as error:
-            # obstore appends a multi-line dump of the Rust error.
-            reason = " ".join(str(error).partition("\n\nDebug source:")[0].split())
-            raise ObjectStoreError(f"cannot {action} {self.url}/{key}: {reason}") from error
+            raise ObjectStoreError(
+                f"cannot {action} {self.url}/{key}: {_describe(error)}"
+            ) from error
 
 
-def _open_store(scheme: str, name: str) -> S3Store | GCSStore | AzureStore:
-    options: ClientConfig = {"connect_timeout": CONNECT_TIMEOUT, "timeout": REQUEST_TIMEOUT}
-    if _endpoint_scheme(scheme) == "http":
-        options["allow_http"] = True
+def _open_store(
+    scheme: str, name: str, timeouts: "ClientConfig"
+) -> S3Store | GCSStore | AzureStore:
+    _check_endpoints(scheme)
+    # Plain HTTP is used only if the user configures an http:// endpoint.
+    options: ClientConfig = {**timeouts, "connect_timeout": CONNECT_TIMEOUT, "allow_http": True}
     if scheme == "gs":
         return GCSStore(name, client_options=options, retry_config=RETRY)
     if scheme == "az":
@@ -151,15 +164,20 @@ def _open_store(scheme: str, name: str) -> S3Store | GCSStore | AzureStore:
     return S3Store(name, disable_bulk_delete=True, client_options=options, retry_config=RETRY)
 
 
-def _endpoint_scheme(scheme: str) -> str:
-    """Validate the custom endpoint and return its URL scheme, or '' if none is configured."""
+def _check_endpoints(scheme: str) -> None:
     for variable in _ENDPOINT_VARIABLES[scheme]:
         if endpoint := os.environ.get(variable):
             with suppress(ValueError):  # the port is not a number
                 url = urlsplit(endpoint)
                 if url.scheme in {"http", "https"} and url.hostname and url.port != 0:
-                    return url.scheme
+                    continue
             raise ObjectStoreError(
                 f"{variable} must be http://host:port or https://host:port, got {endpoint!r}"
             )
-    return ""
+
+
+def _describe(error: Exception) -> str:
+    """Reduce an obstore error, which ends in a multi-line dump of the Rust error, to one line."""
+    summary, _, dump = str(error).partition("\n\nDebug source:")
+    cause = _NETWORK_CAUSE.search(dump)
+    return " ".join(summary.split()) + (f" ({cause[0]})" if cause else "")

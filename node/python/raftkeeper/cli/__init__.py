@@ -1,1 +1,1 @@
-"""The `raftkeeper` command and what stands behind its verbs. Nothing may import this package."""
+"""The `raftkeeper` command line: argument parsing and output. No other package may import it."""

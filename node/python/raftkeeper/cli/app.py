@@ -1,136 +1,190 @@
-"""The verbs beside `server`, with typer: the small ones, and where the others are hung in.
+"""The command tree. A command's module is imported only when the command runs, to keep startup fast."""
 
-They are short-lived and may load what they like; none of those in this file touches the data of a node.
-"""
-
-import os
 from collections.abc import Sequence
-from importlib import metadata
-from pathlib import Path
-from typing import Annotated
+from importlib import import_module
+from typing import Annotated, Any, Literal, NamedTuple
 
 import typer
-
-from raftkeeper.cli import ensemble as admin_command
-from raftkeeper.cli import znode as client_command
-from raftkeeper.cli.backup import backup, backups_app, restore
-from raftkeeper.cli.convert import convert, export
-from raftkeeper.cli.inspect_data import inspect
-from raftkeeper.cli.migrate import migrate
-from raftkeeper.cli.recover import recover
-from raftkeeper.cli.settings_help import build_reference
-from raftkeeper.cli.status import status
-from raftkeeper.server.node_error import EXIT_FAILED, EXIT_OK, EXIT_USAGE
-from raftkeeper.server.peers.authentication import make_secret_file
-from raftkeeper.server.settings.sources import ConfigError, load_config
-
-app = typer.Typer(
-    name="raftkeeper",
-    no_args_is_help=True,
-    add_completion=False,
-    pretty_exceptions_enable=False,
+from typer.completion import (  # type: ignore[attr-defined]
+    completion_init,
+    get_completion_script,
 )
+from typer.core import TyperCommand, TyperGroup
+from typer.main import get_command
+
+from raftkeeper.cli.commands import Command, Commands
+from raftkeeper.server.node_error import EXIT_FAILED, EXIT_OK
 
 
-def _print_version(wanted: bool) -> None:  # noqa: FBT001  typer calls it with the flag's value
-    if wanted:
-        typer.echo(metadata.version("raftkeeper"))
+class Entry(NamedTuple):
+    """A top-level command or group: its line in `--help`, and the modules of this package that define it."""
+
+    summary: str
+    modules: str
+
+
+SECTIONS = {
+    "Run a node": {
+        "server": Entry("Run a node.", "app"),
+        "config": Entry("Check, translate and document configuration files.", "config"),
+        "secret": Entry("Generate peer secrets and admin tokens.", "config"),
+    },
+    "Read and write znodes": {
+        "ls": Entry("List the children of a znode.", "znode"),
+        "get": Entry("Print the data of a znode.", "znode"),
+        "stat": Entry("Show the versions, timestamps, owner and ACL of a znode.", "znode"),
+        "watch": Entry("Print changes to a znode and its children until interrupted.", "znode"),
+        "create": Entry("Create a znode and print its path.", "znode"),
+        "set": Entry("Replace the data of a znode.", "znode"),
+        "delete": Entry("Delete a znode.", "znode"),
+    },
+    "Operate an ensemble": {
+        "status": Entry("Show the health and the members of an ensemble.", "status"),
+        "member": Entry("List, add, remove and drain members.", "ensemble"),
+        "leader": Entry("Transfer leadership.", "ensemble"),
+        "snapshot": Entry("Create and download snapshots.", "ensemble"),
+    },
+    "Back up, recover and migrate": {
+        "backup": Entry("Create, list, restore and delete backups.", "backup"),
+        "data": Entry(
+            "Inspect, recover, convert and export data directories offline.",
+            "inspect_data recover convert",
+        ),
+        "migrate": Entry("Copy the znodes of a live ensemble into RaftKeeper.", "migrate"),
+    },
+    "Other commands": {
+        "completion": Entry("Print a shell completion script.", "app"),
+        "version": Entry("Print the version.", "app"),
+    },
+}
+ENTRIES = {name: entry for section in SECTIONS.values() for name, entry in section.items()}
+
+commands = Commands()
+
+
+@commands.add("server", "--config node.toml", "--storage-data-dir /var/lib/raftkeeper")
+def server() -> None:
+    """Run a node.
+
+    Every setting is also a flag; `raftkeeper server --help` lists them.
+    """
+    # `main` handles this command before Typer is loaded. It is registered for completion and the reference.
+    from raftkeeper.cli.server import run_server
+
+    raise typer.Exit(run_server([]))
+
+
+@commands.add("version", "")
+def version() -> None:
+    """Print the version."""
+    from importlib import metadata
+
+    print(metadata.version("raftkeeper"))
+
+
+@commands.add(
+    "completion",
+    "bash > /etc/bash_completion.d/raftkeeper",
+    "zsh > ~/.zfunc/_raftkeeper",
+    "fish > ~/.config/fish/completions/raftkeeper.fish",
+)
+def completion(
+    shell: Annotated[Literal["bash", "zsh", "fish"], typer.Argument(help="The target shell.")],
+) -> None:
+    """Print a shell completion script."""
+    variable = "_RAFTKEEPER_COMPLETE"
+    print(get_completion_script(prog_name="raftkeeper", complete_var=variable, shell=shell))
+
+
+def find_commands(name: str) -> dict[str, Command]:
+    """Import a top-level command or group, and return its commands by full name."""
+    modules = [import_module(f"raftkeeper.cli.{item}") for item in ENTRIES[name].modules.split()]
+    return {
+        full_name: command
+        for module in modules
+        for full_name, command in module.commands.by_name.items()
+        if full_name.split()[0] == name
+    }
+
+
+def load_command(name: str) -> Any:
+    """Build the Click command or group for a top-level name."""
+    found = find_commands(name)
+    group = _new_app()
+    if name not in found:
+        examples = [command.examples[0] for command in found.values()]
+        group.callback(help=ENTRIES[name].summary, epilog=_epilog(examples))(lambda: None)
+    for full_name, command in found.items():
+        group.command(full_name.split()[-1], epilog=_epilog(command.examples))(command.callback)
+    loaded = get_command(group)
+    loaded.name = name
+    return loaded
+
+
+def _new_app(cls: type[TyperGroup] | None = None) -> typer.Typer:
+    return typer.Typer(
+        cls=cls,
+        no_args_is_help=True,
+        add_completion=False,
+        rich_markup_mode=None,
+        pretty_exceptions_enable=False,
+        context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 100},
+    )
+
+
+def _epilog(examples: Sequence[str]) -> str:
+    # "\b" stops Click from rewrapping the paragraph.
+    return "\b\nExamples:\n" + "\n".join(f"  {example}" for example in examples)
+
+
+class _LazyGroup(TyperGroup):
+    """The root group. It holds a placeholder for each command until that command is selected."""
+
+    def __init__(self, **settings: Any) -> None:
+        super().__init__(**settings)
+        for name, entry in ENTRIES.items():
+            self.commands[name] = TyperCommand(name, help=entry.summary)
+
+    def resolve_command(self, ctx: Any, args: list[str]) -> Any:
+        if args[0] in ENTRIES:
+            self.commands[args[0]] = load_command(args[0])
+        return super().resolve_command(ctx, args)
+
+    def format_commands(self, ctx: Any, formatter: Any) -> None:
+        width = max(map(len, ENTRIES))
+        for title, section in SECTIONS.items():
+            with formatter.section(title):
+                formatter.write_dl([(name.ljust(width), e.summary) for name, e in section.items()])
+
+
+app = _new_app(_LazyGroup)
+
+
+def _version_flag(given: bool) -> None:  # noqa: FBT001  Typer passes the value positionally
+    if given:
+        version()
         raise typer.Exit
 
 
-@app.callback()
+@app.callback(epilog="Run `raftkeeper COMMAND --help` for the options and examples of a command.")
 def _root(
     *,
     _version: Annotated[
         bool,
         typer.Option(
-            "--version", callback=_print_version, is_eager=True, help="Show the version and exit."
+            "--version", callback=_version_flag, is_eager=True, help="Print the version and exit."
         ),
     ] = False,
 ) -> None:
-    """A coordination service that speaks the ZooKeeper protocol.
-
-    What went wrong is a sentence on standard error, and the exit code.
-    With --json too: standard output has the JSON of a result, or nothing.
-    """
-
-
-@app.command(
-    context_settings={"ignore_unknown_options": True, "allow_extra_args": True},
-    add_help_option=False,
-)
-def server(context: typer.Context) -> None:
-    """Run a node. See `raftkeeper server --help` for its flags."""
-    from raftkeeper.cli.main import run_server
-
-    raise typer.Exit(run_server(context.args))
-
-
-@app.command()
-def version() -> None:
-    """Print the version."""
-    typer.echo(metadata.version("raftkeeper"))
-
-
-@app.command("check-config")
-def check_config(
-    file: Annotated[
-        Path,
-        typer.Argument(help="The TOML file; or zoo.cfg, keeper_config.xml, config.xml."),
-    ],
-) -> None:
-    """Check a configuration, with the environment's settings on top, and start nothing.
-
-    Given one of ZooKeeper, ClickHouse Keeper or RaftKeeper 2.x (C++), print the TOML that means the same.
-    """
-    from raftkeeper.migration.config import translate_config
-
-    try:
-        translated = translate_config(file, os.environ)
-        if translated is not None:
-            typer.echo(translated, nl=False)
-            return
-        load_config(file, os.environ, {})
-    except ConfigError as error:
-        for problem in error.problems:
-            typer.echo(problem, err=True)
-        raise typer.Exit(EXIT_USAGE) from error
-    typer.echo(f"{file}: correct")
-
-
-@app.command("make-secret")
-def make_secret(
-    file: Annotated[
-        Path, typer.Argument(help="The file to make. One that is there is left alone.")
-    ],
-) -> None:
-    """Make a file with a new secret that only its owner can read: for peer.secret_file or admin.token_file."""
-    try:
-        make_secret_file(file)
-    except OSError as error:
-        typer.echo(f"raftkeeper: {file} cannot be made: {error.strerror}", err=True)
-        raise typer.Exit(EXIT_FAILED) from error
-
-
-@app.command("config-reference")
-def config_reference() -> None:
-    """Print the reference of all settings, in Markdown."""
-    typer.echo(build_reference(), nl=False)
-
-
-# Those of other files, behind the everyday ones in the list of --help.
-for verb in (status, inspect, backup, restore, recover, convert, export, migrate):
-    app.command()(verb)
-app.add_typer(client_command.app)
-app.add_typer(admin_command.app)
-app.add_typer(backups_app)
+    """Run and manage RaftKeeper, a ZooKeeper-compatible coordination service."""
 
 
 def run_command(arguments: Sequence[str]) -> int:
-    """Runs a verb; the exit code of the process."""
+    """Run a command and return its exit code."""
+    completion_init()
     try:
-        app(args=list(arguments), prog_name="raftkeeper", standalone_mode=True)
-    except SystemExit as ended:
-        code = ended.code
+        app(args=list(arguments), prog_name="raftkeeper")
+    except SystemExit as exited:
+        code = exited.code
         return code if isinstance(code, int) else EXIT_OK if code is None else EXIT_FAILED
     return EXIT_OK

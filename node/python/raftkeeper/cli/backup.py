@@ -1,10 +1,5 @@
-"""`raftkeeper backup`, `restore`, and `backups list`, `prune`, `delete`: for people, Jobs and crontabs.
+"""The `backup` commands. The operator runs them in Jobs and init containers, and reads --result-file."""
 
-Each prints one line of JSON on standard output; what went wrong is a sentence on standard error and
-the exit code. With --result that line is written to a file as well, as /dev/termination-log.
-"""
-
-import json
 import os
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -20,214 +15,236 @@ from raftkeeper.backup.operations import (
 )
 from raftkeeper.backup.repository import (
     BackupError,
+    Progress,
     check_name,
     open_repository,
     read_records,
     select_expired,
 )
-from raftkeeper.cli.ensemble import (
-    TOKEN_VARIABLE,
+from raftkeeper.cli.commands import Commands, JsonOption, OptionGroup, ResultFileOption
+from raftkeeper.cli.connection import (
+    AuthOption,
     CaOption,
     CertificateOption,
-    EndpointsOption,
     KeyOption,
-    TokenFileOption,
+    parse_credentials,
 )
-from raftkeeper.cli.migrate import identities_of
-from raftkeeper.cli.output import ResultOption, check_address, tell
-from raftkeeper.cli.znode import AUTH_VARIABLE
-from raftkeeper.client.admin import (
-    DEFAULT_ENDPOINT,
-    Access,
-    AdminClient,
-    AdminError,
-    build_tls,
-    read_token,
+from raftkeeper.cli.ensemble import admin_options
+from raftkeeper.cli.node_options import AddressOption, ConfigOption, DataDirOption, check_address
+from raftkeeper.cli.output import (
+    format_fields,
+    format_size,
+    format_table,
+    print_result,
+    progress_bar,
 )
+from raftkeeper.client.admin import AdminClient, AdminError, build_tls
 from raftkeeper.client.session import Server
-from raftkeeper.server.settings.sources import load_config
+from raftkeeper.server.settings.config import Config
+from raftkeeper.server.settings.sources import ConfigError, load_config
 
-backups_app = typer.Typer(
-    name="backups",
-    help="List backups, and delete old ones.",
-    no_args_is_help=True,
-    add_completion=False,
-)
-
-PathOption = Annotated[str, typer.Option(help="Only this znode and what is below it.")]
-IntoOption = Annotated[
-    str, typer.Option(help="host:port,host:port of a running ensemble that gets the znodes.")
-]
-ReplaceOption = Annotated[
-    bool,
-    typer.Option(
-        "--replace", help="With --into: what is there may be changed, and deleted if not in it."
+RepositoryArgument = Annotated[
+    str,
+    typer.Argument(
+        help="A directory, s3://bucket/prefix, gs://bucket/prefix or az://container/prefix."
     ),
 ]
-AuthOption = Annotated[
-    list[str] | None,
-    typer.Option(
-        envvar=AUTH_VARIABLE,
-        help="With --into: scheme:credential of a superuser. Not needed on a member's host.",
-    ),
-]
-PlaceArgument = Annotated[str, typer.Argument(help="file:///folder, or s3://bucket/prefix.")]
+
+commands = Commands(errors=(BackupError, AdminError), usage_errors=(ConfigError,))
 
 
-def backup(
+@commands.add("backup create", "/backups", "s3://bucket/zk --endpoints zk-1:8081,zk-2:8081")
+def create(
+    location: RepositoryArgument,
     *,
-    to: Annotated[str, typer.Option(help="file:///folder, or s3://bucket/prefix.")],
-    endpoints: EndpointsOption = DEFAULT_ENDPOINT,
-    token_file: TokenFileOption = None,
-    ca: CaOption = None,
-    certificate: CertificateOption = None,
-    key: KeyOption = None,
-    name: Annotated[str, typer.Option(help="Of the backup; else time, index and term.")] = "",
-    work_dir: Annotated[
-        Path | None, typer.Option(help="Where the snapshot is kept while it is checked.")
+    name: Annotated[
+        str | None,
+        typer.Option(help="Backup name. Default: generated from the time, log index and term."),
     ] = None,
-    timeout_s: Annotated[
-        float, typer.Option("--timeout", help="Seconds for a snapshot to be taken.", min=0.1)
-    ] = 60.0,
-    path: PathOption = "/",
-    result: ResultOption = None,
+    path: Annotated[str, typer.Option(help="Back up only the subtree at this path.")] = "/",
+    work_dir: Annotated[
+        Path | None, typer.Option(help="Directory for the temporary copy of the snapshot.")
+    ] = None,
+    as_json: JsonOption = False,
+    result_file: ResultFileOption = None,
+    client: Annotated[AdminClient, admin_options(60.0)],
 ) -> None:
-    """Take a consistent snapshot of the ensemble, read it whole, and keep it somewhere else.
+    """Take a snapshot of the ensemble, verify it and store it.
 
-    For S3, the environment holds AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, and where they are needed
-    AWS_SESSION_TOKEN, AWS_REGION, AWS_ENDPOINT_URL and AWS_CA_BUNDLE.
+    Object store credentials come from the provider's environment variables (AWS_*, GOOGLE_*, AZURE_*), web identity or
+    instance metadata. For an S3-compatible server, set AWS_ENDPOINT_URL and, for a private CA, AWS_CA_BUNDLE.
     """
-
-    def work() -> dict[str, Any]:
-        repository, named = open_repository(to)
-        addresses = tuple(part.strip() for part in endpoints.split(",") if part.strip())
-        token = read_token(token_file, os.environ.get(TOKEN_VARIABLE, ""))
-        access = Access(addresses, token, build_tls(ca, certificate, key), timeout_s)
-        wanted = name or named
+    repository, name_in_url = open_repository(location)
+    name = name or name_in_url
+    with progress_bar() as progress:
         record = create_backup(
-            AdminClient(access),
+            client,
             repository,
-            name=check_name(wanted) if wanted else "",
+            name=check_name(name) if name else "",
             work_dir=work_dir,
             path=path,
+            progress=progress,
         )
-        return {**record.as_json(), "location": f"{repository.url}/{record.name}.snap"}
+    url = f"{repository.url}/{record.name}.snap"
+    text = f"Created {url} ({record.znodes:,} znodes, {format_size(record.file_bytes)})"
+    result = {**record.as_json(), "location": url}
+    print_result(result, text, as_json=as_json, result_file=result_file)
 
-    tell(work, result, BackupError, AdminError)
+
+@commands.add("backup list", "s3://bucket/zk")
+def list_backups(location: RepositoryArgument, *, as_json: JsonOption = False) -> None:
+    """List the complete backups, oldest first."""
+    repository, _ = open_repository(location)
+    records = read_records(repository).values()
+    rows = [
+        (item.name, item.taken_at, f"{item.znodes:,}", format_size(item.file_bytes), item.path)
+        for item in records
+    ]
+    table = format_table([("NAME", "CREATED", "ZNODES", "SIZE", "PATH"), *rows])
+    text = table if rows else f"No backups in {repository.url}"
+    print_result([record.as_json() for record in records], text, as_json=as_json)
 
 
-def restore(
-    source: Annotated[
-        str, typer.Argument(help="A backup, …/NAME.snap, or a place: its newest backup.")
-    ],
+def _live_target(
     *,
-    config: Annotated[
-        Path | None, typer.Option(help="The node's TOML file; its environment counts too.")
-    ] = None,
-    data_dir: Annotated[
-        Path | None, typer.Option(help="The empty folder, else storage.data_dir.")
-    ] = None,
-    address: Annotated[
-        str, typer.Option(help="host:port at which members will reach it, else peer.address.")
-    ] = "",
-    founder_only: Annotated[
-        bool,
+    into: Annotated[
+        str | None,
         typer.Option(
-            "--founder-only",
-            help="Do nothing where the folder holds data already, or this node is not the founder "
-            "of ensemble.members: for an init container that all pods have.",
+            metavar="HOST:PORT,...",
+            help="Copy the znodes into the running ensemble at these client addresses.",
         ),
-    ] = False,
-    into: IntoOption = "",
-    path: PathOption = "",
-    replace: ReplaceOption = False,
+    ] = None,
     auth: AuthOption = None,
     ca: CaOption = None,
     certificate: CertificateOption = None,
     key: KeyOption = None,
-    result: ResultOption = None,
-) -> None:
-    """Make an empty folder the first member of a new ensemble with the state of a backup.
-
-    The ensemble is another one, with an id of its own; other members are added to it. Sessions are
-    part of the state: they live until they expire. With --into, copy znodes into a running ensemble instead.
-    """
-
-    def work() -> dict[str, Any]:
-        if into:
-            server = Server(into, identities_of(auth), build_tls(ca, certificate, key))
-            return restore_subtree(source, server, path, overwrite=replace)
-        check_address(address)
-        settings = load_config(config, os.environ, {})
-        target = RestoreTarget(
-            data_dir or settings.storage.data_dir,
-            address or (settings.peer_address if settings.talks_to_members else ""),
-            settings.ensemble.zone,
-            settings.ensemble.priority,
-        )
-        if founder_only and (reason := _not_the_founder(settings.listed_as, settings.ensemble)):
-            return {"restored": False, "reason": reason}
-        return restore_member(target, source, skip_if_used=founder_only)
-
-    tell(work, result, BackupError, AdminError)
+) -> Server | None:
+    return Server(into, parse_credentials(auth), build_tls(ca, certificate, key)) if into else None
 
 
-@backups_app.command("list")
-def list_backups(repository: PlaceArgument) -> None:
-    """Every backup that is complete, oldest first, a line of JSON for each."""
-
-    def work() -> None:
-        found, _ = open_repository(repository)
-        for record in read_records(found).values():
-            print(json.dumps(record.as_json()))
-
-    tell(work, None, BackupError, AdminError)
-
-
-@backups_app.command()
-def prune(
-    repository: PlaceArgument,
+@commands.add(
+    "backup restore",
+    "s3://bucket/zk --data-dir /var/lib/raftkeeper",
+    "/backups/daily.snap --into zk-1:2181 --path /app",
+)
+def restore(
+    source: Annotated[
+        str,
+        typer.Argument(
+            help="A backup (LOCATION/NAME.snap), or a location to use its newest full backup."
+        ),
+    ],
     *,
-    keep: Annotated[int, typer.Option(help="How many of the newest stay.", min=1)],
+    config: ConfigOption = None,
+    data_dir: DataDirOption = None,
+    address: AddressOption = "",
+    bootstrap_only: Annotated[
+        bool,
+        typer.Option(
+            "--bootstrap-only",
+            help="Do nothing if the directory already has data, or if this node is not the bootstrap member of "
+            "ensemble.members. Intended for an init container that runs in every pod.",
+        ),
+    ] = False,
+    ensemble: Annotated[Server | None, OptionGroup(_live_target)],
+    path: Annotated[str, typer.Option(help="With --into: restore only this subtree.")] = "",
+    replace: Annotated[
+        bool,
+        typer.Option(
+            "--replace",
+            help="With --into: overwrite existing znodes, and delete those that are not in the backup.",
+        ),
+    ] = False,
+    as_json: JsonOption = False,
+    result_file: ResultFileOption = None,
+) -> None:
+    """Restore a backup as a new ensemble, or into a running one.
+
+    By default, an empty data directory becomes the first member of an ensemble with a new cluster ID. Start it, then
+    add the other members. Restored sessions remain until they expire.
+
+    With --into, the znodes are copied into a running ensemble instead. This requires superuser credentials (--auth),
+    unless the command runs on a member's host.
+    """
+    with progress_bar() as progress:
+        if ensemble is not None:
+            result = restore_subtree(source, ensemble, path, overwrite=replace, progress=progress)
+        else:
+            check_address(address)
+            settings = load_config(config, os.environ, {})
+            result = _restore_member(
+                source, settings, data_dir, address, progress, bootstrap_only=bootstrap_only
+            )
+    print_result(result, format_fields(result), as_json=as_json, result_file=result_file)
+
+
+@commands.add("backup prune", "s3://bucket/zk --keep 7 --keep-days 30")
+def prune(
+    location: RepositoryArgument,
+    *,
+    keep: Annotated[int, typer.Option(help="Number of most recent backups to keep.", min=1)],
     keep_days: Annotated[
-        float, typer.Option(help="Those that are younger stay too.", min=0.0)
+        float, typer.Option(help="Also keep all backups newer than this many days.", min=0.0)
     ] = 0.0,
-    dry_run: Annotated[bool, typer.Option("--dry-run", help="Only say which.")] = False,
-    result: ResultOption = None,
+    dry_run: Annotated[
+        bool, typer.Option("--dry-run", help="List the expired backups without deleting them.")
+    ] = False,
+    as_json: JsonOption = False,
+    result_file: ResultFileOption = None,
 ) -> None:
-    """Delete the old backups of a place."""
+    """Delete old backups."""
+    repository, _ = open_repository(location)
+    records = list(read_records(repository).values())
+    expired = select_expired(records, keep, timedelta(days=keep_days), datetime.now(UTC))
+    names = [record.name for record in expired]
+    deleted = [] if dry_run else names
+    for name in deleted:
+        repository.delete(name)
+    lines = [f"{'Would delete' if dry_run else 'Deleted'} {name}" for name in names]
+    text = "\n".join([*lines, f"Keeping {len(records) - len(names)} of {len(records)} backups"])
+    result = {"deleted": deleted, "expired": names, "total": len(records)}
+    print_result(result, text, as_json=as_json, result_file=result_file)
 
-    def work() -> dict[str, Any]:
-        found, _ = open_repository(repository)
-        records = list(read_records(found).values())
-        outdated = select_expired(records, keep, timedelta(days=keep_days), datetime.now(UTC))
-        for record in outdated:
-            if not dry_run:
-                found.delete(record.name)
-        names = [record.name for record in outdated]
-        return {"deleted": [] if dry_run else names, "outdated": names, "all": len(records)}
 
-    tell(work, result, BackupError, AdminError)
-
-
-@backups_app.command()
+@commands.add("backup delete", "s3://bucket/zk/daily.snap")
 def delete(
-    backup: Annotated[str, typer.Argument(help="…/NAME.snap")], *, result: ResultOption = None
+    backup: Annotated[str, typer.Argument(help="The backup to delete: LOCATION/NAME.snap.")],
+    *,
+    as_json: JsonOption = False,
+    result_file: ResultFileOption = None,
 ) -> None:
-    """Delete one backup. That it is gone already is no error."""
-
-    def work() -> dict[str, Any]:
-        found, name = open_repository(backup)
-        if not name:
-            raise BackupError(f"{backup!r} names no backup: …/NAME.snap")
-        found.delete(name)
-        return {"deleted": [name]}
-
-    tell(work, result, BackupError, AdminError)
+    """Delete one backup. Succeeds if it is already gone."""
+    repository, name = open_repository(backup)
+    if not name:
+        raise BackupError(f"expected LOCATION/NAME.snap, got {backup!r}")
+    repository.delete(name)
+    print_result({"deleted": [name]}, f"Deleted {name}", as_json=as_json, result_file=result_file)
 
 
-def _not_the_founder(listed_as: int, ensemble: Any) -> str:
+def _restore_member(
+    source: str,
+    settings: Config,
+    data_dir: Path | None,
+    address: str,
+    progress: Progress,
+    *,
+    bootstrap_only: bool,
+) -> dict[str, Any]:
+    if bootstrap_only and (reason := _skip_reason(settings)):
+        return {"restored": False, "reason": reason}
+    target = RestoreTarget(
+        data_dir or settings.storage.data_dir,
+        address or (settings.peer_address if settings.talks_to_members else ""),
+        settings.ensemble.zone,
+        settings.ensemble.priority,
+    )
+    return restore_member(target, source, skip_if_used=bootstrap_only, progress=progress)
+
+
+def _skip_reason(settings: Config) -> str:
+    """Return why this node does not bootstrap the ensemble, or '' if it does."""
+    ensemble = settings.ensemble
     if not ensemble.bootstrap or not ensemble.members:
         return "no ensemble is being bootstrapped (ensemble.members, ensemble.bootstrap)"
     first = min(int(item.partition("=")[0]) for item in ensemble.members)
-    return "" if listed_as == first else f"member {first} bootstraps, and this is not it"
+    return "" if settings.listed_as == first else f"only member {first} restores the backup"

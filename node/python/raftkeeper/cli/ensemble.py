@@ -1,19 +1,28 @@
-"""`raftkeeper admin …`: the admin API for people. Each verb is one request, or two.
+"""The `member`, `leader` and `snapshot` commands, which use the admin API.
 
-A change goes to the leader, found among --endpoints; drain, snapshot and download go to the first
-endpoint. With --json, before the verb or behind it, the answer is printed as it came.
+With --json, the API's response is printed unchanged.
 """
 
-import json
 import os
-import sys
-from collections.abc import Callable
+from functools import partial
 from pathlib import Path
-from typing import Annotated, Any, TypeVar
+from typing import Annotated, Any
 
 import typer
 
-from raftkeeper.cli.tables import print_answer, print_members, print_statuses
+from raftkeeper.cli.commands import Commands, JsonOption, OptionGroup
+from raftkeeper.cli.connection import (
+    TOKEN_VARIABLE,
+    AdminCaOption,
+    AdminCertificateOption,
+    AdminKeyOption,
+    EndpointsOption,
+    TimeoutOption,
+    TokenFileOption,
+    parse_addresses,
+)
+from raftkeeper.cli.ensemble_tables import format_members, format_statuses
+from raftkeeper.cli.output import format_fields, print_result, progress_bar
 from raftkeeper.client.admin import (
     DEFAULT_ENDPOINT,
     Access,
@@ -24,274 +33,232 @@ from raftkeeper.client.admin import (
 )
 from raftkeeper.server.node_error import EXIT_FAILED
 
-TOKEN_VARIABLE = "RAFTKEEPER_ADMIN_TOKEN"  # noqa: S105  the name of a variable
-TOKEN_FILE_VARIABLE = "RAFTKEEPER_ADMIN_TOKEN_FILE"  # noqa: S105  likewise
-ENDPOINTS_VARIABLE = "RAFTKEEPER_ADMIN_ENDPOINTS"
-CA_VARIABLE = "RAFTKEEPER_ADMIN_CA"
 
-# How to reach the members and prove that one may: the same for every command that asks them.
-EndpointsOption = Annotated[
-    str, typer.Option(envvar=ENDPOINTS_VARIABLE, help="Admin addresses of the members, a:1,b:2.")
-]
-TokenFileOption = Annotated[
-    Path | None,
-    typer.Option(
-        envvar=TOKEN_FILE_VARIABLE, help=f"File with the token; or {TOKEN_VARIABLE} holds it."
-    ),
-]
-CaOption = Annotated[
-    Path | None, typer.Option(envvar=CA_VARIABLE, help="CA of the nodes' certificates: TLS.")
-]
-CertificateOption = Annotated[Path | None, typer.Option(help="A client certificate.")]
-KeyOption = Annotated[Path | None, typer.Option(help="Its key.")]
+def admin_options(default_timeout_s: float) -> OptionGroup:
+    """Return the options that build an AdminClient."""
 
-app = typer.Typer(
-    name="admin",
-    help="Look at an ensemble and change it. See docs/reference/admin-api.md.",
-    no_args_is_help=True,
-    add_completion=False,
-)
+    def build_client(
+        *,
+        endpoints: EndpointsOption = DEFAULT_ENDPOINT,
+        token_file: TokenFileOption = None,
+        ca: AdminCaOption = None,
+        certificate: AdminCertificateOption = None,
+        key: AdminKeyOption = None,
+        timeout_s: TimeoutOption = default_timeout_s,
+    ) -> AdminClient:
+        addresses = parse_addresses(endpoints, "--endpoints")
+        token = read_token(token_file, os.environ.get(TOKEN_VARIABLE, ""))
+        return AdminClient(Access(addresses, token, build_tls(ca, certificate, key), timeout_s))
 
-T = TypeVar("T")
+    return OptionGroup(build_client)
 
-MemberArgument = Annotated[int, typer.Argument(help="The member's id.", min=1)]
+
+Admin = Annotated[AdminClient, admin_options(10.0)]
+MemberArgument = Annotated[int, typer.Argument(help="ID of the member.", min=1)]
 ForceOption = Annotated[
-    bool, typer.Option("--force", help="Even if too few voters would be in contact afterwards.")
+    bool,
+    typer.Option("--force", help="Proceed even if too few voters would be reachable afterwards."),
 ]
-IndexOption = Annotated[
+ConfigIndexOption = Annotated[
     int | None,
     typer.Option(
-        "--config-index",
-        help="The membership this was decided on; without it the one of this moment.",
-        min=0,
+        help="Fail unless the membership still has this index, as shown by `member list`.", min=0
     ),
 ]
+ZoneOption = Annotated[str | None, typer.Option(help="Availability zone of the member.")]
+PriorityOption = Annotated[
+    int | None, typer.Option(help="Leadership priority. Members with higher values are preferred.")
+]
+
+commands = Commands(errors=(AdminError,))
 
 
-class _Given:
-    """The options before the verb."""
-
-    access = Access((DEFAULT_ENDPOINT,))
-    as_json = False
-
-
-def _note_json(wanted: bool) -> None:  # noqa: FBT001  typer calls it with the flag's value
-    """Behind the verb; what was said before it stays said."""
-    _Given.as_json = _Given.as_json or wanted
+@commands.add("member list", "--endpoints zk-1:8081,zk-2:8081,zk-3:8081")
+def list_members(*, as_json: JsonOption = False, client: Admin) -> None:
+    """List the members and their replication lag, as seen by the leader."""
+    members = client.members()
+    print_result(members, format_members(members), as_json=as_json)
 
 
-JsonOption = Annotated[bool, typer.Option("--json", callback=_note_json, help="Print JSON.")]
-
-
-@app.callback()
-def _options(
-    *,
-    endpoints: EndpointsOption = DEFAULT_ENDPOINT,
-    token_file: TokenFileOption = None,
-    ca: CaOption = None,
-    certificate: CertificateOption = None,
-    key: KeyOption = None,
-    timeout_s: Annotated[float, typer.Option("--timeout", help="Seconds to wait.", min=0.1)] = 10.0,
-    as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
-) -> None:
-    """Look at an ensemble and change it."""
-    _Given.as_json = as_json
-    _Given.access = _told(
-        lambda: Access(
-            tuple(part.strip() for part in endpoints.split(",") if part.strip()),
-            read_token(token_file, os.environ.get(TOKEN_VARIABLE, "")),
-            build_tls(ca, certificate, key),
-            timeout_s,
-        )
-    )
-    if not _Given.access.endpoints:
-        raise typer.BadParameter("--endpoints names no address")
-
-
-@app.command()
-def status(*, _as_json: JsonOption = False) -> None:
-    """Every endpoint as it sees itself. Needs no quorum."""
-    statuses = _told(AdminClient(_Given.access).statuses)
-    if _Given.as_json:
-        _print_json(
-            {
-                endpoint: _error_json(found) if isinstance(found, AdminError) else found
-                for endpoint, found in statuses.items()
-            }
-        )
-    else:
-        print_statuses(statuses)
-    if all(isinstance(found, AdminError) for found in statuses.values()):
+@commands.add("member status", "--endpoints zk-1:8081,zk-2:8081,zk-3:8081")
+def status(*, as_json: JsonOption = False, client: Admin) -> None:
+    """Show each endpoint's own Raft state. Works without a quorum."""
+    statuses = client.statuses()
+    result = {
+        endpoint: _error_json(state) if isinstance(state, AdminError) else state
+        for endpoint, state in statuses.items()
+    }
+    print_result(result, format_statuses(statuses), as_json=as_json)
+    if all(isinstance(state, AdminError) for state in statuses.values()):
         raise typer.Exit(EXIT_FAILED)
 
 
-@app.command()
-def members(*, _as_json: JsonOption = False) -> None:
-    """The members as the leader knows them: who is behind, and by how much."""
-    found = _told(AdminClient(_Given.access).members)
-    if _Given.as_json:
-        _print_json(found)
-    else:
-        print_members(found)
-
-
-@app.command("add-learner")
-def add_learner(
-    address: Annotated[str, typer.Argument(help="host:port of the new node's peer port.")],
+@commands.add("member add", "zk-4:2888")
+def add(
+    address: Annotated[str, typer.Argument(help="Peer address (host:port) of the new node.")],
     *,
     incarnation: Annotated[
-        str, typer.Option(help="Of its disk; without it the node is asked.")
-    ] = "",
-    zone: Annotated[
-        str | None, typer.Option(help="Where it stands; without it the node is asked.")
+        str | None, typer.Option(help="Incarnation ID of the new node's data directory.")
     ] = None,
-    priority: Annotated[
-        int | None,
-        typer.Option(help="Higher ones lead by preference; without it the node is asked."),
-    ] = None,
-    config_index: IndexOption = None,
-    _as_json: JsonOption = False,
+    zone: ZoneOption = None,
+    priority: PriorityOption = None,
+    config_index: ConfigIndexOption = None,
+    as_json: JsonOption = False,
+    client: Admin,
 ) -> None:
-    """Add a node with an empty disk, which listens and does not vote yet."""
-    given = {"incarnation": incarnation or None, "zone": zone, "priority": priority}
-    said = {name: value for name, value in given.items() if value is not None}
-    _change("POST", "/v1/members", {"address": address, **said}, config_index)
+    """Add a node as a learner, which replicates but does not vote.
+
+    The node must be running with an empty data directory. The incarnation, zone and priority default to the values
+    that it reports. Once it has caught up, run `member promote` to make it a voter.
+    """
+    body = _omit_none(
+        address=address, incarnation=incarnation or None, zone=zone, priority=priority
+    )
+    _print(client.change("POST", "/v1/members", body, config_index), as_json=as_json)
 
 
-@app.command()
+@commands.add("member promote", "4")
 def promote(
     member: MemberArgument,
     *,
     force: ForceOption = False,
-    config_index: IndexOption = None,
-    _as_json: JsonOption = False,
+    config_index: ConfigIndexOption = None,
+    as_json: JsonOption = False,
+    client: Admin,
 ) -> None:
-    """Let a learner that has caught up vote."""
-    _change("POST", f"/v1/members/{member}/promote", {"force": force}, config_index)
+    """Promote a learner that has caught up to a voter."""
+    path = f"/v1/members/{member}/promote"
+    _print(client.change("POST", path, {"force": force}, config_index), as_json=as_json)
 
 
-@app.command()
+@commands.add("member remove", "2")
 def remove(
     member: MemberArgument,
     *,
     force: ForceOption = False,
-    config_index: IndexOption = None,
-    _as_json: JsonOption = False,
+    config_index: ConfigIndexOption = None,
+    as_json: JsonOption = False,
+    client: Admin,
 ) -> None:
-    """Remove a member for ever."""
-    _change("DELETE", f"/v1/members/{member}", {"force": force}, config_index)
+    """Remove a member permanently."""
+    path = f"/v1/members/{member}"
+    _print(client.change("DELETE", path, {"force": force}, config_index), as_json=as_json)
 
 
-@app.command()
+@commands.add("member replace", "2 4")
 def replace(
-    old: Annotated[int, typer.Argument(help="The voter that goes.", min=1)],
-    new: Annotated[int, typer.Argument(help="The learner that takes its place.", min=1)],
+    old: Annotated[int, typer.Argument(help="ID of the voter to remove.", min=1)],
+    new: Annotated[int, typer.Argument(help="ID of the learner to promote.", min=1)],
     *,
     force: ForceOption = False,
-    config_index: IndexOption = None,
-    _as_json: JsonOption = False,
+    config_index: ConfigIndexOption = None,
+    as_json: JsonOption = False,
+    client: Admin,
 ) -> None:
-    """Put a learner that has caught up in a voter's place, in one step."""
+    """Replace a voter with a learner that has caught up, atomically."""
     body = {"old": old, "new": new, "force": force}
-    _change("POST", "/v1/members/replace", body, config_index)
+    _print(client.change("POST", "/v1/members/replace", body, config_index), as_json=as_json)
 
 
-@app.command()
+@commands.add("member update", "3 --zone eu-west-1b --priority 2")
 def update(
     member: MemberArgument,
     *,
-    address: Annotated[str, typer.Option(help="host:port of its peer port.")] = "",
-    zone: Annotated[str | None, typer.Option(help="Where it stands.")] = None,
-    priority: Annotated[int | None, typer.Option(help="Higher ones lead by preference.")] = None,
-    config_index: IndexOption = None,
-    _as_json: JsonOption = False,
+    address: Annotated[str | None, typer.Option(help="New peer address (host:port).")] = None,
+    zone: ZoneOption = None,
+    priority: PriorityOption = None,
+    config_index: ConfigIndexOption = None,
+    as_json: JsonOption = False,
+    client: Admin,
 ) -> None:
-    """Change a member's address, zone or priority."""
-    given = {"address": address or None, "zone": zone, "priority": priority}
-    body = {name: value for name, value in given.items() if value is not None}
-    _change("PATCH", f"/v1/members/{member}", body, config_index)
+    """Change the address, zone or priority of a member."""
+    body = _omit_none(address=address or None, zone=zone, priority=priority)
+    _print(client.change("PATCH", f"/v1/members/{member}", body, config_index), as_json=as_json)
 
 
-@app.command()
-def transfer(
-    to: Annotated[int, typer.Argument(help="To which member; without it the best one.")] = 0,
-    *,
-    _as_json: JsonOption = False,
-) -> None:
-    """Hand leadership over, without an election."""
-    _show(lambda: AdminClient(_Given.access).transfer(to))
-
-
-@app.command()
+@commands.add("member drain", "--endpoints zk-2:8081")
 def drain(
     *,
     leadership: Annotated[
-        bool, typer.Option(help="Hand leadership over first, if this member has it.")
+        bool, typer.Option(help="Transfer leadership first if the member is the leader.")
     ] = True,
-    undo: Annotated[bool, typer.Option("--undo", help="Let clients in again.")] = False,
-    _as_json: JsonOption = False,
+    as_json: JsonOption = False,
+    client: Admin,
 ) -> None:
-    """Send the clients of the first endpoint's member elsewhere, before it is stopped."""
-    client, endpoint = AdminClient(_Given.access), _Given.access.endpoints[0]
-    _show(lambda: client.drain(endpoint, leadership=leadership, undo=undo))
+    """Move clients off a member before stopping it.
+
+    Acts on the first address in --endpoints.
+    """
+    endpoint = client.access.endpoints[0]
+    _print(client.drain(endpoint, leadership=leadership, undo=False), as_json=as_json)
 
 
-@app.command()
-def snapshot(*, _as_json: JsonOption = False) -> None:
-    """Take a snapshot at the first endpoint's member."""
-    _show(lambda: AdminClient(_Given.access).take_snapshot(_Given.access.endpoints[0]))
+@commands.add("member undrain", "--endpoints zk-2:8081")
+def undrain(*, as_json: JsonOption = False, client: Admin) -> None:
+    """Let a drained member accept clients again.
+
+    Acts on the first address in --endpoints.
+    """
+    _print(client.drain(client.access.endpoints[0], leadership=False, undo=True), as_json=as_json)
 
 
-@app.command()
-def download(
-    file: Annotated[Path, typer.Argument(help="Where to write it.")],
+@commands.add("leader transfer", "3")
+def transfer(
+    member: Annotated[
+        int | None, typer.Argument(help="ID of the new leader. Default: the best candidate.")
+    ] = None,
     *,
-    wanted: Annotated[
-        str, typer.Option("--snapshot", help="Its id; without it a new one is taken.")
-    ] = "",
-    _as_json: JsonOption = False,
+    as_json: JsonOption = False,
+    client: Admin,
 ) -> None:
-    """Take a snapshot at the first endpoint's member and fetch it, checked by its digest."""
-    client, endpoint = AdminClient(_Given.access), _Given.access.endpoints[0]
-
-    def work() -> dict[str, Any]:
-        found = wanted or str(client.take_snapshot(endpoint)["id"])
-        return client.download(endpoint, found, file)
-
-    _show(work)
+    """Transfer leadership to another voter."""
+    _print(client.transfer(member or 0), as_json=as_json)
 
 
-# ---- how it is told -----------------------------------------------------------------------------
+@commands.add("snapshot create", "--endpoints zk-2:8081")
+def create_snapshot(*, as_json: JsonOption = False, client: Admin) -> None:
+    """Take a snapshot on a member.
+
+    Acts on the first address in --endpoints.
+    """
+    with progress_bar() as progress:
+        progress("Taking snapshot", 0, 0)
+        snapshot = client.take_snapshot(client.access.endpoints[0])
+    _print(snapshot, as_json=as_json)
 
 
-def _change(method: str, path: str, body: dict[str, Any], config_index: int | None) -> None:
-    _show(lambda: AdminClient(_Given.access).change(method, path, body, config_index))
+@commands.add("snapshot download", "state.snap --endpoints zk-2:8081")
+def download_snapshot(
+    file: Annotated[Path, typer.Argument(help="The file to write.")],
+    *,
+    snapshot_id: Annotated[
+        str | None,
+        typer.Option("--id", help="ID of an existing snapshot. Default: take a new snapshot."),
+    ] = None,
+    as_json: JsonOption = False,
+    client: Admin,
+) -> None:
+    """Download a snapshot from a member and verify its checksum.
+
+    Acts on the first address in --endpoints.
+    """
+    endpoint = client.access.endpoints[0]
+    with progress_bar() as progress:
+        if not snapshot_id:
+            progress("Taking snapshot", 0, 0)
+            snapshot_id = str(client.take_snapshot(endpoint)["id"])
+        result = client.download(endpoint, snapshot_id, file, partial(progress, "Downloading"))
+    _print(result, as_json=as_json)
 
 
-def _show(work: Callable[[], dict[str, Any]]) -> None:
-    answer = _told(work)
-    if _Given.as_json:
-        _print_json(answer)
-    else:
-        print_answer(answer)
+def _print(response: dict[str, Any], *, as_json: bool) -> None:
+    print_result(response, format_fields(response), as_json=as_json)
 
 
-def _told(work: Callable[[], T]) -> T:
-    """The result; an error ends the program with a sentence and what to do about it."""
-    try:
-        return work()
-    except AdminError as error:
-        code = f" ({error.code})" if error.code else ""
-        print(f"raftkeeper: {error}{code}", file=sys.stderr)
-        if error.hint:
-            print(f"hint: {error.hint}", file=sys.stderr)
-        raise typer.Exit(EXIT_FAILED) from error
+def _omit_none(**fields: object) -> dict[str, Any]:
+    return {name: value for name, value in fields.items() if value is not None}
 
 
 def _error_json(error: AdminError) -> dict[str, Any]:
     fields = {"code": error.code, "message": str(error), "hint": error.hint}
     return {"error": {**fields, **error.details}}
-
-
-def _print_json(value: object) -> None:
-    print(json.dumps(value, indent=2))

@@ -1,11 +1,7 @@
-"""`raftkeeper inspect DIR`: what a stopped node's directory holds, for people or as JSON.
-
-Exit code 1 when a node would not start from it.
-"""
+"""The `data inspect` command."""
 
 import json
 import sys
-from datetime import UTC, datetime
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -19,56 +15,66 @@ from raftkeeper.backup.inspection import (
     describe_record,
 )
 from raftkeeper.backup.local_engine import SnapshotTree
+from raftkeeper.cli.commands import Commands
+from raftkeeper.cli.output import fail, format_table, format_time, print_json, progress_bar
 from raftkeeper.server.node_error import EXIT_FAILED, EXIT_USAGE
 from raftkeeper.storage import SnapshotMeta
 
 KINDS = {1: "noop", 2: "batch", 3: "config"}
 NEWEST = "newest"
 
+commands = Commands(usage_errors=(InspectionError,))
 
+
+@commands.add("data inspect", "/var/lib/raftkeeper", "/var/lib/raftkeeper --log --from 1200")
 def inspect(
-    directory: Annotated[Path, typer.Argument(help="The data folder of a stopped node.")],
+    directory: Annotated[Path, typer.Argument(help="Data directory of a stopped node.")],
     *,
-    log: Annotated[bool, typer.Option("--log", help="Show the entries of the log.")] = False,
+    log: Annotated[bool, typer.Option("--log", help="List the log entries.")] = False,
     first: Annotated[
-        int, typer.Option("--from", help="First entry to show.", min=0, show_default="the oldest")
+        int, typer.Option("--from", help="With --log: first index to list.", show_default=False)
     ] = 0,
     last: Annotated[
-        int, typer.Option("--to", help="Last entry to show.", min=0, show_default="the newest")
+        int, typer.Option("--to", help="With --log: last index to list.", show_default=False)
     ] = 1 << 62,
     snapshot: Annotated[
-        str, typer.Option(help="Show a snapshot's znodes: `newest`, or <index>-<term>.")
+        str, typer.Option(help="List the znodes of this snapshot: `newest` or INDEX-TERM.")
     ] = "",
-    data: Annotated[bool, typer.Option("--data", help="With the znodes' data.")] = False,
+    data: Annotated[
+        bool, typer.Option("--data", help="With --snapshot: include each znode's data.")
+    ] = False,
     as_json: Annotated[
-        bool, typer.Option("--json", help="JSON; entries and znodes one a line.")
+        bool,
+        typer.Option("--json", help="Print JSON. Entries and znodes are printed one per line."),
     ] = False,
 ) -> None:
-    """Show what a stopped node's folder holds. It changes nothing in it."""
+    """Verify and describe a stopped node's data directory.
+
+    The directory is not modified. Exits with 1 if a node could not start from it.
+    """
     inspector = Inspector(directory)
-    try:
+    with progress_bar() as progress:
+        progress("Verifying files", 0, 0)
         found = inspector.run()
         if not (log or snapshot):
+            progress("Replaying the log", 0, 0)
             inspector.try_state(found)
-    except InspectionError as error:
-        print(f"raftkeeper: {error}", file=sys.stderr)
-        raise typer.Exit(EXIT_USAGE) from error
     if log:
         _print_log(inspector, found, first, last, as_json=as_json)
     elif snapshot:
-        _print_tree(inspector, _find(found, snapshot), with_data=data, as_json=as_json)
+        _print_tree(inspector, _find_snapshot(found, snapshot), with_data=data, as_json=as_json)
     elif as_json:
-        print(json.dumps(build_report(found), indent=2))
+        print_json(build_report(found))
     else:
         _print_report(found)
-    for damage in found.errors:
-        print(f"damaged: {damage}.", file=sys.stderr)
+    for error in found.errors:
+        print(f"error: {error}.", file=sys.stderr)
     if found.errors:
         raise typer.Exit(EXIT_FAILED)
 
 
 def build_report(found: Inspection) -> dict[str, Any]:
-    """Everything but entries and znodes, as plain values."""
+    """Summarize an inspection as JSON-serializable values."""
     identity, hard_state, membership = found.identity, found.hard_state, found.membership
     index = found.image.index
     return {
@@ -100,67 +106,60 @@ def build_report(found: Inspection) -> dict[str, Any]:
         ],
         "snapshots": [
             {
-                "file": one.path.name,
-                "bytes": one.size,
-                "whole": one.meta is not None,
-                "index": one.meta.index if one.meta else 0,
-                "term": one.meta.term if one.meta else 0,
-                "zxid": f"0x{one.meta.zxid:x}" if one.meta else "",
-                "installed": one.meta.installed if one.meta else False,
-                "damage": one.error,
+                "file": item.path.name,
+                "bytes": item.size,
+                "valid": item.meta is not None,
+                "index": item.meta.index if item.meta else 0,
+                "term": item.meta.term if item.meta else 0,
+                "zxid": f"0x{item.meta.zxid:x}" if item.meta else "",
+                "installed": item.meta.installed if item.meta else False,
+                "error": item.error,
             }
-            for one in found.snapshots
+            for item in found.snapshots
         ],
         "repairs": found.repairs,
-        "damage": found.errors,
+        "errors": found.errors,
         "diverged": found.diverged,
     }
 
 
 def _print_report(found: Inspection) -> None:
-    from rich.console import Console
-    from rich.table import Table
-
     report = build_report(found)
-    table = Table(show_header=False, box=None)
-    table.add_column(style="bold")
-    table.add_column(overflow="fold")
-    identity = report["identity"]
-    table.add_row("directory", report["directory"])
-    table.add_row("cluster", identity["cluster_id"] if identity["member_id"] else "none yet")
-    table.add_row("member", str(identity["member_id"] or "none: it waits to be added"))
-    table.add_row("incarnation", identity["incarnation"] or "-")
-    table.add_row("term, vote", f"{report['term']}, {report['vote'] or 'nobody'}")
-    table.add_row("last entry", f"{report['last_index']} of term {report['last_term']}")
-    log = report["log"]
-    held = (
-        f"entries {log['first_index']} to {log['last_index']}"
-        if log["last_index"]
-        else "no entries"
-    )
-    table.add_row("log", held)
+    identity, log = report["identity"], report["log"]
+    entries = f"entries {log['first_index']} to {log['last_index']}"
+    rows = [
+        ("status", _status(found)),
+        ("directory", report["directory"]),
+        ("cluster", identity["cluster_id"] if identity["member_id"] else "none"),
+        ("member", identity["member_id"] or "none (waiting to be added)"),
+        ("incarnation", identity["incarnation"]),
+        ("term", report["term"]),
+        ("vote", report["vote"] or "none"),
+        ("last entry", f"index {report['last_index']}, term {report['last_term']}"),
+        ("log", entries if log["last_index"] else "empty"),
+    ]
     if found.membership is not None:
         index, membership = found.membership
-        table.add_row("members", f"{describe_membership(membership)} (entry {index})")
-    for one in report["segments"]:
-        table.add_row("segment", f"{one['file']}, {one['used_bytes']} of {one['bytes']} bytes used")
-    for one in report["snapshots"]:
-        state = f"entry {one['index']} of term {one['term']}, zxid {one['zxid']}"
-        table.add_row("snapshot", f"{one['file']}, {state if one['whole'] else one['damage']}")
-    for repair in report["repairs"]:
-        table.add_row("next start", repair)
+        rows.append(("members", f"{describe_membership(membership)} (index {index})"))
+    for item in report["segments"]:
+        rows.append(
+            ("segment", f"{item['file']}, {item['used_bytes']} of {item['bytes']} bytes used")
+        )
+    for item in report["snapshots"]:
+        position = f"index {item['index']}, term {item['term']}, zxid {item['zxid']}"
+        rows.append(("snapshot", f"{item['file']}, {position if item['valid'] else item['error']}"))
+    rows += [("on next start", repair) for repair in report["repairs"]]
     if found.diverged:
-        table.add_row("state", found.diverged)
-    table.add_row("verdict", _judge(found))
-    Console().print(table)
+        rows.append(("diverged", found.diverged))
+    print(format_table(rows))
 
 
-def _judge(found: Inspection) -> str:
+def _status(found: Inspection) -> str:
     if found.errors:
-        return "a node does not start from this"
+        return "corrupt: a node cannot start from this directory"
     if found.diverged:
-        return "a node starts from this, and serves nobody before another's snapshot has healed it"
-    return "good"
+        return "diverged: the node will not serve clients until it receives a snapshot"
+    return "ok"
 
 
 def _print_log(
@@ -174,7 +173,7 @@ def _print_log(
             row = {"index": index, "term": term, "kind": name, "bytes": len(payload)}
             print(json.dumps({**row, "time_ms": time_ms, "requests": lines}))
             continue
-        when = _date(time_ms) if time_ms else ""
+        when = format_time(time_ms) if time_ms else ""
         print(f"{index} term {term} {name} {len(payload)} bytes {when}".rstrip())
         for line in lines:
             print(f"    {line}")
@@ -204,23 +203,19 @@ def _print_tree(
                 row["data_hex"] = znode.data.hex()
             print(json.dumps(row))
             continue
-        ephemeral = f", ephemeral of 0x{owner:x}" if owner else ""
+        ephemeral = f", ephemeral owner 0x{owner:x}" if owner else ""
         line = f"{znode.path}  {len(znode.data)} bytes, version {znode.version}{ephemeral}"
         print(f"{line}  {znode.data!r}" if with_data else line)
 
 
-def _find(found: Inspection, wanted: str) -> SnapshotMeta:
-    for one in found.snapshots:
-        meta = one.meta
-        if meta is not None and wanted in {NEWEST, f"{meta.index}-{meta.term}"}:
+def _find_snapshot(found: Inspection, name: str) -> SnapshotMeta:
+    valid = {
+        f"{item.meta.index}-{item.meta.term}": item.meta for item in found.snapshots if item.meta
+    }
+    for position, meta in valid.items():
+        if name in {NEWEST, position}:
             return meta
-    there = " ".join(f"{one.meta.index}-{one.meta.term}" for one in found.snapshots if one.meta)
-    print(
-        f"raftkeeper: there is no snapshot {wanted} that is whole; there are: {there or 'none'}",
-        file=sys.stderr,
+    fail(
+        f"no valid snapshot matches {name}; available: {' '.join(valid) or 'none'}",
+        exit_code=EXIT_USAGE,
     )
-    raise typer.Exit(EXIT_USAGE)
-
-
-def _date(time_ms: int) -> str:
-    return datetime.fromtimestamp(time_ms / 1000, UTC).isoformat(timespec="milliseconds")

@@ -1,11 +1,7 @@
-"""`raftkeeper migrate`: from a live ensemble into a running one, until somebody says that the writers have stopped.
-
-For people and scripts. The work is `raftkeeper.migration.live`'s.
-"""
+"""The `migrate` command."""
 
 import asyncio
 import gc
-import json
 import os
 import signal
 import sys
@@ -16,7 +12,15 @@ from typing import Annotated
 
 import typer
 
-from raftkeeper.cli.znode import AUTH_VARIABLE
+from raftkeeper.cli.commands import Commands, JsonOption
+from raftkeeper.cli.connection import (
+    AuthOption,
+    CaOption,
+    CertificateOption,
+    KeyOption,
+    parse_credentials,
+)
+from raftkeeper.cli.output import print_result
 from raftkeeper.client.admin import AdminError, build_tls
 from raftkeeper.client.session import MigrationError, Server
 from raftkeeper.migration.live.findings import Outcome
@@ -24,10 +28,10 @@ from raftkeeper.migration.live.migration import Migration, Plan
 from raftkeeper.server.node_error import EXIT_FAILED, EXIT_OK
 
 EXIT_RESUMABLE = 3
-"""It was interrupted before the cut-over."""
+"""Exit code for a migration that was interrupted before the cutover."""
 
-LINE_S = 30.0
-"""Between two lines of progress where nobody looks at a terminal."""
+PROGRESS_INTERVAL_S = 30.0
+"""Interval between progress lines when standard error is not a terminal."""
 
 GC_ALLOCATIONS = 50_000
 """Allocations between garbage collections. With the default of 700, they take a quarter of the CPU time."""
@@ -36,81 +40,77 @@ SkipCheckOption = Annotated[
     bool,
     typer.Option(
         "--skip-source-check",
-        help="Read a RaftKeeper 2.x member even if it has clients. They can then no longer fail over.",
+        help="Read from a RaftKeeper 2.x member even if it has clients, which can then no longer fail over.",
     ),
 ]
 
+commands = Commands(errors=(AdminError, MigrationError))
 
+
+@commands.add(
+    "migrate", "zk-1:2181,zk-2:2181 rk-1:2181 --dry-run", "zk-1:2181 rk-1:2181 --path /app"
+)
 def migrate(
-    source: Annotated[str, typer.Argument(help="The old ensemble: host:port,host:port.")],
-    target: Annotated[str, typer.Argument(help="The new one: host:port,host:port.")],
+    source: Annotated[str, typer.Argument(help="Client addresses of the source: host:port,...")],
+    target: Annotated[str, typer.Argument(help="Client addresses of the target: host:port,...")],
     *,
-    path: Annotated[str, typer.Option(help="Only this znode and what is below it.")] = "/",
-    auth: Annotated[
-        list[str] | None,
-        typer.Option(
-            envvar=AUTH_VARIABLE,
-            help="scheme:credential, such as digest:super:password. For both sides.",
-        ),
-    ] = None,
-    target_auth: Annotated[
-        list[str] | None,
-        typer.Option(help="A superuser of the new ensemble. Not needed on a member's host."),
-    ] = None,
-    ca: Annotated[Path | None, typer.Option(help="CA of the old servers: TLS.")] = None,
-    certificate: Annotated[Path | None, typer.Option(help="A certificate for them.")] = None,
-    key: Annotated[Path | None, typer.Option(help="Its key.")] = None,
-    target_ca: Annotated[Path | None, typer.Option(help="CA of the new servers: TLS.")] = None,
-    target_certificate: Annotated[
-        Path | None, typer.Option(help="A certificate for the new ones.")
-    ] = None,
-    target_key: Annotated[Path | None, typer.Option(help="Its key.")] = None,
+    path: Annotated[str, typer.Option(help="Migrate only the subtree at this path.")] = "/",
     resume: Annotated[
         bool,
         typer.Option(
             "--resume",
-            help="Go on. What the target has and the source has not is deleted.",
+            help="Resume an interrupted migration. Deletes znodes on the target that do not exist on the source.",
         ),
     ] = False,
     cut_over: Annotated[
         bool,
-        typer.Option("--cut-over", help="The writers have stopped: end as soon as all is copied."),
+        typer.Option(
+            "--cut-over", help="Finish as soon as the copy is complete. Stop all writers first."
+        ),
     ] = False,
     dry_run: Annotated[
-        bool, typer.Option("--dry-run", help="Read the source, write nothing.")
+        bool, typer.Option("--dry-run", help="Read and check the source without writing anything.")
     ] = False,
     skip_source_check: SkipCheckOption = False,
-    as_json: Annotated[bool, typer.Option("--json", help="The report as JSON.")] = False,
+    as_json: JsonOption = False,
+    auth: AuthOption = None,
+    ca: CaOption = None,
+    certificate: CertificateOption = None,
+    key: KeyOption = None,
+    target_auth: Annotated[
+        list[str] | None,
+        typer.Option(
+            metavar="SCHEME:SECRET",
+            help="Superuser credentials for the target. Default: --auth. Not needed on a target member's host.",
+        ),
+    ] = None,
+    target_ca: Annotated[
+        Path | None, typer.Option(help="CA certificate to verify the target. Enables TLS.")
+    ] = None,
+    target_certificate: Annotated[
+        Path | None, typer.Option(help="TLS client certificate for the target.")
+    ] = None,
+    target_key: Annotated[
+        Path | None, typer.Option(help="Private key of --target-certificate.")
+    ] = None,
 ) -> None:
-    """Copy the znodes of a live ZooKeeper, ClickHouse Keeper or RaftKeeper into a running RaftKeeper.
+    """Copy the znodes of a live ensemble into RaftKeeper.
 
-    Changes are followed until the writers have stopped and you say so: press Enter, send SIGUSR1, or begin with
-    --cut-over. Then both sides are compared. Before that, Ctrl-C leaves off and --resume goes on.
-    Exit codes: 0 all is there and the same; 1 it is not; 3 left off before the cut-over.
+    The source can be ZooKeeper, ClickHouse Keeper or RaftKeeper. --ca, --certificate and --key apply to the source.
+
+    After the initial copy, changes are replicated continuously. Once the writers have stopped, press Enter or send
+    SIGUSR1 to cut over; both sides are then compared. Before that, Ctrl-C interrupts the migration and --resume
+    continues it.
+
+    Exits with 0 if the target matches the source, 1 if it does not, and 3 if interrupted before the cutover.
     """
-    try:
-        old = Server(source, identities_of(auth), build_tls(ca, certificate, key))
-        identities = identities_of(auth if target_auth is None else target_auth)
-        target_tls = build_tls(target_ca, target_certificate, target_key)
-        new = Server(target, identities, target_tls)
-        plan = Plan(old, new, path, is_resumed=resume, is_dry=dry_run, cuts_over=cut_over)
-        outcome = asyncio.run(_run(replace(plan, checks_source=not skip_source_check)))
-    except (AdminError, MigrationError) as error:
-        print(f"raftkeeper: {error}", file=sys.stderr)
-        raise typer.Exit(EXIT_FAILED) from error
-    print(json.dumps(outcome.as_json()) if as_json else outcome.as_text())
+    old = Server(source, parse_credentials(auth), build_tls(ca, certificate, key))
+    credentials = parse_credentials(auth if target_auth is None else target_auth)
+    new = Server(target, credentials, build_tls(target_ca, target_certificate, target_key))
+    plan = Plan(old, new, path, is_resumed=resume, is_dry=dry_run, cuts_over=cut_over)
+    outcome = asyncio.run(_run(replace(plan, checks_source=not skip_source_check)))
+    print_result(outcome.as_json(), outcome.as_text(), as_json=as_json)
     raise typer.Exit(_exit_code(outcome))
-
-
-def identities_of(given: list[str] | None) -> tuple[tuple[str, str], ...]:
-    """`scheme:credential`, as ZooKeeper's addauth takes them apart."""
-    pairs = []
-    for item in given or ():
-        scheme, colon, credential = item.partition(":")
-        if not colon:
-            raise typer.BadParameter(f"{item!r} is not scheme:credential")
-        pairs.append((scheme, credential))
-    return tuple(pairs)
 
 
 def _exit_code(outcome: Outcome) -> int:
@@ -123,15 +123,15 @@ def _exit_code(outcome: Outcome) -> int:
 
 async def _run(plan: Plan) -> Outcome:
     loop = asyncio.get_running_loop()
-    migration = Migration(plan, _say)
+    migration = Migration(plan, _log)
     work = asyncio.create_task(migration.run())
     for number in (signal.SIGINT, signal.SIGTERM):
         loop.add_signal_handler(number, work.cancel)
     loop.add_signal_handler(signal.SIGUSR1, migration.changes.cut_over)
-    reads_keys = os.isatty(0) and not plan.is_dry
-    if reads_keys:
+    is_interactive = os.isatty(0) and not plan.is_dry
+    if is_interactive:
         loop.add_reader(0, _read_key, migration)
-    lines = asyncio.create_task(_show(migration))
+    progress = asyncio.create_task(_show_progress(migration))
     thresholds = gc.get_threshold()
     gc.set_threshold(GC_ALLOCATIONS)
     try:
@@ -139,35 +139,35 @@ async def _run(plan: Plan) -> Outcome:
             await work
     finally:
         gc.set_threshold(*thresholds)
-        lines.cancel()
-        if reads_keys:
+        progress.cancel()
+        if is_interactive:
             loop.remove_reader(0)
     return migration.outcome
 
 
 def _read_key(migration: Migration) -> None:
-    """Enter counts only when it was asked for: writers that go on would lose what they write."""
+    """Cut over on Enter, but only after the prompt: an accidental early cutover would lose later writes."""
     if os.read(0, 1024):
         if migration.is_following:
             migration.changes.cut_over()
-    else:  # the terminal has gone
+    else:  # the terminal was closed
         asyncio.get_running_loop().remove_reader(0)
 
 
-async def _show(migration: Migration) -> None:
-    """What it does: a line that changes for a person, one now and then for a log."""
+async def _show_progress(migration: Migration) -> None:
+    """Show a live status line on a terminal, and otherwise log a line periodically."""
     from rich.console import Console
 
     console = Console(stderr=True)
     if not console.is_terminal:
         while True:
-            await asyncio.sleep(LINE_S)
-            _say(migration.state())
+            await asyncio.sleep(PROGRESS_INTERVAL_S)
+            _log(migration.state())
     with console.status(migration.state()) as status:
         while True:
             await asyncio.sleep(0.5)
             status.update(migration.state())
 
 
-def _say(line: str) -> None:
+def _log(line: str) -> None:
     print(line, file=sys.stderr, flush=True)

@@ -1,54 +1,105 @@
-"""How a command that changes data says what it did: one line of JSON, or a sentence and the exit code.
-
-For people, Jobs and crontabs alike. It must not do the work itself.
-"""
+"""Terminal output. Results go to standard output; errors and progress go to standard error."""
 
 import json
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from datetime import UTC, datetime
 from pathlib import Path
-from typing import Annotated, Any
+from typing import NoReturn
 
 import typer
 
-from raftkeeper.server.ensemble.member_bounds import is_address
-from raftkeeper.server.node_error import EXIT_FAILED, EXIT_USAGE
-from raftkeeper.server.settings.sources import ConfigError
-
-ResultOption = Annotated[
-    Path | None, typer.Option("--result", help="Write the line of JSON, or the error, here too.")
-]
+from raftkeeper.server.node_error import EXIT_FAILED
 
 
-def check_address(address: str) -> None:
-    """Of --address; '' is for a node that is alone. ConfigError for what other members could not reach."""
-    if address and not is_address(address):
-        raise ConfigError([f"--address {address}: must look like host:2888"])
+def fail(
+    message: str, *, hint: str = "", exit_code: int = EXIT_FAILED, result_file: Path | None = None
+) -> NoReturn:
+    """Report an error and exit."""
+    print(f"raftkeeper: {message}", file=sys.stderr)
+    if hint:
+        print(f"hint: {hint}", file=sys.stderr)
+    _write_result_file(result_file, {"error": f"{message}; {hint}" if hint else message})
+    raise typer.Exit(exit_code)
 
 
-def tell(
-    work: Callable[[], dict[str, Any] | None],
-    result: Path | None,
-    *failures: type[Exception],
+def print_json(value: object) -> None:
+    print(json.dumps(value, indent=2))
+
+
+def print_result(
+    result: object, text: str, *, as_json: bool, result_file: Path | None = None
 ) -> None:
-    """One line of what was done; or a sentence of what was not, and the exit code."""
-    try:
-        answer = work()
-    except (ConfigError, *failures) as error:  # type: ignore[misc]  # mypy reads no stars here
-        hint = getattr(error, "hint", "")
-        text = f"{error}; {hint}" if hint else str(error)
-        print(f"raftkeeper: {text}", file=sys.stderr)
-        _write_result(result, {"error": text})
-        code = EXIT_USAGE if isinstance(error, ConfigError) else EXIT_FAILED
-        raise typer.Exit(code) from error
-    if answer is not None:
-        print(json.dumps(answer))
-        _write_result(result, answer)
+    """Print `text`, or `result` if JSON was requested. The result file always receives JSON."""
+    if as_json:
+        print_json(result)
+    elif text:
+        print(text)
+    _write_result_file(result_file, result)
 
 
-def _write_result(file: Path | None, answer: dict[str, Any]) -> None:
+def _write_result_file(file: Path | None, result: object) -> None:
     if file is not None:
         try:
-            file.write_text(json.dumps(answer) + "\n", encoding="utf-8")
+            file.write_text(json.dumps(result) + "\n", encoding="utf-8")
         except OSError as error:
-            print(f"raftkeeper: {file} cannot be written: {error.strerror}", file=sys.stderr)
+            print(f"raftkeeper: cannot write {file}: {error.strerror}", file=sys.stderr)
+
+
+def format_table(rows: Iterable[Sequence[object]]) -> str:
+    """Align rows in columns. Cells are never wrapped or truncated, so the output is safe to pipe."""
+    cells = [[format_value(value) for value in row] for row in rows]
+    widths = [max(map(len, column)) for column in zip(*cells, strict=True)]
+    return "\n".join("  ".join(map(str.ljust, row, widths)).rstrip() for row in cells)
+
+
+def format_fields(fields: Mapping[str, object]) -> str:
+    """Format one name and value per line."""
+    return format_table((name.replace("_", " "), value) for name, value in fields.items())
+
+
+def format_value(value: object) -> str:
+    if value is None or value == "":
+        return "-"
+    if isinstance(value, bool):
+        return "yes" if value else "no"
+    return str(value)
+
+
+def format_size(size_bytes: int) -> str:
+    for unit, factor in (("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)):
+        if size_bytes >= factor:
+            return f"{size_bytes / factor:,.1f} {unit}"
+    return f"{size_bytes} B"
+
+
+def format_time(time_ms: int) -> str:
+    return datetime.fromtimestamp(time_ms / 1000, UTC).isoformat(timespec="milliseconds")
+
+
+@contextmanager
+def progress_bar() -> Iterator[Callable[[str, int, int], None]]:
+    """Yield a callback that takes a stage, bytes done and total bytes (0 if unknown).
+
+    The bar is drawn only if standard error is a terminal, and is erased at the end.
+    """
+    if not sys.stderr.isatty():
+        yield lambda _stage, _done, _total: None
+        return
+    from rich.console import Console
+    from rich.progress import BarColumn, Progress, TaskID, TaskProgressColumn, TimeElapsedColumn
+
+    columns = ("{task.description}", BarColumn(), TaskProgressColumn(), TimeElapsedColumn())
+    with Progress(*columns, console=Console(stderr=True), transient=True) as bar:
+        current: tuple[str, TaskID] | None = None
+
+        def update(stage: str, done: int, total: int) -> None:
+            nonlocal current
+            if current is None or current[0] != stage:
+                if current is not None:
+                    bar.remove_task(current[1])
+                current = stage, bar.add_task(stage, total=total or None)
+            bar.update(current[1], completed=done)
+
+        yield update

@@ -1,8 +1,4 @@
-"""`raftkeeper recover`: a stopped survivor's data become an ensemble of one, when a majority is lost for good.
-
-For a person who has read the runbook. It says what it kept and what may be missing; the work is
-`server.state.forced_recovery`'s.
-"""
+"""The `data recover` command. The recovery itself is in `server.state.forced_recovery`."""
 
 import os
 from dataclasses import asdict
@@ -11,7 +7,9 @@ from typing import Annotated, Any
 
 import typer
 
-from raftkeeper.cli.output import ResultOption, tell
+from raftkeeper.cli.commands import Commands, JsonOption, ResultFileOption
+from raftkeeper.cli.node_options import AddressOption, ConfigOption, DataDirOption
+from raftkeeper.cli.output import format_fields, print_result, progress_bar
 from raftkeeper.server.node_error import NodeError
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.settings.recovery_setting import parse_recovery
@@ -27,65 +25,71 @@ from raftkeeper.server.state.forced_recovery import (
 from raftkeeper.storage.layout import LOCK
 
 UNACKNOWLEDGED = (
-    "this gives up everything that the lost members acknowledged without this one; "
-    "add --acknowledge-data-loss if that is accepted, or bring their disks back"
+    "recovery discards every write that was committed without this member; bring back the lost "
+    "members' disks if possible, or add --acknowledge-data-loss to proceed"
 )
 
+commands = Commands(errors=(RecoveryRejected, NodeError), usage_errors=(ConfigError,))
 
+
+@commands.add("data recover", "--config node.toml --epoch 1 --acknowledge-data-loss")
 def recover(
     *,
     epoch: Annotated[
-        int, typer.Option(help="Of this recovery: above that of every one before; 1 for the first.")
+        int,
+        typer.Option(
+            help="Recovery number: 1 for the first recovery, and higher for each later one."
+        ),
     ],
-    address: Annotated[
-        str, typer.Option(help="host:port at which members will reach it, else peer.address.")
+    address: AddressOption = "",
+    zone: Annotated[
+        str, typer.Option(help="The node's zone. Default: ensemble.zone, or its previous zone.")
     ] = "",
-    zone: Annotated[str, typer.Option(help="Its zone, else ensemble.zone, else as it was.")] = "",
-    data_dir: Annotated[
-        Path | None, typer.Option(help="The survivor's folder, else storage.data_dir.")
-    ] = None,
-    config: Annotated[
-        Path | None, typer.Option(help="The node's TOML file; its environment counts too.")
-    ] = None,
+    data_dir: DataDirOption = None,
+    config: ConfigOption = None,
     acknowledge_data_loss: Annotated[
         bool,
         typer.Option(
             "--acknowledge-data-loss",
-            help="What the lost members acknowledged without this one is lost.",
+            help="Accept the loss of writes that were committed without this member.",
         ),
     ] = False,
-    result: ResultOption = None,
+    as_json: JsonOption = False,
+    result_file: ResultFileOption = None,
 ) -> None:
-    """Make a stopped member's data an ensemble of one, because a majority is lost for good.
+    """Recover from permanent quorum loss, using one stopped member.
 
-    Choose the member whose log ends last: `raftkeeper inspect` shows term and index. Everything in its
-    log is kept. The ensemble is another one, with an id of its own; the old data stay beside the new.
-    Give all other nodes ensemble.recovery = "EPOCH@ADDRESS": it keeps old disks from voting.
+    The member becomes the only member of an ensemble with a new cluster ID. Its entire log is applied, and a copy of
+    the old data is kept. Choose the member with the highest term and index in `raftkeeper data inspect`.
+
+    Set ensemble.recovery = "EPOCH@ADDRESS" on all other nodes, so that those with old data cannot vote.
     """
-
-    def work() -> dict[str, Any]:
-        flags = {flag_name("storage", "data_dir"): str(data_dir)} if data_dir else {}
-        settings = load_config(config, os.environ, flags)
-        if not acknowledge_data_loss:
-            raise ConfigError([UNACKNOWLEDGED])
-        survivor = Survivor(epoch, address or settings.peer_address, zone or settings.ensemble.zone)
-        try:
-            parse_recovery(f"{survivor.epoch}@{survivor.address}")
-        except ValueError as error:
-            raise ConfigError([f"--epoch and --address: {error}"]) from error
-        return _recover(settings, survivor)
-
-    tell(work, result, RecoveryRejected, NodeError)
+    flags = {flag_name("storage", "data_dir"): str(data_dir)} if data_dir else {}
+    settings = load_config(config, os.environ, flags)
+    if not acknowledge_data_loss:
+        raise ConfigError([UNACKNOWLEDGED])
+    survivor = Survivor(epoch, address or settings.peer_address, zone or settings.ensemble.zone)
+    try:
+        parse_recovery(f"{survivor.epoch}@{survivor.address}")
+    except ValueError as error:
+        raise ConfigError([f"--epoch and --address: {error}"]) from error
+    with progress_bar() as progress:
+        progress("Recovering", 0, 0)
+        result = _recover(settings, survivor)
+    print_result(result, format_fields(result), as_json=as_json, result_file=result_file)
 
 
 def _recover(settings: Config, survivor: Survivor) -> dict[str, Any]:
     path: Path = settings.storage.data_dir
     if not (path / LOCK).exists():
-        raise RecoveryRejected(f"{path} is no node's data folder: there is no lock file in it")
+        raise RecoveryRejected(f"{path} is not a data directory: it has no lock file")
     directory = open_directory(settings)
     try:
         if not is_due(directory.identity, survivor.epoch):
-            return {"recovered": False, "reason": f"recovery {survivor.epoch} is done already"}
+            return {
+                "recovered": False,
+                "reason": f"recovery {survivor.epoch} has already been applied",
+            }
         return _describe(recover_alone(directory, build_engine(settings), survivor))
     finally:
         directory.close()
@@ -94,10 +98,10 @@ def _recover(settings: Config, survivor: Survivor) -> dict[str, Any]:
 def _describe(outcome: Outcome) -> dict[str, Any]:
     missing = []
     if outcome.lost:
-        missing.append(f"what lay behind entry {outcome.index} ({outcome.lost})")
+        missing.append(f"entries after index {outcome.index} ({outcome.lost})")
     if outcome.others:
         others = ", ".join(outcome.others)
-        missing.append(f"what {others} acknowledged behind it without this member")
+        missing.append(f"later writes that {others} committed without this member")
     return {
         "recovered": True,
         **asdict(outcome),

@@ -1,7 +1,7 @@
-"""The program that serves: takes over the checked configuration and runs a node with its surfaces.
+"""The server process: reads the validated configuration and runs a node.
 
-Started by `cli` through `handover`, never by hand. It must load nothing that a server does not
-need while it runs: what is imported here stays in memory for months.
+`cli.server` starts it through `handover`. Import only what a running node needs, because every
+module stays in memory.
 """
 
 import sys
@@ -12,7 +12,7 @@ from raftkeeper.server.settings.handover import read_config
 
 
 def main() -> int:
-    """Runs a node; the exit code of the process."""
+    """Run a node and return its exit code."""
     config = read_config(int(sys.argv[2]))
     http = admin = reconfig = None
     if config.http.enabled:

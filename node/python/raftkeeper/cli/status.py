@@ -1,146 +1,102 @@
-"""`raftkeeper status`: asks a node's `mntr` and shows the answer to a person.
+"""The `status` command."""
 
-It speaks only the four-letter commands, so it works against ZooKeeper too.
-"""
-
-import json
-import socket
+from collections.abc import Sequence
 from datetime import timedelta
 from typing import Annotated
 
 import typer
 
+from raftkeeper.cli.commands import Commands, JsonOption
+from raftkeeper.cli.connection import DEFAULT_SERVERS, ServersOption, TimeoutOption, parse_addresses
+from raftkeeper.cli.output import fail, format_size, format_table, print_json
+from raftkeeper.client.health import Health, MemberReport, assess_health, probe_ensemble
 from raftkeeper.server.node_error import EXIT_FAILED
 
-CLIENT_PORT = 2181
-
-HINT = (
-    "A node that runs opens this port only when it serves; until then its HTTP port says what it waits"
-    " for: curl http://127.0.0.1:8080/health/ready"
+UNREACHABLE_HINT = (
+    "a node opens its client port only once it can serve requests. To see what a running node is "
+    "waiting for: curl http://HOST:8080/health/ready"
 )
 
-ANSWER_BYTES_MAX = 4 * 1024 * 1024
-"""More than any `mntr`; whoever sends more is no keeper."""
-
-GROUPS = {
-    "Node": ("version", "server_state", "uptime", "resident_memory_bytes"),
-    "Clients": (
-        "num_alive_connections",
-        "global_sessions",
-        "outstanding_requests",
-        "packets_received",
-        "packets_sent",
-        "connection_rejected",
-    ),
-    "Data": ("znode_count", "ephemerals_count", "watch_count", "approximate_data_size"),
-    "Memory": ("memory_alarm", "state_bytes", "state_limit_bytes", "memory_limit_bytes"),
-    "Latency, ms": (
-        "min_latency",
-        "avg_latency",
-        "max_latency",
-        "p99_readlatency",
-        "p99_updatelatency",
-        "avg_fsynctime",
-        "max_fsynctime",
-    ),
-    "Release": ("feature_level", "ensemble_feature_level"),
-    "Log": (
-        "raft_term",
-        "raft_commit_index",
-        "raft_applied_index",
-        "raft_log_first_index",
-        "snapshot_last_index",
-        "writes_rejected",
-    ),
+COLUMNS = {
+    "CLIENTS": "num_alive_connections",
+    "ZNODES": "znode_count",
+    "DATA": "approximate_data_size",
+    "UPTIME": "uptime",
 }
 
+VERBOSE_METRICS = """
+    resident_memory_bytes state_bytes state_limit_bytes memory_limit_bytes memory_alarm writes_rejected
+    global_sessions outstanding_requests packets_received packets_sent connection_rejected
+    ephemerals_count watch_count
+    min_latency avg_latency max_latency p99_readlatency p99_updatelatency avg_fsynctime max_fsynctime
+    raft_term raft_commit_index raft_applied_index raft_log_first_index snapshot_last_index
+    feature_level ensemble_feature_level
+""".split()
 
-class StatusError(Exception):
-    """The node could not be asked."""
+commands = Commands()
 
 
+@commands.add("status", "", "--server zk-1:2181 --verbose")
 def status(
-    address: Annotated[
-        str, typer.Argument(help="host:port of the client port, or a host alone.")
-    ] = ("127.0.0.1:2181"),
-    timeout_s: Annotated[float, typer.Option("--timeout", help="Seconds to wait.")] = 3.0,
     *,
-    as_json: Annotated[bool, typer.Option("--json", help="All metrics of mntr, as JSON.")] = False,
+    verbose: Annotated[
+        bool,
+        typer.Option("--verbose", "-v", help="Also show each member's version and main metrics."),
+    ] = False,
+    as_json: JsonOption = False,
+    servers: ServersOption = DEFAULT_SERVERS,
+    timeout_s: TimeoutOption = 3.0,
 ) -> None:
-    """Show how a node is doing."""
-    try:
-        metrics = fetch_status(address, timeout_s)
-    except StatusError as error:
-        typer.echo(f"raftkeeper: {error}", err=True)
-        raise typer.Exit(EXIT_FAILED) from error
+    """Show the health and the members of an ensemble.
+
+    One address is enough; the other members are discovered from it. This command uses the plaintext client port and
+    needs no admin token. It exits with 0 if the ensemble is healthy or degraded, and with 1 if it is unavailable.
+    """
+    reports = probe_ensemble(parse_addresses(servers, "--server"), timeout_s)
+    if not any(report.metrics for report in reports):
+        fail("; ".join(report.error for report in reports), hint=UNREACHABLE_HINT)
+    health, reason = assess_health(reports)
     if as_json:
-        typer.echo(json.dumps(metrics, indent=1))
+        fields = ("id", "address", "role", "error", "metrics")
+        members = [{name: getattr(report, name) for name in fields} for report in reports]
+        print_json({"health": health, "reason": reason, "members": members})
     else:
-        print_status(address, metrics)
+        color = {Health.HEALTHY: "green", Health.DEGRADED: "yellow"}.get(health, "red")
+        typer.echo(f"{typer.style(health.capitalize(), fg=color, bold=True)}: {reason}\n")
+        print(_format_members(reports))
+        if verbose:
+            print(f"\n{_format_metrics([report for report in reports if report.metrics])}")
+    if health is Health.UNAVAILABLE:
+        raise typer.Exit(EXIT_FAILED)
 
 
-def fetch_status(address: str, timeout_s: float) -> dict[str, str]:
-    """The metrics of `mntr` by name, without the prefix."""
-    text = ask(address, "mntr", timeout_s)
-    if "not executed" in text:
-        raise StatusError(f"{address} does not allow mntr: add it to four_letter.whitelist")
-    if "\t" not in text:
-        raise StatusError(f"{address} answers: {text.strip() or 'nothing'}")
-    metrics: dict[str, str] = {}
-    for line in text.splitlines():
-        name, _, value = line.partition("\t")
-        metrics[name.removeprefix("zk_")] = value
-    return metrics
-
-
-def ask(address: str, word: str, timeout_s: float) -> str:
-    """The answer to a four-letter command."""
-    host, colon, port = address.rpartition(":")
-    if not colon:
-        host, port = address, str(CLIENT_PORT)
-    if not host or not port.isdecimal():
-        raise StatusError(f"{address!r} is not host:port; for example 127.0.0.1:{CLIENT_PORT}")
-    try:
-        with socket.create_connection((host.strip("[]"), int(port)), timeout_s) as sock:
-            sock.sendall(word.encode())
-            answer = b""
-            while (piece := sock.recv(65536)) and len(answer) < ANSWER_BYTES_MAX:
-                answer += piece
-    except TimeoutError as error:
-        raise StatusError(
-            f"{address} does not answer within {timeout_s:g} s; a port for TLS does not, ask the plain one"
-        ) from error
-    except OSError as error:
-        raise StatusError(f"cannot ask {address}: {error.strerror or error}. {HINT}") from error
-    return answer.decode(errors="replace")
-
-
-def print_status(address: str, metrics: dict[str, str]) -> None:
-    """A table to the terminal; what the node does not tell is left out."""
-    from rich.console import Console
-    from rich.table import Table
-
-    table = Table(title=f"RaftKeeper at {address}", title_justify="left", show_header=False)
-    table.add_column(style="bold")
-    table.add_column()
-    table.add_column(justify="right")
-    for batch, names in GROUPS.items():
-        label = batch
-        for name in names:
-            if name in metrics:
-                table.add_row(label, name, readable(name, metrics[name]))
-                label = ""
-        table.add_section()
-    Console().print(table)
-
-
-def readable(name: str, value: str) -> str:
-    """A figure with a unit that a person can read at a glance; others as they are."""
+def format_metric(name: str, value: str) -> str:
+    """Add units and thousands separators to an integer metric. Other values are returned unchanged."""
     if not value.isdecimal():
         return value
     number = int(value)
-    if name == "uptime":  # mntr has milliseconds
-        return str(timedelta(milliseconds=number)).split(".")[0]
+    if name == "uptime":
+        return str(timedelta(seconds=number // 1000))
     if name.endswith("_bytes") or name == "approximate_data_size":
-        return f"{number / 1024**2:,.1f} MiB"
+        return format_size(number)
     return f"{number:,}"
+
+
+def _format_members(reports: Sequence[MemberReport]) -> str:
+    rows: list[Sequence[object]] = [("ID", "ROLE", *COLUMNS, "ADDRESS")]
+    for report in reports:
+        values = [format_metric(name, report.metrics.get(name, "")) for name in COLUMNS.values()]
+        rows.append((report.id, report.role, *values, report.address))
+    errors = [report.error for report in reports if report.error]
+    return "\n".join([format_table(rows), *([""] if errors else []), *errors])
+
+
+def _format_metrics(reports: Sequence[MemberReport]) -> str:
+    labels = [f"MEMBER {report.id}" if report.id else report.address for report in reports]
+    versions = [report.metrics.get("version", "").partition(",")[0] for report in reports]
+    rows = [["METRIC", *labels]]
+    for name in VERBOSE_METRICS:
+        values = [format_metric(name, report.metrics.get(name, "")) for report in reports]
+        if any(values):
+            rows.append([name, *values])
+    return f"Version: {', '.join(sorted(set(versions)))}\n\n{format_table(rows)}"

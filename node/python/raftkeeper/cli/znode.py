@@ -1,290 +1,284 @@
-"""`raftkeeper client …`: reads and writes znodes from a shell, of RaftKeeper or of a ZooKeeper.
+"""Commands that read and write znodes. They use kazoo, so they also work against ZooKeeper.
 
-The library that speaks the protocol is kazoo, so this is a client like any other; it knows nothing of a node.
-Each verb is a session of its own: an ephemeral lives as long as `create --ephemeral` runs.
+Each command opens its own session.
 """
 
+import base64
 import json
 import logging
+import re
 import signal
 import sys
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import Annotated, Any
 
 import typer
+from kazoo import exceptions
+from kazoo.client import KazooClient
+from kazoo.handlers.threading import KazooTimeoutError
+from kazoo.protocol.states import WatchedEvent
 
-from raftkeeper.server.node_error import EXIT_FAILED
-
-if TYPE_CHECKING:
-    from kazoo.client import KazooClient
-    from kazoo.protocol.states import WatchedEvent, ZnodeStat
-
-DEFAULT_SERVERS = "127.0.0.1:2181"
-SERVERS_VARIABLE = "RAFTKEEPER_SERVERS"
-AUTH_VARIABLE = "RAFTKEEPER_AUTH"
+from raftkeeper.cli.commands import Commands, JsonOption, OptionGroup
+from raftkeeper.cli.connection import (
+    DEFAULT_SERVERS,
+    AuthOption,
+    CaOption,
+    CertificateOption,
+    KeyOption,
+    ServersOption,
+    TimeoutOption,
+    parse_credentials,
+)
+from raftkeeper.cli.output import fail, format_fields, format_time, print_json, print_result
 
 ANY_VERSION = -1
 
-app = typer.Typer(
-    name="client",
-    help="Read and write znodes.",
-    no_args_is_help=True,
-    add_completion=False,
-)
-
-PathArgument = Annotated[str, typer.Argument(help="A znode, /like/this.")]
-VersionOption = Annotated[
-    int, typer.Option("--version", help="Only if the znode has this version; -1 for any.")
-]
+ERROR_MESSAGES = {
+    exceptions.NoNodeError: "znode does not exist",
+    exceptions.NodeExistsError: "znode already exists",
+    exceptions.NotEmptyError: "znode has children; use --recursive to delete them too",
+    exceptions.BadVersionError: "znode version does not match --version",
+    exceptions.NoAuthError: "permission denied by the ACL; pass credentials with --auth",
+    exceptions.SystemZookeeperError: "the server rejected the request (SYSTEMERROR); its memory or disk "
+    "may be full. Check `raftkeeper status`",
+}
 
 
 @dataclass(frozen=True, slots=True)
-class Reach:
-    """Which servers, and as whom."""
+class Connector:
+    """A kazoo client that has not connected yet."""
 
-    servers: str = DEFAULT_SERVERS
-    auth: tuple[tuple[str, str], ...] = ()
-    ca: Path | None = None
-    certificate: Path | None = None
-    key: Path | None = None
-    timeout_s: float = 10.0
+    client: KazooClient
+    servers: str
+    timeout_s: float
+
+    @contextmanager
+    def session(self, path: str) -> Iterator[KazooClient]:
+        """Open a session. Any failure is reported as an error about `path`, and exits."""
+        logging.getLogger("kazoo").setLevel(logging.CRITICAL)  # avoid reporting errors twice
+        try:
+            self.client.start(timeout=self.timeout_s)
+            yield self.client
+        except KazooTimeoutError:
+            fail(f"cannot reach {self.servers} within {self.timeout_s:g} s")
+        except exceptions.KazooException as error:
+            fail(f"{path}: {_describe_error(error)}")
+        except ValueError as error:  # kazoo validates paths before sending them
+            fail(str(error))
+        finally:
+            self.client.stop()
+            self.client.close()
 
 
-class _Given:
-    """The options before the verb."""
-
-    reach = Reach()
-
-
-@app.callback()
-def _options(
+def _connector(
     *,
-    servers: Annotated[
-        str, typer.Option("--server", envvar=SERVERS_VARIABLE, help="host:port,host:port")
-    ] = DEFAULT_SERVERS,
-    auth: Annotated[
-        list[str] | None,
-        typer.Option(envvar=AUTH_VARIABLE, help="scheme:credential, such as digest:user:password."),
-    ] = None,
-    ca: Annotated[Path | None, typer.Option(help="CA of the servers' certificates: TLS.")] = None,
-    certificate: Annotated[Path | None, typer.Option(help="A client certificate.")] = None,
-    key: Annotated[Path | None, typer.Option(help="Its key.")] = None,
-    timeout_s: Annotated[float, typer.Option("--timeout", help="Seconds to wait.")] = 10.0,
-) -> None:
-    """Read and write znodes."""
-    pairs: list[tuple[str, str]] = []
-    for item in auth or ():
-        scheme, colon, credential = item.partition(":")
-        if not colon:
-            raise typer.BadParameter(f"{item!r} is not scheme:credential")
-        pairs.append((scheme, credential))
-    _Given.reach = Reach(servers, tuple(pairs), ca, certificate, key, timeout_s)
+    servers: ServersOption = DEFAULT_SERVERS,
+    auth: AuthOption = None,
+    ca: CaOption = None,
+    certificate: CertificateOption = None,
+    key: KeyOption = None,
+    timeout_s: TimeoutOption = 10.0,
+) -> Connector:
+    try:
+        client = KazooClient(
+            servers,
+            auth_data=list(parse_credentials(auth)),
+            use_ssl=ca is not None or certificate is not None,
+            ca=str(ca) if ca else None,
+            certfile=str(certificate) if certificate else None,
+            keyfile=str(key) if key else None,
+            connection_retry={"max_tries": -1, "delay": 0.1, "max_delay": 1.0},
+        )
+    except ValueError as error:
+        raise typer.BadParameter(str(error), param_hint="--server") from error
+    return Connector(client, servers, timeout_s)
 
 
-@app.command("ls")
+Connection = Annotated[Connector, OptionGroup(_connector)]
+PathArgument = Annotated[str, typer.Argument(help="Path of the znode.")]
+DataArgument = Annotated[str, typer.Argument(help="The data, or - to read standard input.")]
+VersionOption = Annotated[
+    int, typer.Option("--version", help="Fail unless the znode has this version. -1 matches any.")
+]
+
+commands = Commands()
+
+
+@commands.add("ls", "/", "/app --recursive --server zk-1:2181")
 def list_children(
     path: PathArgument = "/",
     *,
     recursive: Annotated[
-        bool, typer.Option("--recursive", "-r", help="All that is below.")
+        bool, typer.Option("--recursive", "-r", help="List the full paths of all descendants.")
     ] = False,
+    as_json: JsonOption = False,
+    connection: Connection,
 ) -> None:
-    """List children, by name."""
-    with _session() as client:
-        for name in _below(client, path) if recursive else sorted(client.get_children(path)):
-            typer.echo(name)
+    """List the children of a znode."""
+    with connection.session(path) as client:
+        names = _descendants(client, path) if recursive else sorted(client.get_children(path))
+        if as_json:
+            print_json(list(names))
+        else:
+            for name in names:
+                print(name)
 
 
-@app.command()
-def get(path: PathArgument) -> None:
-    """Print a znode's data, byte for byte."""
-    with _session() as client:
-        data, _ = client.get(path)
-    sys.stdout.buffer.write(data)
+@commands.add("get", "/app/config", "/app/config --server zk-1:2181 --json")
+def get(path: PathArgument, *, as_json: JsonOption = False, connection: Connection) -> None:
+    """Print the data of a znode.
+
+    The data is written unmodified. With --json it is in `data_base64`, and also in `data` if it is valid UTF-8.
+    """
+    with connection.session(path) as client:
+        data, metadata = client.get(path)
+    data = data or b""
+    if as_json:
+        try:
+            text = data.decode()
+        except UnicodeDecodeError:
+            text = None
+        encoded = base64.b64encode(data).decode()
+        print_json(
+            {"path": path, "data": text, "data_base64": encoded, "version": metadata.version}
+        )
+        return
+    sys.stdout.buffer.write(data + b"\n" if sys.stdout.isatty() else data)
     sys.stdout.flush()
-    if sys.stdout.isatty():
-        typer.echo()
 
 
-@app.command("set")
+@commands.add("set", "/app/config enabled", "/app/config - --version 3 < config.json")
 def set_data(
     path: PathArgument,
-    data: Annotated[str, typer.Argument(help="The new data; - reads standard input.")],
+    data: DataArgument,
+    *,
     version: VersionOption = ANY_VERSION,
+    as_json: JsonOption = False,
+    connection: Connection,
 ) -> None:
-    """Replace a znode's data."""
-    with _session() as client:
-        stat = client.set(path, _bytes_of(data), version)
-    typer.echo(f"version {stat.version}")
+    """Replace the data of a znode."""
+    with connection.session(path) as client:
+        version = client.set(path, _read_data(data), version).version
+    print_result({"path": path, "version": version}, f"version {version}", as_json=as_json)
 
 
-@app.command()
+@commands.add("create", "--parents /app/config enabled", "--sequential /queue/item-")
 def create(
     path: PathArgument,
-    data: Annotated[str, typer.Argument(help="Its data; - reads standard input.")] = "",
+    data: DataArgument = "",
     *,
-    parents: Annotated[bool, typer.Option("--parents", "-p", help="Missing parents too.")] = False,
+    parents: Annotated[
+        bool, typer.Option("--parents", "-p", help="Create missing parent znodes.")
+    ] = False,
     sequential: Annotated[
-        bool, typer.Option("--sequential", "-s", help="Append a number to its name.")
+        bool, typer.Option("--sequential", "-s", help="Append a sequence number to the name.")
     ] = False,
     ephemeral: Annotated[
-        bool, typer.Option("--ephemeral", "-e", help="Keep it until this command is ended.")
+        bool,
+        typer.Option(
+            "--ephemeral", "-e", help="Create an ephemeral znode and hold it until interrupted."
+        ),
     ] = False,
+    as_json: JsonOption = False,
+    connection: Connection,
 ) -> None:
-    """Create a znode, and print its path."""
-    with _session() as client:
-        made = client.create(
-            path, _bytes_of(data), ephemeral=ephemeral, sequence=sequential, makepath=parents
+    """Create a znode and print its path."""
+    with connection.session(path) as client:
+        created = client.create(
+            path, _read_data(data), ephemeral=ephemeral, sequence=sequential, makepath=parents
         )
-        typer.echo(made)
+        print_result({"path": created}, created, as_json=as_json)
+        sys.stdout.flush()
         if ephemeral:
-            _until_interrupted()
+            _wait_for_signal()
 
 
-@app.command()
+@commands.add("delete", "/app/config", "--recursive /app")
 def delete(
     path: PathArgument,
-    version: VersionOption = ANY_VERSION,
     *,
-    recursive: Annotated[bool, typer.Option("--recursive", "-r", help="And all below it.")] = False,
+    version: VersionOption = ANY_VERSION,
+    recursive: Annotated[
+        bool, typer.Option("--recursive", "-r", help="Also delete all descendants.")
+    ] = False,
+    connection: Connection,
 ) -> None:
     """Delete a znode."""
-    with _session() as client:
+    with connection.session(path) as client:
         client.delete(path, version, recursive=recursive)
 
 
-@app.command()
-def stat(
-    path: PathArgument,
-    *,
-    as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
-) -> None:
-    """Show what is known of a znode beside its data: versions, times, owner, ACL."""
-    with _session() as client:
-        _, found = client.get(path)
+@commands.add("stat", "/app/config")
+def stat(path: PathArgument, *, as_json: JsonOption = False, connection: Connection) -> None:
+    """Show the versions, timestamps, owner and ACL of a znode."""
+    with connection.session(path) as client:
+        _, metadata = client.get(path)
         acls, _ = client.get_acls(path)
-    facts: dict[str, Any] = {
+    owner = metadata.ephemeralOwner
+    fields: dict[str, Any] = {
         "path": path,
-        "data": found.data_length,
-        "children": found.children_count,
-        "version": found.version,
-        "children_version": found.children_version,
-        "acl_version": found.acl_version,
-        "created": _moment(found.ctime),
-        "modified": _moment(found.mtime),
-        "czxid": f"0x{found.czxid:x}",
-        "mzxid": f"0x{found.mzxid:x}",
-        "pzxid": f"0x{found.pzxid:x}",
-        "owner": _owner(found),
+        "data_bytes": metadata.data_length,
+        "children": metadata.children_count,
+        "version": metadata.version,
+        "children_version": metadata.children_version,
+        "acl_version": metadata.acl_version,
+        "created": format_time(metadata.ctime),
+        "modified": format_time(metadata.mtime),
+        "czxid": f"0x{metadata.czxid:x}",
+        "mzxid": f"0x{metadata.mzxid:x}",
+        "pzxid": f"0x{metadata.pzxid:x}",
+        "owner": f"session 0x{owner:x}" if owner else "none",
         "acl": [f"{acl.id.scheme}:{acl.id.id} {','.join(acl.acl_list).lower()}" for acl in acls],
     }
-    if as_json:
-        typer.echo(json.dumps(facts, indent=1))
-        return
-    facts["data"] = f"{found.data_length} bytes"
-    facts["acl"] = "; ".join(facts["acl"])
-    for name, value in facts.items():
-        typer.echo(f"{name:17} {value}")
+    print_result(
+        fields, format_fields({**fields, "acl": "; ".join(fields["acl"])}), as_json=as_json
+    )
 
 
-@app.command()
-def watch(path: PathArgument) -> None:
-    """Print what happens to a znode and its children, until interrupted."""
-    with _session() as client:
+@commands.add("watch", "/app/config")
+def watch(path: PathArgument, *, as_json: JsonOption = False, connection: Connection) -> None:
+    """Print changes to a znode and its children until interrupted."""
+    with connection.session(path) as client:
 
-        def arm() -> None:
-            """Watches fire once, so each event sets them again."""
+        def set_watches() -> None:
             if client.exists(path, on_event) is not None:
                 client.get_children(path, on_event)
 
-        def on_event(event: "WatchedEvent") -> None:
-            typer.echo(
-                f"{datetime.now(UTC).isoformat(timespec='milliseconds')} {event.type} {event.path}"
-            )
-            client.handler.spawn(arm)
+        def on_event(event: WatchedEvent) -> None:
+            now = datetime.now(UTC).isoformat(timespec="milliseconds")
+            record = {"time": now, "type": event.type, "path": event.path}
+            print(json.dumps(record) if as_json else f"{now} {event.type} {event.path}", flush=True)
+            client.handler.spawn(set_watches)  # a watch fires only once
 
-        arm()
-        _until_interrupted()
-
-
-@contextmanager
-def _session() -> Iterator["KazooClient"]:
-    """A session for one verb; what the server says no to is one line, and exit code 1."""
-    from kazoo.client import KazooClient
-    from kazoo.exceptions import KazooException, SystemZookeeperError
-    from kazoo.handlers.threading import KazooTimeoutError
-
-    logging.getLogger("kazoo").setLevel(logging.CRITICAL)  # it tells what we tell
-    reach = _Given.reach
-    client = KazooClient(
-        reach.servers,
-        auth_data=list(reach.auth),
-        use_ssl=reach.ca is not None or reach.certificate is not None,
-        ca=str(reach.ca) if reach.ca else None,
-        certfile=str(reach.certificate) if reach.certificate else None,
-        keyfile=str(reach.key) if reach.key else None,
-        connection_retry={"max_tries": -1, "delay": 0.1, "max_delay": 1.0},
-    )
-    try:
-        client.start(timeout=reach.timeout_s)
-        yield client
-    except KazooTimeoutError:
-        _fail(f"cannot reach {reach.servers} within {reach.timeout_s:g} s")
-    except SystemZookeeperError:
-        _fail(
-            "the server rejected the request (SYSTEMERROR): its memory or disk may be full. "
-            "Check memory_alarm and writes_rejected in `raftkeeper status`"
-        )
-    except KazooException as error:
-        _fail(_said(error))
-    except ValueError as error:  # kazoo checks paths before it sends them
-        _fail(str(error))
-    finally:
-        client.stop()
-        client.close()
+        set_watches()
+        _wait_for_signal()
 
 
-def _said(error: Exception) -> str:
-    """`NoNodeError` → `no node`; the server's own words where there are some."""
+def _describe_error(error: Exception) -> str:
+    if message := ERROR_MESSAGES.get(type(error)):
+        return message
     name = type(error).__name__.removesuffix("Error")
-    words = "".join(f" {letter.lower()}" if letter.isupper() else letter for letter in name).strip()
+    words = re.sub(r"(?<=[a-z])(?=[A-Z])", " ", name).lower()
     return f"{words}: {error}" if str(error) else words
 
 
-def _fail(message: str) -> None:
-    typer.echo(f"raftkeeper: {message}", err=True)
-    raise typer.Exit(EXIT_FAILED)
+def _read_data(argument: str) -> bytes:
+    return sys.stdin.buffer.read() if argument == "-" else argument.encode()
 
 
-def _bytes_of(text: str) -> bytes:
-    return sys.stdin.buffer.read() if text == "-" else text.encode()
-
-
-def _below(client: "KazooClient", path: str) -> Iterator[str]:
-    """Every znode below, parents first."""
+def _descendants(client: KazooClient, path: str) -> Iterator[str]:
     for name in sorted(client.get_children(path)):
         child = f"{path.rstrip('/')}/{name}"
         yield child
-        yield from _below(client, child)
+        yield from _descendants(client, child)
 
 
-def _owner(stat: "ZnodeStat") -> str:
-    return f"session 0x{stat.ephemeralOwner:x}" if stat.ephemeralOwner else "none"
-
-
-def _moment(ms: int) -> str:
-    return datetime.fromtimestamp(ms / 1000, UTC).isoformat(timespec="milliseconds")
-
-
-def _until_interrupted() -> None:
-    """Returns at SIGINT or SIGTERM."""
-    ended = threading.Event()
-    stop: Callable[..., None] = lambda *_: ended.set()  # noqa: E731  a handler's shape
+def _wait_for_signal() -> None:
+    received = threading.Event()
     for number in (signal.SIGINT, signal.SIGTERM):
-        signal.signal(number, stop)
-    ended.wait()
+        signal.signal(number, lambda *_: received.set())
+    received.wait()

@@ -87,8 +87,10 @@ def test_large_file_is_transferred_in_parts(s3: S3Server, tmp_path: Path) -> Non
     file.write_bytes(os.urandom(size))
     reports: list[int] = []
     bucket.upload("large", file, lambda done, _total: reports.append(done))
+    assert reports == [PART_BYTES, 2 * PART_BYTES, size]
+    reports.clear()
     bucket.download("large", copy, lambda done, _total: reports.append(done))
-    assert reports == [PART_BYTES, 2 * PART_BYTES, size] * 2
+    assert reports[0] < reports[-1] == size
     assert copy.read_bytes() == file.read_bytes()
     assert s3.keys() == ["large"]
 
@@ -134,7 +136,7 @@ def test_unresponsive_server_times_out(monkeypatch: pytest.MonkeyPatch) -> None:
     with socket.create_server(("127.0.0.1", 0)) as listener:
         url = f"http://127.0.0.1:{listener.getsockname()[1]}"
         set_environment(monkeypatch, {**KEYS, "AWS_ENDPOINT_URL": url})
-        with pytest.raises(ObjectStoreError, match="timed out"):
+        with pytest.raises(ObjectStoreError, match="TimedOut"):
             Bucket("s3", BUCKET).get("a")
 
 
@@ -209,7 +211,6 @@ def test_gcs_and_azure_use_their_own_variables(
         account |= {"client_email": "", "private_key": "", "private_key_id": ""}
         variables = {
             "GOOGLE_SERVICE_ACCOUNT_KEY": json.dumps(account),
-            "GOOGLE_ALLOW_HTTP": "true",
             "AZURE_STORAGE_ACCOUNT_NAME": "account",
             "AZURE_STORAGE_ACCOUNT_KEY": "a2V5",
             "AZURE_STORAGE_ENDPOINT": url,

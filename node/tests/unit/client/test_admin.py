@@ -94,7 +94,7 @@ def test_change_without_config_index_is_retried_with_latest_index() -> None:
 
 
 @pytest.mark.parametrize(
-    ("refusals", "index"),
+    ("rejections", "index"),
     [(["CONFIG_INDEX_STALE"], 8), (["UNREACHABLE", "CONFIG_INDEX_STALE"], None)],
 )
 def test_stale_change_is_not_retried_if_pinned_or_possibly_applied(

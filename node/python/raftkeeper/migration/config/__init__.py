@@ -17,12 +17,16 @@ _ZOOKEEPER = re.compile(r"^\s*(tickTime|clientPort|dataDir|server\.\d+)\s*[=: ]"
 _YAML = re.compile(r"^(keeper_server|keeper)\s*:", re.MULTILINE)
 
 
-def translate_config(file: Path, environment: Mapping[str, str]) -> str | None:
-    """The TOML that means the same; None when the file is of none of the three products, so probably ours."""
+def translate_config(file: Path, environment: Mapping[str, str]) -> str:
+    """Detect a configuration file's format and return the equivalent RaftKeeper TOML.
+
+    Raises:
+        ConfigError: The file is unreadable, is in an unsupported format, or cannot be translated.
+    """
     try:
         start = file.read_text(encoding="utf-8-sig", errors="replace")
-    except OSError:
-        return None  # whoever reads it as ours says what is wrong
+    except OSError as error:
+        raise ConfigError([f"cannot read {file}: {error.strerror}"]) from error
     if start.lstrip().startswith("<"):
         return _translate_xml(file, environment)
     if _YAML.search(start):
@@ -30,7 +34,8 @@ def translate_config(file: Path, environment: Mapping[str, str]) -> str | None:
         raise ConfigError([f"{file}: {said}"])
     if _ZOOKEEPER.search(start) and not re.search(r"^\s*\[\w+\]", start, re.MULTILINE):
         return translate_zookeeper(file, start).finish()
-    return None
+    expected = "expected a ZooKeeper zoo.cfg, or the XML of ClickHouse Keeper or RaftKeeper 2.x"
+    raise ConfigError([f"{file}: unrecognized format; {expected}"])
 
 
 def _translate_xml(file: Path, environment: Mapping[str, str]) -> str:

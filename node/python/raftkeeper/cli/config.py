@@ -1,0 +1,67 @@
+"""The `config` and `secret` commands."""
+
+import os
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from raftkeeper.cli.commands import Commands, JsonOption
+from raftkeeper.cli.output import fail, print_result
+from raftkeeper.cli.settings_help import build_reference, describe_settings
+from raftkeeper.server.settings.sources import ConfigError, load_config
+
+commands = Commands(usage_errors=(ConfigError,))
+
+
+@commands.add("config check", "node.toml")
+def check(
+    file: Annotated[Path, typer.Argument(help="The TOML file to check.")],
+    *,
+    as_json: JsonOption = False,
+) -> None:
+    """Validate a configuration file without starting a node.
+
+    Settings in RAFTKEEPER__* environment variables are applied on top of the file.
+    """
+    load_config(file, os.environ, {})
+    print_result({"file": str(file), "valid": True}, f"{file}: valid", as_json=as_json)
+
+
+@commands.add("config translate", "zoo.cfg > node.toml", "keeper_config.xml > node.toml")
+def translate(
+    file: Annotated[Path, typer.Argument(help="A zoo.cfg, keeper_config.xml or config.xml file.")],
+    *,
+    as_json: JsonOption = False,
+) -> None:
+    """Translate another server's configuration to RaftKeeper's TOML.
+
+    Supports ZooKeeper, ClickHouse Keeper and RaftKeeper 2.x (C++). Comments in the output list the remaining manual
+    steps and the settings that were not translated.
+    """
+    from raftkeeper.migration.config import translate_config
+
+    toml = translate_config(file, os.environ)
+    print_result({"file": str(file), "toml": toml}, toml.removesuffix("\n"), as_json=as_json)
+
+
+@commands.add("config reference", "")
+def reference(*, as_json: JsonOption = False) -> None:
+    """Print the reference of all settings as Markdown."""
+    print_result(describe_settings(), build_reference().removesuffix("\n"), as_json=as_json)
+
+
+@commands.add("secret create", "/etc/raftkeeper/peer.secret")
+def create_secret(
+    file: Annotated[Path, typer.Argument(help="The file to create. It must not exist.")],
+) -> None:
+    """Write a random secret to a file that only its owner can read.
+
+    Use the file as peer.secret_file or admin.token_file.
+    """
+    from raftkeeper.server.peers.authentication import make_secret_file
+
+    try:
+        make_secret_file(file)
+    except OSError as error:
+        fail(f"cannot create {file}: {error.strerror}")

@@ -1,0 +1,94 @@
+"""Connection options for the client port and the admin port.
+
+Their environment variables have a single underscore after RAFTKEEPER. The server reads only `RAFTKEEPER__*`, so both
+kinds can be set in the same environment.
+"""
+
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+DEFAULT_SERVERS = "127.0.0.1:2181"
+
+ServersOption = Annotated[
+    str,
+    typer.Option(
+        "--server",
+        envvar="RAFTKEEPER_SERVERS",
+        metavar="HOST:PORT,...",
+        help="Client addresses of the ensemble.",
+    ),
+]
+AuthOption = Annotated[
+    list[str] | None,
+    typer.Option(
+        envvar="RAFTKEEPER_AUTH",
+        metavar="SCHEME:SECRET",
+        help="Credentials, such as digest:user:password. Can be repeated.",
+    ),
+]
+CaOption = Annotated[
+    Path | None,
+    typer.Option(envvar="RAFTKEEPER_CA", help="CA certificate to verify the server. Enables TLS."),
+]
+CertificateOption = Annotated[
+    Path | None, typer.Option(envvar="RAFTKEEPER_CERTIFICATE", help="TLS client certificate.")
+]
+KeyOption = Annotated[
+    Path | None,
+    typer.Option(envvar="RAFTKEEPER_KEY", help="Private key of the TLS client certificate."),
+]
+TimeoutOption = Annotated[
+    float,
+    typer.Option("--timeout", metavar="SECONDS", min=0.1, help="Time to wait for a response."),
+]
+
+EndpointsOption = Annotated[
+    str,
+    typer.Option(
+        envvar="RAFTKEEPER_ADMIN_ENDPOINTS",
+        metavar="HOST:PORT,...",
+        help="Admin addresses of the members.",
+    ),
+]
+TOKEN_VARIABLE = "RAFTKEEPER_ADMIN_TOKEN"  # noqa: S105  a variable name, not a secret
+TokenFileOption = Annotated[
+    Path | None,
+    typer.Option(
+        envvar="RAFTKEEPER_ADMIN_TOKEN_FILE",
+        help=f"File that contains the admin token. Alternatively, set {TOKEN_VARIABLE} to the token.",
+    ),
+]
+AdminCaOption = Annotated[
+    Path | None,
+    typer.Option(
+        envvar="RAFTKEEPER_ADMIN_CA", help="CA certificate to verify the admin port. Enables TLS."
+    ),
+]
+AdminCertificateOption = Annotated[
+    Path | None, typer.Option(envvar="RAFTKEEPER_ADMIN_CERTIFICATE", help="TLS client certificate.")
+]
+AdminKeyOption = Annotated[
+    Path | None,
+    typer.Option(envvar="RAFTKEEPER_ADMIN_KEY", help="Private key of the TLS client certificate."),
+]
+
+
+def parse_addresses(text: str, flag: str) -> tuple[str, ...]:
+    """Split a comma-separated list of addresses, which must not be empty."""
+    addresses = tuple(part.strip() for part in text.split(",") if part.strip())
+    if not addresses:
+        raise typer.BadParameter("expected at least one address", param_hint=flag)
+    return addresses
+
+
+def parse_credentials(items: list[str] | None) -> tuple[tuple[str, str], ...]:
+    """Split each `scheme:credential` at the first colon, like ZooKeeper's `addauth`."""
+    pairs = []
+    for item in items or ():
+        scheme, colon, credential = item.partition(":")
+        if not colon:
+            raise typer.BadParameter(f"expected scheme:credential, got {item!r}")
+        pairs.append((scheme, credential))
+    return tuple(pairs)

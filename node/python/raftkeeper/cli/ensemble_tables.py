@@ -1,0 +1,93 @@
+"""The tables of `member list` and `member status`."""
+
+from collections.abc import Sequence
+from typing import Any
+
+from raftkeeper.cli.output import format_table, format_value
+from raftkeeper.client.admin import AdminError
+
+STATUS_COLUMNS = "ENDPOINT ID ROLE LEADER TERM COMMIT APPLIED CLIENTS LEVEL".split()
+MEMBER_COLUMNS = "ID ROLE STATE MATCH LAG CONTACT ADDRESS ZONE".split()
+
+
+def format_statuses(statuses: dict[str, dict[str, Any] | AdminError]) -> str:
+    """Format one row per endpoint, followed by any errors and warnings."""
+    rows: list[Sequence[object]] = [STATUS_COLUMNS]
+    notes = []
+    for endpoint, status in statuses.items():
+        if isinstance(status, AdminError):
+            rows.append([endpoint, *[None] * (len(STATUS_COLUMNS) - 1)])
+            notes.append(str(status))
+            continue
+        rows.append(
+            [
+                endpoint,
+                status["identity"]["member_id"] or None,
+                status["role"],
+                status["leader_id"] or "none",
+                *map(status.get, ("term", "commit_index", "applied_index", "clients")),
+                _feature_level(status),
+            ]
+        )
+        if warning := _warning(status):
+            notes.append(f"{endpoint}: {warning}")
+        memory = status.get("memory", {})
+        if memory.get("level") in {"warning", "alarm"}:
+            notes.append(f"{endpoint}: memory {memory['level']}: {memory['reason']}")
+    return "\n".join([format_table(rows), *notes])
+
+
+def format_members(membership: dict[str, Any]) -> str:
+    """Format one row per member, with its lag behind the leader's commit index."""
+    title = (
+        f"Leader {membership['leader_id'] or 'none'}, term {membership['term']}, "
+        f"config index {membership['config_index']}"
+        f"{', membership change in progress' if membership['is_joint'] else ''}"
+    )
+    rows: list[Sequence[object]] = [MEMBER_COLUMNS]
+    notes = []
+    for member in membership["members"]:
+        match, contact_ms = member["match_index"], member["last_contact_ms"]
+        rows.append(
+            [
+                member["id"],
+                member["role"],
+                _replication_state(member),
+                match,
+                None if match is None else max(0, membership["commit_index"] - match),
+                None if contact_ms is None else f"{contact_ms} ms",
+                member["address"],
+                member["zone"],
+            ]
+        )
+        if member["ineligible"]:
+            notes.append(f"member {member['id']} is not eligible to lead: {member['ineligible']}")
+    return "\n".join([title, "", format_table(rows), *notes])
+
+
+def _replication_state(member: dict[str, Any]) -> str:
+    if member["active"] is None:
+        return "connected" if member["link_up"] else "disconnected"
+    if not member["active"]:
+        return "unreachable"
+    return "in-sync" if member["caught_up"] else member["state"] or "lagging"
+
+
+def _feature_level(status: dict[str, Any]) -> str:
+    """Format the ensemble's feature level, and the member's maximum if that differs."""
+    active, supported = status.get("ensemble_feature_level"), status["feature_level"]
+    return format_value(active) if active in (None, supported) else f"{active} of {supported}"
+
+
+def _warning(status: dict[str, Any]) -> str:
+    if status.get("diverged"):
+        return str(status["diverged"])
+    if status["identity"]["state"] == "waiting":
+        return f"waiting to be added, incarnation {status['identity']['incarnation']}"
+    disk = status.get("disk", {})
+    if disk.get("writes_rejected"):
+        return str(disk["writes_rejected"])
+    quotas = str(status.get("quota_enforcement", ""))
+    if status["ready"] and quotas not in {"", "off", "on"}:
+        return f"quotas: {quotas}"
+    return "" if status["ready"] else str(status["reason"])

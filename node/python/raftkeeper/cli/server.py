@@ -1,0 +1,62 @@
+"""The `server` command: validates the configuration, then replaces itself with the process in `serve`.
+
+Its flags come from the settings schema and are parsed without Typer, so that a node starts faster.
+"""
+
+import os
+import sys
+from collections.abc import Sequence
+from contextlib import suppress
+from pathlib import Path
+
+from raftkeeper.__main__ import SERVES
+from raftkeeper.cli.settings_help import build_help
+from raftkeeper.server.node_error import EXIT_OK, EXIT_USAGE
+from raftkeeper.server.settings.handover import exec_with
+from raftkeeper.server.settings.sources import (
+    ConfigError,
+    load_config,
+    settings_by_flag,
+)
+
+
+def run_server(arguments: Sequence[str]) -> int:
+    """Exec a node with these arguments. Returns an exit code only for --help or an invalid configuration."""
+    if "--help" in arguments or "-h" in arguments:
+        with suppress(BrokenPipeError):  # for example, when piped to `head`
+            print(build_help(), flush=True)
+        return EXIT_OK
+    try:
+        file, flags = parse_flags(arguments)
+        config = load_config(file, os.environ, flags)
+    except ConfigError as error:
+        for problem in error.problems:
+            print(f"raftkeeper: {problem}", file=sys.stderr)
+        return EXIT_USAGE
+    return exec_with(config, SERVES, arguments)
+
+
+def parse_flags(arguments: Sequence[str]) -> tuple[Path | None, dict[str, str]]:
+    """Parse `--flag value` and `--flag=value`. Return the --config file and the other flags by name."""
+    file: Path | None = None
+    flags: dict[str, str] = {}
+    rest = list(arguments)
+    while rest:
+        name, equals, value = rest.pop(0).partition("=")
+        if not name.startswith("--"):
+            raise ConfigError(
+                [f"{name!r} is not a flag{_suggestion(name)}; see raftkeeper server --help"]
+            )
+        if not equals:
+            if not rest:
+                raise ConfigError([f"flag {name} needs a value"])
+            value = rest.pop(0)
+        if name == "--config":
+            file = Path(value)
+        else:
+            flags[name] = value
+    return file, flags
+
+
+def _suggestion(name: str) -> str:
+    return f"; did you mean --{name}?" if f"--{name}" in settings_by_flag() else ""

@@ -1,0 +1,153 @@
+"""Ensemble health checks over the client port.
+
+Only the four-letter commands `mntr` and `conf` are used, so this needs no admin token and also works against ZooKeeper.
+"""
+
+import re
+import socket
+from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from dataclasses import dataclass, field
+from enum import StrEnum
+
+DEFAULT_PORT = 2181
+
+RESPONSE_BYTES_MAX = 4 * 1024 * 1024
+"""Upper bound on the response to a four-letter command."""
+
+SERVING_ROLES = frozenset(("leader", "follower", "observer", "standalone"))
+
+_SERVER_ID = re.compile(r"^serverId=(\d+)$", re.MULTILINE)
+_MEMBER = re.compile(r"^server\.(\d+)=[^;\n]*(?:;(.*))?$", re.MULTILINE)
+_WILDCARD_HOSTS = ("0.0.0.0:", "[::]:", "[0:0:0:0:0:0:0:0]:")
+
+
+class ProbeError(Exception):
+    """A server could not be reached, or did not return its metrics."""
+
+
+class Health(StrEnum):
+    """The overall state of an ensemble."""
+
+    HEALTHY = "healthy"
+    DEGRADED = "degraded"
+    """Serving, but a member is down or lagging, or some writes are rejected."""
+    UNAVAILABLE = "unavailable"
+    """No reachable member is part of a quorum."""
+
+
+@dataclass(slots=True)
+class MemberReport:
+    """The result of probing one server."""
+
+    address: str
+    id: int | None = None
+    role: str = "unknown"
+    error: str = ""
+    metrics: dict[str, str] = field(default_factory=dict)
+    """The output of `mntr`, without the `zk_` prefix."""
+    peers: dict[int, str] = field(default_factory=dict)
+    """Each member's client address by ID, according to this server. Empty for a member that advertises none."""
+
+
+def send_command(address: str, command: str, timeout_s: float) -> str:
+    """Send a four-letter command and return the response. Raises ProbeError on failure."""
+    host, colon, port = address.rpartition(":")
+    if not colon:
+        host, port = address, str(DEFAULT_PORT)
+    if not host or not port.isdecimal():
+        raise ProbeError(f"invalid address {address!r}: expected host:port")
+    try:
+        with socket.create_connection((host.strip("[]"), int(port)), timeout_s) as sock:
+            sock.sendall(command.encode())
+            response = b""
+            while (chunk := sock.recv(65536)) and len(response) < RESPONSE_BYTES_MAX:
+                response += chunk
+    except TimeoutError as error:
+        raise ProbeError(
+            f"{address} did not respond within {timeout_s:g} s; if this is a TLS port, use the plaintext port"
+        ) from error
+    except OSError as error:
+        raise ProbeError(f"cannot reach {address}: {error.strerror or error}") from error
+    return response.decode(errors="replace")
+
+
+def fetch_metrics(address: str, timeout_s: float) -> dict[str, str]:
+    """Return the output of `mntr` by name, without the `zk_` prefix. Raises ProbeError on failure."""
+    text = send_command(address, "mntr", timeout_s)
+    if "not executed" in text:
+        raise ProbeError(f"{address} does not allow mntr; add it to four_letter.whitelist")
+    if "\t" not in text:
+        raise ProbeError(f"{address} returned no metrics: {text.strip() or 'empty response'}")
+    pairs = (line.partition("\t") for line in text.splitlines())
+    return {name.removeprefix("zk_"): value for name, _, value in pairs}
+
+
+def probe_ensemble(addresses: Sequence[str], timeout_s: float) -> list[MemberReport]:
+    """Probe the given servers, then the other members that they list. The reports are sorted by member ID."""
+    with ThreadPoolExecutor(16) as pool:
+        reports = list(pool.map(lambda address: _probe(address, None, timeout_s), addresses))
+        peers = {peer: address for report in reports for peer, address in report.peers.items()}
+        ids = {address: peer for peer, address in peers.items()}
+        for report in reports:
+            report.id = report.id or ids.get(report.address)
+        others = peers.keys() - {report.id for report in reports}
+        reports += pool.map(lambda peer: _probe(peers[peer], peer, timeout_s), others)
+    return sorted(reports, key=lambda report: (report.id is None, report.id))
+
+
+def _probe(address: str, member_id: int | None, timeout_s: float) -> MemberReport:
+    report = MemberReport(address, member_id)
+    if not address:
+        return report
+    try:
+        report.metrics = fetch_metrics(address, timeout_s)
+    except ProbeError as error:
+        report.role, report.error = "unreachable", str(error)
+        return report
+    report.role = report.metrics.get("server_state", "unknown")
+    with suppress(ProbeError):  # `conf` is needed only to discover the other members
+        conf = send_command(address, "conf", timeout_s)
+        if match := _SERVER_ID.search(conf):
+            report.id = int(match[1])
+        report.peers = {
+            int(peer): "" if client.startswith(_WILDCARD_HOSTS) else client
+            for peer, client in _MEMBER.findall(conf)
+        }
+    return report
+
+
+def assess_health(reports: Sequence[MemberReport]) -> tuple[Health, str]:
+    """Return the ensemble's health and the reason for it."""
+    if not any(report.role in SERVING_ROLES for report in reports):
+        return Health.UNAVAILABLE, "no reachable member has a leader"
+    problems = []
+    if any(report.metrics.get("memory_alarm") == "1" for report in reports):
+        problems.append("the memory alarm is active, so writes that add data are rejected")
+    for report in reports:
+        name = f"member {report.id}" if report.id else report.address
+        if report.metrics.get("writes_rejected") == "1":
+            problems.append(f"{name} cannot write to its log")
+        if report.metrics and report.role not in SERVING_ROLES:
+            problems.append(f"{name} has no leader")
+    summary = _replication_summary(reports, problems)
+    return (Health.DEGRADED, "; ".join(problems)) if problems else (Health.HEALTHY, summary)
+
+
+def _replication_summary(reports: Sequence[MemberReport], problems: list[str]) -> str:
+    """Describe the replication state, and append any shortfall to `problems`."""
+    leader = next((report for report in reports if report.role == "leader"), None)
+    unreachable = sum(bool(report.error) for report in reports)
+    if leader is None or not {"quorum_size", "synced_followers"} <= leader.metrics.keys():
+        if unreachable:
+            problems.append(f"{unreachable} of {len(reports)} servers unreachable")
+        is_standalone = all(report.role == "standalone" for report in reports)
+        return "standalone node" if is_standalone else "the ensemble has a leader"
+    # Trust the leader's view: a member can be healthy but unreachable from this host.
+    voters = int(leader.metrics["quorum_size"])
+    in_sync = int(leader.metrics["synced_followers"]) + 1
+    summary = f"{in_sync} of {voters} voters in sync"
+    if in_sync < voters:
+        problems.append(summary)
+    return summary
