@@ -68,7 +68,7 @@ def make_secret(file: Path) -> Path:
     """One for all nodes, the same at the next start."""
     file.parent.mkdir(parents=True, exist_ok=True)
     if not file.exists():
-        command = [sys.executable, "-m", "raftkeeper", "make-secret", str(file)]
+        command = [sys.executable, "-m", "raftkeeper", "secret", "create", str(file)]
         subprocess.run(command, check=True)
     return file.absolute()
 

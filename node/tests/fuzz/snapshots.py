@@ -112,7 +112,7 @@ def zookeeper_seeds() -> Iterator[bytes]:
 
 
 def import_records(records: Iterator[Record]) -> None:
-    """Build a state from the records, as `raftkeeper convert` does."""
+    """Build a state from the records, as `raftkeeper data convert` does."""
     state = StateImport("keeper", seed=1, verify_digest=False)
     with _translated():
         Replay(state).take_snapshot(records)

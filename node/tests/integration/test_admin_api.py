@@ -326,9 +326,9 @@ def test_snapshot_of_any_member_is_downloaded_and_inspected(
 def test_command_line_shows_the_ensemble(ensemble: AdminEnsemble) -> None:
     """As a person would call it."""
     endpoints = ",".join(ensemble.endpoint(number) for number in (1, 2, 3))
-    command = [sys.executable, "-m", "raftkeeper", "admin", "--endpoints", endpoints]
+    command = [sys.executable, "-m", "raftkeeper", "member", "status", "--endpoints", endpoints]
     result = subprocess.run(
-        [*command, "status"],
+        command,
         capture_output=True,
         text=True,
         check=True,
@@ -336,11 +336,11 @@ def test_command_line_shows_the_ensemble(ensemble: AdminEnsemble) -> None:
         env={**os.environ, "COLUMNS": "200", "RAFTKEEPER_ADMIN_TOKEN": TOKEN},
     )
     assert result.stdout.count("follower") == 2
-    assert result.stdout.count(" leader ") >= 1
+    assert result.stdout.count(" leader ") == 1
 
 
 def inspect(directory: Path, *options: str) -> "subprocess.CompletedProcess[str]":
-    """`raftkeeper inspect`, which must not complain."""
+    """`raftkeeper data inspect`, which must not complain."""
     result = inspect_folder(directory, *options)
     result.check_returncode()
     return result

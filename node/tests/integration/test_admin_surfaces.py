@@ -90,9 +90,9 @@ def test_admin_server_commands_are_json(node: Node) -> None:
 @pytest.mark.usefixtures("client")
 def test_status_shows_a_node_to_a_person(node: Node) -> None:
     """Through the command."""
-    command = [sys.executable, "-m", "raftkeeper", "status", f"127.0.0.1:{node.port}"]
+    command = [sys.executable, "-m", "raftkeeper", "status", "--server", f"127.0.0.1:{node.port}"]
     done = subprocess.run(command, capture_output=True, text=True, check=True, timeout=20)
-    assert "server_state" in done.stdout
+    assert done.stdout.startswith("Healthy: standalone node\n")
     assert "standalone" in done.stdout
 
 

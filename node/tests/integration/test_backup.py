@@ -29,15 +29,15 @@ from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
 ANSWER_DEADLINE_S = 50.0
 
 
-def run(*arguments: object, code: int = 0, **variables: str) -> tuple[dict[str, Any], str]:
-    """A `raftkeeper` command; its last line of JSON, and what it said on standard error."""
+def run(*arguments: object, code: int = 0, **variables: str) -> tuple[Any, str]:
+    """A `raftkeeper` command; its JSON result, and what it said on standard error."""
     environment: Mapping[str, str] = {
         **{name: value for name, value in os.environ.items() if "RAFTKEEPER" not in name},
         "RAFTKEEPER_ADMIN_TOKEN": TOKEN,
         **variables,
     }
     done = subprocess.run(
-        [sys.executable, "-m", "raftkeeper", *map(str, arguments)],
+        [sys.executable, "-m", "raftkeeper", *map(str, arguments), "--json"],
         env=environment,
         capture_output=True,
         text=True,
@@ -45,8 +45,7 @@ def run(*arguments: object, code: int = 0, **variables: str) -> tuple[dict[str, 
         check=False,
     )
     assert done.returncode == code, done.stderr
-    lines = done.stdout.splitlines()
-    return json.loads(lines[-1]) if lines else {}, done.stderr
+    return json.loads(done.stdout or "{}"), done.stderr
 
 
 @pytest.fixture
@@ -101,7 +100,7 @@ def test_backup_under_load_becomes_another_ensemble_that_grows(
             client.create(f"/before-{number:03d}", os.urandom(100))
         with pairs_written(client):
             endpoints = ",".join(map(ensemble.endpoint, ensemble.nodes))
-            made, _ = run("backup", "--to", backups.as_uri(), "--endpoints", endpoints)
+            made, _ = run("backup", "create", backups.as_uri(), "--endpoints", endpoints)
         assert made["member_id"] != ensemble.leader()
         assert made["sha256"]
         assert made["znodes"] > 200
@@ -109,7 +108,7 @@ def test_backup_under_load_becomes_another_ensemble_that_grows(
 
     peer_port = free_port()
     restored, _ = run(
-        *("restore", made["location"], "--data-dir", target / "data"),
+        *("backup", "restore", made["location"], "--data-dir", target / "data"),
         *("--address", f"127.0.0.1:{peer_port}"),
     )
     assert restored["restored"]
@@ -171,12 +170,12 @@ def test_clients_of_before_a_restore_are_told_that_they_expired(
 ) -> None:
     """Each time the same backup is restored: nobody gets another's session, or is refused for ever."""
     node, endpoint = single
-    made, _ = run("backup", "--to", tmp_path / "backups", "--endpoints", endpoint)
+    made, _ = run("backup", "create", tmp_path / "backups", "--endpoints", endpoint)
     before = [_hold_a_lock(node)]
     node.kill()
     for folder in ("first", "second"):
         (tmp_path / folder).mkdir()
-        run("restore", made["location"], "--data-dir", tmp_path / folder / "data")
+        run("backup", "restore", made["location"], "--data-dir", tmp_path / folder / "data")
         with Node(tmp_path / folder) as restored:
             now = _hold_a_lock(restored)
             for session, password, zxid in before:
@@ -204,8 +203,8 @@ def test_a_part_is_kept_and_comes_back_into_the_running_ensemble(
     client.create("/app-two", b"not below /app")
     before = read_tree(client)
     here = ("--endpoints", endpoint)
-    made, _ = run("backup", "--to", tmp_path / "parts", *here, "--path", "/app")
-    into = ("restore", made["location"], "--into", address)
+    made, _ = run("backup", "create", tmp_path / "parts", *here, "--path", "/app")
+    into = ("backup", "restore", made["location"], "--into", address)
     assert made["path"] == "/app"
     _, refused = run(*into, code=1)
     assert refused.index("Name an ensemble without them") < refused.index("add --replace")
@@ -221,9 +220,9 @@ def test_a_part_is_kept_and_comes_back_into_the_running_ensemble(
     restored, _ = run(*into, "--replace", RAFTKEEPER_AUTH=":".join(AUTH))
     assert without_stats(read_tree(client)) == without_stats(before)
     assert client.create("/app/queue/item-", sequence=True) == "/app/queue/item-0000001204"
-    _, refused = run("restore", tmp_path / "parts", "--data-dir", tmp_path / "whole", code=1)
+    _, refused = run("backup", "restore", tmp_path / "parts", "--data-dir", tmp_path / "whole", code=1)
     assert "there is no backup" in refused, "a part is not taken for the newest whole one"
-    run("restore", made["location"], "--data-dir", tmp_path / "alone" / "data")
+    run("backup", "restore", made["location"], "--data-dir", tmp_path / "alone" / "data")
     with Node(tmp_path / "alone") as alone:
         reader = client_of(f"127.0.0.1:{alone.port}")
         reader.add_auth(*AUTH)
@@ -251,22 +250,22 @@ def test_backups_in_a_bucket_are_taken_listed_restored_and_pruned(
         names = ["b-1", "b-2", "b-3"]
         for name in names:
             run(
-                *("backup", "--to", place, "--endpoints", endpoint, "--name", name),
+                *("backup", "create", place, "--endpoints", endpoint, "--name", name),
                 **store.environment,
             )
-        listed, _ = run("backups", "list", place, **store.environment)
-        assert listed["name"] == "b-3"
+        listed, _ = run("backup", "list", place, **store.environment)
+        assert [backup["name"] for backup in listed] == names
         result = tmp_path / "result"
         restored, _ = run(
-            *("restore", place, "--data-dir", tmp_path / "new", "--result", result),
+            *("backup", "restore", place, "--data-dir", tmp_path / "new", "--result-file", result),
             **store.environment,
         )
         assert json.loads(result.read_text()) == restored
         assert restored["name"] == "b-3"
-        pruned, _ = run("backups", "prune", place, "--keep", 1, **store.environment)
+        pruned, _ = run("backup", "prune", place, "--keep", 1, **store.environment)
         assert pruned["deleted"] == ["b-1", "b-2"]
         assert store.keys() == ["main/b-3.snap", "main/b-3.snap.json"]
-        run("backups", "delete", f"{place}/b-3.snap", **store.environment)
+        run("backup", "delete", f"{place}/b-3.snap", **store.environment)
         assert store.keys() == []
 
 
@@ -277,14 +276,14 @@ def test_init_container_restores_once_and_on_the_founder_only(
     """All pods run the same command, at every start."""
     _, endpoint = single
     backups, data = tmp_path / "backups", tmp_path / "data"
-    run("backup", "--to", backups, "--endpoints", endpoint)
+    run("backup", "create", backups, "--endpoints", endpoint)
     bootstrap = {
         "RAFTKEEPER__ENSEMBLE__MEMBERS": "1=pod-0:2888",
         "RAFTKEEPER__ENSEMBLE__BOOTSTRAP": "true",
         "RAFTKEEPER__PEER__ADDRESS": "pod-0:2888",
         "RAFTKEEPER__STORAGE__DATA_DIR": str(data),
     }
-    command = ("restore", backups, "--founder-only")
+    command = ("backup", "restore", backups, "--bootstrap-only")
     other, _ = run(*command, **{**bootstrap, "RAFTKEEPER__PEER__ADDRESS": "pod-1:2888"})
     assert (other["restored"], data.exists()) == (False, False)
     closed = {"RAFTKEEPER__ENSEMBLE__MEMBERS": "", "RAFTKEEPER__ENSEMBLE__BOOTSTRAP": "false"}
@@ -296,7 +295,7 @@ def test_init_container_restores_once_and_on_the_founder_only(
     assert (again["restored"], "already contains data" in again["reason"]) == (False, True)
     shutil.rmtree(data)
     data.mkdir()
-    _, said = run("restore", backups / "none.snap", "--data-dir", data, code=1)
+    _, said = run("backup", "restore", backups / "none.snap", "--data-dir", data, code=1)
     assert "No such file" in said
     assert list(data.iterdir()) == []
 
@@ -306,16 +305,16 @@ def test_altered_backup_is_not_restored(single: tuple[Node, str], tmp_path: Path
     """Its digest is in the record; without a record its own checksums tell."""
     _, endpoint = single
     backups = tmp_path / "backups"
-    made, _ = run("backup", "--to", backups, "--endpoints", endpoint)
+    made, _ = run("backup", "create", backups, "--endpoints", endpoint)
     file = backups / f"{made['name']}.snap"
     whole = bytearray(file.read_bytes())
     whole[-30] ^= 1
     file.write_bytes(whole)
     target = tmp_path / "target"
-    _, said = run("restore", file, "--data-dir", target, code=1)
+    _, said = run("backup", "restore", file, "--data-dir", target, code=1)
     assert "does not match its record" in said
     (backups / f"{made['name']}.snap.json").unlink()
-    _, said = run("restore", file, "--data-dir", target, code=1)
+    _, said = run("backup", "restore", file, "--data-dir", target, code=1)
     assert "corrupt backup" in said
     assert list(target.iterdir()) == []
 
@@ -325,8 +324,8 @@ def test_backup_of_nobody_says_why(tmp_path: Path) -> None:
     """And leaves nothing."""
     backups, result = tmp_path / "backups", tmp_path / "result"
     _, said = run(
-        *("backup", "--to", backups, "--endpoints", f"127.0.0.1:{free_port()}"),
-        *("--timeout", 0.5, "--result", result),
+        *("backup", "create", backups, "--endpoints", f"127.0.0.1:{free_port()}"),
+        *("--timeout", 0.5, "--result-file", result),
         code=1,
     )
     assert "Connection refused" in said

@@ -1,4 +1,4 @@
-"""Claims about `raftkeeper client`, against a real node."""
+"""Tests for the znode commands, against a real node."""
 
 import json
 import signal
@@ -11,7 +11,7 @@ import pytest
 
 from harness.cluster import Node
 from harness.polling import wait_until
-from raftkeeper.cli.status import fetch_status
+from raftkeeper.client.health import fetch_metrics
 
 TIMEOUT_S = 30
 
@@ -25,7 +25,7 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
 
 def command(node: Node, *words: str) -> list[str]:
     address = f"127.0.0.1:{node.port}"
-    return [sys.executable, "-m", "raftkeeper", "client", "--server", address, *words]
+    return [sys.executable, "-m", "raftkeeper", *words, "--server", address]
 
 
 def client(node: Node, *words: str, given: bytes = b"") -> str:
@@ -56,23 +56,26 @@ def test_a_znode_is_created_read_changed_listed_and_deleted(node: Node) -> None:
     assert client(node, "ls", "/shop") == "order-0000000001\nstock\n"
     assert client(node, "ls", "-r", "/shop") == "/shop/order-0000000001\n/shop/stock\n"
     facts = json.loads(client(node, "stat", "--json", "/shop/stock"))
-    assert (facts["data"], facts["version"], facts["owner"]) == (2, 1, "none")
+    assert (facts["data_bytes"], facts["version"], facts["owner"]) == (2, 1, "none")
     assert facts["acl"] == ["world:anyone all"]
+    assert json.loads(client(node, "ls", "/shop", "--json")) == ["order-0000000001", "stock"]
+    binary = json.loads(client(node, "get", "/shop/stock", "--json"))
+    assert (binary["data"], binary["data_base64"]) == (None, "AP8=")
     client(node, "delete", "-r", "/shop")
     assert client(node, "ls", "/") == "zookeeper\n"
 
 
 def test_a_refusal_is_one_line(node: Node) -> None:
     """The server's reason, and exit code 1."""
-    assert refused(node, "get", "/nobody") == "raftkeeper: no node\n"
+    assert refused(node, "get", "/missing") == "raftkeeper: /missing: znode does not exist\n"
     client(node, "create", "/guarded", "x")
-    assert refused(node, "set", "--version", "7", "/guarded", "y") == "raftkeeper: bad version\n"
+    assert refused(node, "set", "--version", "7", "/guarded", "y") == "raftkeeper: /guarded: znode version does not match --version\n"
     client(node, "delete", "/guarded")
 
 
 def test_a_server_that_is_not_there_is_one_line() -> None:
     """And it does not wait for ever."""
-    words = ["client", "--server", "127.0.0.1:1", "--timeout", "1", "ls"]
+    words = ["ls", "--server", "127.0.0.1:1", "--timeout", "1"]
     done = subprocess.run(
         [sys.executable, "-m", "raftkeeper", *words],
         capture_output=True,
@@ -92,7 +95,7 @@ def test_an_ephemeral_lives_as_long_as_its_command(node: Node) -> None:
         assert client(node, "get", "/lease") == "me"
         holder.send_signal(signal.SIGTERM)
         assert holder.wait(TIMEOUT_S) == 0
-    assert refused(node, "get", "/lease") == "raftkeeper: no node\n"
+    assert refused(node, "get", "/lease") == "raftkeeper: /lease: znode does not exist\n"
 
 
 def test_watch_prints_each_event(node: Node, tmp_path: Path) -> None:
@@ -100,7 +103,7 @@ def test_watch_prints_each_event(node: Node, tmp_path: Path) -> None:
     log = tmp_path / "events"
 
     def watches(count: int) -> bool:
-        return fetch_status(f"127.0.0.1:{node.port}", TIMEOUT_S)["watch_count"] == str(count)
+        return fetch_metrics(f"127.0.0.1:{node.port}", TIMEOUT_S)["watch_count"] == str(count)
 
     def events() -> list[list[str]]:
         return [line.split()[1:] for line in log.read_text().splitlines()]

@@ -87,7 +87,7 @@ def data(ensemble: AdminEnsemble, number: int) -> Path:
 
 def command(ensemble: AdminEnsemble, number: int, *more: object) -> list[object]:
     where = ["--data-dir", data(ensemble, number), "--address", address(ensemble, number)]
-    return ["recover", *where, *(more or ["--epoch", 1, "--acknowledge-data-loss"])]
+    return ["data", "recover", *where, *(more or ["--epoch", 1, "--acknowledge-data-loss"])]
 
 
 def lose(ensemble: AdminEnsemble, *numbers: int) -> dict[int, Path]:

@@ -1,4 +1,4 @@
-"""Claims about `raftkeeper inspect` on the folder of a real node: all is told, nothing is changed."""
+"""Claims about `raftkeeper data inspect` on the folder of a real node: all is told, nothing is changed."""
 
 import fcntl
 import hashlib

@@ -205,14 +205,14 @@ def test_running_node_takes_converted_data_in(tmp_path: Path) -> None:
     old, new = tmp_path / "old", tmp_path / "new"
     old.mkdir()
     write_clickhouse(old)
-    assert main(["convert", str(old), "--to", str(new)]) == 0
+    assert main(["data", "convert", str(old), "--to", str(new)]) == 0
     (snapshot,) = new.glob("snapshots/*.snap")
     with Node(tmp_path, auth_skip_acl="true") as node:
         address = f"127.0.0.1:{node.port}"
         with closing(KazooClient(address, timeout=30)) as client:
             client.start(timeout=DEADLINE_S)
             client.create("/own")
-            assert main(["restore", str(snapshot), "--into", address, "--path", "/queue"]) == 0
+            assert main(["backup", "restore", str(snapshot), "--into", address, "--path", "/queue"]) == 0
             assert client.exists("/own")
             assert client.get("/queue/item-0000000042")[0] == b"new"
             assert client.create("/queue/item-", sequence=True) == "/queue/item-0000000043"

@@ -179,7 +179,7 @@ class Authenticator:
             Code.UNAUTHENTICATED,
             "authentication required: provide an admin token or a client certificate",
             "send `Authorization: Bearer <token>` with a token of the node's admin.token_file "
-            "(`raftkeeper admin --token-file FILE`), or a certificate signed by admin.tls_client_ca",
+            "(--token-file on the command line), or a certificate signed by admin.tls_client_ca",
         )
 
     def _is_valid_token(self, token: bytes) -> bool:

@@ -93,7 +93,7 @@ def not_leader(leader_id: int, address: str = "") -> AdminApiError:
     return AdminApiError(
         Code.NOT_LEADER,
         f"this member is not the leader; the leader is member {leader_id}",
-        "send the request to the leader; `raftkeeper admin --endpoints a,b,c` finds it",
+        "send the request to the leader; the raftkeeper command finds it among --endpoints",
         leader_id=leader_id,
         leader_address=address,
     )

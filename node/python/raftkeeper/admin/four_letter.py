@@ -34,7 +34,7 @@ They get the whitelist message instead of being parsed as a frame length.
 RECOVER = "rcvr"
 NO_RECOVERY = (
     "rcvr is not supported because it can lose acknowledged writes. If a majority of members "
-    "is permanently lost, run `raftkeeper recover --help` on a surviving member.\n"
+    "is permanently lost, run `raftkeeper data recover --help` on a surviving member.\n"
 )
 
 API_VERSION = 2

@@ -75,7 +75,7 @@ commands = Commands(errors=(AdminError,))
 
 @commands.add("member list", "--endpoints zk-1:8081,zk-2:8081,zk-3:8081")
 def list_members(*, as_json: JsonOption = False, client: Admin) -> None:
-    """List the members and their replication lag, as seen by the leader."""
+    """List the members and their lag, as seen by the leader."""
     members = client.members()
     print_result(members, format_members(members), as_json=as_json)
 

@@ -172,7 +172,7 @@ async def open_data(
         log.warning(
             "ensemble.members_ignored",
             reason="this data folder has a membership of its own, and this node is its only member",
-            hint="add the others with `raftkeeper admin add-learner HOST:PORT`",
+            hint="add the others with `raftkeeper member add HOST:PORT`",
         )
     if core.members and not config.talks_to_members:
         raise NodeError(

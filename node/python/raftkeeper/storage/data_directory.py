@@ -304,7 +304,7 @@ def _check_not_half_restored(files: Files, path: Path) -> None:
     raise StorageError(
         path,
         "the directory contains an unfinished restore or conversion",
-        "Run `raftkeeper restore` or `raftkeeper convert` again, or empty the directory",
+        "Run `raftkeeper backup restore` or `raftkeeper data convert` again, or empty the directory",
     )
 
 

@@ -179,7 +179,7 @@ def _move_out(files: Files, root: Path, old_dir: Path) -> None:
     old_log_dir = old_dir / LOG
     for directory in (old_dir, old_log_dir, old_dir / SNAPSHOTS):
         files.make_directory(directory)
-    files.close(files.create(old_dir / LOCK))  # lets `raftkeeper inspect` open the directory
+    files.close(files.create(old_dir / LOCK))  # lets `raftkeeper data inspect` open the directory
     for old in list(_old_data(files, root)):
         new = old_dir / old.relative_to(root)
         try:

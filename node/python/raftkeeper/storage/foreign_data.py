@@ -40,7 +40,7 @@ def describe_foreign_data(directory: Path) -> str:
                 source = path.parent if is_direct else path.parent.parent
                 return (
                     f"storage.data_dir {directory} contains {server} data ({path}), which this server cannot"
-                    f" read directly. Run `raftkeeper convert {shlex.quote(str(source))} --to NEW_DIRECTORY`"
+                    f" read directly. Run `raftkeeper data convert {shlex.quote(str(source))} --to NEW_DIRECTORY`"
                     " and set storage.data_dir to NEW_DIRECTORY. To join an existing ensemble, use an empty directory"
                 )
     return ""

@@ -30,14 +30,14 @@ CORRUPTION_HINT = (
     "inspect` to see what is intact. If the volume or a copy of it still has the original "
     "file, restore that file. Otherwise, if the other members are healthy, keep a copy of this "
     "directory and restart the member with an empty one, so that it rejoins without data loss. "
-    "A standalone node must be restored from its latest backup with `raftkeeper restore`, "
+    "A standalone node must be restored from its latest backup with `raftkeeper backup restore`, "
     "which loses later writes"
 )
 
 TRUNCATED_LOG_HINT = (
     "The missing writes were acknowledged to clients, and no other member has them. No files "
-    "were changed. Run `raftkeeper inspect` to see what is intact. If the volume or a copy of "
-    "it still has the original log files, restore them. Otherwise run `raftkeeper recover` to "
+    "were changed. Run `raftkeeper data inspect` to see what is intact. If the volume or a copy of "
+    "it still has the original log files, restore them. Otherwise run `raftkeeper data recover` to "
     "continue without the missing writes"
 )
 """The hint for a truncated log on a standalone node."""

@@ -55,7 +55,7 @@ class OfflineMigration(Migration):
         self.source.stop()
         target = RaftKeeper(SETTINGS, directory=self._target_directory)
         source = str(self.source.data_directory)
-        assert main(["convert", source, "--to", str(target.data_directory)]) == 0
+        assert main(["data", "convert", source, "--to", str(target.data_directory)]) == 0
         return self._running.enter_context(target)
 
 

@@ -1,4 +1,4 @@
-"""Claims about `raftkeeper convert` and `export`, with real servers of every release."""
+"""Claims about `raftkeeper data convert` and `export`, with real servers of every release."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ CASES = [*((release, "") for release in RELEASES), ("3.9.7", "gz"), ("3.9.7", "s
 
 def run(*arguments: object) -> dict[str, object]:
     """A command; the JSON that it prints."""
-    command = [sys.executable, "-m", "raftkeeper", *map(str, arguments), "--json"]
+    command = [sys.executable, "-m", "raftkeeper", "data", *map(str, arguments), "--json"]
     done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
     assert done.returncode == 0, done.stderr
     answer: dict[str, object] = json.loads(done.stdout)

@@ -189,4 +189,4 @@ def test_clickhouse_commands_match_keeper_format() -> None:
 
 
 def test_rcvr_points_to_the_recover_command() -> None:
-    assert "raftkeeper recover" in run_command("rcvr")
+    assert "raftkeeper data recover" in run_command("rcvr")

@@ -70,7 +70,7 @@ def test_corrupt_record_is_skipped_with_warning(
     assert "b.snap.json is not a valid backup record" in capsys.readouterr().err
     with pytest.raises(BackupError, match="is not a valid backup record"):
         find_backup(str(tmp_path), strict=True)
-    assert main(["backups", "prune", str(tmp_path), "--keep", "1"]) == 0
+    assert main(["backup", "prune", str(tmp_path), "--keep", "1"]) == 0
     assert repository.names() == ["a", "b"]
 
 
@@ -189,7 +189,7 @@ def test_subtree_backup_is_suggested_but_not_selected(tmp_path: Path, file: Path
 
 
 def test_restore_rejects_invalid_peer_address(tmp_path: Path) -> None:
-    assert main(["restore", str(tmp_path), "--data-dir", f"{tmp_path}/new", "--address", "a"]) == 2
+    assert main(["backup", "restore", str(tmp_path), "--data-dir", f"{tmp_path}/new", "--address", "a"]) == 2
 
 
 def test_copy_error_names_the_destination(tmp_path: Path, file: Path) -> None:
@@ -201,7 +201,7 @@ def test_copy_error_names_the_destination(tmp_path: Path, file: Path) -> None:
 
 def test_restore_does_not_touch_non_empty_directory(tmp_path: Path) -> None:
     (tmp_path / "letters").write_text("dear")
-    assert main(["restore", str(tmp_path / "none.snap"), "--data-dir", str(tmp_path)]) == 1
+    assert main(["backup", "restore", str(tmp_path / "none.snap"), "--data-dir", str(tmp_path)]) == 1
     with pytest.raises(BackupError, match=r"is not empty.*letters"):
         restore_member(RestoreTarget(tmp_path, ""), f"{tmp_path}/none.snap")
     assert [path.name for path in tmp_path.iterdir()] == ["letters"]

@@ -56,7 +56,7 @@ def test_check_config_tells_problems_and_exits_2(
     """One line per problem, on standard error."""
     file = tmp_path / "node.toml"
     file.write_text("[client]\nprot = 1\n")
-    assert main(["check-config", str(file)]) == 2
+    assert main(["config", "check", str(file)]) == 2
     assert "unknown key client.prot; did you mean client.port?" in capsys.readouterr().err
 
 
@@ -66,7 +66,7 @@ def test_check_config_says_when_a_file_is_correct(
     """And exits 0."""
     file = tmp_path / "node.toml"
     file.write_text("[client]\nport = 2182\n")
-    assert main(["check-config", str(file)]) == 0
+    assert main(["config", "check", str(file)]) == 0
     assert "correct" in capsys.readouterr().out
 
 
@@ -170,11 +170,11 @@ def test_a_secret_is_made_once_for_its_owner_alone(
 ) -> None:
     """One that is there may be in use, and must not be replaced by a second call."""
     file = tmp_path / "secret"
-    assert main(["make-secret", str(file)]) == 0
+    assert main(["secret", "create", str(file)]) == 0
     made = file.read_bytes()
     assert len(parse_secrets(made)) == 1
     assert file.stat().st_mode & 0o777 == 0o600
-    assert main(["make-secret", str(file)]) == 1
+    assert main(["secret", "create", str(file)]) == 1
     assert file.read_bytes() == made
     assert "File exists" in capsys.readouterr().err
 
@@ -183,7 +183,7 @@ PAGE = Path(__file__).parents[4] / "docs" / "reference" / "configuration.md"
 
 
 def test_page_is_what_the_schema_says() -> None:
-    """`raftkeeper config-reference > docs/reference/configuration.md` when this fails."""
+    """`raftkeeper config reference > docs/reference/configuration.md` when this fails."""
     assert PAGE.read_text() == build_reference()
 
 

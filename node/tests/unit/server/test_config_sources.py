@@ -183,7 +183,7 @@ def test_relation_of_two_sections_is_checked(tmp_path: Path) -> None:
 def test_a_port_for_members_is_not_open_to_strangers(tmp_path: Path, listen: str) -> None:
     """Beyond this machine a member needs a secret or TLS; the problem says how one is made."""
     (problem,) = problems_of(tmp_path, f"[peer]\nenabled = true\nlisten = '{listen}'\n")
-    assert "raftkeeper make-secret" in problem
+    assert "raftkeeper secret create" in problem
     flags = {"--peer-enabled": "true", "--peer-listen": listen}
     assert load_config(None, {}, flags | {"--peer-secret-file": "s"}).talks_to_members
     tls = {"--peer-tls-certificate": "c", "--peer-tls-ca": "a"}

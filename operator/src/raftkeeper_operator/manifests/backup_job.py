@@ -78,7 +78,7 @@ def build_removal_job(
 ) -> Object:
     """Build the Job that deletes a backup's file. It succeeds if the file is already gone."""
     storage = backup_storage_of(spec.destination)
-    arguments = ["backups", "delete", f"{storage.address}/{file_name(backup)}"]
+    arguments = ["backup", "delete", f"{storage.address}/{file_name(backup)}"]
     return _job(
         cluster,
         (backup, uid, removal_name(backup)),
@@ -205,16 +205,16 @@ def _arguments(
     endpoints = ",".join(f"{names.pod_host(pod)}:{ADMIN_PORT}" for pod in pods)
     return [
         "backup",
+        "create",
+        address,
         "--endpoints",
         endpoints,
         "--token-file",
         f"{TOKEN_DIR}/{TOKEN_FILE}",
         "--ca",
         f"{PEER_TLS_DIR}/ca.crt",
-        "--to",
-        address,
         "--name",
         backup,
-        "--result",
+        "--result-file",
         RESULT_FILE,
     ]

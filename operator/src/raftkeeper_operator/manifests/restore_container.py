@@ -27,11 +27,12 @@ def add_restore(
         "image": cluster.image,
         "imagePullPolicy": cluster.spec.image.pull_policy,
         "args": [
+            "backup",
             "restore",
             f"{storage.address}/{source.file}",
             "--data-dir",
             DATA_DIR,
-            "--founder-only",
+            "--bootstrap-only",
         ],
         "env": [*environment, *storage.environment],
         # Copy the main container's resources, because a ResourceQuota may require them on init

@@ -165,7 +165,7 @@ class Ensemble:
     # ---- changing --------------------------------------------------------------------------------
 
     async def admin(self, *words: str) -> dict[str, Any]:
-        """`raftkeeper admin …` as a person would call it, with all placed nodes as endpoints."""
+        """Run an admin command, with all running members as endpoints."""
         endpoints = ",".join(
             node.admin_address
             for slot, node in sorted(self.nodes.items())

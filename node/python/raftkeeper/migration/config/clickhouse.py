@@ -275,7 +275,7 @@ UNUSED: UnusedTable = (
     ),
     (
         "keeper_server.raft_configuration.*",
-        "not needed; a new member is added with `raftkeeper admin add-learner`",
+        "not needed; a new member is added with `raftkeeper member add`",
     ),
     (
         "keeper_server.hostname_checks_enabled keeper_server.enable_ipv6 keeper_server.host",

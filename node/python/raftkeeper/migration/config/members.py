@@ -56,14 +56,14 @@ def put_members(
         translation.put("peer.address", own.address, origin)
         translation.put("ensemble.join", True, f"{origin}: this member has no vote")
         translation.tasks.append(
-            f"this member had no vote: add it with `raftkeeper admin add-learner`, as {own.address}"
+            f"this member had no vote: add it with `raftkeeper member add`, as {own.address}"
         )
         return
     voters = [member for member in members if member.votes]
     listed = [f"{numbers[member.number]}={member.address}" for member in voters]
     translation.put("ensemble.members", listed, origin)
     translation.put("ensemble.member", numbers[own.number], "this node")
-    said = "the data come by `raftkeeper convert`; with true, empty folders become an ensemble without them"
+    said = "the data come by `raftkeeper data convert`; with true, empty folders become an ensemble without them"
     translation.put("ensemble.bootstrap", False, said)
     for member in members:
         if not member.votes:
@@ -100,13 +100,13 @@ def _put_peer(
     listen = "127.0.0.1" if is_local else everywhere(members)
     translation.put("peer.listen", listen, origin)
     translation.put("peer.port", own.port, origin)
-    translation.put("admin.token_file", TOKEN_FILE, "opens the port of `raftkeeper admin`")
+    translation.put("admin.token_file", TOKEN_FILE, "enables the admin port, used by `raftkeeper member`")
     files = [TOKEN_FILE]
     if (authenticates or not is_local) and not translation.get("peer.tls_ca"):
         translation.put("peer.secret_file", SECRET_FILE, "members prove by it that they are such")
         files.append(SECRET_FILE)
     translation.tasks.extend(
-        f"make {file} with `raftkeeper make-secret`, and copy it to all members" for file in files
+        f"make {file} with `raftkeeper secret create`, and copy it to all members" for file in files
     )
 
 

@@ -170,7 +170,7 @@ def _put_storage(translation: Translation, reader: SettingReader, data_dir: Path
     if log_dir and Path(log_dir) != data_dir:
         translation.tasks.append(
             f"dataLogDir = {log_dir}: to keep the log on a separate disk, mount an empty directory of that "
-            f"volume at {DATA_DIR}/log. Pass --log-dir {log_dir} to `raftkeeper convert`"
+            f"volume at {DATA_DIR}/log. Pass --log-dir {log_dir} to `raftkeeper data convert`"
         )
     if "snapCount" in reader:
         said = "snapCount; an entry has one write or more"

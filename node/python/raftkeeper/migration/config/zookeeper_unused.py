@@ -133,7 +133,7 @@ UNUSED: UnusedTable = (
     # For people
     (
         "admin.rateLimiterIntervalInMS admin.snapshot.enabled admin.restore.enabled",
-        "snapshots and restores are asked for by `raftkeeper admin` and need a token",
+        "use `raftkeeper snapshot` and `raftkeeper backup`, which require the admin token",
     ),
     (
         "admin.needClientAuth admin.forceHttps admin.portUnification",

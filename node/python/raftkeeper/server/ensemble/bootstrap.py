@@ -188,7 +188,7 @@ def say_other_details(config: "Config", member: Member | None) -> None:
             "ensemble.member_config_mismatch",
             configured=f"zone {settings.zone!r}, priority {settings.priority}",
             effective=f"zone {member.zone!r}, priority {member.priority}, of the membership",
-            hint=f"change it by `raftkeeper admin update {member.id} --zone … --priority …`, or "
+            hint=f"change it by `raftkeeper member update {member.id} --zone … --priority …`, or "
             "correct the configuration",
         )
 

@@ -68,7 +68,7 @@ def parse_secrets(text: bytes) -> tuple[bytes, ...]:
     """One secret a line. Raises ValueError; its text never contains a secret."""
     known = tuple(line.strip() for line in text.split(b"\n") if line.strip())
     if not known:
-        raise ValueError("there is no secret in it; `raftkeeper make-secret` makes one")
+        raise ValueError("there is no secret in it; `raftkeeper secret create` makes one")
     if len(known) > COUNT_MAX:
         raise ValueError(f"there are {len(known)} secrets in it, and at most {COUNT_MAX} count")
     if min(map(len, known)) < LENGTH_MIN:
@@ -107,7 +107,7 @@ def ensure_user_secret() -> Path:
         reason = error.strerror if isinstance(error, OSError) else error
         raise NodeError(
             f"{path}, the secret of members on one machine, cannot be made: {reason}; make one elsewhere"
-            " with `raftkeeper make-secret FILE`, and set peer.secret_file on all members"
+            " with `raftkeeper secret create FILE`, and set peer.secret_file on all members"
         ) from error
     return path
 

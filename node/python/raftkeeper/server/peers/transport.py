@@ -390,7 +390,7 @@ class PeerTransport:
             return Refusal(
                 RefusalCause.WAITING,
                 f"this node waits to be added, as incarnation {who.incarnation.hex()}:"
-                " raftkeeper admin add-learner",
+                " raftkeeper member add",
             )
         other = judge_level(hello, NO_MEMBER, who.feature_level, BASE_LEVEL)
         if other is not None:

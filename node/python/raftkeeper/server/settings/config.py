@@ -296,7 +296,7 @@ class Config(Section):
         raise ValueError(
             f"peer.listen is {peer.listen} but peers are not authenticated, so anyone who can "
             "reach the port could read and modify all data: create a secret with `raftkeeper "
-            "make-secret FILE`, copy it to all members and set peer.secret_file, or enable TLS "
+            "secret create FILE`, copy it to all members and set peer.secret_file, or enable TLS "
             "between members (peer.tls_certificate, peer.tls_ca)"
         )
 

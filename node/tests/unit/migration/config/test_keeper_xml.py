@@ -183,7 +183,7 @@ def test_what_cannot_be_read_is_refused(
     """In one line, and without expanding anything."""
     file.write_text(text)
     file.with_name("loop.xml").write_text('<clickhouse><a><b incl="a"/></a></clickhouse>')
-    assert main(["check-config", str(file)]) == 2
+    assert main(["config", "translate", str(file)]) == 2
     assert said in capsys.readouterr().err
 
 
@@ -230,7 +230,7 @@ def test_untranslatable_keeper_security_setting_is_an_error(
     if source == "yaml":
         file.with_name("conf.d").mkdir()
         (file.with_name("conf.d") / "more.yaml").write_text(f"keeper_server:\n  {tag}: {value}\n")
-    assert main(["check-config", str(file)]) == 2
+    assert main(["config", "translate", str(file)]) == 2
     output = capsys.readouterr()
     assert "cannot translate the security setting" in output.err
     assert tag in output.err

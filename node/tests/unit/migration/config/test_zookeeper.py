@@ -62,7 +62,7 @@ def test_member_of_three_knows_the_list_and_itself(server: Ensemble) -> None:
     assert ours["ensemble.members"] == ["1=zoo1:2888", "2=zoo2:2889", "3=zoo3:2890"]
     assert (ours["ensemble.member"], ours["peer.port"]) == (2, 2889)
     assert "# - initLimit = 5: " in ours.comment
-    assert "raftkeeper make-secret" in ours.comment
+    assert "raftkeeper secret create" in ours.comment
 
 
 def test_member_that_cannot_be_told_is_asked_for(server: Ensemble) -> None:
@@ -309,7 +309,7 @@ def test_wrong_value_is_told_with_its_name(
         "DigestAuthenticationProvider.digestAlg=MD5": "digestAlg: auth.digest_algorithm",
     }.items():
         file.write_text(f"dataDir=/data\n{line}\n")
-        assert main(["check-config", str(file)]) == 2, line
+        assert main(["config", "translate", str(file)]) == 2, line
         told = capsys.readouterr()
         assert said in told.err
         assert told.out == ""
@@ -441,7 +441,7 @@ def test_untranslatable_security_setting_is_an_error(
     """The error names the setting, and no configuration is printed."""
     file = tmp_path / "zoo.cfg"
     file.write_text("\n".join(["clientPort=2181", *lines.split()]))
-    assert main(["check-config", str(file)]) == 2
+    assert main(["config", "translate", str(file)]) == 2
     output = capsys.readouterr()
     assert f"cannot translate the security setting {lines.partition('=')[0]}" in output.err
     assert output.out == ""
@@ -475,5 +475,5 @@ def test_security_setting_with_unknown_effect_is_an_error(
     (tmp_path / "jaas.conf").write_text("Server { example.LdapModule required; };")
     (tmp_path / "java.env").write_text(script)
     (tmp_path / "zoo.cfg").write_text("clientPort=2181")
-    assert main(["check-config", str(tmp_path / "zoo.cfg")]) == 2
+    assert main(["config", "translate", str(tmp_path / "zoo.cfg")]) == 2
     assert f"cannot translate the security setting {setting}" in capsys.readouterr().err

@@ -29,10 +29,10 @@ class Translated:
 def translate(file: Path, capsys: pytest.CaptureFixture[str]) -> Translated:
     """Our own check of the result is part of every test."""
     capsys.readouterr()
-    assert main(["check-config", str(file)]) == 0, capsys.readouterr().err
+    assert main(["config", "translate", str(file)]) == 0, capsys.readouterr().err
     text = capsys.readouterr().out
     ours = file.with_name("translated.toml")
     ours.write_text(text, encoding="utf-8")
-    assert main(["check-config", str(ours)]) == 0, capsys.readouterr().err
+    assert main(["config", "check", str(ours)]) == 0, capsys.readouterr().err
     assert capsys.readouterr().out == f"{ours}: correct\n"
     return Translated(text)

@@ -1,4 +1,4 @@
-"""Claims about `raftkeeper convert` and `raftkeeper export` as commands."""
+"""Claims about `raftkeeper data convert` and `raftkeeper data export` as commands."""
 
 from __future__ import annotations
 
@@ -47,10 +47,10 @@ def test_data_go_there_and_back(
 ) -> None:
     """The source stays as it was, and the report says what came along."""
     before = contents(old)
-    assert main(["convert", str(old), "--to", str(tmp_path / "new"), "--json"]) == 0
+    assert main(["data", "convert", str(old), "--to", str(tmp_path / "new"), "--json"]) == 0
     report = json.loads(capsys.readouterr().out)
     assert contents(old) == before
-    assert main(["export", str(tmp_path / "new"), "--to", str(tmp_path / "back"), "--json"]) == 0
+    assert main(["data", "export", str(tmp_path / "new"), "--to", str(tmp_path / "back"), "--json"]) == 0
     exported = json.loads(capsys.readouterr().out)
     tree, sessions = read_snapshot(Path(exported["file"]).read_bytes())
     assert len(tree) == report["znodes"] == exported["znodes"]
@@ -68,7 +68,7 @@ def test_dry_run_writes_nothing(
     tmp_path: Path, old: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     """It reads everything all the same."""
-    assert main(["convert", str(old), "--to", str(tmp_path / "new"), "--dry-run"]) == 0
+    assert main(["data", "convert", str(old), "--to", str(tmp_path / "new"), "--dry-run"]) == 0
     assert "znodes" in capsys.readouterr().out
     assert not (tmp_path / "new").exists()
 
@@ -77,7 +77,7 @@ def test_report_says_how_to_start(
     tmp_path: Path, old: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     """A user has no other paper at hand."""
-    assert main(["convert", str(old), "--to", str(tmp_path / "new")]) == 0
+    assert main(["data", "convert", str(old), "--to", str(tmp_path / "new")]) == 0
     last = capsys.readouterr().out.splitlines()[-1]
     assert last.endswith(f"raftkeeper server --storage-data-dir {tmp_path / 'new'}")
 
@@ -86,10 +86,10 @@ def test_snapshot_can_be_restored_elsewhere(
     tmp_path: Path, old: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     """The report names it. So a cluster on Kubernetes can begin with converted data."""
-    assert main(["convert", str(old), "--to", str(tmp_path / "new"), "--json"]) == 0
+    assert main(["data", "convert", str(old), "--to", str(tmp_path / "new"), "--json"]) == 0
     report = json.loads(capsys.readouterr().out)
     other = str(tmp_path / "other")
-    assert main(["restore", report["snapshot"], "--data-dir", other]) == 0
+    assert main(["backup", "restore", report["snapshot"], "--data-dir", other]) == 0
     assert json.loads(capsys.readouterr().out)["znodes"] == report["znodes"]
 
 
@@ -99,7 +99,7 @@ def test_data_of_another_server_are_not_mixed_with_ours(
     """ClickHouse Keeper has folders of the same names as ours, `log` and `snapshots`."""
     folder = tmp_path / "coordination"
     shutil.copytree(old / "version-2", folder / "snapshots")
-    arguments = ["convert", str(folder / "snapshots"), "--to", str(folder)]
+    arguments = ["data", "convert", str(folder / "snapshots"), "--to", str(folder)]
     assert main(arguments) == 1
     assert "is not empty, there is snapshots/" in capsys.readouterr().err
     assert [path.name for path in folder.iterdir()] == ["snapshots"]
@@ -110,27 +110,27 @@ def test_running_server_is_refused(
 ) -> None:
     """What it writes later would be lost. It may be read to try the conversion."""
     with next(old.glob("version-2/log.*")).open("r+b"):
-        assert main(["convert", str(old), "--to", str(tmp_path / "new")]) == 1
+        assert main(["data", "convert", str(old), "--to", str(tmp_path / "new")]) == 1
         assert f"process {os.getpid()} writes to {old}" in capsys.readouterr().err
-        assert main(["convert", str(old), "--dry-run"]) == 0
-    assert main(["convert", str(old), "--to", str(tmp_path / "new")]) == 0
+        assert main(["data", "convert", str(old), "--dry-run"]) == 0
+    assert main(["data", "convert", str(old), "--to", str(tmp_path / "new")]) == 0
 
 
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
-        (["convert", "{old}"], "name the new member's folder with --to"),
-        (["convert", "{old}/none", "--to", "{new}"], "is no folder"),
-        (["convert", "{old}/..", "--to", "{new}"], "holds no data that this program knows"),
-        (["convert", "{old}", "--to", "{used}"], "is not empty, there is hard_state"),
-        (["convert", "{old}", "--to", "{new}", "--address", "zk1"], "must look like host:2888"),
-        (["convert", "{old}", "--to", "{old}"], "needs a folder of its own"),
-        (["convert", "{old}", "--to", "{old}/.."], "is not empty, there is used"),
-        (["convert", "{old}", "--to", "{snapshot}"], "Not a directory"),
-        (["convert", "{old}", "--log-dir", "{old}/..", "--to", "{new}"], "and no log"),
-        (["export", "{used}", "--to", "{old}"], "is not empty"),
-        (["export", "{old}", "--to", "{new}"], "is not a node's data folder"),
-        (["export", "{used}", "--to", "{snapshot}"], "Not a directory"),
+        (["data", "convert", "{old}"], "pass the new data directory with --to"),
+        (["data", "convert", "{old}/none", "--to", "{new}"], "is no folder"),
+        (["data", "convert", "{old}/..", "--to", "{new}"], "holds no data that this program knows"),
+        (["data", "convert", "{old}", "--to", "{used}"], "is not empty, there is hard_state"),
+        (["data", "convert", "{old}", "--to", "{new}", "--address", "zk1"], "expected host:port"),
+        (["data", "convert", "{old}", "--to", "{old}"], "is a source directory"),
+        (["data", "convert", "{old}", "--to", "{old}/.."], "is not empty, there is used"),
+        (["data", "convert", "{old}", "--to", "{snapshot}"], "Not a directory"),
+        (["data", "convert", "{old}", "--log-dir", "{old}/..", "--to", "{new}"], "and no log"),
+        (["data", "export", "{used}", "--to", "{old}"], "is not empty"),
+        (["data", "export", "{old}", "--to", "{new}"], "is not a data directory"),
+        (["data", "export", "{used}", "--to", "{snapshot}"], "Not a directory"),
     ],
 )
 def test_refusal_is_a_sentence(
@@ -142,7 +142,7 @@ def test_refusal_is_a_sentence(
 ) -> None:
     """And an exit code; nothing is written."""
     new, used = tmp_path / "new", tmp_path / "used"
-    assert main(["convert", str(old), "--to", str(used)]) == 0
+    assert main(["data", "convert", str(old), "--to", str(used)]) == 0
     snapshot = next(old.glob("version-2/snapshot.*"))
     names = {"old": old, "new": new, "used": used, "snapshot": snapshot}
     given = [argument.format(**names) for argument in arguments]
@@ -159,8 +159,8 @@ def test_export_reports_the_required_jute_maxbuffer(
     server = Server(zxid=1)
     server.note(*server.create("/big", bytes(size)))
     (tmp_path / "log.1").write_bytes(log(server.transactions))
-    assert main(["convert", str(tmp_path), "--to", str(tmp_path / "new")]) == 0
-    assert main(["export", str(tmp_path / "new"), "--to", str(tmp_path / "back")]) == 0
+    assert main(["data", "convert", str(tmp_path), "--to", str(tmp_path / "new")]) == 0
+    assert main(["data", "export", str(tmp_path / "new"), "--to", str(tmp_path / "back")]) == 0
     advice = capsys.readouterr().out.partition("-Djute.maxbuffer=")[2]
     assert int(advice.split()[0]) > size if size > 1 << 20 else not advice
 

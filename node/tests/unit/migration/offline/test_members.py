@@ -36,7 +36,7 @@ def check_selection(
     members: tuple[Path, Path], capsys: pytest.CaptureFixture[str], position: str
 ) -> None:
     for order in (members, members[::-1]):
-        assert main(["convert", *map(str, order), "--dry-run", "--json"]) == 0
+        assert main(["data", "convert", *map(str, order), "--dry-run", "--json"]) == 0
         report = json.loads(capsys.readouterr().out)
         assert (report["selected"], report["position"]) == (str(members[1]), position)
 
@@ -95,7 +95,7 @@ def test_corrupt_member_is_not_ignored(
     for member in members:
         write_zookeeper(member, 3, 1)
     (members[1] / "log.100000001").write_bytes(b"corrupt" * 9)
-    assert main(["convert", *map(str, members), "--dry-run"]) == 1
+    assert main(["data", "convert", *map(str, members), "--dry-run"]) == 1
     assert f"You can omit {members[1]}" in capsys.readouterr().err
 
 

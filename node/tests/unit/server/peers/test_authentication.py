@@ -96,11 +96,11 @@ def test_members_on_one_machine_make_one_secret(
     assert ensure_user_secret().read_bytes() == before
     assert [path.name for path in file.parent.iterdir()] == [file.name]
     monkeypatch.setenv("HOME", str(tmp_path / "nowhere"))
-    with pytest.raises(NodeError, match="make-secret"):
+    with pytest.raises(NodeError, match="secret create"):
         ensure_user_secret()
     monkeypatch.delenv("HOME")
     monkeypatch.setattr("os.getuid", lambda: 54_321)  # of a container, and in no /etc/passwd
-    with pytest.raises(NodeError, match="make-secret"):
+    with pytest.raises(NodeError, match="secret create"):
         ensure_user_secret()
 
 

@@ -30,7 +30,7 @@ def begun() -> Engine:
 
 
 def restore(files: FaultyFiles) -> None:
-    """As `raftkeeper restore` does it."""
+    """As `raftkeeper backup restore` does it."""
     directory = DataDirectory.open(ROOT, OPTIONS, files=files, random_bytes=bytes, restoring=True)
     assert directory.identity is None
     aside = begin_successor(directory, begun(), IDENTITY, MEMBERSHIP, TERM)
