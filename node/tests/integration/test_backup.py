@@ -213,7 +213,7 @@ def test_a_part_is_kept_and_comes_back_into_the_running_ensemble(
     client.delete("/app/member")
     client.delete("/app", recursive=True)
     restored, _ = run(*into, RAFTKEEPER_AUTH=":".join(AUTH))
-    assert (restored["created"], restored["ephemerals_left_out"]) == (6, 1)
+    assert (restored["created"], restored["ephemerals_skipped"]) == (6, 1)
     assert below_app(read_tree(client)) == below_app(before)
     assert client.create("/app/queue/item-", sequence=True) == "/app/queue/item-0000001203"
     client.create("/app/new")

@@ -104,9 +104,9 @@ def test_whole_folder_is_told(folder: Path) -> None:
     assert found["term"] == found["last_term"] >= 1
     assert found["config"]["voters"] == [1]
     (snapshot,) = found["snapshots"]
-    assert snapshot["whole"]
+    assert snapshot["valid"]
     assert snapshot["index"] < found["last_index"] == found["log"]["last_index"]
-    assert found["damage"] == []
+    assert found["errors"] == []
     result = inspect_folder(folder)
     assert result.returncode == 0
     assert found["identity"]["cluster_id"] in result.stdout
@@ -183,7 +183,7 @@ def test_torn_tail_is_no_damage_and_is_told(folder: Path) -> None:
     segment, block = last_block(folder)
     flip(segment, block + 40)
     found = report(folder)
-    assert found["damage"] == []
+    assert found["errors"] == []
     assert found["last_index"] < whole["last_index"]
     assert any(segment.name in repair for repair in found["repairs"])
 
@@ -193,7 +193,7 @@ def test_damage_is_told_with_its_place_and_the_way_out(folder: Path) -> None:
     segment, block = last_block(folder)
     whole = report(folder)
     flip(segment, SECTOR_BYTES + 40)
-    assert report(folder)["damage"] == []
+    assert report(folder)["errors"] == []
     assert report(folder)["last_index"] == whole["last_index"]
     flip(segment, SECTOR_BYTES + 40)
     next((folder / "snapshots").glob("*.snap")).unlink()
@@ -212,8 +212,8 @@ def test_damaged_snapshot_is_told_and_the_log_is_shown(folder: Path) -> None:
     (snapshot,) = (folder / "snapshots").glob("*.snap")
     flip(snapshot, snapshot.stat().st_size // 2)
     found = report(folder)
-    assert [one["whole"] for one in found["snapshots"]] == [False]
-    assert "checksum" in found["snapshots"][0]["damage"]
+    assert [one["valid"] for one in found["snapshots"]] == [False]
+    assert "checksum" in found["snapshots"][0]["error"]
     assert "create /after" in inspect_folder(folder, "--log").stdout
     missing = inspect_folder(folder, "--snapshot", "newest")
     assert "there are: none" in missing.stderr
@@ -225,8 +225,8 @@ def test_damaged_identity_and_hard_state_are_told(folder: Path) -> None:
     assert report(folder)["term"] >= 1
     flip(folder / "hard_state", 4096 + 10)
     found = report(folder)
-    assert found["damage"]
-    assert "term and vote are corrupt" in found["damage"][0]
+    assert found["errors"]
+    assert "term and vote are corrupt" in found["errors"][0]
     assert found["log"]["last_index"] > 0
     flip(folder / "identity", 10)
     result = inspect_folder(folder)

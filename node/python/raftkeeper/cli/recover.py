@@ -32,7 +32,7 @@ UNACKNOWLEDGED = (
 commands = Commands(errors=(RecoveryRejected, NodeError), usage_errors=(ConfigError,))
 
 
-@commands.add("data recover", "--config node.toml --epoch 1 --acknowledge-data-loss")
+@commands.add("data recover", "--epoch 1 --acknowledge-data-loss")
 def recover(
     *,
     epoch: Annotated[

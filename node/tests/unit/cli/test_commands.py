@@ -1,4 +1,4 @@
-"""Claims about the `raftkeeper` command."""
+"""Tests for the `server`, `config`, `secret` and `version` commands, and for startup behavior."""
 
 import subprocess
 import sys
@@ -8,39 +8,35 @@ from pathlib import Path
 import pytest
 
 from raftkeeper.__main__ import SERVES
-from raftkeeper.cli.main import main, parse_flags
+from raftkeeper.cli.main import main
+from raftkeeper.cli.server import parse_flags
 from raftkeeper.cli.settings_help import build_help, build_reference
-from raftkeeper.cli.status import readable
 from raftkeeper.server.peers.authentication import parse_secrets
 from raftkeeper.server.settings.config import section_models
 from raftkeeper.server.settings.sources import ConfigError, settings_by_flag
 
 
-def test_flags_take_their_value_either_way() -> None:
-    """`--flag value` and `--flag=value`."""
+def test_flag_value_follows_space_or_equals_sign() -> None:
     file, flags = parse_flags(["--config", "a.toml", "--client-port=1", "--log-level", "debug"])
     assert (file, flags) == (Path("a.toml"), {"--client-port": "1", "--log-level": "debug"})
 
 
-def test_flag_without_a_value_is_told() -> None:
-    """It is not taken for the next one's."""
+def test_flag_without_value_is_rejected() -> None:
     with pytest.raises(ConfigError, match="flag --client-port needs a value"):
         parse_flags(["--client-port"])
 
 
-def test_help_of_server_names_every_setting_with_its_range() -> None:
-    """From the schema, like the reference."""
+def test_server_help_shows_variable_default_and_range() -> None:
     text = build_help()
     assert "--client-port VALUE   (RAFTKEEPER__CLIENT__PORT)" in text
     assert "Default: 2181. Allowed: 1 to 65535." in text
 
 
-def test_help_of_server_stands_in_groups() -> None:
-    """A hundred settings in a row are a wall; each section has its heading, and says what it is about."""
+def test_server_help_is_grouped_by_section() -> None:
     lines = build_help().splitlines()
-    headings = [line for line in lines if line and not line.startswith((" ", "Usage", "Runs"))]
+    headings = [line for line in lines if line and not line.startswith((" ", "Usage", "Examples"))]
     assert [heading.partition(":")[0] for heading in headings] == ["General", *section_models()]
-    assert "session: What a client may ask for as its session's timeout." in headings
+    assert f"session: {section_models()['session'].__doc__}" in headings
     for heading in headings:
         assert lines[lines.index(heading) - 1] == "", heading
     assert max(map(len, lines)) <= 100
@@ -50,48 +46,37 @@ def test_help_of_server_stands_in_groups() -> None:
     assert all(flag.startswith("--client-") for flag in flags)
 
 
-def test_check_config_tells_problems_and_exits_2(
+def test_config_check_reports_problems_and_exits_2(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """One line per problem, on standard error."""
     file = tmp_path / "node.toml"
     file.write_text("[client]\nprot = 1\n")
     assert main(["config", "check", str(file)]) == 2
     assert "unknown key client.prot; did you mean client.port?" in capsys.readouterr().err
 
 
-def test_check_config_says_when_a_file_is_correct(
+def test_config_check_accepts_valid_file(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """And exits 0."""
     file = tmp_path / "node.toml"
     file.write_text("[client]\nport = 2182\n")
     assert main(["config", "check", str(file)]) == 0
-    assert "correct" in capsys.readouterr().out
+    assert ": valid" in capsys.readouterr().out
 
 
-def test_wrong_configuration_starts_nothing_and_exits_2(
+def test_unknown_server_flag_suggests_closest_match(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
-    """No traceback, the nearest flag."""
     assert main(["server", "--client-prt", "1"]) == 2
     assert "did you mean --client-port?" in capsys.readouterr().err
 
 
-def test_version_is_that_of_the_package(capsys: pytest.CaptureFixture[str]) -> None:
-    """The one in node/Cargo.toml, as it was installed."""
+def test_version_matches_package_metadata(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["--version"]) == 0
     assert capsys.readouterr().out.strip() == metadata.version("raftkeeper")
 
 
-def test_status_of_nobody_is_one_line_and_exits_1(capsys: pytest.CaptureFixture[str]) -> None:
-    """Where a node is not, it is said."""
-    assert main(["status", "127.0.0.1:1"]) == 1
-    assert "cannot ask 127.0.0.1:1" in capsys.readouterr().err
-
-
-def test_server_process_loads_no_library_of_the_other_commands() -> None:
-    """Its memory counts: what checks the configuration and prints tables stays out."""
+def test_server_process_does_not_import_cli_libraries() -> None:
     code = (
         "import sys, raftkeeper.cli.serve, raftkeeper.admin.http_api\n"
         "import raftkeeper.admin.admin_server, raftkeeper.admin.reconfig_command\n"
@@ -121,9 +106,8 @@ sys.exit(main())
     ("module", "verb"),
     [("pydantic", "server"), ("typer", "version"), ("raftkeeper.server.app", SERVES)],
 )
-def test_ctrl_c_ends_quietly_while_libraries_load(module: str, verb: str) -> None:
-    """That takes most of a second, and a traceback would look like a fault."""
-    command = [sys.executable, "-c", INTERRUPTED, module, verb]
+def test_ctrl_c_during_imports_exits_without_traceback(module: str, argument: str) -> None:
+    command = [sys.executable, "-c", INTERRUPTED, module, argument]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     assert (done.returncode, done.stdout, done.stderr) == (130, "", "")
 
@@ -131,63 +115,53 @@ def test_ctrl_c_ends_quietly_while_libraries_load(module: str, verb: str) -> Non
 @pytest.mark.parametrize(
     "command",
     [
-        ["status", "127.0.0.1:1", "--json"],
-        ["inspect", "/none", "--json"],
-        ["convert", "/none", "--dry-run", "--json"],
-        ["export", "/none", "--to", "/none", "--json"],
-        ["migrate", "nobody", "nobody", "--json"],
-        ["client", "--server", "127.0.0.1:1", "--timeout", "0.1", "stat", "/", "--json"],
-        ["admin", "--endpoints", "127.0.0.1:1", "members", "--json"],
+        ["status", "--server", "127.0.0.1:1", "--json"],
+        ["data", "inspect", "/none", "--json"],
+        ["data", "convert", "/none", "--dry-run", "--json"],
+        ["data", "export", "/none", "--to", "/none", "--json"],
+        ["migrate", "invalid", "invalid", "--json"],
+        ["stat", "/", "--server", "127.0.0.1:1", "--timeout", "0.1", "--json"],
+        ["member", "list", "--endpoints", "127.0.0.1:1", "--timeout", "0.1", "--json"],
+        ["backup", "list", "ftp://host", "--json"],
+        ["config", "translate", "/none", "--json"],
     ],
-    ids=lambda command: command[0],
+    ids=lambda command: " ".join(command[:2]),
 )
-def test_refusal_is_a_sentence_with_json_too(
+def test_errors_go_to_stderr_even_with_json(
     command: list[str], capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """A script finds the JSON of a result on standard output, or nothing."""
     assert main(command) != 0
-    said = capsys.readouterr()
-    assert said.out == ""
-    assert said.err.startswith("raftkeeper: ")
+    output = capsys.readouterr()
+    assert output.out == ""
+    assert output.err.startswith("raftkeeper: ")
 
 
-def test_status_shows_figures_for_people() -> None:
-    """Times and sizes with their units; what is no number stays."""
-    assert readable("uptime", "93784000") == "1 day, 2:03:04"
-    assert readable("resident_memory_bytes", "52428800") == "50.0 MiB"
-    assert readable("packets_sent", "1234567") == "1,234,567"
-    assert readable("avg_latency", "0.5") == "0.5"
-
-
-def test_a_flag_without_its_dashes_is_recognised(capsys: pytest.CaptureFixture[str]) -> None:
-    """`client-port 2182` is close enough to say what was meant."""
+def test_flag_without_dashes_gets_suggestion(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["server", "client-port", "2182"]) == 2
     assert "did you mean --client-port?" in capsys.readouterr().err
 
 
-def test_a_secret_is_made_once_for_its_owner_alone(
+def test_secret_is_owner_only_and_never_overwritten(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """One that is there may be in use, and must not be replaced by a second call."""
     file = tmp_path / "secret"
     assert main(["secret", "create", str(file)]) == 0
-    made = file.read_bytes()
-    assert len(parse_secrets(made)) == 1
+    secret = file.read_bytes()
+    assert len(parse_secrets(secret)) == 1
     assert file.stat().st_mode & 0o777 == 0o600
     assert main(["secret", "create", str(file)]) == 1
-    assert file.read_bytes() == made
+    assert file.read_bytes() == secret
     assert "File exists" in capsys.readouterr().err
 
 
 PAGE = Path(__file__).parents[4] / "docs" / "reference" / "configuration.md"
 
 
-def test_page_is_what_the_schema_says() -> None:
-    """`raftkeeper config reference > docs/reference/configuration.md` when this fails."""
+def test_configuration_reference_is_up_to_date() -> None:
+    """Regenerate it with `raftkeeper config reference > docs/reference/configuration.md`."""
     assert PAGE.read_text() == build_reference()
 
 
-def test_every_setting_is_on_the_page() -> None:
-    """By its flag."""
+def test_configuration_reference_lists_every_setting() -> None:
     page = build_reference()
     assert [flag for flag in settings_by_flag() if f"`{flag}`" not in page] == []

@@ -1,4 +1,4 @@
-"""Claims about `raftkeeper admin`, against the real API with an ensemble of stand-ins behind it."""
+"""Tests for the `member`, `leader` and `snapshot` commands, against the real admin API and a fake ensemble."""
 
 import asyncio
 import json
@@ -22,7 +22,7 @@ Client = TestClient[Any, Any]
 
 @pytest.fixture
 def node(tmp_path: Path) -> AdminNode:
-    """The leader of three."""
+    """The leader of a three-member ensemble."""
     node = AdminNode(tmp_path, FakeEnsemble())
     node.open()
     return node
@@ -33,20 +33,17 @@ def endpoint(client: Client) -> str:
 
 
 def json_of(result: Result) -> Any:
-    """The JSON it printed. Log lines of the node in this process may stand before it."""
+    """Parse the command's JSON, skipping any log lines from the in-process node."""
     return json.loads(result.output[result.output.index("{\n") :])
 
 
 async def run(endpoints: str, node: AdminNode, *arguments: str, timeout: str = "2") -> Result:
-    """The command, in a thread, as the API is on this loop."""
+    """Run a command in a thread, because the admin API runs on this event loop."""
     options = ["--endpoints", endpoints, "--token-file", str(node.token_file), "--timeout", timeout]
-    return await asyncio.to_thread(
-        CliRunner().invoke, app, [*arguments, *options]
-    )
+    return await asyncio.to_thread(CliRunner().invoke, app, [*arguments, *options])
 
 
-async def test_status_shows_every_endpoint_and_those_that_are_down(node: AdminNode) -> None:
-    """One answer is enough for success."""
+async def test_status_lists_reachable_and_unreachable_endpoints(node: AdminNode) -> None:
     async with serving(node) as client:
         address = endpoint(client)
         result = await run(f"{address},127.0.0.1:1", node, "member", "status")
@@ -73,51 +70,43 @@ async def test_status_shows_the_memory_warning(node: AdminNode) -> None:
         assert f"{endpoint(client)}: memory warning: the state exceeds" in output
 
 
-async def test_endpoint_may_have_its_scheme(node: AdminNode) -> None:
-    """As it stands in other tools' configuration; another scheme is refused."""
+async def test_endpoint_accepts_only_http_schemes(node: AdminNode) -> None:
     async with serving(node) as client:
         result = await run(f"http://{endpoint(client)}", node, "member", "status", "--json")
         assert json_of(result)[f"http://{endpoint(client)}"]["role"] == "leader"
-        refused = await run(f"ftp://{endpoint(client)}", node, "member", "status")
-    assert refused.exit_code == 1
-    assert "is not host:port" in refused.output
+        rejected = await run(f"ftp://{endpoint(client)}", node, "member", "status")
+    assert rejected.exit_code == 1
+    assert "is not host:port" in rejected.output
 
 
 @pytest.mark.parametrize(
-    "verb", [["status"], ["members"], ["snapshot"], ["promote", "3"], ["drain"]]
+    "command", ["member status", "member list", "member drain", "snapshot create"]
 )
-async def test_json_may_be_asked_for_before_or_behind_the_verb(
-    node: AdminNode, verb: list[str]
-) -> None:
-    """Behind it is where everybody types it first."""
+async def test_output_is_json_only_on_request(node: AdminNode, command: str) -> None:
     async with serving(node) as client:
-        before = await run(endpoint(client), node, "--json", *verb)
-        behind = await run(endpoint(client), node, *verb, "--json")
-        neither = await run(endpoint(client), node, *verb)
-    assert before.exit_code == behind.exit_code, behind.output
-    assert json_of(before).keys() == json_of(behind).keys()
-    assert "{\n" not in neither.output
+        as_json = await run(endpoint(client), node, *command.split(), "--json")
+        as_text = await run(endpoint(client), node, *command.split())
+    assert (as_json.exit_code, as_text.exit_code) == (0, 0), as_json.output
+    assert json_of(as_json)
+    assert "{\n" not in as_text.output
 
 
-def test_every_verb_takes_json_behind_it() -> None:
-    """Also those of tomorrow."""
-    verbs = get_command(admin_app).commands.values()  # type: ignore[attr-defined]
-    lacking = [
-        verb.name
-        for verb in verbs
-        if not any("--json" in parameter.opts for parameter in verb.params)
-    ]
-    assert lacking == []
+async def test_connection_options_come_from_environment(node: AdminNode) -> None:
+    async with serving(node) as client:
+        variables = {
+            "RAFTKEEPER_ADMIN_ENDPOINTS": endpoint(client),
+            "RAFTKEEPER_ADMIN_TOKEN_FILE": str(node.token_file),
+        }
+        result = await asyncio.to_thread(CliRunner().invoke, app, ["member", "list"], env=variables)
+    assert result.exit_code == 0, result.output
 
 
-async def test_status_of_nobody_is_a_failure(node: AdminNode) -> None:
-    """For scripts."""
+async def test_status_fails_if_no_endpoint_responds(node: AdminNode) -> None:
     result = await run("127.0.0.1:1", node, "member", "status")
     assert result.exit_code == 1
 
 
-async def test_members_show_who_is_silent_and_behind(node: AdminNode) -> None:
-    """As the leader sees it."""
+async def test_member_list_shows_unreachable_and_lagging_members(node: AdminNode) -> None:
     node.ensemble.silent, node.ensemble.lagging = {2}, {3}
     node.ensemble.ineligible = {3: "it is being drained"}
     async with serving(node) as client:
@@ -133,10 +122,7 @@ async def test_members_show_who_is_silent_and_behind(node: AdminNode) -> None:
     assert "member 3 is not eligible to lead: it is being drained" in result.output
 
 
-async def test_change_goes_to_the_leader_among_the_endpoints(
-    node: AdminNode, tmp_path: Path
-) -> None:
-    """Whichever is named first."""
+async def test_change_is_sent_to_leader(node: AdminNode, tmp_path: Path) -> None:
     (tmp_path / "follower").mkdir()
     follower = AdminNode(tmp_path / "follower", FakeEnsemble(own=2, leader=1))
     follower.open()
@@ -150,7 +136,6 @@ async def test_change_goes_to_the_leader_among_the_endpoints(
 
 
 async def test_members_are_added_promoted_and_replaced(node: AdminNode) -> None:
-    """The whole way of a new disk."""
     async with serving(node) as client:
         for arguments in (
             ("member", "add", "10.0.0.7:2888", "--zone", "b"),
@@ -169,8 +154,7 @@ async def test_members_are_added_promoted_and_replaced(node: AdminNode) -> None:
     assert node.ensemble.transfers == [3]
 
 
-async def test_refusal_is_told_with_its_code_and_hint(node: AdminNode) -> None:
-    """And nothing is done."""
+async def test_rejection_is_reported_with_code_and_hint(node: AdminNode) -> None:
     async with serving(node) as client:
         stale = await run(endpoint(client), node, "member", "remove", "3", "--config-index", "9")
         node.ensemble.silent = {2}
@@ -183,8 +167,7 @@ async def test_refusal_is_told_with_its_code_and_hint(node: AdminNode) -> None:
     assert node.ensemble.done == [Remove(3)]
 
 
-async def test_wrong_token_is_told_at_once(node: AdminNode) -> None:
-    """It does not wait for a leader it may not see."""
+async def test_wrong_token_fails_without_waiting_for_leader(node: AdminNode) -> None:
     async with serving(node) as client:
         node.token_file.with_name("other").write_text("not the right token\n")
         node.token_file = node.token_file.with_name("other")
@@ -193,44 +176,44 @@ async def test_wrong_token_is_told_at_once(node: AdminNode) -> None:
     assert "UNAUTHENTICATED" in result.stderr
 
 
-async def test_missing_leader_is_told(node: AdminNode) -> None:
-    """Also when the leader is known and not among the endpoints."""
+async def test_missing_or_unlisted_leader_is_reported(node: AdminNode) -> None:
     async with serving(node) as client:
         node.ensemble.leader = 0
-        nobody = await run(endpoint(client), node, "member", "list", timeout="0.2")
+        no_leader = await run(endpoint(client), node, "member", "list", timeout="0.2")
         node.ensemble.leader = 3
         other = await run(endpoint(client), node, "member", "list", timeout="0.2")
-    assert "NO_LEADER" in nobody.stderr
+    assert "NO_LEADER" in no_leader.stderr
     assert "the leader is member 3" in other.stderr
 
 
-async def test_download_has_its_name_only_when_it_is_whole(node: AdminNode, tmp_path: Path) -> None:
-    """One that does not exist leaves what is there."""
+async def test_failed_download_keeps_existing_file(node: AdminNode, tmp_path: Path) -> None:
     target = tmp_path / "backup.snap"
     async with serving(node) as client:
         result = await run(endpoint(client), node, "snapshot", "download", str(target), "--json")
         assert result.exit_code == 0, result.output
         assert json_of(result)["id"] == "42-3"
         assert target.read_bytes() == node.snapshotter.content
-        missing = await run(endpoint(client), node, "snapshot", "download", "--id", "1-1", str(target))
+        missing = await run(
+            endpoint(client), node, "snapshot", "download", "--id", "1-1", str(target)
+        )
         assert "NOT_FOUND" in missing.stderr
     assert [path.name for path in tmp_path.glob("backup*")] == ["backup.snap"]
 
 
-async def test_damaged_download_leaves_nothing(
+async def test_corrupt_download_leaves_no_file(
     node: AdminNode, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """What arrived is not what was sent."""
     monkeypatch.setattr(OpenSnapshot, "digest", lambda _self: "0" * 64)
     async with serving(node) as client:
-        result = await run(endpoint(client), node, "snapshot", "download", str(tmp_path / "backup.snap"))
+        result = await run(
+            endpoint(client), node, "snapshot", "download", str(tmp_path / "backup.snap")
+        )
     assert result.exit_code == 1
     assert "is corrupt" in result.stderr
     assert list(tmp_path.glob("backup*")) == []
 
 
-async def test_drain_and_its_undoing(node: AdminNode) -> None:
-    """At the first endpoint."""
+async def test_drain_and_undrain(node: AdminNode) -> None:
     async with serving(node) as client:
         await run(endpoint(client), node, "member", "drain", "--no-leadership")
         assert (node.ensemble.draining, node.ensemble.leader) == (True, 1)

@@ -1,0 +1,149 @@
+"""Conventions that every command must follow, checked by walking the command tree."""
+
+import json
+import os
+import pty
+import re
+import shlex
+import subprocess
+import sys
+from pathlib import Path
+from typing import Any
+
+import pytest
+from typer.testing import CliRunner
+
+from raftkeeper.cli.app import ENTRIES, app, find_commands, load_command
+from raftkeeper.cli.output import progress_bar
+from raftkeeper.cli.reference import build_reference
+from raftkeeper.server.settings.sources import load_config
+
+ROOT = Path(__file__).parents[4]
+COMMANDS = {name: command for top in ENTRIES for name, command in find_commands(top).items()}
+
+# `server` has its own parser, which test_commands.py covers.
+TYPER_COMMANDS = [name for name in COMMANDS if name != "server"]
+WITHOUT_JSON = {"server", "secret create", "delete", "completion", "version"}
+CONNECTION_FLAGS = {
+    *("--server", "--auth", "--endpoints", "--token-file"),
+    *("--ca", "--certificate", "--key"),
+}
+
+
+def click_command(name: str) -> Any:
+    top, _, verb = name.partition(" ")
+    return load_command(top).commands[verb] if verb else load_command(top)
+
+
+def help_text(name: str) -> str:
+    result = CliRunner().invoke(
+        app, [*name.split(), "--help"], prog_name="raftkeeper", terminal_width=78
+    )
+    assert result.exit_code == 0, result.output
+    return result.output
+
+
+def run_python(code: str, **options: Any) -> str:
+    command = [sys.executable, "-c", code]
+    return subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True, **options).stdout
+
+
+@pytest.mark.parametrize("name", sorted({"", *ENTRIES, *COMMANDS} - {"server"}))
+def test_help_fits_80_columns_without_truncation(name: str) -> None:
+    text = help_text(name)
+    assert [line for line in text.splitlines() if len(line) > 80] == []
+    assert not re.search(r"[a-z]\.\.\.$", text, re.MULTILINE)
+
+
+@pytest.mark.parametrize("name", TYPER_COMMANDS)
+def test_examples_are_shown_and_valid(name: str) -> None:
+    examples = COMMANDS[name].examples
+    assert examples
+    for example in examples:
+        assert example in help_text(name)
+        arguments = shlex.split(re.split(" [<>] ", example)[0])[1 + len(name.split()) :]
+        click_command(name).make_context(name, arguments)
+
+
+@pytest.mark.parametrize("name", TYPER_COMMANDS)
+def test_every_parameter_has_help(name: str) -> None:
+    assert [item.name for item in click_command(name).params if not item.help] == []
+
+
+def test_top_level_summaries_match_command_help() -> None:
+    for name in ENTRIES.keys() & COMMANDS.keys():
+        assert click_command(name).help.splitlines()[0] == ENTRIES[name].summary
+
+
+def test_every_command_with_a_result_accepts_json() -> None:
+    without_json = {
+        name
+        for name in COMMANDS
+        if not any("--json" in item.opts for item in click_command(name).params)
+    }
+    assert without_json == WITHOUT_JSON
+
+
+def test_groups_have_no_options_of_their_own() -> None:
+    assert [name for name in ENTRIES.keys() - COMMANDS.keys() if load_command(name).params] == []
+
+
+def test_connection_flags_have_variables_that_the_server_ignores() -> None:
+    parameters = [item for name in COMMANDS for item in click_command(name).params]
+    variables = {item.envvar for item in parameters if item.opts[0] in CONNECTION_FLAGS}
+    assert None not in variables
+    assert load_config(None, dict.fromkeys(variables, "x"), {}) == load_config(None, {}, {})
+
+
+@pytest.mark.parametrize("command", ["--help", "get --help", "status --help", "member list --help"])
+def test_everyday_commands_do_not_import_slow_modules(command: str) -> None:
+    output = run_python(
+        "import json, sys\n"
+        "from raftkeeper.cli.main import main\n"
+        f"main({command.split()})\n"
+        "print(json.dumps(list(sys.modules)))"
+    )
+    slow = {"pydantic", "rich", "aiohttp", "structlog", "obstore", "raftkeeper._engine"}
+    assert slow.intersection(json.loads(output.splitlines()[-1])) == set()
+
+
+@pytest.mark.parametrize(
+    ("typed", "expected"), [("mem", "member"), ("backup pr", "prune"), ("get / --se", "--server")]
+)
+def test_bash_completion_script_completes(tmp_path: Path, typed: str, expected: str) -> None:
+    program = tmp_path / "raftkeeper"
+    program.write_text(f'#!/bin/sh\nexec {sys.executable} -m raftkeeper "$@"\n')
+    program.chmod(0o755)
+    script = (
+        f'eval "$({program} completion bash)"; COMP_WORDS=(raftkeeper {typed}); '
+        f"COMP_CWORD={len(typed.split())}; _raftkeeper_completion {program}; echo $COMPREPLY"
+    )
+    result = subprocess.run(["bash", "-c", script], capture_output=True, text=True, check=True)
+    assert result.stdout.strip() == expected
+
+
+def test_progress_bar_is_silent_without_terminal(capsys: pytest.CaptureFixture[str]) -> None:
+    with progress_bar() as progress:
+        progress("Uploading", 1, 2)
+    assert capsys.readouterr() == ("", "")
+
+
+def test_progress_bar_is_drawn_on_terminal() -> None:
+    code = (
+        "from raftkeeper.cli.output import progress_bar\n"
+        "with progress_bar() as progress:\n"
+        "    progress('Verifying', 0, 0)\n"
+        "    progress('Uploading', 1, 2)"
+    )
+    controller, terminal = pty.openpty()
+    try:
+        assert run_python(code, stderr=terminal, env={**os.environ, "TERM": "xterm"}) == ""
+        assert re.search(rb"Uploading.*50%", os.read(controller, 65536))
+    finally:
+        os.close(controller)
+        os.close(terminal)
+
+
+def test_command_reference_is_up_to_date() -> None:
+    """Regenerate it with `python -m raftkeeper.cli.reference > docs/reference/cli.md`."""
+    assert (ROOT / "docs" / "reference" / "cli.md").read_text() == build_reference()

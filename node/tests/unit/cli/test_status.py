@@ -1,0 +1,96 @@
+"""Tests for the `status` command, with canned responses to the four-letter commands."""
+
+import json
+
+import pytest
+
+from raftkeeper.cli.main import main
+from raftkeeper.cli.status import format_metric
+from raftkeeper.client import health
+
+Servers = dict[str, dict[str, object]]
+
+
+@pytest.fixture
+def servers(monkeypatch: pytest.MonkeyPatch) -> Servers:
+    """The metrics of a healthy three-member ensemble, by client address."""
+    servers: Servers = {
+        "zk-1:2181": {"server_state": "follower"},
+        "zk-2:2181": {"server_state": "leader", "quorum_size": 3, "synced_followers": 2},
+        "zk-3:2181": {"server_state": "follower"},
+    }
+    members = "".join(f"server.{n}=zk-{n}:2888:3888:participant;zk-{n}:2181\n" for n in (1, 2, 3))
+
+    def send_command(address: str, command: str, _timeout_s: float) -> str:
+        if address not in servers:
+            raise health.ProbeError(f"cannot reach {address}")
+        if command == "conf":
+            return f"serverId={address[3]}\nmembership: \n{members}version=1"
+        return "".join(f"zk_{name}\t{value}\n" for name, value in servers[address].items())
+
+    monkeypatch.setattr(health, "send_command", send_command)
+    return servers
+
+
+def status(capsys: pytest.CaptureFixture[str], *flags: str, exit_code: int = 0) -> list[str]:
+    assert main(["status", "--server", "zk-1:2181", *flags]) == exit_code
+    return capsys.readouterr().out.splitlines()
+
+
+@pytest.mark.usefixtures("servers")
+def test_verdict_is_followed_by_discovered_members(capsys: pytest.CaptureFixture[str]) -> None:
+    verdict, _, _, *rows = status(capsys)
+    assert verdict == "Healthy: 3 of 3 voters in sync"
+    roles = [row.split()[:2] for row in rows]
+    assert roles == [["1", "follower"], ["2", "leader"], ["3", "follower"]]
+
+
+def test_lost_follower_is_degraded(servers: Servers, capsys: pytest.CaptureFixture[str]) -> None:
+    del servers["zk-3:2181"]
+    servers["zk-2:2181"]["synced_followers"] = 1
+    lines = status(capsys)
+    assert (lines[0], lines[-1]) == ("Degraded: 2 of 3 voters in sync", "cannot reach zk-3:2181")
+
+
+def test_member_unreachable_only_from_this_host_is_healthy(
+    servers: Servers, capsys: pytest.CaptureFixture[str]
+) -> None:
+    del servers["zk-3:2181"]
+    assert status(capsys)[0].startswith("Healthy")
+
+
+def test_unreachable_leader_is_degraded(
+    servers: Servers, capsys: pytest.CaptureFixture[str]
+) -> None:
+    del servers["zk-2:2181"]
+    assert status(capsys)[0] == "Degraded: 1 of 3 servers unreachable"
+
+
+@pytest.mark.parametrize("metric", ["memory_alarm", "writes_rejected"])
+def test_rejected_writes_are_degraded(
+    servers: Servers, capsys: pytest.CaptureFixture[str], metric: str
+) -> None:
+    servers["zk-3:2181"][metric] = 1
+    lines = status(capsys, "--verbose")
+    assert lines[0].startswith("Degraded")
+    assert lines[-1].split() == [metric, "-", "-", "1"]
+
+
+def test_lost_quorum_is_unavailable(servers: Servers, capsys: pytest.CaptureFixture[str]) -> None:
+    servers.clear()
+    servers["zk-1:2181"] = {"server_state": "looking"}
+    report = json.loads("".join(status(capsys, "--json", exit_code=1)))
+    assert report["health"] == "unavailable"
+    assert [member["role"] for member in report["members"]] == ["looking", *["unreachable"] * 2]
+
+
+def test_unreachable_server_exits_1(capsys: pytest.CaptureFixture[str]) -> None:
+    assert main(["status", "--server", "127.0.0.1:1"]) == 1
+    assert "cannot reach 127.0.0.1:1" in capsys.readouterr().err
+
+
+def test_metrics_are_formatted_with_units() -> None:
+    assert format_metric("uptime", "93784000") == "1 day, 2:03:04"
+    assert format_metric("resident_memory_bytes", "52428800") == "50.0 MiB"
+    assert format_metric("packets_sent", "1234567") == "1,234,567"
+    assert format_metric("avg_latency", "0.5") == "0.5"
