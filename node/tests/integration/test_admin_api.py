@@ -320,7 +320,7 @@ def test_snapshot_of_any_member_is_downloaded_and_inspected(
     report = json.loads(inspect(directory, "--json").stdout)
     assert report["identity"]["member_id"] == follower
     assert sorted(report["config"]["voters"]) == [1, 2, 3]
-    assert not report["corruption"]
+    assert not report["errors"]
 
 
 def test_command_line_shows_the_ensemble(ensemble: AdminEnsemble) -> None:

@@ -220,7 +220,9 @@ def test_a_part_is_kept_and_comes_back_into_the_running_ensemble(
     restored, _ = run(*into, "--replace", RAFTKEEPER_AUTH=":".join(AUTH))
     assert without_stats(read_tree(client)) == without_stats(before)
     assert client.create("/app/queue/item-", sequence=True) == "/app/queue/item-0000001204"
-    _, refused = run("backup", "restore", tmp_path / "parts", "--data-dir", tmp_path / "whole", code=1)
+    _, refused = run(
+        "backup", "restore", tmp_path / "parts", "--data-dir", tmp_path / "whole", code=1
+    )
     assert "there is no backup" in refused, "a part is not taken for the newest whole one"
     run("backup", "restore", made["location"], "--data-dir", tmp_path / "alone" / "data")
     with Node(tmp_path / "alone") as alone:

@@ -69,7 +69,10 @@ def test_a_refusal_is_one_line(node: Node) -> None:
     """The server's reason, and exit code 1."""
     assert refused(node, "get", "/missing") == "raftkeeper: /missing: znode does not exist\n"
     client(node, "create", "/guarded", "x")
-    assert refused(node, "set", "--version", "7", "/guarded", "y") == "raftkeeper: /guarded: znode version does not match --version\n"
+    assert (
+        refused(node, "set", "--version", "7", "/guarded", "y")
+        == "raftkeeper: /guarded: znode version does not match --version\n"
+    )
     client(node, "delete", "/guarded")
 
 

@@ -212,7 +212,10 @@ def test_running_node_takes_converted_data_in(tmp_path: Path) -> None:
         with closing(KazooClient(address, timeout=30)) as client:
             client.start(timeout=DEADLINE_S)
             client.create("/own")
-            assert main(["backup", "restore", str(snapshot), "--into", address, "--path", "/queue"]) == 0
+            assert (
+                main(["backup", "restore", str(snapshot), "--into", address, "--path", "/queue"])
+                == 0
+            )
             assert client.exists("/own")
             assert client.get("/queue/item-0000000042")[0] == b"new"
             assert client.create("/queue/item-", sequence=True) == "/queue/item-0000000043"

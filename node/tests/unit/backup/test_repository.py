@@ -189,7 +189,12 @@ def test_subtree_backup_is_suggested_but_not_selected(tmp_path: Path, file: Path
 
 
 def test_restore_rejects_invalid_peer_address(tmp_path: Path) -> None:
-    assert main(["backup", "restore", str(tmp_path), "--data-dir", f"{tmp_path}/new", "--address", "a"]) == 2
+    assert (
+        main(
+            ["backup", "restore", str(tmp_path), "--data-dir", f"{tmp_path}/new", "--address", "a"]
+        )
+        == 2
+    )
 
 
 def test_copy_error_names_the_destination(tmp_path: Path, file: Path) -> None:
@@ -201,7 +206,9 @@ def test_copy_error_names_the_destination(tmp_path: Path, file: Path) -> None:
 
 def test_restore_does_not_touch_non_empty_directory(tmp_path: Path) -> None:
     (tmp_path / "letters").write_text("dear")
-    assert main(["backup", "restore", str(tmp_path / "none.snap"), "--data-dir", str(tmp_path)]) == 1
+    assert (
+        main(["backup", "restore", str(tmp_path / "none.snap"), "--data-dir", str(tmp_path)]) == 1
+    )
     with pytest.raises(BackupError, match=r"is not empty.*letters"):
         restore_member(RestoreTarget(tmp_path, ""), f"{tmp_path}/none.snap")
     assert [path.name for path in tmp_path.iterdir()] == ["letters"]

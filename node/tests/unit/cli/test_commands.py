@@ -36,7 +36,7 @@ def test_server_help_is_grouped_by_section() -> None:
     lines = build_help().splitlines()
     headings = [line for line in lines if line and not line.startswith((" ", "Usage", "Examples"))]
     assert [heading.partition(":")[0] for heading in headings] == ["General", *section_models()]
-    assert f"session: {section_models()['session'].__doc__}" in headings
+    assert "session: Limits on the session timeout that clients can negotiate." in headings
     for heading in headings:
         assert lines[lines.index(heading) - 1] == "", heading
     assert max(map(len, lines)) <= 100
@@ -103,7 +103,7 @@ sys.exit(main())
 
 
 @pytest.mark.parametrize(
-    ("module", "verb"),
+    ("module", "argument"),
     [("pydantic", "server"), ("typer", "version"), ("raftkeeper.server.app", SERVES)],
 )
 def test_ctrl_c_during_imports_exits_without_traceback(module: str, argument: str) -> None:

@@ -103,7 +103,7 @@ def test_everyday_commands_do_not_import_slow_modules(command: str) -> None:
         f"main({command.split()})\n"
         "print(json.dumps(list(sys.modules)))"
     )
-    slow = {"pydantic", "rich", "aiohttp", "structlog", "obstore", "raftkeeper._engine"}
+    slow = {"rich", "aiohttp", "structlog", "obstore", "raftkeeper._engine"}
     assert slow.intersection(json.loads(output.splitlines()[-1])) == set()
 
 

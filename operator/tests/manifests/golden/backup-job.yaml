@@ -45,17 +45,17 @@ spec:
         imagePullPolicy: IfNotPresent
         args:
         - backup
+        - create
+        - file:///backups/zoo
         - --endpoints
         - zoo-1.zoo-members.default.svc.cluster.local:8081,zoo-0.zoo-members.default.svc.cluster.local:8081
         - --token-file
         - /etc/raftkeeper/admin/token
         - --ca
         - /etc/raftkeeper/peer-tls/ca.crt
-        - --to
-        - file:///backups/zoo
         - --name
         - nightly-1
-        - --result
+        - --result-file
         - /dev/termination-log
         env: []
         terminationMessagePath: /dev/termination-log

@@ -207,11 +207,12 @@ spec:
         image: raftkeeper/raftkeeper:0.1.0
         imagePullPolicy: IfNotPresent
         args:
+        - backup
         - restore
         - s3://backups/zoo/nightly-1.snap
         - --data-dir
         - /var/lib/raftkeeper/data
-        - --founder-only
+        - --bootstrap-only
         env:
         - name: POD_NAME
           valueFrom:

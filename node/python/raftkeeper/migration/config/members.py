@@ -100,7 +100,9 @@ def _put_peer(
     listen = "127.0.0.1" if is_local else everywhere(members)
     translation.put("peer.listen", listen, origin)
     translation.put("peer.port", own.port, origin)
-    translation.put("admin.token_file", TOKEN_FILE, "enables the admin port, used by `raftkeeper member`")
+    translation.put(
+        "admin.token_file", TOKEN_FILE, "enables the admin port, used by `raftkeeper member`"
+    )
     files = [TOKEN_FILE]
     if (authenticates or not is_local) and not translation.get("peer.tls_ca"):
         translation.put("peer.secret_file", SECRET_FILE, "members prove by it that they are such")

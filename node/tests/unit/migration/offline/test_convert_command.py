@@ -50,7 +50,10 @@ def test_data_go_there_and_back(
     assert main(["data", "convert", str(old), "--to", str(tmp_path / "new"), "--json"]) == 0
     report = json.loads(capsys.readouterr().out)
     assert contents(old) == before
-    assert main(["data", "export", str(tmp_path / "new"), "--to", str(tmp_path / "back"), "--json"]) == 0
+    assert (
+        main(["data", "export", str(tmp_path / "new"), "--to", str(tmp_path / "back"), "--json"])
+        == 0
+    )
     exported = json.loads(capsys.readouterr().out)
     tree, sessions = read_snapshot(Path(exported["file"]).read_bytes())
     assert len(tree) == report["znodes"] == exported["znodes"]
