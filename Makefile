@@ -287,7 +287,7 @@ lint-workflows: need-actionlint ## Check the GitHub workflows with actionlint
 
 .PHONY: audit
 audit: need-cargo need-cargo-deny $(VENV_READY) ## Check dependencies for vulnerabilities and licenses
-	$(BIN)/pip-audit --disable-pip --require-hashes -r requirements/runtime.txt -r requirements/operator.txt
+	$(BIN)/pip-audit --strict --disable-pip --require-hashes -r requirements/runtime.txt -r requirements/operator.txt
 	cargo deny $(CARGO_IN_NODE) check
 
 .PHONY: lint
