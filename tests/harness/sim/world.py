@@ -10,7 +10,7 @@ from typing import Protocol
 
 from harness.sim.administrator import Operator
 from harness.sim.checkers import CHECKERS
-from harness.sim.checkers.watch import Watch
+from harness.sim.checkers.base import Watch
 from harness.sim.core_clients import CoreClients
 from harness.sim.core_node import CoreNode
 from harness.sim.disk import DiskOptions

@@ -2,7 +2,7 @@
 
 from typing import TYPE_CHECKING
 
-from harness.sim.checkers.watch import Checker
+from harness.sim.checkers.base import Checker
 from raftkeeper.raft import BASE_LEVEL, EntryKind, Membership, Ready
 
 if TYPE_CHECKING:

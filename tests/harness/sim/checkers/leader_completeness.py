@@ -6,7 +6,7 @@ Also checks the rule that ensures it: a leader counts replicas only for entries 
 
 from typing import TYPE_CHECKING
 
-from harness.sim.checkers.watch import Checker
+from harness.sim.checkers.base import Checker
 from raftkeeper.raft import RaftCore, Role
 
 if TYPE_CHECKING:

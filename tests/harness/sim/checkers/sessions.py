@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from harness.sim.checkers.watch import Checker
+from harness.sim.checkers.base import Checker
 from harness.sim.history import TIMEOUT_MS, Fact, Operation, What
 from raftkeeper.raft import Entry
 

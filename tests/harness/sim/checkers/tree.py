@@ -6,7 +6,7 @@ Every write has unique data, so a read identifies the write that produced it.
 from itertools import pairwise
 from typing import Any
 
-from harness.sim.checkers.watch import Checker
+from harness.sim.checkers.base import Checker
 from harness.sim.history import Fact, Operation, What
 from raftkeeper.client.wire import EPHEMERAL, NO_NODE, SEQUENTIAL
 

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from itertools import pairwise
 from typing import TYPE_CHECKING, Any
 
-from harness.sim.checkers.watch import Checker
+from harness.sim.checkers.base import Checker
 from harness.sim.disk import DurableEntries, DurableVote
 from raftkeeper.raft import EntryKind, Membership, RaftCore, Ready, Role
 from raftkeeper.raft.messages import (

@@ -3,7 +3,7 @@
 import zlib
 from typing import TYPE_CHECKING
 
-from harness.sim.checkers.watch import Checker
+from harness.sim.checkers.base import Checker
 from raftkeeper.raft import Entry, RaftCore
 
 if TYPE_CHECKING:

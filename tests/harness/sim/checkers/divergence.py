@@ -2,7 +2,7 @@
 
 from typing import TYPE_CHECKING
 
-from harness.sim.checkers.watch import Checker
+from harness.sim.checkers.base import Checker
 
 if TYPE_CHECKING:
     from harness.sim.machine import Machine
