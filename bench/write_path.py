@@ -44,9 +44,9 @@ class Clients:
         for node, conn, request in self._requests:
             node.feed(conn, request)
         self._nodes.settle()
-        answers = self._nodes.leader.answers
-        assert answers
-        answers.clear()
+        responses = self._nodes.leader.responses
+        assert responses
+        responses.clear()
 
 
 def main() -> None:

@@ -164,7 +164,7 @@ class Node:
         self.disk = Disk()
         self.links = PeerLinks()
         self.inbox: deque[tuple[int, bytes]] = deque()
-        self.answers: list[bytes] = []
+        self.responses: list[bytes] = []
         self.connected = 0
         self._data = DataDirectory.open(
             directory, StorageOptions(segment_bytes=64 << 20, record_bytes_max=FRAME_BYTES_MAX)
@@ -205,7 +205,7 @@ class Node:
 
     def deliver(self) -> None:
         """Collect the engine's responses."""
-        self.answers += [data for _, data in self.engine.take_replies()]
+        self.responses += [data for _, data in self.engine.take_replies()]
         self.engine.take_actions()
 
     def admit(self) -> None:
@@ -225,9 +225,9 @@ class Node:
     def feed(self, conn: int, request: bytes) -> None:
         """Pass a client's bytes to the engine and wake the loop, as the client I/O thread does."""
         Node.awake = self.member
-        answer = self.engine.feed(conn, request, self.clock.now_us())
-        if answer:
-            self.answers.append(answer)
+        response = self.engine.feed(conn, request, self.clock.now_us())
+        if response:
+            self.responses.append(response)
         if self.engine.pending_work:
             self.disk.is_due = True  # the same eventfd
 

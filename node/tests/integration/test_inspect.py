@@ -173,7 +173,7 @@ def test_last_block_that_was_durable_is_damage(folder: Path) -> None:
     result = inspect_folder(folder)
     assert result.returncode == 1
     assert "was durable up to byte" in result.stderr
-    assert "put them back" in result.stderr
+    assert "the original log files" in result.stderr
 
 
 def test_torn_tail_is_no_damage_and_is_told(folder: Path) -> None:

@@ -43,7 +43,7 @@ def catch(name: str, seed: int, checker: str) -> Catch | None:
     failure = run_seed(seed, level=level, mutation=name).failure
     if failure is None or failure.checker != checker or run_seed(seed, level=level).failure:
         return None
-    return Catch(seed, failure.sentence)
+    return Catch(seed, failure.message)
 
 
 def search(name: str, seeds: Iterable[int], checker: str) -> tuple[str, Catch | None]:

@@ -43,7 +43,7 @@ def test_seed_is_deterministic_across_hash_seeds(level: str) -> None:
 
 def test_different_seeds_produce_different_runs() -> None:
     first, second = draw_options(1), draw_options(2)
-    assert first.network != second.network or first.pauses != second.pauses
+    assert first.network != second.network or first.intervals != second.intervals
     assert run_seed(1, keep="all").digest != run_seed(2, keep="all").digest
 
 
@@ -60,7 +60,7 @@ def test_seeds_cover_every_fault_kind() -> None:
 
 
 def test_state_divergence_is_injected_and_detected() -> None:
-    seeds = [seed for seed in range(1, 150) if draw_options(seed).pauses.wrong_state]
+    seeds = [seed for seed in range(1, 150) if draw_options(seed).intervals.divergence]
     counts: dict[str, int] = {}
     for seed in seeds:
         for what, count in run_seed(seed, level="node", keep="none").counts.items():

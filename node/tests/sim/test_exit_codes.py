@@ -31,7 +31,7 @@ def test_exit_code_reflects_most_severe_failure(
 
 def test_failure_in_worker_process_is_reported() -> None:
     failed = ["--seeds", "2", "--level", "core", "--jobs", "2"]
-    assert sim.main([*failed, "--mutation", "answer_before_the_fsync"]) == Kind.SAFETY
+    assert sim.main([*failed, "--mutation", "reply_before_fsync"]) == Kind.SAFETY
 
 
 def test_single_seed_prints_options_and_result(capsys: pytest.CaptureFixture[str]) -> None:

@@ -12,9 +12,9 @@ from harness.sim.faults.gray import GrayFaults
 from harness.sim.lock_clients import LockClient
 from harness.sim.machine import Machine
 from harness.sim.mutations import node  # noqa: F401 - registers the mutations
-from harness.sim.mutations.core import MUTATIONS, switched_on
+from harness.sim.mutations.core import MUTATIONS, injected
 from harness.sim.network import NetworkOptions
-from harness.sim.options import Pauses, draw_options
+from harness.sim.options import FaultIntervals, draw_options
 from harness.sim.world import World
 from raftkeeper.client import wire
 from raftkeeper.server import limits
@@ -34,7 +34,7 @@ class LockContest:
             spares=0,
             network=NetworkOptions(),
             disk=DiskOptions(),
-            pauses=Pauses(),
+            intervals=FaultIntervals(),
             mixed_releases=False,
             window_count=2,  # a muted follower soon receives no entries, as under load
             apply_steps_max=600_000,
@@ -114,7 +114,7 @@ def test_undeliverable_write_does_not_block_its_member_permanently() -> None:
 
 
 def test_checker_catches_a_member_that_renews_its_own_lease() -> None:
-    with switched_on(MUTATIONS["lease_renewed_without_a_grant"]):
+    with injected(MUTATIONS["lease_renewed_without_a_grant"]):
         contest = LockContest("follower", 400)
         contest.faults.restrict(contest.faulty, 0, 3 * SECOND_US, outbound=True)
         with pytest.raises(SimFailure, match="got a response to a request sent"):
@@ -161,7 +161,7 @@ def test_shared_storage_stall_restarts_no_member_and_expires_no_session() -> Non
     for machine in contest.world.machines:
         contest.faults.hang_disk(machine, 10 * SECOND_US)
     session = contest.holder.session
-    driver_of(contest.faulty).clients.cut_off()
+    driver_of(contest.faulty).clients.disconnect_all()
     contest.run(9.5)
     for machine in contest.world.machines:
         health = driver_of(machine).storage_health
@@ -181,7 +181,7 @@ def test_slow_log_still_expires_a_dead_session(monkeypatch: pytest.MonkeyPatch) 
     for machine in contest.world.machines:
         machine.sync_delay_us = 3 * SECOND_US
     contest.run(8)
-    driver_of(contest.faulty).clients.cut_off()
+    driver_of(contest.faulty).clients.disconnect_all()
     contest.run(20)
     assert leader.storage_health.stalled
     assert session not in {row[0] for row in leader.engine.sessions()}

@@ -10,7 +10,7 @@ from harness.sim import links
 from harness.sim.disk import DiskOptions
 from harness.sim.machine import Machine
 from harness.sim.network import NetworkOptions
-from harness.sim.options import Pauses, draw_options
+from harness.sim.options import FaultIntervals, draw_options
 from harness.sim.world import World
 from raftkeeper.raft import RaftCore, Update
 
@@ -39,7 +39,7 @@ class Cluster(World):
             clients=1,
             network=NetworkOptions(),
             disk=DiskOptions(),
-            pauses=Pauses(),
+            intervals=FaultIntervals(),
             mixed_releases=False,
             window_count=64,
             snapshot_every=10_000,

@@ -38,7 +38,7 @@ def main(arguments: list[str] | None = None) -> int:
     options = _parse(arguments)
     if options.mutations:
         for mutation in MUTATIONS.values():
-            print(f"{mutation.name:<32} {mutation.level:<5} {mutation.story}")
+            print(f"{mutation.name:<32} {mutation.level:<5} {mutation.description}")
         return 0
     if options.seed is not None:
         return _run_single(options)

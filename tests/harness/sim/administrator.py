@@ -10,7 +10,7 @@ a correct core.
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from harness.sim.faults.log_truncation import forget_healed
+from harness.sim.faults.log_truncation import clear_recovered
 from raftkeeper.raft import (
     AddLearner,
     Change,
@@ -33,7 +33,7 @@ POLL_US = 60_000
 VOTERS_MAX = 7
 
 
-class Operator:
+class Administrator:
     """Reconciles the membership through the current leader."""
 
     def __init__(self, world: "World") -> None:
@@ -45,7 +45,7 @@ class Operator:
     def start(self) -> None:
         self._world.loop.after(POLL_US, self._reconcile)
 
-    def change_wish(self) -> None:
+    def change_target(self) -> None:
         """Add a machine to the target voters, or remove one. The target may have an even size, but is never empty."""
         numbers = [machine.number for machine in self._world.machines]
         outside = [number for number in numbers if number not in self._target]
@@ -53,7 +53,7 @@ class Operator:
             self._target.add(self._rng.pick(outside))
         elif len(self._target) > 2:
             self._target.discard(self._rng.pick(sorted(self._target)))
-        self._world.say("target", f"voters on machines {sorted(self._target)}")
+        self._world.log("target", f"voters on machines {sorted(self._target)}")
 
     def transfer(self) -> None:
         """Transfer leadership to a random voter, or to the best one."""
@@ -86,7 +86,7 @@ class Operator:
                     return False
         return True
 
-    def waits_for(self) -> str:
+    def pending(self) -> str:
         """Describe the next pending membership change, or return '' if the target is reached."""
         leader = self._world.leader()
         if leader is None or leader.node is None:
@@ -108,7 +108,7 @@ class Operator:
 
     def _reconcile(self) -> None:
         self._world.loop.after(POLL_US, self._reconcile)
-        forget_healed(self._world.machines)
+        clear_recovered(self._world.machines)
         self._wipe_removed()
         self._wipe_corrupt()
         self._adopt()
@@ -136,7 +136,7 @@ class Operator:
     def _wipe_corrupt(self) -> None:
         """Wipe machines that reject their corrupt data, as the error message advises."""
         for machine in self._world.machines:
-            if machine.refused and self._rng.happens(300):
+            if machine.is_rejected and self._rng.happens(300):
                 machine.trace("wiped", f"the corrupt disk of member {machine.member}")
                 machine.wipe()
 

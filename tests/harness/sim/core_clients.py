@@ -39,7 +39,7 @@ class CoreClients:
     def calm(self) -> None:
         self._calming = True
 
-    def waits_for(self) -> str:
+    def pending(self) -> str:
         if self._calm_writes < CALM_WRITES:
             return "no writes are acknowledged"
         return "" if self._calm_reads else "no reads are granted"
@@ -56,11 +56,11 @@ class CoreClients:
         if waiting is None or waiting[0] != entry.term:
             return
         self._calm_writes += self._calming
-        self._world.watch.acknowledged(machine, entry)
+        self._world.checks.acknowledged(machine, entry)
 
     def read_done(self, token: int, index: int | None) -> None:
         if self._reads.pop(token, None) is not None and index is not None:
-            self._world.watch.read_served(token, index)
+            self._world.checks.read_served(token, index)
             self._calm_reads += self._calming
 
     def _write(self) -> None:
@@ -90,7 +90,7 @@ class CoreClients:
             machine.loop.soon(self._request_read, machine, machine.node, self._token)
 
     def _request_read(self, machine: "Machine", node: CoreNode, token: int) -> None:
-        self._world.watch.read_asked(token)
+        self._world.checks.read_requested(token)
         self._reads[token] = machine.number
         try:
             node.read(token)

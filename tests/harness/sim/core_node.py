@@ -47,7 +47,7 @@ CLUSTER_ID = b"simulated-world."
 FETCH_US = 20_000
 
 
-class ToyState:
+class ChecksumState:
     """A state machine whose state is a running checksum of all payloads."""
 
     def __init__(self, content: bytes = b"") -> None:
@@ -90,7 +90,7 @@ class CoreNode:
         self.loop: MachineLoop = machine.loop
         self.rng = machine.rng
         self.member = machine.member
-        self.state = ToyState()
+        self.state = ChecksumState()
         self._messages_after_persist: deque[tuple[int, tuple[Message, ...]]] = deque()
         self._reads: list[tuple[int, int]] = []  # (index, token) granted and waiting
         self._snapshot_index = 0
@@ -118,13 +118,13 @@ class CoreNode:
                 lambda: self.world.disk_options,
                 sync_delay_us=lambda: machine.sync_delay_us,
                 wake=lambda: self.loop.soon(self.on_durable),
-                on_durable=lambda what: self.world.watch.durable(machine, what),
+                on_durable=lambda what: self.world.checks.durable(machine, what),
             ),
             executor=self.executor,
         )
         self._restore_state(recovered)
         self.core = core
-        self.world.watch.started(machine, self.core, recovered)
+        self.world.checks.started(machine, self.core, recovered)
         if self.world.bootstraps(machine) and self.core.last_index == 0:
             self.core.bootstrap(self.world.first_membership)
         self._reset_election_timeout()
@@ -166,13 +166,13 @@ class CoreNode:
         core = self.core
         while core.may_have_ready:
             ready = core.ready()
-            self.world.watch.ready(self.machine, ready)
+            self.world.checks.ready(self.machine, ready)
             for message in ready.messages:
                 self._send(message)
             self._persist(ready)
             self._apply_ready(ready)
             for grant in ready.reads:
-                self.world.watch.granted(self.machine, grant.token, grant.index)
+                self.world.checks.granted(self.machine, grant.token, grant.index)
                 self._reads.append((grant.index, grant.token))
             for token in ready.reads_failed:
                 self.world.clients.read_done(token, None)
@@ -215,7 +215,7 @@ class CoreNode:
             return
         for entry in entries:
             self.state.apply(entry.index, entry.payload)
-            self.world.watch.applied(self.machine, entry, self.state.chain)
+            self.world.checks.applied(self.machine, entry, self.state.chain)
         self.core.applied(entries[-1].index)
         if self.core.applied_index - self._snapshot_index >= self.world.options.snapshot_every:
             self.take_snapshot()
@@ -227,7 +227,7 @@ class CoreNode:
             self.world.clients.read_done(item[1], applied)
 
     def _send(self, message: Message) -> None:
-        self.world.watch.sent(self.machine, message)
+        self.world.checks.sent(self.machine, message)
         to = self.world.by_member.get(message.to)
         if to is not None and to.member == message.to:
             self.world.network.send(self.machine.number, to.number, message)
@@ -336,7 +336,7 @@ class CoreNode:
     def _on_fetched(self, future: Any, sender: "CoreNode") -> None:
         meta: SnapshotMeta | None = future.result()
         if meta is None:
-            sender.look_at_snapshot()
+            sender.verify_snapshot()
             self._fail_fetch()
             return
         membership = Membership.decode(meta.membership)
@@ -345,11 +345,11 @@ class CoreNode:
         ):
             self.machine.trace("restores", f"entry {meta.index}")
             self._snapshot_index = meta.index
-            self.state = ToyState(b"".join(self.data.snapshots.read(meta)))
-            self.world.watch.restored(self.machine, meta, self.state.chain)
+            self.state = ChecksumState(b"".join(self.data.snapshots.read(meta)))
+            self.world.checks.restored(self.machine, meta, self.state.chain)
         self.process_ready()
 
-    def look_at_snapshot(self) -> None:
+    def verify_snapshot(self) -> None:
         """Verify the newest snapshot after a peer failed to use it."""
         if self.machine.node is self:
             self.loop.soon(self._verify_snapshot)
@@ -365,5 +365,5 @@ class CoreNode:
 
     def _restore_state(self, recovered: Recovered) -> None:
         if recovered.snapshot is not None:
-            self.state = ToyState(b"".join(self.data.snapshots.read(recovered.snapshot)))
+            self.state = ChecksumState(b"".join(self.data.snapshots.read(recovered.snapshot)))
             self._snapshot_index = recovered.snapshot.index

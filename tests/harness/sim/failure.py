@@ -17,11 +17,11 @@ class Kind(IntEnum):
 class SimFailure(Exception):
     """A failure that ends the simulation."""
 
-    def __init__(self, kind: Kind, checker: str, sentence: str) -> None:
-        super().__init__(kind, checker, sentence)  # makes the exception picklable
+    def __init__(self, kind: Kind, checker: str, message: str) -> None:
+        super().__init__(kind, checker, message)  # makes the exception picklable
         self.kind = kind
         self.checker = checker
-        self.sentence = sentence
+        self.message = message
 
     def __str__(self) -> str:
-        return f"{self.kind.name.lower()}: {self.checker}: {self.sentence}"
+        return f"{self.kind.name.lower()}: {self.checker}: {self.message}"

@@ -11,7 +11,7 @@ from harness.sim.core_node import CLUSTER_ID, ROOT, core_config
 from harness.sim.disk import SimDisk, SimExecutor, SimWakeup
 from harness.sim.links import Link, SimLinks
 from harness.sim.loop import MachineLoop
-from harness.sim.observers import WatchedCore, WatchedEngine
+from harness.sim.observers import ObservedCore, ObservedEngine
 from harness.sim.options import ELECTION_TICKS, TICK_US
 from harness.sim.sockets import SimSockets
 from raftkeeper._engine import Engine
@@ -79,7 +79,7 @@ class FakeSnapshots:
 class FullNode:
     """One node-level process."""
 
-    core: WatchedCore
+    core: ObservedCore
     driver: Driver
 
     def __init__(self, machine: "Machine") -> None:
@@ -107,7 +107,7 @@ class FullNode:
             self.data.create(Identity(CLUSTER_ID, self.member, machine.incarnation))
         engine = self._make_engine()
         recovered = self.data.recover()
-        core = WatchedCore(core_config(machine), initial_state_from(recovered))
+        core = ObservedCore(core_config(machine), initial_state_from(recovered))
         check_not_alone(core, recovered)
         snapshot = recovered.snapshot
         if snapshot is not None:
@@ -124,13 +124,13 @@ class FullNode:
                 lambda: world.disk_options,
                 sync_delay_us=lambda: machine.sync_delay_us,
                 wake=wakeup.notify,
-                on_durable=lambda what: world.watch.durable(machine, what),
+                on_durable=lambda what: world.checks.durable(machine, what),
             ),
             executor=self.executor,
         )
         self.core = core
         self.core.machine = machine
-        world.watch.started(machine, self.core, recovered)
+        world.checks.started(machine, self.core, recovered)
         if world.bootstraps(machine) and self.core.last_index == 0:
             self.core.bootstrap(world.first_membership)
         self._make_driver(engine, writer)
@@ -161,7 +161,7 @@ class FullNode:
         member = self.links.members.get(other.member)
         return member is not None and member.incarnation == other.machine.incarnation
 
-    def refuses(self, other: "FullNode") -> bool:
+    def rejects(self, other: "FullNode") -> bool:
         """Return whether this node would reject a connection from `other`.
 
         It does so while starting, if it knows the ID under another incarnation, or if the releases
@@ -202,7 +202,7 @@ class FullNode:
         )
         self._then(self.executor.submit(self.data.snapshots.begin, meta), self._on_begun, meta)
 
-    def look_at_snapshot(self) -> None:
+    def verify_snapshot(self) -> None:
         """Verify the newest snapshot and take a new one, after a peer found none that it could use."""
         self.data.snapshots.quarantine_corrupt()
         self._snapshot_index = self.data.snapshots.newest_index()
@@ -282,7 +282,7 @@ class FullNode:
             apply_steps_max=options.apply_steps_max,
         )
         engine.set_member(self.member)
-        self.engine = cast("Engine", WatchedEngine(engine, self.machine))
+        self.engine = cast("Engine", ObservedEngine(engine, self.machine))
         return self.engine
 
     def _make_driver(self, engine: Engine, writer: Any) -> None:
@@ -323,7 +323,7 @@ class FullNode:
     def _on_divergence(self, right: frozenset[int]) -> None:
         self.machine.trace("divergence found", f"by members {sorted(right)}")
         self.driver.installer.on_mismatch(right)
-        self.world.watch.contradicted(self.machine)
+        self.world.checks.diverged(self.machine)
 
     def _first_entry(self) -> bytes:
         clock = self.machine.clock

@@ -9,11 +9,11 @@ TIMEOUT_MS = 2_000
 """The timeout of every simulated session."""
 
 
-class What(Enum):
+class EventKind(Enum):
     """The kind of event in an operation or a session."""
 
-    ASKED = "asked"
-    ANSWERED = "answered"
+    SENT = "sent"
+    RESPONDED = "responded"
     UNKNOWN = "unknown"
     """The connection was lost before the response, so the operation took effect at most once."""
     EVENT = "event"
@@ -38,30 +38,30 @@ class Operation:
     zxid: int = 0
     error: int = 0
     stat: Stat | None = None
-    made: str = ""
+    created_path: str = ""
     """The path that a create returned."""
     names: list[str] = field(default_factory=list)
 
     @property
     def is_write(self) -> bool:
-        return self.kind in {"create", "set", "delete"} and not self.is_refused
+        return self.kind in {"create", "set", "delete"} and not self.is_rejected
 
     @property
     def is_read(self) -> bool:
         """Whether the response reflects the state. A rejected write does not, whatever its zxid."""
-        return not self.is_write and not self.is_refused
+        return not self.is_write and not self.is_rejected
 
     @property
-    def is_refused(self) -> bool:
+    def is_rejected(self) -> bool:
         """Whether a node with a full disk rejected the write, which then never entered any log."""
         return self.error == SYSTEM_ERROR
 
 
 @dataclass(frozen=True, slots=True)
-class Fact:
+class ClientEvent:
     """One event in the client history."""
 
-    what: What
+    kind: EventKind
     session: int
     operation: Operation | None = None
     path: str = ""

@@ -50,7 +50,7 @@ class Link:
         return two if one.machine is machine else one
 
 
-class LinkKeeper:
+class LinkManager:
     """Opens and closes all links."""
 
     def __init__(self, world: "World") -> None:
@@ -73,7 +73,7 @@ class LinkKeeper:
         link.alive = False
         one, two = link.ends
         self._links.pop((one.machine.number, two.machine.number), None)
-        self._world.say("link ends", f"{one.machine.name}-{two.machine.name} reset={reset}")
+        self._world.log("link ends", f"{one.machine.name}-{two.machine.name} reset={reset}")
         for node in notify or link.ends:
             peer = link.other(node.machine)
             if cast("Any", node.machine.node) is node:
@@ -176,11 +176,11 @@ class LinkKeeper:
             return
         if not world.linked(one.machine, two.machine) or not (one.knows(two) or two.knows(one)):
             return
-        if one.refuses(two) or two.refuses(one) or self._rng.happens(300):
+        if one.rejects(two) or two.rejects(one) or self._rng.happens(300):
             return
         link = Link((one, two), silent_since_us=world.loop.now_us)
         self._links[one.machine.number, two.machine.number] = link
-        world.say("link", f"{one.machine.name}-{two.machine.name}")
+        world.log("link", f"{one.machine.name}-{two.machine.name}")
         for node in link.ends:
             node.loop.soon(node.link_up, link, link.other(node.machine).member)
 
@@ -214,7 +214,7 @@ class SimLinks:
         return link.other(self._node.machine).machine.client_address if link is not None else ""
 
     def send(self, message: Any) -> None:
-        self._node.world.watch.sent(self._node.machine, message)
+        self._node.world.checks.sent(self._node.machine, message)
         if not self._rng.happens(DROP_PER_MILLE):
             self._transmit(message.to, "on_message", message)
 
@@ -284,7 +284,7 @@ class SimLinks:
             return
         if peer is None or newest is None or newest.index < covers_index:
             if peer is not None:
-                peer.loop.soon(peer.look_at_snapshot)
+                peer.loop.soon(peer.verify_snapshot)
             self._node.peers.on_snapshot(None)
             return
         data = newest.read(0, newest.size)
@@ -306,7 +306,7 @@ class SimLinks:
     def _received(self, number: int, future: Any, sender: "FullNode") -> None:
         meta = future.result()
         if meta is None and cast("Any", sender.machine.node) is sender:
-            sender.loop.soon(sender.look_at_snapshot)
+            sender.loop.soon(sender.verify_snapshot)
         if number == self._fetch_number:
             self._node.peers.on_snapshot(meta)
 

@@ -70,7 +70,7 @@ class LockClient:
                 self._on_response(wire.parse_response(frame), self._sent_us.popleft())
 
     def lost(self, connection: SimConnection, reason: str) -> None:
-        self._world.say(f"{self._name} lost", reason)
+        self._world.log(f"{self._name} lost", reason)
         self.disconnects += 1
         self._connection, self.session, self.acquired_zxid = None, 0, 0
         self._received.clear()
@@ -79,5 +79,5 @@ class LockClient:
     def _on_response(self, reply: wire.Response, sent_us: int) -> None:
         if reply.xid != wire.XID_PING and not reply.error:
             self.acquired_zxid = reply.zxid
-            self._world.say(f"{self._name} locks", f"session {self.session:x} zxid {reply.zxid}")
-        self._world.watch.responded(self.session, self.acquired_zxid, sent_us)
+            self._world.log(f"{self._name} locks", f"session {self.session:x} zxid {reply.zxid}")
+        self._world.checks.responded(self.session, self.acquired_zxid, sent_us)

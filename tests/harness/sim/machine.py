@@ -57,20 +57,20 @@ class Machine:
         self.member = 0
         self.incarnation = b""
         self.incarnations = 0
-        self.lives = 0
+        self.runs = 0
         self.feature_level = BASE_LEVEL
         """The highest feature level that the installed release supports."""
         self.disk_may_fail = False
         """Whether an I/O error was scheduled for the current process."""
-        self.rotten = False
+        self.is_corrupt = False
         """Whether the disk has been corrupted."""
-        self.is_set_back = False
+        self.is_rolled_back = False
         """Whether the data directory was rolled back to an older copy."""
         self.files_before_loss: FaultyFiles | None = None
         """The files from before a log truncation, kept until the member has recovered the lost entries."""
-        self.is_wrong = False
+        self.is_diverged = False
         """Whether the state built from this disk has diverged from the other members."""
-        self.refused = False
+        self.is_rejected = False
         """Whether the node has rejected this disk, so that it must be wiped."""
         self.sync_delay_us = 0
         """The delay added to every fsync of the log."""
@@ -83,7 +83,7 @@ class Machine:
     @property
     def is_incomplete(self) -> bool:
         """Whether the disk has lost acknowledged entries, or will be discarded once its corruption is detected."""
-        return self.rotten or self.files_before_loss is not None
+        return self.is_corrupt or self.files_before_loss is not None
 
     @property
     def is_full(self) -> bool:
@@ -96,7 +96,7 @@ class Machine:
         if self.node is not None:
             self._end()
         self.files = FaultyFiles()
-        self.rotten = self.refused = self.is_wrong = self.is_set_back = False
+        self.is_corrupt = self.is_rejected = self.is_diverged = self.is_rolled_back = False
         self.files_before_loss = None
         self.member = 0
         self.incarnations += 1
@@ -108,11 +108,11 @@ class Machine:
 
     def start(self) -> None:
         """Start a process, unless one is running or the disk is unbound or rejected."""
-        if self.node is not None or not self.member or self.refused:
+        if self.node is not None or not self.member or self.is_rejected:
             return
-        self.lives += 1
+        self.runs += 1
         self.disk_may_fail = False
-        self.trace("starts", f"run {self.lives} as member {self.member}")
+        self.trace("starts", f"run {self.runs} as member {self.member}")
         self.loop = MachineLoop(self.world.loop, self._guard)
         self.node = self.world.make_node(self)
         self.world.network.attach(self.number, self._receive)
@@ -126,7 +126,7 @@ class Machine:
         self._end()
         self.files = self.files.after_crash(survival, self.rng.twister())
 
-    def put_back(self, copy: FaultyFiles) -> None:
+    def restore_files(self, copy: FaultyFiles) -> None:
         """Restore the files from a copy, keeping the volume's current capacity."""
         copy.capacity_bytes = self.files.capacity_bytes
         self.files = copy
@@ -154,7 +154,7 @@ class Machine:
             self.loop.alive = False
             self.loop = None
         self.world.network.detach(self.number)
-        self.world.watch.stopped(self)
+        self.world.checks.stopped(self)
         if node is not None:
             node.leave()
         self.world.announce_gone(self)
@@ -171,20 +171,20 @@ class Machine:
         except SimFailure:
             raise
         except AcknowledgedEntryLost as lost:
-            if not self.is_set_back:
+            if not self.is_rolled_back:
                 raise SimFailure(Kind.CRASH, "invariant", f"{self.name}: {lost}") from lost
             self.trace("rejects data", lost)
-            self.refused = True
+            self.is_rejected = True
             self.crash(Survival.KILLED, "its disk lost acknowledged entries")
-        except InvariantViolation as broken:
-            raise SimFailure(Kind.CRASH, "invariant", f"{self.name}: {broken}") from broken
+        except InvariantViolation as violation:
+            raise SimFailure(Kind.CRASH, "invariant", f"{self.name}: {violation}") from violation
         except Exception as error:
             where = traceback.extract_tb(error.__traceback__)[-1]
-            sentence = f"{self.name}: {error!r} at {where.name}:{where.lineno}"
-            raise SimFailure(Kind.CRASH, type(error).__name__, sentence) from error
+            message = f"{self.name}: {error!r} at {where.name}:{where.lineno}"
+            raise SimFailure(Kind.CRASH, type(error).__name__, message) from error
         else:
             if loop is not None and loop is self.loop and self.node is not None:
-                self.world.watch.step(self)
+                self.world.checks.step(self)
 
     def _stop_on_disk_error(self, error: Exception) -> None:
         """Stop the process after a storage error, and fail the simulation unless an injected fault explains it.
@@ -199,12 +199,12 @@ class Machine:
         ):
             self.trace("rejects data", error)
             self._end()
-            self.put_back(self.files_before_loss)
+            self.restore_files(self.files_before_loss)
             self.files_before_loss = None
             return
-        if self.rotten and CORRUPTION_HINT_TEXT in str(error):
+        if self.is_corrupt and CORRUPTION_HINT_TEXT in str(error):
             self.trace("rejects data", error)
-            self.refused = is_starting
+            self.is_rejected = is_starting
         elif not self.disk_may_fail and not (self.is_full and is_starting):
             raise SimFailure(Kind.CRASH, "storage", f"{self.name}: {error}") from error
         self.crash(self.rng.pick(list(Survival)), f"stops: {type(error).__name__}")

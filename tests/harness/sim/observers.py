@@ -11,28 +11,28 @@ if TYPE_CHECKING:
     from harness.sim.machine import Machine
 
 
-class WatchedCore(RaftCore):
+class ObservedCore(RaftCore):
     """A core that reports its Readys and read requests to the checkers."""
 
     machine: "Machine"
 
     def ready(self) -> Ready:
         ready = super().ready()
-        watch = self.machine.world.watch
-        watch.ready(self.machine, ready)
+        checks = self.machine.world.checks
+        checks.ready(self.machine, ready)
         for grant in ready.reads:
-            watch.granted(self.machine, self._token(grant.token), grant.index)
+            checks.granted(self.machine, self._token(grant.token), grant.index)
         return ready
 
     def read_index(self, token: int) -> None:
-        self.machine.world.watch.read_asked(self._token(token))
+        self.machine.world.checks.read_requested(self._token(token))
         super().read_index(token)
 
     def _token(self, token: int) -> Any:
-        return (self.machine.number, self.machine.lives, token)
+        return (self.machine.number, self.machine.runs, token)
 
 
-class WatchedEngine:
+class ObservedEngine:
     """An engine proxy that reports applied entries and restored snapshots to the checkers."""
 
     def __init__(self, engine: Engine, machine: "Machine") -> None:
@@ -49,21 +49,21 @@ class WatchedEngine:
     def apply(self, index: int, payload: bytes, now_us: int) -> bool:
         finished = self._apply(index, payload, now_us)
         if finished:
-            self.tell_applied(index, payload)
+            self.report_applied(index, payload)
         return finished
 
-    def tell_applied(self, index: int, payload: bytes) -> None:
+    def report_applied(self, index: int, payload: bytes) -> None:
         node = self._machine.node
         term = node.core.term_at(index) if node is not None else None
         entry = Entry(index, -1 if term is None else term, 0, payload)
-        self._machine.world.watch.applied(self._machine, entry, self._engine.digest()[2])
+        self._machine.world.checks.applied(self._machine, entry, self._engine.digest()[2])
 
     def digest(self) -> tuple[int, int, int]:
         index, zxid, digest = self._engine.digest()
-        return index, zxid, digest ^ self._machine.number if self._machine.is_wrong else digest
+        return index, zxid, digest ^ self._machine.number if self._machine.is_diverged else digest
 
     def connect(self, address: str, now_us: int) -> int:
-        self._machine.world.watch.serves(self._machine)
+        self._machine.world.checks.serves(self._machine)
         return self._engine.connect(address, now_us)
 
     # Plain pass-through methods, which mutations replace.
@@ -87,8 +87,8 @@ class WatchedEngine:
         self._engine.restore_end()
         index, zxid, digest = self._engine.digest()
         meta = SnapshotMeta(index=index, term=0, zxid=zxid, membership=b"", cluster_id=CLUSTER_ID)
-        self._machine.world.watch.restored(self._machine, meta, digest)
+        self._machine.world.checks.restored(self._machine, meta, digest)
         # a snapshot from another member, not the one loaded at startup
         if hasattr(self._machine.node, "driver"):
-            self._machine.is_wrong = False
-            self._machine.world.watch.replaced(self._machine)
+            self._machine.is_diverged = False
+            self._machine.world.checks.replaced(self._machine)

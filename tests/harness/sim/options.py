@@ -22,7 +22,7 @@ RECORD_BYTES_MAX = 1500
 
 
 @dataclass(frozen=True, slots=True)
-class Pauses:
+class FaultIntervals:
     """The mean interval between faults of each kind, in simulated milliseconds. 0 disables the fault."""
 
     crash: int = 0
@@ -42,11 +42,11 @@ class Pauses:
     """A slow disk, limited bandwidth or CPU throttling."""
     full_disk: int = 0
     rot: int = 0
-    set_back: int = 0
+    rollback: int = 0
     """A rollback of a data directory. Core level only."""
     lost_tail: int = 0
     """A truncated log."""
-    wrong_state: int = 0
+    divergence: int = 0
     """A state divergence. Node level only."""
     one_way_stall: int = 0
     size_loss: int = 0
@@ -64,7 +64,7 @@ class Options:
     faults_ms: int
     network: NetworkOptions
     disk: DiskOptions
-    pauses: Pauses
+    intervals: FaultIntervals
     write_pause_us: int
     read_pause_us: int
     payload_bytes_max: int
@@ -112,7 +112,7 @@ def draw_options(seed: int) -> Options:
     """Derive the options from a seed, deterministically."""
     rng = RandomStream(seed).stream("options")
     catching_up = RandomStream(seed).stream("options of catching up")
-    compare_every, wrong_state = _draw_comparing(RandomStream(seed).stream("toss of unequal state"))
+    compare_every, divergence = _draw_comparing(RandomStream(seed).stream("toss of unequal state"))
     gray = RandomStream(seed).stream("options of gray faults")
     voters = rng.pick([1, 3, 3, 3, 3, 5])
     return Options(
@@ -122,10 +122,10 @@ def draw_options(seed: int) -> Options:
         faults_ms=rng.between(2_000, 5_000),
         network=_draw_network(rng),
         disk=_draw_disk(rng),
-        pauses=replace(
-            _add_disk_faults(_draw_pauses(rng, voters), seed, voters),
+        intervals=replace(
+            _add_disk_faults(_draw_intervals(rng, voters), seed, voters),
             slow=RandomStream(seed).stream("options of slowness").pick([0] * 8 + [700, 2_000]),
-            wrong_state=wrong_state if voters >= 3 else 0,
+            divergence=divergence if voters >= 3 else 0,
             one_way_stall=gray.pick([0, 0, 0, 0, 2_000]),
             size_loss=gray.pick([0, 0, 0, 0, 2_000]),
             hung_disk=gray.pick([0, 0, 0, 0, 2_000]),
@@ -159,14 +159,14 @@ def _draw_comparing(rng: RandomStream) -> tuple[int, int]:
     return rng.pick([10, 40]), rng.pick([0, 500, 1_500])
 
 
-def _add_disk_faults(pauses: Pauses, seed: int, voters: int) -> Pauses:
+def _add_disk_faults(intervals: FaultIntervals, seed: int, voters: int) -> FaultIntervals:
     """Add the disk faults, from separate streams so that seeds without them are unaffected."""
     rng = RandomStream(seed).stream("options of disk faults")
     return replace(
-        pauses,
+        intervals,
         full_disk=rng.pick([0, 0, 0, 600, 2_000]),
         rot=rng.pick([0, 0, 0, 500, 1_500]) if voters >= 3 else 0,
-        set_back=RandomStream(seed).stream("pauses of folders set back").pick([0, 0, 0, 20])
+        rollback=RandomStream(seed).stream("pauses of folders set back").pick([0, 0, 0, 20])
         if voters >= 3
         else 0,
         lost_tail=RandomStream(seed).stream("options of lost ends").pick([0, 0, 0, 400, 1_500]),
@@ -194,12 +194,12 @@ def _draw_disk(rng: RandomStream) -> DiskOptions:
     )
 
 
-def _draw_pauses(rng: RandomStream, voters: int) -> Pauses:
+def _draw_intervals(rng: RandomStream, voters: int) -> FaultIntervals:
     def maybe(*means_ms: int) -> int:
         mean_ms = rng.pick(means_ms)
         return mean_ms if rng.happens(500) else 0
 
-    return Pauses(
+    return FaultIntervals(
         crash=maybe(400, 1_500),
         crash_at_step=maybe(300, 1_000),
         partition=maybe(500, 1_500),

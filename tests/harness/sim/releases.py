@@ -43,7 +43,7 @@ class Releases:
             delay_us = self._rng.below(self._world.options.faults_ms * 1000)
             self._world.loop.after(delay_us, self._update, machine)
 
-    def waits_for(self) -> str:
+    def pending(self) -> str:
         """Describe what the upgrade is waiting for, or return '' once the level and addresses are committed."""
         leader = self._world.leader()
         core = leader.node.core if leader is not None and leader.node is not None else None

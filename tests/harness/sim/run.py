@@ -12,7 +12,7 @@ import structlog
 from harness.sim import core_node, full_node  # noqa: F401 - registers the mutations
 from harness.sim.failure import SimFailure
 from harness.sim.mutations import node, responses  # noqa: F401 - registers the mutations
-from harness.sim.mutations.core import MUTATIONS, switched_on
+from harness.sim.mutations.core import MUTATIONS, injected
 from harness.sim.options import draw_options
 from harness.sim.world import World
 
@@ -75,13 +75,13 @@ def run_seed(seed: int, *, level: str = "core", mutation: str = "", keep: str = 
     options = draw_options(seed)
     began = time.perf_counter()
     failure = None
-    with _silence(), switched_on(MUTATIONS[mutation] if mutation else None):
+    with _silence(), injected(MUTATIONS[mutation] if mutation else None):
         world = World(options, level=level)
         try:
             world.run()
-        except SimFailure as broken:
-            failure = broken
-            world.say("FAILED", str(broken))
+        except SimFailure as violation:
+            failure = violation
+            world.log("FAILED", str(violation))
     outcome = Outcome(
         seed=seed,
         level=level,

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from harness.sim.failure import Kind
 from harness.sim.full_node import FullNode
-from harness.sim.history import TIMEOUT_MS, Fact, Operation, What
+from harness.sim.history import TIMEOUT_MS, ClientEvent, EventKind, Operation
 from harness.sim.lock_clients import LockClient
 from harness.sim.sockets import SimConnection
 from raftkeeper.client import wire
@@ -111,7 +111,7 @@ class Session:
             return
         self._xid += 1
         self._in_flight.append((self._xid, operation))
-        self._clients.record(Fact(What.ASKED, self.number, operation))
+        self._clients.record(ClientEvent(EventKind.SENT, self.number, operation))
         number, body = encode(operation)
         self._connection.send(wire.request_frame(self._xid, number, body))
 
@@ -162,20 +162,20 @@ class Session:
         self._connection = None
         self._connected = False
         for _, operation in self._in_flight:
-            self._clients.record(Fact(What.UNKNOWN, self.number, operation))
+            self._clients.record(ClientEvent(EventKind.UNKNOWN, self.number, operation))
         self._in_flight.clear()
-        self._world.say(f"c{self.number} lost", reason)
+        self._world.log(f"c{self.number} lost", reason)
 
     def _on_connect_response(self, connected: wire.ConnectResponse) -> None:
         if not connected.session:
-            self._world.say(f"c{self.number} expired", f"{self.id:x}")
-            self._clients.record(Fact(What.EXPIRED, self.number, session_id=self.id))
+            self._world.log(f"c{self.number} expired", f"{self.id:x}")
+            self._clients.record(ClientEvent(EventKind.EXPIRED, self.number, session_id=self.id))
             self.expired += 1
             self._leave("its session has expired")
             self._reset()
             return
         if not self.id:
-            self._world.say(f"c{self.number} session", f"{connected.session:x}")
+            self._world.log(f"c{self.number} session", f"{connected.session:x}")
         elif self.id != connected.session:
             self._fail(f"session {self.id:x} became {connected.session:x}")
         self.id, self._password = connected.session, connected.password
@@ -187,11 +187,11 @@ class Session:
     def _on_response(self, response: wire.Response) -> None:
         if response.xid == wire.XID_EVENT:
             _, path = wire.parse_event(response.body)
-            self._world.say(f"c{self.number} event", path)
+            self._world.log(f"c{self.number} event", path)
             if path not in self._watched:
                 self._fail(f"received an event for {path}, which it is not watching")
             self._watched.discard(path)
-            self._clients.record(Fact(What.EVENT, self.number, path=path))
+            self._clients.record(ClientEvent(EventKind.EVENT, self.number, path=path))
             return
         if response.xid == wire.XID_SET_WATCHES:
             return
@@ -205,10 +205,12 @@ class Session:
         if operation.kind == "get" and operation.watch and not operation.error:
             self._watched.add(operation.path)
         self.calm_responses += self._world.calming
-        self._clients.record(Fact(What.ANSWERED, self.number, operation, session_id=self.id))
+        self._clients.record(
+            ClientEvent(EventKind.RESPONDED, self.number, operation, session_id=self.id)
+        )
 
-    def _fail(self, sentence: str) -> None:
-        self._world.fail(Kind.SAFETY, "Session", f"session c{self.number}: {sentence}")
+    def _fail(self, message: str) -> None:
+        self._world.fail(Kind.SAFETY, "Session", f"session c{self.number}: {message}")
 
 
 class SessionClients:
@@ -232,7 +234,7 @@ class SessionClients:
     def calm(self) -> None:
         """Do nothing: sessions check `world.calming` themselves."""
 
-    def waits_for(self) -> str:
+    def pending(self) -> str:
         for session in self.sessions:
             if session.calm_responses < CALM_RESPONSES or not session.is_connected:
                 return f"session c{session.number} is not served"
@@ -247,16 +249,16 @@ class SessionClients:
     def read_done(self, token: int, index: int | None) -> None:
         """Do nothing: sessions do not use core-level reads."""
 
-    def record(self, fact: Fact) -> None:
-        operation = fact.operation
+    def record(self, event: ClientEvent) -> None:
+        operation = event.operation
         if operation is not None:
-            if fact.what is What.ASKED:
+            if event.kind is EventKind.SENT:
                 operation.floor = self._completed_zxid
-            elif fact.what is What.ANSWERED:
+            elif event.kind is EventKind.RESPONDED:
                 if operation.is_write:
                     self._completed_zxid = max(self._completed_zxid, operation.zxid)
-                self.world.say(f"c{fact.session} {operation.kind}", describe(operation))
-        self.world.watch.client(fact)
+                self.world.log(f"c{event.session} {operation.kind}", describe(operation))
+        self.world.checks.client(event)
 
     def _read_final_state(self) -> str:
         """Read the final state through one session for the checkers. Return '' once that is complete."""
@@ -309,7 +311,7 @@ def decode(operation: Operation, response: wire.Response) -> None:
         return
     match operation.kind:
         case "create":
-            operation.made, operation.stat = wire.parse_created(response.body)
+            operation.created_path, operation.stat = wire.parse_created(response.body)
         case "set":
             operation.stat = wire.parse_stat(response.body)
         case "get":
@@ -322,5 +324,5 @@ def decode(operation: Operation, response: wire.Response) -> None:
 
 def describe(operation: Operation) -> str:
     """Format an operation for the trace."""
-    text = f"{operation.made or operation.path} {operation.data.decode()} zxid {operation.zxid}"
+    text = f"{operation.created_path or operation.path} {operation.data.decode()} zxid {operation.zxid}"
     return f"{text} error {operation.error}" if operation.error else text

@@ -8,20 +8,20 @@ ensemble recovers.
 from collections.abc import Callable
 from typing import Protocol
 
-from harness.sim.administrator import Operator
+from harness.sim.administrator import Administrator
 from harness.sim.checkers import CHECKERS
-from harness.sim.checkers.base import Watch
+from harness.sim.checkers.base import CheckerDispatcher
 from harness.sim.core_clients import CoreClients
 from harness.sim.core_node import CoreNode
 from harness.sim.disk import DiskOptions
 from harness.sim.failure import Kind, SimFailure
-from harness.sim.faults.disk import make_room
+from harness.sim.faults.disk import free_disk
 from harness.sim.faults.schedule import Faults
 from harness.sim.faults.slow import SlowFaults
-from harness.sim.faults.state_divergence import waits_for_healing
-from harness.sim.faults.unauthenticated_peer import Strangers
+from harness.sim.faults.state_divergence import pending_repair
+from harness.sim.faults.unauthenticated_peer import Attacker
 from harness.sim.full_node import FullNode
-from harness.sim.links import LinkKeeper
+from harness.sim.links import LinkManager
 from harness.sim.loop import SimLoop
 from harness.sim.machine import Machine, Node
 from harness.sim.network import Network
@@ -55,7 +55,7 @@ class Clients(Protocol):
     def calm(self) -> None:
         """Start counting the responses received after the last fault."""
 
-    def waits_for(self) -> str:
+    def pending(self) -> str:
         """Describe what the clients are still waiting for, or return '' if they are done."""
 
     def node_gone(self, machine: Machine) -> None:
@@ -76,15 +76,15 @@ class World:
         self.trace = Trace()
         self.network = Network(self.loop, self.rng.stream("network"), options.network, self.trace)
         self.disk_options = options.disk
-        self.links = LinkKeeper(self)
+        self.links = LinkManager(self)
         self.by_member: dict[int, Machine] = {}
         self.machines = [
             Machine(self, number) for number in range(1, options.voters + options.spares + 1)
         ]
         self.releases = Releases(self)
-        founders = self.machines[: options.voters]
-        self.founders = frozenset(machine.number for machine in founders)
-        for machine in founders:
+        initial_members = self.machines[: options.voters]
+        self.initial_members = frozenset(machine.number for machine in initial_members)
+        for machine in initial_members:
             machine.bind(machine.number)
         self.first_membership = Membership.initial(
             (
@@ -94,13 +94,13 @@ class World:
                     machine.address,
                     client_address=machine.client_address,
                 )
-                for machine in founders
+                for machine in initial_members
             ),
-            min(machine.feature_level for machine in founders),
+            min(machine.feature_level for machine in initial_members),
         )
-        self.watch = Watch(self, [checker() for checker in CHECKERS])
+        self.checks = CheckerDispatcher(self, [checker() for checker in CHECKERS])
         self.clients: Clients = self._make_clients()
-        self.operator = Operator(self)
+        self.administrator = Administrator(self)
         self.slow = SlowFaults(self)
         self.faults = Faults(self)
         self.calming = False
@@ -112,13 +112,13 @@ class World:
         self.clients.start()
         if self.level == "node":
             self.links.start()
-            Strangers(self).start()
-        self.operator.start()
+            Attacker(self).start()
+        self.administrator.start()
         self.faults.start()
         self.releases.start()
         self.loop.run_until(self.options.faults_ms * 1000)
         self._calm()
-        self.watch.at_end()
+        self.checks.at_end()
 
     # Services for the components
 
@@ -127,7 +127,7 @@ class World:
 
     def bootstraps(self, machine: Machine) -> bool:
         """Return whether the machine is an initial member that still has its original disk."""
-        return machine.member in self.founders and machine.incarnations == 1
+        return machine.member in self.initial_members and machine.incarnations == 1
 
     def leader(self) -> Machine | None:
         """Return the leader with the highest term, or None."""
@@ -147,7 +147,7 @@ class World:
             other.number, one.number
         )
 
-    def say(self, what: str, details: object = "") -> None:
+    def log(self, what: str, details: object = "") -> None:
         self.trace.add(self.loop.now_us, "--", what, details)
 
     def announce_gone(self, machine: Machine) -> None:
@@ -161,11 +161,11 @@ class World:
             if noticed and peer.loop is not None and peer.node is not None:
                 peer.loop.after(200, peer.node.peer_reset, machine.member)
 
-    def fail(self, kind: Kind, checker: str, sentence: str) -> None:
+    def fail(self, kind: Kind, checker: str, message: str) -> None:
         """Add every machine's state to the trace and raise SimFailure."""
         for machine in self.machines:
             machine.trace("state", describe(machine))
-        raise SimFailure(kind, checker, sentence)
+        raise SimFailure(kind, checker, message)
 
     # Internals
 
@@ -175,30 +175,30 @@ class World:
     def _calm(self) -> None:
         """End all faults and require the ensemble to make progress."""
         self.calming = True
-        self.say("calm", "no more faults from here on")
+        self.log("calm", "no more faults from here on")
         self.faults.stop()
         self.network.calm()
         self.disk_options = DiskOptions()
         for machine in self.machines:
             machine.files.crash_at = None
             machine.files.fail_at.clear()
-            make_room(machine)
+            free_disk(machine)
         self.clients.calm()
-        self._require_progress(self.slow.waits_for, SLOW_MAX_US)
+        self._require_progress(self.slow.pending, SLOW_MAX_US)
         self.slow.lift()
-        self._require_progress(self._waits_for, CALM_MAX_US)
+        self._require_progress(self._pending, CALM_MAX_US)
 
-    def _require_progress(self, waits_for: Callable[[], str], timeout_us: int) -> None:
+    def _require_progress(self, pending: Callable[[], str], timeout_us: int) -> None:
         deadline_us = self.loop.now_us + timeout_us
-        while waits := waits_for():
+        while reason := pending():
             if self.loop.now_us >= deadline_us:
-                self.fail(Kind.LIVENESS, "progress", waits)
+                self.fail(Kind.LIVENESS, "progress", reason)
             # Restart repeatedly, because a process may detect the last fault only later.
             for machine in self.machines:
                 machine.start()
             self.loop.run_until(self.loop.now_us + CALM_STEP_US)
 
-    def _waits_for(self) -> str:
+    def _pending(self) -> str:
         """Describe what the simulation is still waiting for, or return '' if it is complete."""
         leader = self.leader()
         if leader is None or leader.node is None:
@@ -206,14 +206,14 @@ class World:
         core = leader.node.core
         if core.membership.is_joint or core.commit_index < core.config_index:
             return "a membership change has not completed"
-        waits = (
-            self.operator.waits_for()
-            or self.releases.waits_for()
-            or waits_for_healing(core, self.machines)
-            or self.clients.waits_for()
+        reason = (
+            self.administrator.pending()
+            or self.releases.pending()
+            or pending_repair(core, self.machines)
+            or self.clients.pending()
         )
-        if waits:
-            return waits
+        if reason:
+            return reason
         for member in sorted(core.membership.member_ids):
             machine = self.by_member.get(member)  # None if the member was just added
             node = machine.node if machine is not None and machine.member == member else None

@@ -122,9 +122,9 @@ def test_only_the_leader_proposes_and_grants_reads() -> None:
 def test_the_driver_may_not_run_ahead() -> None:
     """Numbers and indexes that were never handed over are broken invariants."""
     core = leader()
-    with pytest.raises(InvariantViolation, match="was issued|is between"):
+    with pytest.raises(InvariantViolation, match="Ready 99 was issued"):
         core.persisted(99)
-    with pytest.raises(InvariantViolation, match="was issued|is between"):
+    with pytest.raises(InvariantViolation, match="is between"):
         core.applied(99)
     with pytest.raises(InvariantViolation, match="is applied"):
         core.compact(99)

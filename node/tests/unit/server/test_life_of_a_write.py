@@ -22,12 +22,12 @@ def trace_create(member: int) -> dict[int, list[str]]:
         nodes.settle()
 
         def create(xid: int) -> None:
-            node.answers.clear()
+            node.responses.clear()
             node.feed(
                 conn, wire.request_frame(xid, wire.CREATE, wire.create_body(f"/n{xid}", b"x"))
             )
             nodes.settle()
-            assert [reply.error for reply in wire.parse_responses(b"".join(node.answers))] == [0]
+            assert [reply.error for reply in wire.parse_responses(b"".join(node.responses))] == [0]
 
         for xid in (1, 2, 3):
             create(xid)

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 from harness.sim.disk import DurableEntries, DurableVote
 from harness.sim.failure import Kind, SimFailure
+from harness.sim.history import ClientEvent
 from raftkeeper.raft import Entry, InvariantViolation, RaftCore, Ready, Role, check_core
 from raftkeeper.storage import Recovered, SnapshotMeta
 
@@ -28,7 +29,7 @@ class Checker:
     def stopped(self, machine: "Machine") -> None:
         """Handle a process exit."""
 
-    def set_back(self, machine: "Machine") -> None:
+    def rollback(self, machine: "Machine") -> None:
         """Handle a data directory being rolled back to an older copy."""
 
     def ready(self, machine: "Machine", ready: Ready) -> None:
@@ -55,13 +56,13 @@ class Checker:
     def replaced(self, machine: "Machine") -> None:
         """Handle a member's state being replaced by another member's."""
 
-    def contradicted(self, machine: "Machine") -> None:
+    def diverged(self, machine: "Machine") -> None:
         """Handle a member learning that its state has diverged."""
 
     def serves(self, machine: "Machine") -> None:
         """Handle a member accepting a client connection."""
 
-    def read_asked(self, token: int) -> None:
+    def read_requested(self, token: int) -> None:
         """Handle a request for a linearizable read."""
 
     def granted(self, machine: "Machine", token: int, index: int) -> None:
@@ -73,7 +74,7 @@ class Checker:
     def acknowledged(self, machine: "Machine", entry: Entry) -> None:
         """Handle a write being acknowledged to a client."""
 
-    def client(self, what: Any) -> None:
+    def client(self, event: ClientEvent) -> None:
         """Handle an event in a client session. Only the node level has sessions."""
 
     def responded(self, session: int, zxid: int, sent_us: int) -> None:
@@ -82,14 +83,14 @@ class Checker:
     def at_end(self) -> None:
         """Run the final checks, after all faults have ended and all members have caught up."""
 
-    def broken(self, sentence: str) -> NoReturn:
-        raise SimFailure(Kind.SAFETY, type(self).__name__, sentence)
+    def fail(self, message: str) -> NoReturn:
+        raise SimFailure(Kind.SAFETY, type(self).__name__, message)
 
 
 _HOOKS = [name for name in vars(Checker) if not name.startswith("_") and name != "fail"]
 
 
-class Watch:
+class CheckerDispatcher:
     """Dispatches events to the checkers, and detects role and commit changes after each step."""
 
     def __init__(self, world: "World", checkers: list[Checker]) -> None:
@@ -133,8 +134,10 @@ class Watch:
         self._seen[machine.number] = now
         try:
             check_core(core)
-        except InvariantViolation as broken:
-            raise SimFailure(Kind.CRASH, "check_core", f"{machine.name}: {broken}") from broken
+        except InvariantViolation as violation:
+            raise SimFailure(
+                Kind.CRASH, "check_core", f"{machine.name}: {violation}"
+            ) from violation
         role, term, commit = before or (Role.FOLLOWER, 0, 0)
         if (role, term) != now[:2]:
             machine.trace(

@@ -8,14 +8,14 @@ if TYPE_CHECKING:
     from harness.sim.machine import Machine
 
 
-class KnownWrong(Checker):
+class DivergedMemberFencing(Checker):
     """Tracks the members that were notified of their divergence, across restarts."""
 
     def __init__(self) -> None:
         self._diverged: set[int] = set()
         """Member IDs. A wiped machine gets a new one."""
 
-    def contradicted(self, machine: "Machine") -> None:
+    def diverged(self, machine: "Machine") -> None:
         self._diverged.add(machine.member)
 
     def replaced(self, machine: "Machine") -> None:
@@ -23,6 +23,6 @@ class KnownWrong(Checker):
 
     def serves(self, machine: "Machine") -> None:
         if machine.member in self._diverged:
-            self.broken(
+            self.fail(
                 f"{machine.name} accepted a client although it knows that its state has diverged"
             )

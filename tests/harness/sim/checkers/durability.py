@@ -71,7 +71,7 @@ class DiskState:
             yield terms
 
 
-class Promises(Checker):
+class Durability(Checker):
     """Checks votes, vote requests, acknowledgements and commits against the disks."""
 
     def __init__(self) -> None:
@@ -100,7 +100,7 @@ class Promises(Checker):
         self._configs[machine.number] = [base, *decoded]
         self._before[machine.number] = core.membership
 
-    def set_back(self, machine: "Machine") -> None:
+    def rollback(self, machine: "Machine") -> None:
         del self._disks[machine.member]
 
     def ready(self, machine: "Machine", ready: Ready) -> None:
@@ -158,7 +158,7 @@ class Promises(Checker):
         # The commit was decided under the latest membership either before or after this step.
         newest = self._configs[machine.number][-1][1]
         if not any(is_quorum(membership, holders) for membership in (newest, previous)):
-            self.broken(
+            self.fail(
                 f"{machine.name}, leader of term {core.term}, committed entry {index}, but only "
                 f"members {sorted(holders)} of {describe(newest)} have it on disk"
             )
@@ -166,7 +166,7 @@ class Promises(Checker):
     def _check_vote(self, machine: "Machine", term: int, vote: int) -> None:
         disk = self._disks[machine.member]
         if disk.vote[0] < term or (disk.vote[0] == term and disk.vote[1] != vote):
-            self.broken(
+            self.fail(
                 f"{machine.name} voted for member {vote} in term {term}, but its disk has term "
                 f"{disk.vote[0]}, vote {disk.vote[1]}"
             )
@@ -175,7 +175,7 @@ class Promises(Checker):
         """Check that a candidate's last entry is durable, since the votes that it wins outlive a crash."""
         disk = self._disks[machine.member]
         if not disk.holds(request.last_index, request.last_term):
-            self.broken(
+            self.fail(
                 f"{machine.name} requested votes with entry {request.last_index} of term "
                 f"{request.last_term}, but its disk ends at {disk.last}"
             )
@@ -187,11 +187,11 @@ class Promises(Checker):
         # message.
         last = disk.last if reply.term == disk.vote[0] else disk.ever
         if index > max(disk.base, last):
-            self.broken(
+            self.fail(
                 f"{machine.name} acknowledges entry {index}, but its disk ends at {disk.last}"
             )
         if disk.vote[0] < reply.term:
-            self.broken(
+            self.fail(
                 f"{machine.name} replied in term {reply.term}, but its disk has term {disk.vote[0]}"
             )
 
@@ -200,7 +200,7 @@ class Promises(Checker):
         disk = self._disks[machine.member]
         term, sequence, commit = self._heartbeats.get(machine.member, (0, 0, 0))
         if (reply.term, reply.sequence) == (term, sequence) and commit > max(disk.base, disk.last):
-            self.broken(
+            self.fail(
                 f"{machine.name} still follows, although it had acknowledged entry {commit} and "
                 f"its disk ends at {disk.last}"
             )
@@ -208,7 +208,7 @@ class Promises(Checker):
     def _accept_loss(self, machine: "Machine", old: DiskState, new: DiskState) -> None:
         """Accept a reported log truncation, provided that one was injected."""
         if machine.files_before_loss is None:
-            self.broken(f"{machine.name} reported a truncated log, but none was injected")
+            self.fail(f"{machine.name} reported a truncated log, but none was injected")
         new.lost = {**old.lost, **old.terms}
 
     def _compare(
@@ -220,15 +220,15 @@ class Promises(Checker):
     ) -> None:
         """Check that everything that was durable before a crash was recovered."""
         if new.vote < old.vote and not (new.vote[0] == old.vote[0] and old.vote[1] == 0):
-            self.broken(f"{machine.name} recovered vote {new.vote}, but {old.vote} was durable")
+            self.fail(f"{machine.name} recovered vote {new.vote}, but {old.vote} was durable")
         if new.vote[0] == old.vote[0] and old.vote[1] not in {0, new.vote[1]}:
-            self.broken(f"{machine.name} recovered vote {new.vote}, but {old.vote} was durable")
+            self.fail(f"{machine.name} recovered vote {new.vote}, but {old.vote} was durable")
         if restart is not None and old.terms.get(restart[0]) != restart[1]:
             return  # the log conflicts with the snapshot, which holds committed state
         lost = [find_lost(terms, new) for terms in old.may_be_found()]
         if all(lost):
             index, term = lost[0] or (0, 0)
-            self.broken(
+            self.fail(
                 f"{machine.name} has lost entry {index} of term {term}: its log is"
                 f" {new.base + 1}..{new.last}"
             )

@@ -9,7 +9,7 @@ if TYPE_CHECKING:
     from harness.sim.machine import Machine
 
 
-class OneLeader(Checker):
+class ElectionSafety(Checker):
     """A restarted member counts as a different leader, because it may have lost part of its log."""
 
     def __init__(self) -> None:
@@ -21,12 +21,12 @@ class OneLeader(Checker):
             self._counted_as_voters.add(message.to)
 
     def leads(self, machine: "Machine", core: RaftCore) -> None:
-        me = (core.config.member_id, machine.lives)
+        me = (core.config.member_id, machine.runs)
         leader = self._leaders.setdefault(core.term, me)
         if leader != me:
-            self.broken(
+            self.fail(
                 f"members {leader[0]} (run {leader[1]}) and {me[0]} (run {me[1]}) both lead term {core.term}"
             )
         # See `Elections.may_campaign` for the one case in which a learner has to lead.
         if me[0] in core.membership.learners - self._counted_as_voters:
-            self.broken(f"member {me[0]}, a learner, leads term {core.term}")
+            self.fail(f"member {me[0]}, a learner, leads term {core.term}")

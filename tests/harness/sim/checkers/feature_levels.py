@@ -30,7 +30,7 @@ class FeatureLevels(Checker):
         for member in membership.member_ids if membership.level > BASE_LEVEL else ():
             other = self.world.by_member.get(member)
             if other is not None and other.feature_level < membership.level:
-                self.broken(
+                self.fail(
                     f"feature level {membership.level} is being activated, but member {member} "
                     f"supports only {other.feature_level}"
                 )
@@ -40,12 +40,12 @@ class FeatureLevels(Checker):
             if (before < index and level > membership.level) or (
                 before > index and level < membership.level
             ):
-                self.broken(
+                self.fail(
                     f"the feature level decreased: it is {membership.level} at entry {index} "
                     f"and {level} at entry {before}"
                 )
         if membership.level > max(self._committed.values(), default=membership.level):
-            self.world.say(
+            self.world.log(
                 "raises", f"feature level {membership.level} is in use from entry {index}"
             )
         self._committed[index] = membership.level

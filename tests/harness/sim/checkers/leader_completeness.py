@@ -29,7 +29,7 @@ class LeaderCompleteness(Checker):
             return
         self._marks[core.term] = (core.commit_index, term)
         if term != core.term and self._elected_at[machine.number] != self.world.loop.steps:
-            self.broken(
+            self.fail(
                 f"{machine.name}, leader of term {core.term}, committed entry "
                 f"{core.commit_index} from term {term} without a later entry from its own term"
             )
@@ -40,7 +40,7 @@ class LeaderCompleteness(Checker):
             if committed_in >= core.term or index < core.first_index:
                 continue
             if core.term_at(index) != term:
-                self.broken(
+                self.fail(
                     f"{machine.name} leads term {core.term} with term {core.term_at(index)} at "
                     f"entry {index}, but the leader of term {committed_in} committed term "
                     f"{term} there"

@@ -9,7 +9,7 @@ if TYPE_CHECKING:
     from harness.sim.machine import Machine
 
 
-class FreshReads(Checker):
+class LinearizableReads(Checker):
     """Compares each read index with the highest commit index at any member when the read was requested."""
 
     def __init__(self) -> None:
@@ -20,7 +20,7 @@ class FreshReads(Checker):
     def committed(self, machine: "Machine", core: RaftCore, before: int) -> None:
         self._last = max(self._last, core.commit_index)
 
-    def read_asked(self, token: int) -> None:
+    def read_requested(self, token: int) -> None:
         self._requested.setdefault(
             token, self._last
         )  # for a retried read, the first request counts
@@ -28,7 +28,7 @@ class FreshReads(Checker):
     def granted(self, machine: "Machine", token: int, index: int) -> None:
         requested = self._requested.get(token, 0)
         if index < requested:
-            self.broken(
+            self.fail(
                 f"{machine.name} was granted a read at entry {index}, but entry {requested} was "
                 "already committed when it was requested"
             )
@@ -37,4 +37,4 @@ class FreshReads(Checker):
     def read_served(self, token: int, index: int) -> None:
         granted = self._granted.pop(token, None)
         if granted is None or index < granted:
-            self.broken(f"a read was served at entry {index}, but granted at entry {granted}")
+            self.fail(f"a read was served at entry {index}, but granted at entry {granted}")

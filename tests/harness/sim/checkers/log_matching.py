@@ -27,7 +27,7 @@ class LogMatching(Checker):
                 content = (before, entry.kind, zlib.crc32(entry.payload))
                 known = self._known.setdefault((entry.index, entry.term), content)
                 if known != content:
-                    self.broken(
+                    self.fail(
                         f"{machine.name} has entry {entry.index} of term {entry.term} with "
                         f"(previous term, kind, checksum) {content}, but another member had "
                         f"{known}"

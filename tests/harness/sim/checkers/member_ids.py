@@ -29,7 +29,7 @@ class MemberIds(Checker):
     def _note(self, member: int, incarnation: bytes, source: str) -> None:
         known = self._incarnations.setdefault(member, incarnation)
         if known != incarnation:
-            self.broken(
+            self.fail(
                 f"{source} has member {member} with incarnation {incarnation!r}, but that ID was "
                 f"assigned to {known!r}"
             )

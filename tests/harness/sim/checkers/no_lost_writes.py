@@ -10,7 +10,7 @@ if TYPE_CHECKING:
     from harness.sim.machine import Machine
 
 
-class NeverLost(Checker):
+class NoLostWrites(Checker):
     """Compares every member's committed log with a single global history."""
 
     def __init__(self) -> None:
@@ -28,7 +28,7 @@ class NeverLost(Checker):
                 continue
             known = self._history.setdefault(index, term)
             if known != term:
-                self.broken(
+                self.fail(
                     f"{machine.name} committed entry {index} with term {term}, but it was "
                     f"already committed with term {known}"
                 )
@@ -43,19 +43,17 @@ class NeverLost(Checker):
     def at_end(self) -> None:
         leader = self.world.leader()
         if leader is None or leader.node is None:
-            self.broken("no leader at the end of the simulation")
+            self.fail("no leader at the end of the simulation")
         core = leader.node.core
         if core.commit_index < self.last:
-            self.broken(
+            self.fail(
                 f"entry {self.last} was committed, but the final commit index is {core.commit_index}"
             )
         for index, expected in self._acknowledged.items():
             if self._applied.get(index) != expected:
-                self.broken(
-                    f"entry {index} was acknowledged as {expected} and is not in the history"
-                )
+                self.fail(f"entry {index} was acknowledged as {expected} and is not in the history")
             term = core.term_at(index)
             if term is not None and index >= core.first_index and term != expected[0]:
-                self.broken(
+                self.fail(
                     f"entry {index} was acknowledged with term {expected[0]}, but the log has term {term}"
                 )

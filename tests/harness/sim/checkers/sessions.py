@@ -1,10 +1,10 @@
 """Checks ZooKeeper's session guarantees: ordering, freshness, expiry and watch delivery."""
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from harness.sim.checkers.base import Checker
-from harness.sim.history import TIMEOUT_MS, Fact, Operation, What
+from harness.sim.history import TIMEOUT_MS, ClientEvent, EventKind, Operation
 from raftkeeper.raft import Entry
 
 if TYPE_CHECKING:
@@ -18,21 +18,20 @@ class SessionOrder(Checker):
         self._seen: dict[tuple[int, int], int] = {}
         self._wrote: dict[tuple[int, int], int] = {}
 
-    def client(self, what: Any) -> None:
-        fact: Fact = what
-        operation = fact.operation
-        if fact.what is not What.ANSWERED or operation is None or operation.zxid <= 0:
+    def client(self, event: ClientEvent) -> None:
+        operation = event.operation
+        if event.kind is not EventKind.RESPONDED or operation is None or operation.zxid <= 0:
             return
-        key = (fact.session, fact.session_id)
+        key = (event.session, event.session_id)
         seen = self._seen.get(key, 0)
         if operation.zxid < seen:
-            self.broken(
-                f"session c{fact.session} got a response with zxid {operation.zxid} after zxid {seen}"
+            self.fail(
+                f"session c{event.session} got a response with zxid {operation.zxid} after zxid {seen}"
             )
         self._seen[key] = operation.zxid
         if operation.is_write:
             if operation.zxid <= self._wrote.get(key, 0):
-                self.broken(f"two writes of session c{fact.session} have zxid {operation.zxid}")
+                self.fail(f"two writes of session c{event.session} have zxid {operation.zxid}")
             self._wrote[key] = operation.zxid
 
 
@@ -42,19 +41,18 @@ class LinearizableWrites(Checker):
     def __init__(self) -> None:
         self._zxids: dict[int, Operation] = {}
 
-    def client(self, what: Any) -> None:
-        fact: Fact = what
-        operation = fact.operation
-        if fact.what is not What.ANSWERED or operation is None or not operation.is_write:
+    def client(self, event: ClientEvent) -> None:
+        operation = event.operation
+        if event.kind is not EventKind.RESPONDED or operation is None or not operation.is_write:
             return
         if operation.zxid <= operation.floor:
-            self.broken(
-                f"{operation.kind} {operation.path} of session c{fact.session} has zxid "
+            self.fail(
+                f"{operation.kind} {operation.path} of session c{event.session} has zxid "
                 f"{operation.zxid}, but zxid {operation.floor} completed before it was sent"
             )
         other = self._zxids.setdefault(operation.zxid, operation)
         if other is not operation:
-            self.broken(f"two writes have zxid {operation.zxid}")
+            self.fail(f"two writes have zxid {operation.zxid}")
 
 
 class SessionLife(Checker):
@@ -67,17 +65,16 @@ class SessionLife(Checker):
     def __init__(self) -> None:
         self._responded_us: dict[tuple[int, int], int] = {}
 
-    def client(self, what: Any) -> None:
-        fact: Fact = what
+    def client(self, event: ClientEvent) -> None:
         now_us = self.world.loop.now_us
-        key = (fact.session, fact.session_id)
-        if fact.what is What.ANSWERED:
+        key = (event.session, event.session_id)
+        if event.kind is EventKind.RESPONDED:
             self._responded_us[key] = now_us
-        elif fact.what is What.EXPIRED:
+        elif event.kind is EventKind.EXPIRED:
             age_ms = (now_us - self._responded_us.get(key, -TIMEOUT_MS * 1000)) // 1000
             if age_ms < TIMEOUT_MS // 4:
-                self.broken(
-                    f"session {fact.session_id:x} of c{fact.session} got a response {age_ms} ms "
+                self.fail(
+                    f"session {event.session_id:x} of c{event.session} got a response {age_ms} ms "
                     f"before it was reported as expired; its timeout is {TIMEOUT_MS} ms"
                 )
 
@@ -104,7 +101,7 @@ class SessionLease(Checker):
 
     def responded(self, session: int, zxid: int, sent_us: int) -> None:
         if (late_us := sent_us - self._expired_us.get(session, sent_us)) > 0:
-            self.broken(
+            self.fail(
                 f"session {session:x} got a response to a request sent {late_us // 1000} ms after it expired"
             )
         if not zxid:
@@ -112,7 +109,7 @@ class SessionLease(Checker):
         self._acquired_us.setdefault(zxid, self.world.loop.now_us)
         for rival_zxid, acquired_us in self._acquired_us.items():
             if rival_zxid > zxid and acquired_us <= sent_us:
-                self.broken(
+                self.fail(
                     f"session {session:x} got a response to a request sent"
                     f" {(sent_us - acquired_us) // 1000} ms after another client acquired its lock"
                 )
@@ -124,20 +121,19 @@ class SyncedReads(Checker):
     def __init__(self) -> None:
         self._floors: dict[int, int] = {}
 
-    def client(self, what: Any) -> None:
-        fact: Fact = what
-        operation = fact.operation
-        if operation is None or fact.what is not What.ANSWERED:
+    def client(self, event: ClientEvent) -> None:
+        operation = event.operation
+        if operation is None or event.kind is not EventKind.RESPONDED:
             return
         if operation.kind == "sync" and not operation.error:
-            floor = max(self._floors.get(fact.session, 0), operation.floor)
-            self._floors[fact.session] = floor
-        floor = self._floors.get(fact.session, 0)
+            floor = max(self._floors.get(event.session, 0), operation.floor)
+            self._floors[event.session] = floor
+        floor = self._floors.get(event.session, 0)
         if self.world.options.linearizable_reads:
             floor = max(floor, operation.floor)
         if operation.is_read and operation.zxid < floor:
-            self.broken(
-                f"{operation.kind} {operation.path} of session c{fact.session} returned zxid "
+            self.fail(
+                f"{operation.kind} {operation.path} of session c{event.session} returned zxid "
                 f"{operation.zxid}, but zxid {floor} completed before its sync"
             )
 
@@ -157,15 +153,14 @@ class WatchOrder(Checker):
         self._past: list[tuple[int, _Watch]] = []
         self._changes: dict[str, list[int]] = {}
 
-    def client(self, what: Any) -> None:
-        fact: Fact = what
-        if fact.what is What.EVENT:
-            self._end(fact.session, fact.path)
-        elif fact.what is What.EXPIRED:
-            for session, path in [key for key in self._pending if key[0] == fact.session]:
+    def client(self, event: ClientEvent) -> None:
+        if event.kind is EventKind.EVENT:
+            self._end(event.session, event.path)
+        elif event.kind is EventKind.EXPIRED:
+            for session, path in [key for key in self._pending if key[0] == event.session]:
                 self._end(session, path)
-        elif fact.what is What.ANSWERED and fact.operation is not None:
-            self._on_response(fact.session, fact.operation)
+        elif event.kind is EventKind.RESPONDED and event.operation is not None:
+            self._on_response(event.session, event.operation)
 
     def at_end(self) -> None:
         for session, path in list(self._pending):
@@ -173,7 +168,7 @@ class WatchOrder(Checker):
         for session, watch in self._past:
             for zxid in self._changes.get(watch.path, ()):
                 if watch.set_zxid < zxid <= watch.seen_zxid:
-                    self.broken(
+                    self.fail(
                         f"session c{session} watched {watch.path} from zxid {watch.set_zxid}, "
                         f"and saw zxid {watch.seen_zxid} before the event for the change at "
                         f"zxid {zxid}"
@@ -184,7 +179,7 @@ class WatchOrder(Checker):
             if owner == session:
                 watch.seen_zxid = max(watch.seen_zxid, operation.zxid)
         if operation.is_write and not operation.error:
-            path = operation.made or operation.path
+            path = operation.created_path or operation.path
             self._changes.setdefault(path, []).append(operation.zxid)
         if operation.kind == "get" and operation.watch and not operation.error:
             key = (session, operation.path)

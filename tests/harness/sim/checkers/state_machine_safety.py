@@ -11,7 +11,7 @@ if TYPE_CHECKING:
     from harness.sim.machine import Machine
 
 
-class SameState(Checker):
+class StateMachineSafety(Checker):
     """Compares applied entries and state digests, including states restored from snapshots."""
 
     def __init__(self) -> None:
@@ -25,7 +25,7 @@ class SameState(Checker):
         content = (entry.term, entry.kind, zlib.crc32(entry.payload))
         known = self._entries.setdefault(entry.index, content)
         if known != content:
-            self.broken(
+            self.fail(
                 f"{machine.name} applied entry {entry.index} with (term, kind, checksum) "
                 f"{content}, but another member had {known}"
             )
@@ -37,6 +37,6 @@ class SameState(Checker):
     def _compare(self, machine: "Machine", index: int, digest: int) -> None:
         known = self._digests.setdefault(index, digest)
         if known != digest:
-            self.broken(
+            self.fail(
                 f"{machine.name} has digest {digest:x} at entry {index}, but another member had {known:x}"
             )

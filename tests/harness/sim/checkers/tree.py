@@ -4,10 +4,9 @@ Every write has unique data, so a read identifies the write that produced it.
 """
 
 from itertools import pairwise
-from typing import Any
 
 from harness.sim.checkers.base import Checker
-from harness.sim.history import Fact, Operation, What
+from harness.sim.history import ClientEvent, EventKind, Operation
 from raftkeeper.client.wire import EPHEMERAL, NO_NODE, SEQUENTIAL
 
 
@@ -21,35 +20,34 @@ class ExactlyOnce(Checker):
         self._sequential: dict[bytes, Operation] = {}
         self._rejected: set[bytes] = set()
 
-    def client(self, what: Any) -> None:
-        fact: Fact = what
-        operation = fact.operation
-        if operation is None or fact.what is not What.ANSWERED:
+    def client(self, event: ClientEvent) -> None:
+        operation = event.operation
+        if operation is None or event.kind is not EventKind.RESPONDED:
             return
-        if operation.is_refused and operation.data:
+        if operation.is_rejected and operation.data:
             self._rejected.add(operation.data)
         if operation.error:
             return
         if operation.data in self._rejected:
-            self.broken(
+            self.fail(
                 f"the write {operation.data!r} was rejected, but is visible at {operation.path}"
             )
         if operation.kind == "create" and operation.flags == SEQUENTIAL:
             self._sequential[operation.data] = operation
         if operation.stat is None or b"." not in operation.data:
             return
-        effect = (operation.made or operation.path, operation.stat.mzxid)
+        effect = (operation.created_path or operation.path, operation.stat.mzxid)
         known = self._effects.setdefault(operation.data, effect)
         if known != effect:
-            self.broken(f"the write {operation.data!r} took effect at {known} and at {effect}")
+            self.fail(f"the write {operation.data!r} took effect at {known} and at {effect}")
         if operation.kind == "get" and operation.path.startswith("/q/"):
             self._queued[operation.data] = operation.path
 
     def at_end(self) -> None:
         for data, operation in self._sequential.items():
-            if self._queued.get(data) != operation.made:
-                self.broken(
-                    f"{operation.made} of {data!r} was acknowledged with zxid {operation.zxid}, and"
+            if self._queued.get(data) != operation.created_path:
+                self.fail(
+                    f"{operation.created_path} of {data!r} was acknowledged with zxid {operation.zxid}, and"
                     f" at the end it is {self._queued.get(data, 'gone')}"
                 )
 
@@ -62,16 +60,17 @@ class StateAsOf(Checker):
         self._reads: list[Operation] = []
         self._unknown: dict[str, list[Operation]] = {}
 
-    def client(self, what: Any) -> None:
-        fact: Fact = what
-        operation = fact.operation
+    def client(self, event: ClientEvent) -> None:
+        operation = event.operation
         if operation is None:
             return
-        if fact.what is What.UNKNOWN and operation.is_write:
+        if event.kind is EventKind.UNKNOWN and operation.is_write:
             self._unknown.setdefault(operation.path, []).append(operation)
-        elif fact.what is What.ANSWERED:
+        elif event.kind is EventKind.RESPONDED:
             if operation.is_write and not operation.error:
-                self._writes.setdefault(operation.made or operation.path, []).append(operation)
+                self._writes.setdefault(operation.created_path or operation.path, []).append(
+                    operation
+                )
             elif operation.kind == "get":
                 self._reads.append(operation)
 
@@ -94,11 +93,11 @@ class StateAsOf(Checker):
         if read.error == NO_NODE:
             deleted = [op for op in self._unknown.get(read.path, ()) if op.kind == "delete"]
             if last.kind != "delete" and not deleted:
-                self.broken(
+                self.fail(
                     f"{read.path} does not exist at zxid {read.zxid}, but was written at zxid {last.zxid}"
                 )
         elif read.stat is not None and read.stat.mzxid < last.zxid:
-            self.broken(
+            self.fail(
                 f"{read.path} has mzxid {read.stat.mzxid} at zxid {read.zxid}, but was written "
                 f"at zxid {last.zxid}"
             )
@@ -118,7 +117,7 @@ class StateAsOf(Checker):
                 continue
             more = after.stat.version - before.stat.version - 1
             if not 0 <= more <= unknown:
-                self.broken(
+                self.fail(
                     f"{path} has version {after.stat.version} at zxid {after.zxid} after"
                     f" {before.stat.version} at {before.zxid}, with {unknown} sets of unknown outcome"
                 )
@@ -134,15 +133,14 @@ class Ephemerals(Checker):
         self._seen: dict[str, tuple[Operation, bool]] = {}
         """The last read of each path, and whether its owner had expired by then. An idle session may expire later."""
 
-    def client(self, what: Any) -> None:
-        fact: Fact = what
-        operation = fact.operation
-        if fact.what is What.EXPIRED:
-            self._expired.add(fact.session_id)
-        if operation is None or fact.what is not What.ANSWERED or operation.error:
+    def client(self, event: ClientEvent) -> None:
+        operation = event.operation
+        if event.kind is EventKind.EXPIRED:
+            self._expired.add(event.session_id)
+        if operation is None or event.kind is not EventKind.RESPONDED or operation.error:
             return
         if operation.kind == "create" and operation.flags == EPHEMERAL:
-            self._created[operation.made] = (fact.session_id, operation)
+            self._created[operation.created_path] = (event.session_id, operation)
         elif operation.kind == "get" and operation.path.startswith("/e"):
             gone = operation.stat is not None and operation.stat.owner in self._expired
             self._seen[operation.path] = (operation, gone)
@@ -150,10 +148,10 @@ class Ephemerals(Checker):
     def at_end(self) -> None:
         for path, (read, gone) in self._seen.items():
             if read.stat is not None and gone:
-                self.broken(f"{path} still exists after its session {read.stat.owner:x} expired")
+                self.fail(f"{path} still exists after its session {read.stat.owner:x} expired")
         for path, (session, operation) in self._created.items():
             if session not in self._expired and path not in self._seen:
-                self.broken(
+                self.fail(
                     f"{path} was created at zxid {operation.zxid} and is missing, although "
                     f"session {session:x} is alive"
                 )

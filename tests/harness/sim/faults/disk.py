@@ -40,15 +40,15 @@ class DiskFaults:
         free_bytes = self.rng.below(FREE_BYTES_MAX)
         machine.trace("disk full", f"{free_bytes} bytes free")
         machine.files.capacity_bytes = machine.files.used_bytes + free_bytes
-        self._world.loop.after(self.rng.below(FULL_MAX_US), make_room, machine)
+        self._world.loop.after(self.rng.below(FULL_MAX_US), free_disk, machine)
 
     def rot(self) -> None:
         """Silently flip one durable bit on a random machine."""
-        running = [machine for machine in self._world.running() if not machine.rotten]
+        running = [machine for machine in self._world.running() if not machine.is_corrupt]
         if not running:
             return
         machine = self.rng.pick(running)
-        if not self._world.operator.may_wipe(machine):
+        if not self._world.administrator.may_wipe(machine):
             return
         ranges = list_ranges(machine.files)
         if not ranges:
@@ -57,10 +57,10 @@ class DiskFaults:
         offset = start + self.rng.below(end - start)
         machine.trace("bit rot", f"byte {offset} of {path.name}")
         machine.files.rot(path, offset, self.rng.below(8))
-        machine.rotten = True
+        machine.is_corrupt = True
 
 
-def make_room(machine: "Machine") -> None:
+def free_disk(machine: "Machine") -> None:
     """Remove a machine's disk capacity limit."""
     if machine.is_full:
         machine.trace("disk freed")
@@ -68,7 +68,7 @@ def make_room(machine: "Machine") -> None:
 
 
 def list_ranges(files: FaultyFiles) -> list[tuple[Path, int, int]]:
-    """List the byte ranges that may be corrupted, as (path, start, end): whole files, and all but the last log block."""
+    """List the byte ranges that may be corrupted, as (path, start, end), excluding the last log block."""
     ranges = [
         (path, 0, len(data))
         for path in files.paths()

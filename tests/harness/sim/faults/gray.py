@@ -27,13 +27,13 @@ class GrayFaults:
 
     def enabled(self) -> list[tuple[int, Callable[[], None]]]:
         """Return the random faults of this seed, each with its mean pause in milliseconds."""
-        pauses = self._world.options.pauses
+        intervals = self._world.options.intervals
         kinds: list[tuple[int, Callable[[], None]]] = [
-            (pauses.one_way_stall, lambda: self._restrict_any(0)),
-            (pauses.size_loss, lambda: self._restrict_any(self.rng.pick(SIZE_LIMITS))),
-            (pauses.hung_disk, self._hang_any),
+            (intervals.one_way_stall, lambda: self._restrict_any(0)),
+            (intervals.size_loss, lambda: self._restrict_any(self.rng.pick(SIZE_LIMITS))),
+            (intervals.hung_disk, self._hang_any),
         ]
-        return [(pause_ms, fault) for pause_ms, fault in kinds if pause_ms]
+        return [(interval_ms, fault) for interval_ms, fault in kinds if interval_ms]
 
     def restrict(self, machine: "Machine", limit: int, duration_us: int, *, outbound: bool) -> None:
         """Block messages of `limit` payload bytes or more in one direction. A limit of 0 stalls all of them."""

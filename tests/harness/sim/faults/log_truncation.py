@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 Block = tuple[Path, int, int]
 
 
-class LostEnds:
+class TruncationFaults:
     """Injects the faults from a separate random stream, so that seeds without them are unaffected."""
 
     def __init__(self, world: "World") -> None:
@@ -47,7 +47,7 @@ class LostEnds:
         machine.trace("log truncated", self._truncate(files, blocks))
 
     def _may_lose(self, machine: "Machine") -> bool:
-        if machine.rotten or machine.files_before_loss is not None or machine.node is None:
+        if machine.is_corrupt or machine.files_before_loss is not None or machine.node is None:
             return False
         core = machine.node.core
         # Check the oldest membership in the log too. After truncation the member must still be the
@@ -57,7 +57,7 @@ class LostEnds:
             known.is_sole_voter(machine.member) for known in (oldest, core.membership)
         )
         alone = is_sole_voter and core.role.value == "leader"
-        return alone or self._world.operator.may_wipe(machine)
+        return alone or self._world.administrator.may_wipe(machine)
 
     def _truncate(self, files: FaultyFiles, blocks: list[Block]) -> str:
         """Truncate the log in a random way and return a description."""
@@ -91,7 +91,7 @@ def find_durable_end(files: FaultyFiles) -> LogEnd:
     return UNKNOWN_END
 
 
-def forget_healed(machines: "list[Machine]") -> None:
+def clear_recovered(machines: "list[Machine]") -> None:
     """Make machines that have recovered their lost entries eligible for truncation again."""
     for machine in machines:
         core = getattr(machine.node, "core", None)

@@ -12,9 +12,9 @@ from typing import TYPE_CHECKING
 from harness.faulty_files import Survival
 from harness.sim.faults.disk import DiskFaults
 from harness.sim.faults.gray import GrayFaults
-from harness.sim.faults.log_truncation import LostEnds
-from harness.sim.faults.stale_directory import FolderFaults
-from harness.sim.faults.state_divergence import StateFaults
+from harness.sim.faults.log_truncation import TruncationFaults
+from harness.sim.faults.stale_directory import RollbackFaults
+from harness.sim.faults.state_divergence import DivergenceFaults
 from harness.sim.rng import RandomStream
 
 if TYPE_CHECKING:
@@ -37,55 +37,55 @@ class Faults:
         self._stopped = False
 
     def start(self) -> None:
-        pauses = self._world.options.pauses
+        intervals = self._world.options.intervals
         disks = DiskFaults(self._world)
         kinds: list[tuple[int, Callable[[], None]]] = [
-            (pauses.crash, self._crash),
-            (pauses.crash_at_step, self._crash_at_step),
-            (pauses.partition, self._partition),
-            (pauses.one_way, self._partition_one_way),
-            (pauses.stall, self._stall),
-            (pauses.wipe, self._wipe),
-            (pauses.clock_jump, self._jump_clock),
-            (pauses.disk_error, self._disk_error),
-            (pauses.transfer, self._world.operator.transfer),
-            (pauses.change, self._world.operator.change_wish),
-            (pauses.snapshot, self._snapshot),
-            (pauses.leader_fault, self._hit_leader),
+            (intervals.crash, self._crash),
+            (intervals.crash_at_step, self._crash_at_step),
+            (intervals.partition, self._partition),
+            (intervals.one_way, self._partition_one_way),
+            (intervals.stall, self._stall),
+            (intervals.wipe, self._wipe),
+            (intervals.clock_jump, self._jump_clock),
+            (intervals.disk_error, self._disk_error),
+            (intervals.transfer, self._world.administrator.transfer),
+            (intervals.change, self._world.administrator.change_target),
+            (intervals.snapshot, self._snapshot),
+            (intervals.leader_fault, self._hit_leader),
         ]
-        for pause_ms, fault in kinds:
-            if pause_ms:
-                self._schedule(self._rng, pause_ms, fault)
-        for pause_ms, fault in ((pauses.full_disk, disks.fill), (pauses.rot, disks.rot)):
-            if pause_ms:
-                self._schedule(disks.rng, pause_ms, fault)
+        for interval_ms, fault in kinds:
+            if interval_ms:
+                self._schedule(self._rng, interval_ms, fault)
+        for interval_ms, fault in ((intervals.full_disk, disks.fill), (intervals.rot, disks.rot)):
+            if interval_ms:
+                self._schedule(disks.rng, interval_ms, fault)
         gray = GrayFaults(self._world)
-        for pause_ms, fault in gray.enabled():
-            self._schedule(gray.rng, pause_ms, fault)
-        if pauses.slow:
-            self._schedule(self._world.slow.rng, pauses.slow, self._world.slow.inject)
-        if pauses.set_back and self._world.level == "core":
-            directories = FolderFaults(self._world)
-            self._schedule(directories.rng, pauses.set_back, directories.set_back)
-        if pauses.lost_tail:
-            truncations = LostEnds(self._world)
-            self._schedule(truncations.rng, pauses.lost_tail, truncations.lose)
-        if pauses.wrong_state and self._world.level == "node":
-            states = StateFaults(self._world)
-            self._schedule(states.rng, pauses.wrong_state, states.falsify)
+        for interval_ms, fault in gray.enabled():
+            self._schedule(gray.rng, interval_ms, fault)
+        if intervals.slow:
+            self._schedule(self._world.slow.rng, intervals.slow, self._world.slow.inject)
+        if intervals.rollback and self._world.level == "core":
+            directories = RollbackFaults(self._world)
+            self._schedule(directories.rng, intervals.rollback, directories.rollback)
+        if intervals.lost_tail:
+            truncations = TruncationFaults(self._world)
+            self._schedule(truncations.rng, intervals.lost_tail, truncations.lose)
+        if intervals.divergence and self._world.level == "node":
+            states = DivergenceFaults(self._world)
+            self._schedule(states.rng, intervals.divergence, states.diverge)
         self._world.loop.after(50_000, self._restart)
 
     def stop(self) -> None:
         self._stopped = True
 
-    def _schedule(self, rng: RandomStream, pause_ms: int, fault: Callable[[], None]) -> None:
-        delay_us = rng.below(2_000 * pause_ms)
-        self._world.loop.after(delay_us, self._inject, rng, pause_ms, fault)
+    def _schedule(self, rng: RandomStream, interval_ms: int, fault: Callable[[], None]) -> None:
+        delay_us = rng.below(2_000 * interval_ms)
+        self._world.loop.after(delay_us, self._inject, rng, interval_ms, fault)
 
-    def _inject(self, rng: RandomStream, pause_ms: int, fault: Callable[[], None]) -> None:
+    def _inject(self, rng: RandomStream, interval_ms: int, fault: Callable[[], None]) -> None:
         if not self._stopped:
             fault()
-            self._schedule(rng, pause_ms, fault)
+            self._schedule(rng, interval_ms, fault)
 
     def _restart(self) -> None:
         """Restart processes that have exited, as a supervisor would."""
@@ -143,12 +143,12 @@ class Faults:
             self._block(f"from all to {one}", {(to, one) for to in numbers if to != one})
 
     def _block(self, what: str, pairs: set[tuple[int, int]]) -> None:
-        self._world.say("partition", what)
+        self._world.log("partition", what)
         self._world.network.cuts |= pairs
         self._world.loop.after(self._rng.below(PARTITION_MAX_US), self._heal, what, pairs)
 
     def _heal(self, what: str, pairs: set[tuple[int, int]]) -> None:
-        self._world.say("heals", what)
+        self._world.log("heals", what)
         self._world.network.cuts -= pairs
 
     def _stall(self) -> None:
@@ -158,7 +158,7 @@ class Faults:
 
     def _wipe(self) -> None:
         machine = self._running()
-        if machine is not None and self._world.operator.may_wipe(machine):
+        if machine is not None and self._world.administrator.may_wipe(machine):
             machine.trace("wiped", f"the disk of member {machine.member} is gone")
             machine.wipe()
 

@@ -69,7 +69,7 @@ class SlowFaults:
         for machine in self._world.machines:
             machine.sync_delay_us = machine.link_bytes_per_s = 0
 
-    def waits_for(self) -> str:
+    def pending(self) -> str:
         """Return what is missing to prove progress under the current fault, or '' if nothing is."""
         leader = self._world.leader()
         if leader is not None and leader.node is not None:
@@ -81,7 +81,7 @@ class SlowFaults:
     def _begin(self, kind: str, machines: list["Machine"], amount: str) -> None:
         details = f"on {', '.join(machine.name for machine in machines)}: {amount}"
         self._active = f"{kind} {details}"
-        self._world.say(kind, details)
+        self._world.log(kind, details)
 
     def _pause(self, machine: "Machine", period_us: int, generation: int) -> None:
         if generation == self._generation:

@@ -25,7 +25,7 @@ class Copy(NamedTuple):
     last_term: int
 
 
-class FolderFaults:
+class RollbackFaults:
     """Injects the faults from a separate random stream, so that seeds without them are unaffected."""
 
     def __init__(self, world: "World") -> None:
@@ -34,7 +34,7 @@ class FolderFaults:
         self._copies: dict[bytes, Copy] = {}
         """The latest copy of each disk, by incarnation."""
 
-    def set_back(self) -> None:
+    def rollback(self) -> None:
         """Possibly roll back a directory, then refresh the copies.
 
         A copy that ends in uncommitted entries is the hardest case to detect, so it is kept and
@@ -60,20 +60,20 @@ class FolderFaults:
     def _roll_back(self, machine: "Machine") -> None:
         machine.trace("rolled back", "to an older copy of its directory")
         machine.crash(Survival.KILLED, "directory rollback")
-        machine.put_back(self._copies[machine.incarnation].files.copy())
-        machine.is_set_back = machine.rotten = True
-        self._world.watch.set_back(machine)
+        machine.restore_files(self._copies[machine.incarnation].files.copy())
+        machine.is_rolled_back = machine.is_corrupt = True
+        self._world.checks.rollback(machine)
         machine.start()
 
     def _may_roll_back(self, machine: "Machine") -> bool:
         leader = self._world.leader()
         if leader is None or leader is machine or self._world.network.cuts:
             return False
-        if machine.rotten or machine.files_before_loss is not None:
+        if machine.is_corrupt or machine.files_before_loss is not None:
             return False
         if machine.node is None or machine.incarnation not in self._copies:
             return False
-        if not self._world.operator.may_wipe(machine):
+        if not self._world.administrator.may_wipe(machine):
             return False
         forgotten = machine.node.core.last_index
         cores = [other.node.core for other in self._world.machines if other.node is not None]

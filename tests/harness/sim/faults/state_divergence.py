@@ -14,23 +14,23 @@ if TYPE_CHECKING:
     from raftkeeper.raft import RaftCore
 
 
-class StateFaults:
+class DivergenceFaults:
     """Injects the faults from a separate random stream, so that seeds without them are unaffected."""
 
     def __init__(self, world: "World") -> None:
         self._world = world
         self.rng = world.rng.stream("wrong states")
 
-    def falsify(self) -> None:
+    def diverge(self) -> None:
         """Make a random running member diverge, unless one already has."""
         running = [machine for machine in self._world.running() if hasattr(machine.node, "driver")]
-        if running and not any(machine.is_wrong for machine in self._world.machines):
+        if running and not any(machine.is_diverged for machine in self._world.machines):
             machine = self.rng.pick(running)
             machine.trace("diverges", f"the state of member {machine.member}")
-            machine.is_wrong = True
+            machine.is_diverged = True
 
 
-def waits_for_healing(core: "RaftCore", machines: "list[Machine]") -> str:
+def pending_repair(core: "RaftCore", machines: "list[Machine]") -> str:
     """Describe a member whose divergence has not been repaired, or return '' if there is none."""
     voters = core.membership.voters
     for machine in machines:
@@ -39,6 +39,6 @@ def waits_for_healing(core: "RaftCore", machines: "list[Machine]") -> str:
             continue
         # With two voters, there is no majority to decide which one has diverged.
         is_known = 2 * len(voters - {machine.member}) > len(voters)
-        if (machine.is_wrong and is_known) or installer.diverged:
+        if (machine.is_diverged and is_known) or installer.diverged:
             return f"the diverged state of member {machine.member} has not been repaired"
     return ""

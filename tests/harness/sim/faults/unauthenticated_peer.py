@@ -67,7 +67,7 @@ class ScriptedConnection:
         return self._frames.popleft()()
 
 
-class Strangers:
+class Attacker:
     """Attacks repeatedly. It uses a separate random stream, so the rest of the simulation is unaffected."""
 
     def __init__(self, world: "World") -> None:

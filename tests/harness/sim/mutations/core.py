@@ -48,7 +48,7 @@ class Mutation:
     """An injected bug. `apply` installs it by calling `replace(owner, name, replacement)`."""
 
     name: str
-    story: str
+    description: str
     level: str
     apply: Callable[[Replace], None]
 
@@ -57,7 +57,7 @@ MUTATIONS: dict[str, Mutation] = {}
 
 
 @contextmanager
-def switched_on(mutation: Mutation | None) -> Iterator[None]:
+def injected(mutation: Mutation | None) -> Iterator[None]:
     """Inject a bug for the duration of the block."""
     with ExitStack() as undo:
 
@@ -70,12 +70,12 @@ def switched_on(mutation: Mutation | None) -> Iterator[None]:
         yield
 
 
-def mutation(story: str, level: str = "core") -> Callable[[Callable[[Replace], None]], None]:
+def mutation(description: str, level: str = "core") -> Callable[[Callable[[Replace], None]], None]:
     """Return a decorator that registers a mutation under its function's name."""
 
     def register(apply: Callable[[Replace], None]) -> None:
         name = apply.__name__
-        MUTATIONS[name] = Mutation(name, story, level, apply)
+        MUTATIONS[name] = Mutation(name, description, level, apply)
 
     return register
 
@@ -112,7 +112,7 @@ def two_votes_in_a_term(replace: Replace) -> None:
 
 
 @mutation("a member whose directory was rolled back ignores its lost acknowledgements")
-def forgotten_entries_ignored(replace: Replace) -> None:
+def rollback_ignored(replace: Replace) -> None:
     def ignore_loss(self: Follower, heartbeat: Heartbeat) -> None:
         commit = min(heartbeat.commit, self._state.last_index)
         on_heartbeat(self, heartbeat._replace(commit=commit))
@@ -128,7 +128,7 @@ def undurable_entries_claimed(replace: Replace) -> None:
 
 
 @mutation("the highest member ID is reused after that member is removed")
-def id_given_out_twice(replace: Replace) -> None:
+def member_id_reused(replace: Replace) -> None:
     build = membership_change._build
 
     def forget(now: Membership, *sets: Any) -> Membership:
@@ -194,7 +194,7 @@ def removed_member_still_counted(replace: Replace) -> None:
 
 
 @mutation("a joint membership commits with only the new voters")
-def old_voters_not_asked(replace: Replace) -> None:
+def outgoing_voters_ignored(replace: Replace) -> None:
     def count(membership: Membership, match: Any) -> int:
         return decide_commit_index(Membership.of(membership.voters), match)
 
@@ -202,7 +202,7 @@ def old_voters_not_asked(replace: Replace) -> None:
 
 
 @mutation("votes and acknowledgements are sent before they are durable")
-def answer_before_the_fsync(replace: Replace) -> None:
+def reply_before_fsync(replace: Replace) -> None:
     persist = CoreNode._persist
 
     def premature(self: CoreNode, ready: Ready) -> None:
@@ -215,7 +215,7 @@ def answer_before_the_fsync(replace: Replace) -> None:
 
 
 @mutation("a follower truncates its log on every append, including stale and duplicate ones")
-def committed_entries_cut_off(replace: Replace) -> None:
+def truncate_on_every_append(replace: Replace) -> None:
     take = Follower._append_entries
 
     def truncate_first(self: Follower, entries: Any) -> None:
@@ -228,7 +228,7 @@ def committed_entries_cut_off(replace: Replace) -> None:
 
 
 @mutation("a follower appends entries without checking the previous term")
-def entries_taken_without_a_match(replace: Replace) -> None:
+def append_without_term_check(replace: Replace) -> None:
     def skip_check(self: Follower, append: Append) -> None:
         own = self._state.term_at(append.prev_index)
         on_append(self, append if own is None else append._replace(prev_term=own))
@@ -251,7 +251,7 @@ def read_before_the_first_commit(replace: Replace) -> None:
 
 
 @mutation("read request IDs are reused after a restart")
-def read_contexts_start_again(replace: Replace) -> None:
+def read_ids_reused_after_restart(replace: Replace) -> None:
     init = reads.ForwardedReads.__init__
     replace(reads.ForwardedReads, "__init__", lambda self, state, _nonce: init(self, state, 0))
 
@@ -287,7 +287,7 @@ def log_not_restarted(replace: Replace) -> None:
 
 
 @mutation("a corrupt block in the middle of the log is treated as a torn last block")
-def damage_taken_for_a_torn_block(replace: Replace) -> None:
+def corruption_treated_as_torn_block(replace: Replace) -> None:
     def treat_as_torn(self: LogScan, segment: Segment, data: bytes, offset: int) -> None:
         rest = data[offset:].rstrip(b"\0")
         if rest:
@@ -297,12 +297,12 @@ def damage_taken_for_a_torn_block(replace: Replace) -> None:
 
 
 @mutation("a log that ends before its durable mark is treated as complete")
-def durable_end_not_believed(replace: Replace) -> None:
+def durable_mark_ignored(replace: Replace) -> None:
     replace(LogScan, "_find_early_end", lambda _: None)
 
 
 @mutation("a sole voter starts with a truncated log")
-def loss_accepted_alone(replace: Replace) -> None:
+def sole_voter_accepts_truncation(replace: Replace) -> None:
     def lossy(recovered: Recovered) -> InitialState:
         return dataclasses.replace(initial_state_from(recovered), lost_tail=(0, 0))
 

@@ -6,7 +6,7 @@ The engine cannot be patched, so its bugs are emulated by altering its inputs an
 import struct
 
 from harness.sim.mutations.core import Replace, mutation
-from harness.sim.observers import WatchedCore, WatchedEngine
+from harness.sim.observers import ObservedCore, ObservedEngine
 from raftkeeper.raft import Membership, Ready, leader
 from raftkeeper.server.ensemble import level_in_use
 from raftkeeper.server.ensemble.digests import Digests
@@ -39,7 +39,9 @@ def dedupe_table_dropped(replace: Replace) -> None:
         # The first batch of a new run bypasses deduplication.
         return _GROUP.pack(member, run + 1, origin, 1) + batch[_GROUP.size :]
 
-    def propose(self: WatchedEngine, now_ms: int, bytes_max: int) -> tuple[bytes, list[int]] | None:
+    def propose(
+        self: ObservedEngine, now_ms: int, bytes_max: int
+    ) -> tuple[bytes, list[int]] | None:
         entry = self._engine.next_entry(now_ms, bytes_max)
         if entry is None:
             return None
@@ -48,7 +50,7 @@ def dedupe_table_dropped(replace: Replace) -> None:
             map(renumber, _split_batches(payload))
         ), followers
 
-    replace(WatchedEngine, "next_entry", propose)
+    replace(ObservedEngine, "next_entry", propose)
 
 
 @mutation("a node serves sync without a read barrier", level="node")
@@ -63,32 +65,32 @@ def stale_node_serves_sync(replace: Replace) -> None:
 
 
 @mutation("a full node sends votes and acknowledgements before they are durable", level="node")
-def node_answers_before_the_fsync(replace: Replace) -> None:
-    ready = WatchedCore.ready
+def node_replies_before_fsync(replace: Replace) -> None:
+    ready = ObservedCore.ready
 
-    def premature(self: WatchedCore) -> Ready:
+    def premature(self: ObservedCore) -> Ready:
         taken = ready(self)
         taken.messages += taken.messages_after_persist
         taken.messages_after_persist = ()
         return taken
 
-    replace(WatchedCore, "ready", premature)
+    replace(ObservedCore, "ready", premature)
 
 
 @mutation("every node expires sessions as if it were the leader", level="node")
-def everybody_expires_sessions(replace: Replace) -> None:
-    replace(WatchedEngine, "set_leader", lambda _self, _leading, _now_us: None)
+def followers_expire_sessions(replace: Replace) -> None:
+    replace(ObservedEngine, "set_leader", lambda _self, _leading, _now_us: None)
 
 
 @mutation("snapshots omit each member's last applied batch sequence", level="node")
 def sequences_left_out_of_snapshots(replace: Replace) -> None:
-    restore_end = WatchedEngine.restore_end
+    restore_end = ObservedEngine.restore_end
 
-    def forget(self: WatchedEngine) -> None:
+    def forget(self: ObservedEngine) -> None:
         restore_end(self)
         self.__dict__["_runs"] = set()
 
-    def take(self: WatchedEngine, index: int, payload: bytes, now_us: int) -> bool:
+    def take(self: ObservedEngine, index: int, payload: bytes, now_us: int) -> bool:
         """Skip batches from unknown runs, which now look like a sequence gap."""
         entry = payload
         runs: set[tuple[int, int, int]] | None = self.__dict__.get("_runs")
@@ -103,34 +105,34 @@ def sequences_left_out_of_snapshots(replace: Replace) -> None:
             payload = b"".join(kept)
         finished = self._engine.apply(index, payload, now_us)
         if finished:
-            self.tell_applied(index, entry)
+            self.report_applied(index, entry)
         return finished
 
-    replace(WatchedEngine, "restore_end", forget)
-    replace(WatchedEngine, "apply", take)
+    replace(ObservedEngine, "restore_end", forget)
+    replace(ObservedEngine, "apply", take)
 
 
 @mutation("responses that are ready together are sent in reverse order", level="node")
-def answers_out_of_order(replace: Replace) -> None:
-    def take_replies(self: WatchedEngine) -> list[tuple[int, bytes]]:
+def responses_out_of_order(replace: Replace) -> None:
+    def take_replies(self: ObservedEngine) -> list[tuple[int, bytes]]:
         return [
             (conn, b"".join(reversed(_split_frames(data))))
             for conn, data in self._engine.take_replies()
         ]
 
-    replace(WatchedEngine, "take_replies", take_replies)
+    replace(ObservedEngine, "take_replies", take_replies)
 
 
 @mutation("watch events are sent after the responses that are ready with them", level="node")
-def events_behind_answers(replace: Replace) -> None:
-    def take_replies(self: WatchedEngine) -> list[tuple[int, bytes]]:
+def events_after_responses(replace: Replace) -> None:
+    def take_replies(self: ObservedEngine) -> list[tuple[int, bytes]]:
         return [(conn, _put_events_last(data)) for conn, data in self._engine.take_replies()]
 
-    replace(WatchedEngine, "take_replies", take_replies)
+    replace(ObservedEngine, "take_replies", take_replies)
 
 
 @mutation("the feature level is raised without considering unreachable members", level="node")
-def level_raised_without_the_absent(replace: Replace) -> None:
+def level_raised_without_unreachable_members(replace: Replace) -> None:
     replace(level_in_use, "level_of_all", lambda own, others: min([own, *filter(None, others)]))
 
 
@@ -184,7 +186,7 @@ def _split_frames(data: bytes) -> list[bytes]:
 @mutation(
     "divergence is not persisted, so a diverged member serves clients after a restart", level="node"
 )
-def wrong_state_forgotten(replace: Replace) -> None:
+def divergence_not_persisted(replace: Replace) -> None:
     replace(DataDirectory, "mark_diverged", lambda *_: None)
 
 
@@ -203,7 +205,7 @@ def states_not_compared(replace: Replace) -> None:
 
 
 @mutation("a peer that sends no proof is accepted", level="node")
-def nothing_proves_the_secret(replace: Replace) -> None:
+def missing_proof_accepted(replace: Replace) -> None:
     is_proven = Transcript.is_proven
 
     def trust(self: Transcript, body: bytes, role: Role) -> bool:
@@ -214,5 +216,5 @@ def nothing_proves_the_secret(replace: Replace) -> None:
 
 
 @mutation("authentication proofs are not bound to the connection", level="node")
-def proof_good_for_every_connection(replace: Replace) -> None:
+def proof_not_bound_to_connection(replace: Replace) -> None:
     replace(Transcript, "add", lambda _self, body: body)

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from harness.sim.core_clients import CoreClients
 from harness.sim.core_node import CoreNode
 from harness.sim.mutations.core import Replace, mutation
-from harness.sim.observers import WatchedEngine
+from harness.sim.observers import ObservedEngine
 from raftkeeper.client import wire
 from raftkeeper.raft import Entry, Ready
 
@@ -26,7 +26,7 @@ _WRITES = (wire.CREATE2, wire.SET_DATA, wire.DELETE)
 
 
 @mutation("a leader acknowledges a write once it is durable locally, before it commits")
-def answered_before_it_is_committed(replace: Replace) -> None:
+def acknowledged_before_commit(replace: Replace) -> None:
     persist, persisted = CoreNode._persist, CoreNode.persisted
 
     def remember(self: CoreNode, ready: Ready) -> None:
@@ -47,14 +47,14 @@ def answered_before_it_is_committed(replace: Replace) -> None:
 
 @mutation("all writes in an entry report the zxid of the last one", level="node")
 def one_zxid_for_an_entry(replace: Replace) -> None:
-    def apply(self: WatchedEngine, index: int, payload: bytes, now_us: int) -> bool:
+    def apply(self: ObservedEngine, index: int, payload: bytes, now_us: int) -> bool:
         finished = self._engine.apply(index, payload, now_us)
         if finished:
             self.__dict__.setdefault("_ends", []).append(self._engine.last_zxid)
-            self.tell_applied(index, payload)
+            self.report_applied(index, payload)
         return finished
 
-    def take_replies(self: WatchedEngine) -> list[tuple[int, bytes]]:
+    def take_replies(self: ObservedEngine) -> list[tuple[int, bytes]]:
         ends: list[int] = self.__dict__.get("_ends", [])
 
         def end_of_entry(_conn: int, _xid: int, zxid: int) -> int:
@@ -63,23 +63,23 @@ def one_zxid_for_an_entry(replace: Replace) -> None:
 
         return _change_zxids(self._engine.take_replies(), end_of_entry)
 
-    replace(WatchedEngine, "apply", apply)
-    replace(WatchedEngine, "take_replies", take_replies)
+    replace(ObservedEngine, "apply", apply)
+    replace(ObservedEngine, "take_replies", take_replies)
 
 
 @mutation("a write reports the zxid that its node had when the request arrived", level="node")
-def writes_dated_when_they_came_in(replace: Replace) -> None:
+def write_reports_arrival_zxid(replace: Replace) -> None:
     _report_arrival_zxid(replace, _WRITES)
 
 
 @mutation("a queued read reports the zxid that its node had when the request arrived", level="node")
-def reads_dated_when_they_came_in(replace: Replace) -> None:
+def read_reports_arrival_zxid(replace: Replace) -> None:
     _report_arrival_zxid(replace, (wire.GET_DATA,))
 
 
 @mutation("reads use a cache that only local writes invalidate", level="node")
 def reads_from_a_stale_cache(replace: Replace) -> None:
-    def feed(self: WatchedEngine, conn: int, data: bytes, now_us: int) -> bytes:
+    def feed(self: ObservedEngine, conn: int, data: bytes, now_us: int) -> bytes:
         if _is_connect_request(self, conn, data):
             return self._engine.feed(conn, data, now_us)
         cache: dict[str, bytes] = self.__dict__.setdefault("_cache", {})
@@ -97,12 +97,12 @@ def reads_from_a_stale_cache(replace: Replace) -> None:
                 responses[at] = response[: _REPLY.size] + cached
         return _join(responses)
 
-    replace(WatchedEngine, "feed", feed)
+    replace(ObservedEngine, "feed", feed)
 
 
 @mutation("ephemeral znodes are deleted on disconnect instead of on session expiry", level="node")
-def ephemerals_go_with_the_connection(replace: Replace) -> None:
-    def disconnect(self: WatchedEngine, conn: int) -> None:
+def ephemerals_deleted_on_disconnect(replace: Replace) -> None:
+    def disconnect(self: ObservedEngine, conn: int) -> None:
         engine = self._engine
         sessions = {one["session"] for one in engine.connections() if one["conn"] == conn}
         for session, paths in engine.ephemerals():
@@ -113,23 +113,23 @@ def ephemerals_go_with_the_connection(replace: Replace) -> None:
                 )
         engine.disconnect(conn)
 
-    replace(WatchedEngine, "disconnect", disconnect)
+    replace(ObservedEngine, "disconnect", disconnect)
 
 
 @mutation("a lagging node reports a session that it does not know yet as expired", level="node")
-def unknown_session_told_expired(replace: Replace) -> None:
-    def feed(self: WatchedEngine, conn: int, data: bytes, now_us: int) -> bytes:
+def unknown_session_reported_expired(replace: Replace) -> None:
+    def feed(self: ObservedEngine, conn: int, data: bytes, now_us: int) -> bytes:
         if _is_connect_request(self, conn, data):
             session = _CONNECT.unpack_from(data, _LENGTH.size)[-1]
             if session and session not in {known for known, _, _ in self._engine.sessions()}:
                 return _join([_EXPIRED])
         return self._engine.feed(conn, data, now_us)
 
-    replace(WatchedEngine, "feed", feed)
+    replace(ObservedEngine, "feed", feed)
 
 
 def _report_arrival_zxid(replace: Replace, operations: tuple[int, ...]) -> None:
-    def feed(self: WatchedEngine, conn: int, data: bytes, now_us: int) -> bytes:
+    def feed(self: ObservedEngine, conn: int, data: bytes, now_us: int) -> bytes:
         if not _is_connect_request(self, conn, data):
             known: dict[tuple[int, int], int] = self.__dict__.setdefault("_came_in", {})
             for xid, operation, _ in _requests(data):
@@ -137,17 +137,17 @@ def _report_arrival_zxid(replace: Replace, operations: tuple[int, ...]) -> None:
                     known[conn, xid] = self._engine.last_zxid
         return self._engine.feed(conn, data, now_us)
 
-    def take_replies(self: WatchedEngine) -> list[tuple[int, bytes]]:
+    def take_replies(self: ObservedEngine) -> list[tuple[int, bytes]]:
         known: dict[tuple[int, int], int] = self.__dict__.get("_came_in", {})
         return _change_zxids(
             self._engine.take_replies(), lambda conn, xid, zxid: known.get((conn, xid), zxid)
         )
 
-    replace(WatchedEngine, "feed", feed)
-    replace(WatchedEngine, "take_replies", take_replies)
+    replace(ObservedEngine, "feed", feed)
+    replace(ObservedEngine, "take_replies", take_replies)
 
 
-def _is_connect_request(engine: WatchedEngine, conn: int, data: bytes) -> bool:
+def _is_connect_request(engine: ObservedEngine, conn: int, data: bytes) -> bool:
     """Return whether `data` is the connect request, which simulated clients always send separately."""
     connected: set[int] = engine.__dict__.setdefault("_greeted", set())
     if not data or conn in connected:
