@@ -39,6 +39,10 @@ pub struct Create<'a> {
 }
 
 impl<'a> Create<'a> {
+    /// Decodes a create request.
+    ///
+    /// # Errors
+    /// Returns [`Malformed`] if the body is invalid.
     pub fn read(op: i32, body: &mut Reader<'a>) -> Result<Self, Malformed> {
         Ok(Self {
             op,
@@ -51,6 +55,9 @@ impl<'a> Create<'a> {
     }
 
     /// Adjusts the request for use in a multi, where the flags determine the operation.
+    ///
+    /// # Errors
+    /// Returns [`Malformed`] if the flags are not valid for this opcode.
     pub fn in_multi(mut self) -> Result<Self, Malformed> {
         match (self.op, self.flags) {
             (ops::CREATE_TTL, TTL | TTL_SEQUENTIAL) => {}
@@ -100,7 +107,7 @@ impl<'a> Create<'a> {
         !matches!(self.op, ops::CREATE | ops::CREATE_IF_NOT_EXISTS)
     }
 
-    pub fn run(
+    pub(super) fn run(
         &self,
         tree: &mut Tree,
         context: &Context<'_>,

@@ -32,6 +32,10 @@ enum Kinds {
 }
 
 impl Listing {
+    /// Decodes the options of a list request.
+    ///
+    /// # Errors
+    /// Returns [`Malformed`] if they are truncated or name an unknown filter.
     pub fn read(op: i32, body: &mut Reader<'_>) -> Result<Self, Malformed> {
         let is_plain = matches!(op, ops::GET_CHILDREN | ops::GET_CHILDREN2);
         let kinds = match if is_plain { 0 } else { body.u8()? } {

@@ -26,7 +26,7 @@ impl<'a> SetData<'a> {
         Ok(Self { path: body.string()?, data: body.buf()?, version: body.i32()? })
     }
 
-    pub fn run(
+    pub(super) fn run(
         &self,
         tree: &mut Tree,
         context: &Context<'_>,
@@ -65,11 +65,15 @@ pub struct SetAcl<'a> {
 }
 
 impl<'a> SetAcl<'a> {
+    /// Decodes a setACL request.
+    ///
+    /// # Errors
+    /// Returns [`Malformed`] if the body is invalid.
     pub fn read(body: &mut Reader<'a>) -> Result<Self, Malformed> {
         Ok(Self { path: body.string()?, acl: RawAcl::read(body)?, version: body.i32()? })
     }
 
-    pub fn run(
+    pub(super) fn run(
         &self,
         tree: &mut Tree,
         context: &Context<'_>,
@@ -101,7 +105,7 @@ impl<'a> Check<'a> {
         Ok(Self { path: body.path()?, version: body.i32()? })
     }
 
-    pub fn run(&self, tree: &Tree, context: &Context<'_>) -> Result<(), ErrorCode> {
+    pub(super) fn run(&self, tree: &Tree, context: &Context<'_>) -> Result<(), ErrorCode> {
         context.session?;
         path::validate(self.path)?;
         let meta = tree.store.meta(tree.find(self.path)?);

@@ -176,7 +176,7 @@ def test_damage_is_told_with_file_and_offset(tmp_path: Path) -> None:
     path = max(tmp_path.glob("log.*"), key=lambda path: path.stat().st_size)
     whole = path.read_bytes()
     path.write_bytes(whole[:40] + b"\xff" + whole[41:])
-    with pytest.raises(ConversionError, match=rf"{path} at byte 16: the checksum of an entry"):
+    with pytest.raises(ConversionError, match=rf"{path} at byte 16: entry checksum mismatch"):
         load(tmp_path)
 
 
@@ -193,7 +193,7 @@ def test_unfinished_last_entry_is_left_out(tmp_path: Path) -> None:
             loaded = load(tmp_path)
             assert "/a" in content(loaded)[0]
             assert "/b" not in content(loaded)[0]
-            assert "not finished" in loaded.remarks[0]
+            assert "is incomplete" in loaded.remarks[0]
 
 
 @pytest.mark.parametrize("zeros", [0, 100_000])
@@ -225,7 +225,7 @@ def test_report_tells_that_an_epoch_may_lack_its_end(tmp_path: Path) -> None:
             server.note(*server.create(f"/{zxid}", None))
         (tmp_path / "log.1").write_bytes(log(server.transactions))
         remarks = load(tmp_path).remarks
-        assert any("a new leader begins" in remark for remark in remarks) is not writes_digest
+        assert any("a new epoch starts" in remark for remark in remarks) is not writes_digest
 
 
 def test_snapshot_before_an_unfinished_one_counts(tmp_path: Path) -> None:
@@ -234,7 +234,7 @@ def test_snapshot_before_an_unfinished_one_counts(tmp_path: Path) -> None:
     (tmp_path / f"snapshot.{server.zxid:x}").write_bytes(b"ZKSN")
     loaded = load(tmp_path)
     assert content(loaded)[0] == server.tree
-    assert "cut off" in loaded.remarks[0]
+    assert "truncated" in loaded.remarks[0]
     (tmp_path / f"snapshot.{server.zxid + 1:x}").write_bytes(b"ZKSN")
     with pytest.raises(ConversionError, match="the state is incomplete"):
         load_snapshot(tmp_path)

@@ -258,7 +258,7 @@ def test_a_length_beyond_the_bound_is_refused_before_its_bytes_come() -> None:
     """Eight bytes are enough to refuse a frame that would be too long to keep."""
     reader = FrameReader(10)
     reader.add(frame_body(b"x" * 11)[:8])
-    with pytest.raises(ValueError, match="11 bytes; at most 10"):
+    with pytest.raises(ValueError, match="11 bytes exceeds the limit of 10"):
         reader.next_body()
 
 

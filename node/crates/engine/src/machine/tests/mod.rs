@@ -21,7 +21,7 @@ pub const ANYONE: &[(i32, &str, &str)] = &[(31, "world", "anyone")];
 
 impl Machine {
     /// Runs a read one step at a time. `options` are the fields of the request after the path.
-    pub fn query(
+    pub(crate) fn query(
         &self,
         op: i32,
         path: &str,
@@ -38,7 +38,7 @@ impl Machine {
         Ok(())
     }
 
-    pub fn read(
+    pub(crate) fn read(
         &self,
         op: i32,
         path: &str,
