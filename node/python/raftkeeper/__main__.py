@@ -3,6 +3,7 @@
 Libraries take most of a second to load, and Ctrl-C may come meanwhile. So it is answered here, for all commands.
 """
 
+import gc
 import signal
 import sys
 
@@ -24,6 +25,8 @@ def main() -> int:
         return run()
     except KeyboardInterrupt:
         return EXIT_INTERRUPTED
+    finally:
+        gc.freeze()  # skip the slow final collection at interpreter exit
 
 
 if __name__ == "__main__":

@@ -141,10 +141,10 @@ def _print_report(found: Inspection) -> None:
     if found.membership is not None:
         index, membership = found.membership
         rows.append(("members", f"{describe_membership(membership)} (index {index})"))
-    for item in report["segments"]:
-        rows.append(
-            ("segment", f"{item['file']}, {item['used_bytes']} of {item['bytes']} bytes used")
-        )
+    rows += [
+        ("segment", f"{item['file']}, {item['used_bytes']} of {item['bytes']} bytes used")
+        for item in report["segments"]
+    ]
     for item in report["snapshots"]:
         position = f"index {item['index']}, term {item['term']}, zxid {item['zxid']}"
         rows.append(("snapshot", f"{item['file']}, {position if item['valid'] else item['error']}"))
@@ -212,10 +212,10 @@ def _find_snapshot(found: Inspection, name: str) -> SnapshotMeta:
     valid = {
         f"{item.meta.index}-{item.meta.term}": item.meta for item in found.snapshots if item.meta
     }
-    for position, meta in valid.items():
-        if name in {NEWEST, position}:
-            return meta
-    fail(
-        f"no valid snapshot matches {name}; available: {' '.join(valid) or 'none'}",
-        exit_code=EXIT_USAGE,
-    )
+    meta = next(iter(valid.values()), None) if name == NEWEST else valid.get(name)
+    if meta is None:
+        fail(
+            f"no valid snapshot matches {name}; available: {' '.join(valid) or 'none'}",
+            exit_code=EXIT_USAGE,
+        )
+    return meta

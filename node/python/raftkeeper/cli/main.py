@@ -1,7 +1,11 @@
 """Dispatches to `server` or to the other commands, importing only what the selected one needs."""
 
+import gc
 import sys
 from collections.abc import Sequence
+
+GC_ALLOCATIONS = 50_000
+"""Allocations between garbage collections. The default of 700 slows startup and costs `migrate` a quarter of its CPU."""
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
@@ -11,6 +15,11 @@ def main(arguments: Sequence[str] | None = None) -> int:
         from raftkeeper.cli.server import run_server
 
         return run_server(arguments[1:])
-    from raftkeeper.cli.app import run_command
+    thresholds = gc.get_threshold()
+    gc.set_threshold(GC_ALLOCATIONS)
+    try:
+        from raftkeeper.cli.app import run_command
 
-    return run_command(arguments)
+        return run_command(arguments)
+    finally:
+        gc.set_threshold(*thresholds)

@@ -1,7 +1,6 @@
 """The `migrate` command."""
 
 import asyncio
-import gc
 import os
 import signal
 import sys
@@ -32,9 +31,6 @@ EXIT_RESUMABLE = 3
 
 PROGRESS_INTERVAL_S = 30.0
 """Interval between progress lines when standard error is not a terminal."""
-
-GC_ALLOCATIONS = 50_000
-"""Allocations between garbage collections. With the default of 700, they take a quarter of the CPU time."""
 
 SkipCheckOption = Annotated[
     bool,
@@ -132,13 +128,10 @@ async def _run(plan: Plan) -> Outcome:
     if is_interactive:
         loop.add_reader(0, _read_key, migration)
     progress = asyncio.create_task(_show_progress(migration))
-    thresholds = gc.get_threshold()
-    gc.set_threshold(GC_ALLOCATIONS)
     try:
         with suppress(asyncio.CancelledError):
             await work
     finally:
-        gc.set_threshold(*thresholds)
         progress.cancel()
         if is_interactive:
             loop.remove_reader(0)
