@@ -1,6 +1,6 @@
-"""The `raftkeeper` command, which is also `python -m raftkeeper`. It must load nothing before `main`.
+"""Entry point of the `raftkeeper` command and of `python -m raftkeeper`.
 
-Libraries take most of a second to load, and Ctrl-C may come meanwhile. So it is answered here, for all commands.
+Imports are deferred to `main`, so that Ctrl-C is handled cleanly while libraries are loading.
 """
 
 import gc
@@ -8,14 +8,14 @@ import signal
 import sys
 
 SERVES = "--handed-over"
-"""What `handover` begins the arguments with, where a node is to run with a configuration that is checked already."""
+"""Internal first argument that starts the serving process with a validated configuration (see `handover`)."""
 
 EXIT_INTERRUPTED = 130
-"""As shells have it: 128, and the number of the signal."""
+"""The shell's conventional exit code for SIGINT (128 + 2)."""
 
 
 def main() -> int:
-    """Runs a command; the exit code of the process."""
+    """Run the command and return the process exit code."""
     try:
         if sys.argv[1:2] == [SERVES]:
             signal.pthread_sigmask(signal.SIG_UNBLOCK, {signal.SIGINT})

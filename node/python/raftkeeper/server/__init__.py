@@ -1,13 +1,14 @@
-"""The running node. It has the event loop and its timers. The sockets of clients are in `node/crates/client-io`.
+"""The running node: its event loop, timers and components. Client sockets are handled in `node/crates/client-io`.
 
-    settings     the configuration file, and what each part of a node takes of it
-    clients      the way to the threads that serve clients
-    logins       who a client is, by SASL
-    write_path   what a write passes, from a client's request to its answer
-    ensemble     what a node does because there are other members
-    peers        the links to them
-    state        snapshots, and how the state of a member is replaced
-    tls          certificates of all ports
+    settings     configuration schema and sources
+    clients      interface to the threads that serve clients
+    sasl         SASL authentication of clients
+    write_path   the path of a write from request to response
+    ensemble     bootstrap, leadership, membership and consistency checks
+    peers        connections to other members
+    state        snapshots and recovery
+    memory       the memory budget and alarm
+    tls          certificates for all ports
 
-`app` builds a node from these and runs it. Admin surfaces are handed in from above; this package must not import them.
+`app` builds and runs a node. The admin package is injected from above and must not be imported here.
 """

@@ -1,7 +1,8 @@
-"""Composition root: builds a node from a configuration, runs it, and ends it in order.
+"""Builds a node from its configuration, runs it and shuts it down.
 
-The order of the start: log lines, port bound, folder locked, metrics up, data read, log replayed,
-clients let in. A port that is taken or a folder in use is thus found before anything is touched.
+Startup order: configure logging, bind ports, lock the data directory, start HTTP, load the data,
+replay the log, accept clients. A port or directory that is already in use is therefore detected
+before anything is modified.
 """
 
 import asyncio
@@ -55,22 +56,22 @@ log = get_logger(__name__)
 
 
 ReconfigCommand = Callable[[bytes, Callable[[int], None]], None]
-"""Carries out a client's reconfig: its body, and whom to tell the error code."""
+"""Executes a client's reconfig request, given its body and a callback for the error code."""
 
 
 class HttpSurface(Protocol):
-    """The HTTP port, or that of the admin API, as the admin package implements it."""
+    """An HTTP server implemented by the admin package: the metrics port or the admin API."""
 
     async def start(self, sock: socket.socket) -> None:
-        """Serves on this bound socket."""
+        """Start serving on a bound socket."""
 
     async def stop(self) -> None:
-        """Closes it."""
+        """Stop serving and close the socket."""
 
 
 @dataclass(frozen=True, slots=True)
 class Surfaces:
-    """What the admin package gives to a node; handed in, so that this package knows none of it."""
+    """Factories for the admin endpoints, injected so that this package does not import the admin package."""
 
     commands: Callable[[NodeView], FourLetterCommands]
     http: Callable[[NodeView], HttpSurface] | None
@@ -79,7 +80,15 @@ class Surfaces:
 
 
 def run(config: "Config", surfaces: Surfaces) -> int:
-    """Runs a node until it is told to stop; the exit code of the process."""
+    """Run a node until it receives a stop signal or fails.
+
+    Args:
+        config: The validated configuration.
+        surfaces: Factories for the four-letter commands, HTTP servers and reconfig handler.
+
+    Returns:
+        The process exit code.
+    """
     set_up_logging(config.log.level, config.log.format)
     try:
         with open_audit_log(config.log.audit_file) as audit:
@@ -90,7 +99,7 @@ def run(config: "Config", surfaces: Surfaces) -> int:
 
 
 def _run_loop(main: Awaitable[int]) -> int:
-    import uvloop  # here, so that reading the schema does not load it
+    import uvloop  # deferred, because only a running node needs it
 
     async def body() -> int:
         reporting = asyncio.create_task(report_suppressed())
@@ -103,7 +112,7 @@ def _run_loop(main: Awaitable[int]) -> int:
 
 
 class Node:
-    """One node, once."""
+    """The lifecycle of one node. An instance can be run only once."""
 
     def __init__(self, config: "Config", surfaces: Surfaces, audit: AuditLog | None) -> None:
         self._config = config
@@ -114,10 +123,10 @@ class Node:
         self._fatal: BaseException | None = None
         self._notify_fd = -1
         self._mechanisms = open_mechanisms(config.auth)
-        self._logins: ClientLogins | None = None
+        self._authenticator: ClientLogins | None = None
 
     async def run(self) -> int:
-        """From start to stop."""
+        """Start the node, serve until it is stopped, and return the exit code."""
         config, view = self._config, self._view
         view.started_us, view.started_ms = self._clock.now_us(), self._clock.wall_ms()
         stop = StopRequest()
@@ -130,7 +139,7 @@ class Node:
         try:
             directory = view.directory = lock_data(config)
         except DamagedData as error:
-            return await self._stay(error, surfaces, stop)
+            return await self._report_corruption(error, surfaces, stop)
         transport = (
             build_transport(config, self._clock, view.scheduler)
             if peer_socket is not None
@@ -144,7 +153,7 @@ class Node:
             if transport is not None and peer_socket is not None:
                 await transport.start(peer_socket)
             view.memory.log_budget()
-            data = await self._read(directory, transport, stop)
+            data = await self._load_data(directory, transport, stop)
             if data is None:
                 return EXIT_OK
             parts = self._build(directory, data, clients, stop, transport)
@@ -152,16 +161,16 @@ class Node:
                 view.memory.run(parts.engine, parts.driver.memory_alarm, parts.driver.runner.fail)
             )
             if await self._serve(parts, connections_max, stop):
-                await self._work(parts, stop)
+                await self._run_housekeeping(parts, stop)
             monitor.cancel()
             clients.stop_accepting()
-            return await self._end(parts)
+            return await self._shut_down(parts)
         except DamagedData as error:
-            return await self._stay(error, [], stop)
+            return await self._report_corruption(error, [], stop)
         finally:
             clients.stop()
-            if self._logins is not None:
-                self._logins.close()
+            if self._authenticator is not None:
+                self._authenticator.close()
             if transport is not None:
                 await transport.stop()
             for surface in started:
@@ -170,7 +179,7 @@ class Node:
             directory.close()
 
     def _bind_surfaces(self) -> list[tuple[HttpSurface, socket.socket]]:
-        """The ports of the admin package, bound before anything is touched."""
+        """Bind the HTTP and admin ports."""
         config, view = self._config, self._view
         bound: list[tuple[HttpSurface, socket.socket]] = []
         if self._surfaces.http is not None and config.http.enabled:
@@ -181,12 +190,12 @@ class Node:
             bound.append((self._surfaces.admin(view), sock))
         return bound
 
-    # ---- start -----------------------------------------------------------------------------------
+    # ---- startup ----
 
-    async def _read(
+    async def _load_data(
         self, directory: DataDirectory, transport: PeerTransport | None, stop: StopRequest
     ) -> OpenData | None:
-        """The data, once there are some that are this node's; None when it was stopped before."""
+        """Load the data, first waiting to join an ensemble if necessary. Return None if stopped before that."""
         identity = directory.identity
         bound = identity is not None and not identity.is_waiting
         ensemble = self._config.ensemble
@@ -211,7 +220,7 @@ class Node:
         if self._surfaces.reconfig is not None:
             driver.reconfigs.on_request = self._surfaces.reconfig(self._view)
         if any(self._mechanisms):
-            self._logins = ClientLogins(
+            self._authenticator = ClientLogins(
                 data.engine,
                 self._mechanisms,
                 self._clock,
@@ -219,7 +228,7 @@ class Node:
                 super_user=self._config.auth.super_user,
                 on_work=driver.runner.schedule,
             )
-            driver.take_sasl_events = self._logins.take_events
+            driver.take_sasl_events = self._authenticator.take_events
         snapshotter = self._make_snapshotter(directory, data, writer, driver)
         if transport is not None:
             transport.serve(
@@ -306,15 +315,15 @@ class Node:
             log.warning("node.superuser_token_failed", reason=str(error))
 
     async def _serve(self, parts: NodeParts, connections_max: int, stop: StopRequest) -> bool:
-        """Replays the log, then lets clients in; False when it was stopped before."""
+        """Replay the log and start accepting clients. Return False if stopped before that."""
         asyncio.get_running_loop().add_reader(
             self._notify_fd, parts.driver.runner.guarded, parts.driver.on_wake
         )
         Ticker(parts.driver, asyncio.get_running_loop(), self._clock).start()
         if not await stop.wait_unless(parts.driver.serving):
             return False
-        # A full collection walks everything that was imported, 13 ms in which nobody is served; none
-        # of that is ever garbage, so it is left out from now on.
+        # A full collection takes 13 ms to scan imported objects, which never become garbage.
+        # Exclude them from future collections.
         gc.collect()
         gc.freeze()
         if self._audit is not None:
@@ -340,20 +349,23 @@ class Node:
         say_other_details(self._config, parts.core.membership.member(self._view.member_id))
         return True
 
-    async def _stay(
+    async def _report_corruption(
         self,
         corruption: DamagedData,
         surfaces: list[tuple[HttpSurface, socket.socket]],
         stop: StopRequest,
     ) -> int:
-        """A member with damaged files serves nothing and says so until it is stopped: to end would
-        only lead to the next start, and nobody could ask it what is wrong. A node that is alone ends.
+        """Report corrupt data over HTTP until stopped, without serving clients.
+
+        Exiting would only cause a restart loop in which the operator could not query the cause. A
+        standalone node, or one without HTTP ports, raises the error instead.
         """
         config = self._config
         if not config.talks_to_members or not (config.admin.enabled or config.http.enabled):
             raise corruption
         self._view.corruption = str(corruption)
-        # Its frames hold an engine, which only this thread may drop. Another one may collect garbage at the end.
+        # The traceback references an engine, which must be dropped on this thread and not by a
+        # collection on another.
         corruption.__traceback__ = corruption.__cause__ = corruption.__context__ = None
         try:
             for surface, sock in surfaces:
@@ -361,7 +373,7 @@ class Node:
             log.error(
                 "node.data_corrupt",
                 reason=str(corruption),
-                effect="it serves nothing until stopped",
+                effect="this node serves no clients",
             )
             await stop.wait_for_ever()
         finally:
@@ -369,10 +381,10 @@ class Node:
                 await surface.stop()
         return EXIT_FAILED
 
-    # ---- while it runs ---------------------------------------------------------------------------
+    # ---- running ----
 
-    async def _work(self, parts: NodeParts, stop: StopRequest) -> None:
-        """Slow periodic work, until the node is told to stop."""
+    async def _run_housekeeping(self, parts: NodeParts, stop: StopRequest) -> None:
+        """Run periodic maintenance until a stop is requested."""
         collect_us = self._config.features.container_check_interval_ms * 1000
         collect_at_us = self._clock.now_us() + collect_us
         wait_s = min(limits.HOUSEKEEPING_EVERY_S, collect_us / 1_000_000)
@@ -382,14 +394,14 @@ class Node:
             if self._clock.now_us() >= collect_at_us and not parts.driver.propose_collection():
                 collect_at_us = self._clock.now_us() + collect_us
 
-    # ---- end -------------------------------------------------------------------------------------
+    # ---- shutdown ----
 
-    async def _end(self, parts: NodeParts) -> int:
-        """Stops in order; what is acknowledged is durable by then in any case."""
+    async def _shut_down(self, parts: NodeParts) -> int:
+        """Shut down and return the exit code. Acknowledged writes are already durable."""
         self._view.stopping = "stopping"
         if self._fatal is None:
             await drain(parts, snapshot=self._config.snapshot.on_exit)
-        failure = self._fatal  # it may have come during the drain
+        failure = self._fatal  # a failure may have occurred during the drain
         if failure is not None:
             self._view.failure = str(failure)
             parts.clients.disconnect_all()

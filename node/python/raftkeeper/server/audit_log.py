@@ -1,7 +1,7 @@
-"""The audit log: who changed what, a line for each write, in a file as ZooKeeper's.
+"""The audit log, with one line per write in ZooKeeper's format.
 
-The engine makes the lines, and keeps them up to a bound. A thread writes them. While the disk is full or slow, new
-lines stay with the engine: it drops and counts what is beyond the bound, and nobody waits.
+The engine formats and buffers the lines, and a thread writes them. If the disk is full or slow, the
+engine drops and counts the lines that exceed its buffer, so clients never wait.
 """
 
 import asyncio
@@ -24,41 +24,39 @@ log = get_logger(__name__)
 
 
 def open_audit_log(path: str) -> "AbstractContextManager[AuditLog | None]":
-    """Nothing without a path. Raises NodeError."""
+    """Open the audit log, or return a null context if `path` is empty. Raise NodeError if it is not writable."""
     return closing(AuditLog(path)) if path else nullcontext()
 
 
 class AuditLog:
-    """One node's. It tells of the node's own start and stop, too."""
+    """Writes a node's audit log, including its start and stop events."""
 
     def __init__(self, path: str) -> None:
         self._path = Path(path)
         try:
             self._write(b"")
         except OSError as error:
-            # A full disk is no reason not to start: lines wait until there is room.
+            # A full disk does not prevent startup; lines are buffered until there is space.
             if error.errno not in NO_SPACE:
-                raise NodeError(
-                    f"log.audit_file {path} cannot be written: {error.strerror}; name another file"
-                ) from error
-        self._user = _name_user()
+                raise NodeError(f"cannot write log.audit_file {path}: {error.strerror}") from error
+        self._user = _process_user()
         self._engine: Engine | None = None
         self._task: asyncio.Task[None] | None = None
         self._texts: SimpleQueue[str] = SimpleQueue()
         self._ending = Event()
-        # A disk that hangs must not keep the process from ending.
+        # A daemon thread, so that a hung disk cannot block process exit.
         self._thread = Thread(target=self._write_all, name="audit", daemon=True)
         self._thread.start()
 
     def begin(self, engine: Engine) -> None:
-        """The node has started, and clients are about to come."""
+        """Log the server start and begin collecting lines. Call it before accepting clients."""
         engine.set_audit_time(_now(), self._user)
         self._engine = engine
         self._texts.put(self._line("INFO", "serverStart", "success"))
-        self._task = asyncio.get_running_loop().create_task(self._follow(engine))
+        self._task = asyncio.get_running_loop().create_task(self._collect(engine))
 
     def close(self) -> None:
-        """The node has ended, and so has its loop."""
+        """Write the remaining lines and the final event. Call it after the event loop has stopped."""
         if self._engine is None:
             last = self._line("ERROR", "serverStart", "failure")
         else:
@@ -68,7 +66,7 @@ class AuditLog:
         self._ending.set()
         self._thread.join(limits.AUDIT_CLOSE_S)
 
-    async def _follow(self, engine: Engine) -> None:
+    async def _collect(self, engine: Engine) -> None:
         while True:
             await asyncio.sleep(limits.AUDIT_EVERY_S)
             if self._texts.empty() and (lines := engine.take_audit_lines()):
@@ -80,26 +78,26 @@ class AuditLog:
         return f"{start}\toperation={operation}\tresult={result}\n"
 
     def _write_all(self) -> None:
-        """In the thread, until there is an empty text."""
+        """Write queued text on the audit thread, until an empty string signals the end."""
         is_failing = False
         for text in iter(self._texts.get, ""):
-            left = text.encode()
-            while left:
+            remaining = text.encode()
+            while remaining:
                 try:
-                    self._begin_new_file()
-                    left = left[self._write(left) :]
+                    self._rotate_if_needed()
+                    remaining = remaining[self._write(remaining) :]
                 except OSError as error:
                     if not is_failing:
                         is_failing = True
-                        log.error("audit.failed", reason=str(error), effect="lines wait")
+                        log.error("audit.failed", reason=str(error), effect="lines are buffered")
                     if self._ending.wait(limits.AUDIT_RETRY_S):
                         return
             if is_failing:
                 is_failing = False
                 log.warning("audit.resumed")
 
-    def _begin_new_file(self) -> None:
-        """If this one is long. What /dev/stdout leads to is not ours to rename."""
+    def _rotate_if_needed(self) -> None:
+        """Rotate the file if it has reached the size limit. Paths under /dev are never rotated."""
         if self._path.is_relative_to("/dev") or not self._path.exists():
             return
         if self._path.stat().st_size >= limits.AUDIT_FILE_BYTES_MAX:
@@ -107,7 +105,7 @@ class AuditLog:
             files.doRollover()
 
     def _write(self, text: bytes) -> int:
-        """Returns how much of it the disk has taken."""
+        """Append to the file and return the number of bytes written."""
         with self._path.open("ab", buffering=0) as file:
             return file.write(text)
 
@@ -116,8 +114,8 @@ def _now() -> str:
     return logging.Formatter().formatTime(logging.makeLogRecord({}))
 
 
-def _name_user() -> str:
-    """Who this process runs as. In a container that may be a number without a name."""
+def _process_user() -> str:
+    """Return the process's user name, or its UID if it has none, as in some containers."""
     try:
         return pwd.getpwuid(os.getuid()).pw_name
     except KeyError:

@@ -1,8 +1,7 @@
-"""The clients of this node: the ports where they come in, and what Python does for them.
+"""The client ports, and the Python side of client I/O.
 
-Their sockets belong to threads in Rust (`node/crates/client-io`), which answer reads without Python. They wake the driver when
-clients' writes are to be taken. They wake this file when a four-letter command is to be answered, or when something is
-to be logged.
+Rust threads (`node/crates/client-io`) own the sockets and serve reads without Python. They wake the
+driver for writes, and this module for four-letter commands and log messages.
 """
 
 import asyncio
@@ -32,10 +31,10 @@ PROBE_WORDS = frozenset({"ruok", "isro"})
 
 
 class FourLetterCommands(Protocol):
-    """The commands, as the admin package implements them."""
+    """The four-letter commands, implemented by the admin package."""
 
-    def answer(self, word: bytes, peer: str) -> str | Iterator[str] | None:
-        """The text of a command or its pieces, None when these four bytes are none."""
+    def output(self, word: bytes, peer: str) -> str | Iterator[str] | None:
+        """Return a command's output, whole or in pieces, or None if `word` is not a command."""
 
 
 @dataclass(slots=True)
@@ -49,20 +48,20 @@ class _Command:
 
 
 class Clients:
-    """Binds the ports at once, and serves on them from `serve` on."""
+    """The client listeners. Ports are bound on construction and served after `serve`."""
 
     def __init__(self, config: "Config", clock: Clock, scheduler: Scheduler) -> None:
-        """NodeError when a port is taken or a certificate cannot be used."""
+        """Bind the ports, or raise NodeError if one is in use or the certificate is unusable."""
         settings = config.client
         self.deliver: Callable[[], None] = _deliver_nothing
-        """Sends what the engine has for clients."""
+        """Sends the engine's pending output to clients."""
         self._config = config
         self._clock = clock
         self._scheduler = scheduler
         self._tls = ClientTls(settings) if settings.tls_port else None
         self._tls_config = self._tls.newest() if self._tls is not None else None
         self._sockets: list[socket.socket | None] = [None, None]
-        """Plain and TLS, until they are served on."""
+        """The plaintext and TLS sockets, until `serve` hands them to the I/O threads."""
         self._server: ClientServer | None = None
         self._admits = False
         self._notice_fd = -1
@@ -85,12 +84,19 @@ class Clients:
         connections_max: int,
         work_fd: int,
     ) -> None:
-        """Starts the threads; from here on clients come in. `work_fd` is the eventfd that wakes the driver."""
+        """Start the I/O threads and begin accepting connections.
+
+        Args:
+            engine: The engine that handles requests.
+            commands: The four-letter commands.
+            connections_max: The connection limit.
+            work_fd: The eventfd that wakes the driver.
+        """
         client = self._config.client
         self._commands = commands
         self._notice_fd = os.eventfd(0, os.EFD_NONBLOCK | os.EFD_CLOEXEC)
         asyncio.get_running_loop().add_reader(self._notice_fd, self._on_notices)
-        plain_fd, tls_fd = (self._detach(place) for place in range(2))
+        plain_fd, tls_fd = (self._detach(slot) for slot in range(2))
         self._server = ClientServer(
             engine,
             plain_fd=plain_fd,
@@ -113,17 +119,17 @@ class Clients:
 
     @property
     def connected(self) -> int:
-        """How many clients there are."""
+        """The number of open client connections."""
         return self._server.connected if self._server is not None else 0
 
     def admit(self) -> None:
-        """Lets clients in. Until then only four-letter commands are answered."""
+        """Start accepting sessions. Until then, only four-letter commands are served."""
         self._admits = True
         if self._server is not None:
             self._server.admit()
 
     def disconnect_all(self) -> None:
-        """Closes all at once, and lets none in until `admit`."""
+        """Close all connections immediately, and reject new ones until `admit`."""
         self._admits = False
         if self._server is not None:
             self._server.disconnect_all()
@@ -131,11 +137,11 @@ class Clients:
     # ---- for the node ----------------------------------------------------------------------------
 
     def metrics(self) -> Mapping[str, int]:
-        """Counters and gauges of connections, all 0 while there are no threads."""
+        """Return the connection counters and gauges, which are all 0 before `serve`."""
         return self._server.metrics() if self._server is not None else Counter()
 
     def follow_certificate(self) -> None:
-        """New connections get the newest certificate. Call it about every second."""
+        """Use a renewed certificate for new connections. Call it about once a second."""
         if self._tls is None or self._server is None:
             return
         newest = self._tls.newest()
@@ -144,17 +150,17 @@ class Clients:
             self._server.set_tls(newest)
 
     def stop_accepting(self) -> None:
-        """Nobody comes in any more; those who are in stay."""
+        """Stop accepting connections. Existing ones stay open."""
         if self._server is not None:
             self._server.stop_accepting()
 
     def stop_reading(self) -> None:
-        """No client's requests are taken any more, and whoever is no client yet is closed."""
+        """Stop reading requests, and close connections that have no session yet."""
         if self._server is not None:
             self._server.stop_reading()
 
     async def close_all(self) -> None:
-        """Closes each client when it has its answers; at once when it does not take them."""
+        """Close each connection once its responses are sent, or forcibly after a timeout."""
         if self._server is None:
             return
         self._server.close_clients()
@@ -167,7 +173,7 @@ class Clients:
             self.disconnect_all()
 
     def stop(self) -> None:
-        """Ends the threads, and closes the ports."""
+        """Stop the I/O threads and close the ports."""
         if self._server is not None:
             self._server.stop()
             asyncio.get_running_loop().remove_reader(self._notice_fd)
@@ -175,9 +181,9 @@ class Clients:
             self._server, self.deliver = None, _deliver_nothing
         self._close_sockets()
 
-    def _detach(self, place: int) -> int | None:
-        """The descriptor of a socket that listens from now on; the threads own it."""
-        sock, self._sockets[place] = self._sockets[place], None
+    def _detach(self, slot: int) -> int | None:
+        """Start listening on a socket and give up ownership of its descriptor."""
+        sock, self._sockets[slot] = self._sockets[slot], None
         if sock is None:
             return None
         sock.listen(limits.ACCEPT_BACKLOG)
@@ -188,19 +194,19 @@ class Clients:
             if sock is not None:
                 sock.close()
 
-    # ---- what the threads tell -------------------------------------------------------------------
+    # ---- notices from the I/O threads ----
 
     def _on_notices(self) -> None:
         os.eventfd_read(self._notice_fd)
         self._woken.set()
         if self._server is None:
             return
-        for kind, number, who, what in self._server.take_notices():
+        for kind, number, peer, detail in self._server.take_notices():
             if not number:
-                self._log(kind, who, what)
+                self._log(kind, peer, detail)
             elif kind == "command":
-                address = who.rpartition(":")[0]
-                self._in_progress[number] = _Command(what, address, self._respond(who, what))
+                address = peer.rpartition(":")[0]
+                self._in_progress[number] = _Command(detail, address, self._respond(peer, detail))
                 self._queue_part(number)
             elif kind == "command_continue":
                 self._queue_part(number)
@@ -210,11 +216,11 @@ class Clients:
     def _respond(self, peer: str, word: str) -> Iterator[bytes]:
         """Yield the parts of a response. The command runs when the first part is requested."""
         try:
-            answer = self._commands.answer(word.encode(), peer)
-            if answer is None:
-                self._log("refused", peer, f"{word!r} is no four-letter command")
+            output = self._commands.output(word.encode(), peer)
+            if output is None:
+                self._log("refused", peer, f"{word!r} is not a four-letter command")
                 return
-            yield from cut_answer((answer,) if isinstance(answer, str) else answer)
+            yield from cut_answer((output,) if isinstance(output, str) else output)
         except Exception as error:  # ending the response closes the connection
             log.critical("command.internal_error", command=word, exc_info=error)
 
@@ -238,32 +244,31 @@ class Clients:
             del self._in_progress[number]
         self._server.send_command_output(number, part or b"")
 
-    def _log(self, kind: str, who: str, reason: str) -> None:
+    def _log(self, kind: str, peer: str, reason: str) -> None:
         if kind == "closed":
-            log.info("client.closed", peer=who, reason=reason)
+            log.info("client.closed", peer=peer, reason=reason)
         elif kind == "refused":
-            log.warning("client.rejected", address=who, reason=reason)
+            log.warning("client.rejected", address=peer, reason=reason)
         else:
             log.error("accept.failed", port="client", reason=reason)
 
 
 def _deliver_nothing() -> None:
-    """Without threads there are no clients."""
+    """Do nothing, because the I/O threads are not running."""
 
 
 def cut_answer(pieces: Iterable[str]) -> Iterator[bytes]:
-    """A long answer in portions of ANSWER_PIECES or ANSWER_BYTES, so that others are served in between.
+    """Lazily group the pieces of a long response into bounded chunks, so that other work can run between them.
 
-    Each portion is made when it is asked for. A piece may be empty: it then stands for work that gave no text, and
-    counts like any other.
+    An empty piece represents work that produced no text, and counts toward the limit.
     """
-    portion: list[str] = []
-    room = limits.ANSWER_BYTES
+    chunk: list[str] = []
+    remaining = limits.ANSWER_BYTES
     for piece in pieces:
-        portion.append(piece)
-        room -= len(piece)
-        if room <= 0 or len(portion) >= limits.ANSWER_PIECES:
-            yield "".join(portion).encode()
-            portion.clear()
-            room = limits.ANSWER_BYTES
-    yield "".join(portion).encode()
+        chunk.append(piece)
+        remaining -= len(piece)
+        if remaining <= 0 or len(chunk) >= limits.ANSWER_PIECES:
+            yield "".join(chunk).encode()
+            chunk.clear()
+            remaining = limits.ANSWER_BYTES
+    yield "".join(chunk).encode()

@@ -1,7 +1,7 @@
-"""The only place of the node's Python that asks what time it is.
+"""Wall-clock and monotonic time.
 
-Wall time is stamped into log entries (ctime, mtime, TTLs); monotonic time drives timeouts and
-latencies. Everything else gets its time handed in, so that tests can hold the clock.
+Wall-clock time is stamped into log entries (ctime, mtime, TTLs), and monotonic time drives timeouts
+and latencies. Other modules receive a `Clock`, so that tests can control time.
 """
 
 from typing import Protocol
@@ -10,17 +10,17 @@ from raftkeeper._engine import monotonic_us, wall_ms
 
 
 class Clock(Protocol):
-    """What the server needs of time."""
+    """A source of monotonic and wall-clock time."""
 
     def now_us(self) -> int:
-        """Monotonic microseconds."""
+        """Return monotonic time in microseconds."""
 
     def wall_ms(self) -> int:
-        """Milliseconds since 1970."""
+        """Return the Unix time in milliseconds."""
 
 
 class SystemClock:
-    """The machine's clocks."""
+    """The operating system's clocks."""
 
     now_us = staticmethod(monotonic_us)
     wall_ms = staticmethod(wall_ms)

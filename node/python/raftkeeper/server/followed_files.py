@@ -1,8 +1,7 @@
-"""Values made of files that may be replaced while the node runs: certificates, keys, CAs.
+"""Values loaded from files that may be replaced at run time, such as certificates and keys.
 
-The files are looked at whenever the value is asked for, which costs a stat each. When one has changed
-all are read again. Files that do not fit together (half replaced, perhaps) are said once, and what
-was made before stays in use. It must not know what the files hold.
+Each access stats the files and reloads all of them if one has changed. If loading fails, for
+example halfway through a rotation, the error is logged once and the previous value stays in use.
 """
 
 import ssl
@@ -16,59 +15,59 @@ log = get_logger(__name__)
 
 T = TypeVar("T")
 
-Marks = tuple[tuple[int, int, int], ...]
+Fingerprint = tuple[tuple[int, int, int], ...]
 
 UNUSABLE = (OSError, ValueError, ssl.SSLError)
-"""What files that cannot be used raise while they are read."""
+"""Exceptions raised when loading an unusable file."""
 
 
 class FollowedFiles(Generic[T]):
-    """The newest value whose files fit together. `name` says in the log what they are for."""
+    """The most recent value that loaded successfully. `name` identifies the setting in logs."""
 
     def __init__(self, paths: Sequence[Path], load: Callable[[], T], name: str) -> None:
-        """Raises one of UNUSABLE: there is nothing from before to go on with."""
+        """Load the initial value, or raise one of UNUSABLE."""
         self._paths = tuple(paths)
         self._load = load
         self._name = name
-        self._failed: Marks | None = None
-        self._marks = self._look()
-        self._newest = load()
+        self._failed: Fingerprint | None = None
+        self._fingerprint = self._stat()
+        self._value = load()
         self.reloads = 0
 
     def newest(self) -> T:
-        """Looks at the files first."""
-        marks: Marks = ()  # of files that are not all there
+        """Return the current value, reloading it first if a file has changed."""
+        fingerprint: Fingerprint = ()  # stays empty if a file is missing
         try:
-            marks = self._look()
-            if marks in {self._marks, self._failed}:
-                return self._newest
-            self._newest = self._load()
+            fingerprint = self._stat()
+            if fingerprint in {self._fingerprint, self._failed}:
+                return self._value
+            self._value = self._load()
         except UNUSABLE as error:
-            if marks != self._failed:
-                self._failed = marks
+            if fingerprint != self._failed:
+                self._failed = fingerprint
                 log.error(
                     "files.reload_failed",
                     setting=self._name,
                     reason=describe_unusable(error, self._paths),
-                    effect="what was read before stays in use",
+                    effect="the previously loaded files stay in use",
                 )
-            return self._newest
-        self._marks, self._failed = marks, None
+            return self._value
+        self._fingerprint, self._failed = fingerprint, None
         self.reloads += 1
         log.info("files.reloaded", setting=self._name, file=str(self._paths[0]))
-        return self._newest
+        return self._value
 
-    def _look(self) -> Marks:
-        """What changes with a file, however it is replaced. Links are followed."""
+    def _stat(self) -> Fingerprint:
+        """Return the inode, mtime and size of each file, following symlinks."""
         stats = [path.stat() for path in self._paths]
         return tuple((stat.st_ino, stat.st_mtime_ns, stat.st_size) for stat in stats)
 
 
 def describe_unusable(error: Exception, paths: Sequence[Path]) -> str:
-    """One of UNUSABLE in a sentence."""
+    """Describe one of the UNUSABLE errors for the user."""
     if isinstance(error, ssl.SSLError):
         files = ", ".join(map(str, paths))
-        return f"{files} do not fit together or are no PEM files: {error}"
+        return f"{files} do not match or are not valid PEM files: {error}"
     if isinstance(error, OSError):
         return f"cannot read {error.filename}: {error.strerror}"
     return str(error)

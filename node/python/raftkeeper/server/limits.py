@@ -1,42 +1,32 @@
-"""Every bound of the server that is not a setting, each with the reason for its number.
-
-A bound that an operator has reason to move is a setting (see `config`); these are the others.
-Nothing here is computed at run time.
-"""
+"""Fixed limits and timeouts of the server, each with its rationale. Configurable ones are in `settings`."""
 
 from typing import Final
 
 # ---- connections ------------------------------------------------------------------------------
 
 ACCEPT_BACKLOG: Final = 1024
-"""Connections the kernel may hold for us: a whole fleet that reconnects at once must not be refused
-while one batch is applied."""
+"""Listen backlog, large enough for many clients reconnecting while a batch is being applied."""
 
 COMMAND_DRAIN_TIMEOUT_S: Final = 10.0
-"""How long a piece of a long answer over HTTP may take to leave: a list can be megabytes, but a reader that takes none
-of it must not pin it."""
+"""Time allowed for sending one chunk of a long HTTP response, so that a stalled reader cannot hold it in memory."""
 
 CERTIFICATE_EXPIRY_WARNING_DAYS: Final = 7
-"""A certificate of the node's own that expires sooner is warned of when it is read: what renews by itself
-has done so long before, and a person still has a week."""
+"""Warn about a certificate that expires within this many days. Automatic renewal happens much earlier."""
 
 ACCEPT_RETRY_S: Final = 0.25
-"""After an accept that failed, for want of file descriptors mostly: long enough not to spin."""
+"""Delay after a failed accept, which usually means that file descriptors are exhausted."""
 
 ANSWER_PIECES: Final = 200
-"""Pieces (mostly lines) of a long admin answer that are made in one turn of the loop. A line about a connection takes
-fifteen microseconds, so a turn takes three milliseconds at most."""
+"""Pieces (usually lines) of a long admin response generated per loop iteration. At 15 µs each, this takes 3 ms."""
 
 ANSWER_BYTES: Final = 64 * 1024
-"""Characters at which a portion of a long answer ends, where its pieces are long. The next portion is made when the
-client has room for it, so however long an answer is, only this much and the socket's buffers are in memory."""
+"""Size at which a chunk of a long admin response ends. The next one is generated only after it has been sent."""
 
 HTTP_CONNECTIONS_MAX: Final = 32
-"""Sockets of the HTTP port, and as many of the admin port: some monitoring systems, the probes and the
-operator have one or two each."""
+"""Connection limit for each of the HTTP and admin ports. Scrapers, probes and the operator need one or two each."""
 
 HTTP_IDLE_TIMEOUT_S: Final = 75.0
-"""How long a connection of these ports may be idle. Most monitoring systems scrape at least once a minute."""
+"""Idle timeout on the HTTP and admin ports. Most monitoring systems scrape at least once a minute."""
 
 HTTP_PARSE_BYTES: Final = 1024
 """HTTP input parsed in one step. A typical request fits, but only a few dozen pipelined ones do."""
@@ -46,12 +36,17 @@ REMOTE_SLICE_US: Final = 2_000
 pause it completes them without waiting for a step in each."""
 
 REMOTE_STEP_CHARGE_US_MAX: Final = 10_000
-"""The most that one step is charged. A step takes longer only if the process was descheduled, and its lane must not be
-penalized for that."""
+"""Maximum time charged for one step.
+
+A longer step means that the process was descheduled, which is not its lane's fault.
+"""
 
 SPARE_DESCRIPTORS: Final = 256
-"""File descriptors that clients cannot take: 64 for the HTTP and admin ports, 64 for unfinished handshakes at the
-peer port, 50 for links between members, and the rest for log, snapshots and libraries."""
+"""File descriptors reserved for non-client use.
+
+64 are for the HTTP and admin ports, 64 for peer handshakes, 50 for peer links, and the rest for files and libraries.
+
+"""
 
 # ---- log lines --------------------------------------------------------------------------------
 
@@ -77,97 +72,100 @@ LOG_TRACEBACK_MAX: Final = 6000
 # ---- the loop ---------------------------------------------------------------------------------
 
 LATE_TICK_S: Final = 1.0
-"""A tick later than this is logged: the loop stood still for as long."""
+"""A tick delayed by more than this is logged as an event loop stall."""
 
 HOUSEKEEPING_EVERY_S: Final = 1.0
-"""How often it is looked whether a snapshot is due or a certificate was renewed."""
+"""Interval between checks for a due snapshot or a renewed certificate."""
 
 FSYNC_WARNING_MS: Final = 1000.0
 """An fsync slower than this is logged, as in ZooKeeper (fsync.warningthresholdms)."""
 
 REPLAY_SLICE_US: Final = 5_000
-"""No further entry is started after this much applying in one turn of the loop, so that heartbeats are not delayed."""
+"""Time spent applying entries per loop iteration, limited so that heartbeats are not delayed."""
 
 READ_RETRY_S: Final = 0.5
-"""Before the log is read again, when there was no descriptor left to open it."""
+"""Delay before retrying a log read that failed for lack of file descriptors."""
 
 # ---- snapshots --------------------------------------------------------------------------------
 
 SNAPSHOT_PIECE_BYTES: Final = 256 * 1024
-"""One slice of a snapshot: the engine walks about 1 GB/s, so this is well under a millisecond."""
+"""Size of one snapshot chunk. The engine serializes about 1 GB/s, so a chunk takes well under a millisecond."""
 
 SNAPSHOT_BACKLOG_WAIT_S: Final = 0.001
 """Pause in applying entries while a snapshot holds too many copy-on-write records: the time to write one piece."""
 
 SNAPSHOT_RETRY_S: Final = 60.0
-"""After a failed snapshot. The log only grows meanwhile; nothing is lost."""
+"""Delay before retrying a failed snapshot."""
 
 RESTORE_SLICE_US: Final = 5_000
 RESTORE_PAUSE_S: Final = 0.005
-"""Another member's snapshot is loaded in slices, with a pause behind each. That takes at most half of
-a processor, which the members that serve may share, and votes are answered in between."""
+"""Duration of each slice of a snapshot restore, and the pause after it.
+
+This limits the restore to half a CPU and lets the node respond to votes.
+"""
 
 RESTORE_CHECK_ZNODES: Final = 5_000
-"""Znodes that are checked at a stretch once the whole snapshot is there: about a millisecond."""
+"""Znodes validated per step at the end of a restore, which takes about a millisecond."""
 
 # ---- stopping ---------------------------------------------------------------------------------
 
 DRAIN_TIMEOUT_S: Final = 10.0
-"""SIGTERM: how long writes that are under way may take. What is not durable by then was not
-acknowledged either."""
+"""Time allowed at shutdown for writes in flight. Those that do not finish are never acknowledged."""
 
 CLOSE_TIMEOUT_S: Final = 2.0
-"""SIGTERM: how long clients may take to read their last replies."""
+"""Time allowed at shutdown for clients to read their last responses."""
 
 SHUTDOWN_SNAPSHOT_TIMEOUT_S: Final = 60.0
-"""SIGTERM with snapshot.on_exit: a snapshot that takes longer is left; the log holds everything."""
+"""Time allowed for the snapshot.on_exit snapshot. If it is aborted, the next start replays the log."""
 
 # ---- the ensemble -----------------------------------------------------------------------------
 
 BATCHES_UNDER_WAY: Final = 2
-"""Batches that leave without a wait between them, where clients think between two requests. Measured with three nodes
-on two cores: one or two give twice the throughput of four, because the next batch grows meanwhile."""
+"""Batches in flight before pacing applies to clients that pause between requests.
+
+With three nodes on two cores, one or two give twice the throughput of four, because batches grow
+larger.
+"""
 
 BATCHES_UNDER_WAY_MAX: Final = 16
-"""Batches under way when what they wait for is the network. More would only queue at the disks."""
+"""Maximum number of batches in flight, reached on high-latency networks. More would only queue at the disks."""
 
 BATCH_LINK_LOSSES_MAX: Final = 3
-"""Links to the leader that may break while one batch is unsettled before it is abandoned. A failover costs one."""
+"""Link failures tolerated while one batch is pending before it is discarded. A failover causes one."""
 
 BATCH_SPACING_US: Final = 3_000
-"""So long after the one before it, a batch leaves though some prompt clients are missing. On busy processors a round
-of thirty clients takes two milliseconds."""
+"""Maximum wait for prompt clients after the previous batch. A round of 30 clients takes 2 ms on a busy CPU."""
 
 THINKERS_SPACING_US: Final = 1_000
-"""The same where clients think between two requests. There is nobody to wait for, only the batches under way."""
+"""Maximum wait after the previous batch when clients pause between requests."""
 
 TIMER_US_MIN: Final = 1_000
-"""Loops count in milliseconds. A shorter timer would be due at once, again and again."""
+"""Shortest usable timer. Event loops have millisecond resolution, so a shorter one would spin."""
 
 STREAM_GAP_US: Final = 2_000
-"""Entries at most this far apart are a stream, in which the next one is about to come. One
-client that waits for each answer makes one in 0.5 to 1 ms."""
+"""Entries at most this far apart form a stream. One synchronous client produces an entry every 0.5 to 1 ms."""
 
 COMMIT_NOTICE_WAIT_US: Final = 2_000
-"""How long a notice of a commit may wait for the next append, within a stream. Watches of another
-member's clients fire that much later at most."""
+"""How long a commit notice may wait for the next append in a stream. Watches on followers can be delayed this much."""
 
 OWN_BARRIERS_MAX: Final = 1_000
-"""Barriers that the admin side waits for at a time."""
+"""Maximum number of pending internal read barriers."""
 
 SLOW_TICK_S: Final = 0.25
-"""Sessions, touches and upkeep, in an ensemble too, whose Raft ticks are shorter."""
+"""Interval of the slow tick, which handles session expiry and maintenance."""
 
 RECONFIG_ANSWER_S: Final = 3.0
-"""How long a follower waits for the leader's answer to a reconfig. The leader gives up earlier, and a
-client with the shortest session timeout gives its connection up at about that time."""
+"""How long a follower waits for the result of a forwarded reconfig.
+
+The leader's own timeout is shorter, and a client with the minimum session timeout disconnects at
+about this point.
+"""
 
 RECONFIGS_ASKED_MAX: Final = 16
-"""Of the leader at a time: only one change is carried out at once, so more are refused by it."""
+"""Maximum number of forwarded reconfig requests. The leader executes only one at a time."""
 
 DISK_STALL_ELECTIONS: Final = 4
-"""A write of the log that takes as many of the shortest election timeouts: a leader that were cut off
-for as long would have been replaced long ago. Shorter ones, of a busy disk, are no reason to move."""
+"""A log write counts as hung after this many minimum election timeouts. Shorter stalls are normal on a busy disk."""
 
 DISK_STALL_FACTOR: Final = 3
 """On a slow disk, a write counts as hung only after this many times the duration of the previous one."""
@@ -203,80 +201,73 @@ SLOW_DISK_RECOVERY_INTERVALS: Final = 30
 """Consecutive normal intervals before it may lead again, so that intermittent slowness does not cause flapping."""
 
 DEPARTED_LINK_S: Final = 5.0
-"""How long a link to a member that was removed stays: it still has to hear that it is committed."""
+"""How long the link to a removed member stays open, so that it can learn that its removal is committed."""
 
 DIGEST_EVERY_ENTRIES: Final = 1_000
-"""Members compare their state at multiples of this index. An entry is a batch, so every few seconds
-under load; comparing costs a short message to each."""
+"""Members compare digests at multiples of this index, which is every few seconds under load."""
 
 DIGEST_EVERY_S: Final = 60.0
-"""And so often where nothing is written: then no index comes, and a state that is wrong would be read
-for as long."""
+"""Interval between digest comparisons on an idle ensemble, which would otherwise never detect divergence."""
 
 DIGESTS_KEPT: Final = 16
-"""Indexes for which digests are remembered: a follower may lag by so many thousand entries."""
+"""Number of indexes for which digests are kept, so that lagging followers can still be compared."""
 
 TRANSFER_PAUSE_S: Final = 10.0
-"""After a leader's start, or a transfer, before leadership is moved to a preferred member: clients
-have time to settle, and a transfer that fails is not tried all the time."""
+"""Delay after an election or a transfer before leadership moves to a preferred member."""
 
 LEADER_TRANSFER_TIMEOUT_S: Final = 2.0
-"""SIGTERM: how long a leader tries to hand over before it goes; the others elect without it then."""
+"""Time allowed for a leader to hand over at shutdown. After that, the others hold an election."""
 
 HEAL_RETRY_S: Final = 3.0
-"""After a failed fetch of a snapshot, by a member that is behind or whose state differs: the one asked
-may have none yet and take it first."""
+"""Delay before retrying a failed snapshot fetch. The sender may need time to take a snapshot."""
 
 DRAIN_PER_TICK: Final = 64
-"""Clients that are moved away in each quarter of a second: two thousand in eight seconds, which
-other members take without a wave."""
+"""Clients disconnected per slow tick while draining: 2,000 in 8 s, which avoids a reconnect storm."""
 
 FOLLOWER_LOG_FACTOR: Final = 8
-"""The log is kept for living followers that lag up to so many times snapshot.every_log_bytes; one
-that is further behind gets a snapshot."""
+"""The log is retained for active followers up to this multiple of snapshot.every_log_bytes.
+
+A follower that is further behind receives a snapshot.
+"""
 
 CLIENTS_GONE_POLL_S: Final = 0.005
-"""How often it is looked whether all clients are gone, before a state is replaced."""
+"""Polling interval while waiting for client connections to close before the state is replaced."""
 
 CATCH_UP_ENTRY_COST_BYTES: Final = 512
-"""What an old entry that is read counts at least: a sector, as it did when it was logged."""
+"""Minimum size charged to the catch-up rate limit for one entry: a disk sector."""
 
 CATCH_UP_PAUSE_MIN_S: Final = 0.001
-"""The shortest pause between two looks at whether old entries may be read: a remainder of a few bytes
-must not make the loop spin within one tick of the clock."""
+"""Minimum catch-up delay, so that a deficit of a few bytes does not make the loop spin."""
 
 CATCH_UP_PAUSE_MAX_S: Final = 0.025
-"""The longest pause between two looks at whether old entries may be read: clients who write more
-meanwhile allow more."""
+"""Maximum catch-up delay before the allowance is recomputed, since new writes increase it."""
 
 CATCH_UP_TIMES_LOGGED: Final = 2
-"""Old entries may be sent to each other member this many times as fast as new ones are logged,
-whatever the bound on their rate: once as fast would never end."""
+"""Extra catch-up allowance per member, as a multiple of the write rate. It must exceed 1 for catch-up to finish."""
 
 PEER_FRAME_BYTES_MIN: Final = 16 * 1024 * 1024
-"""The longest message between members, where log entries need no longer ones."""
+"""Lower bound on the peer frame size limit. The limit is higher if log entries require it."""
 
 DISCOVERY_TIMEOUT_S: Final = 2.0
-"""How long a member may take to say who it is, before an ensemble is bootstrapped."""
+"""Timeout for a discovery request during bootstrap."""
 
 GATHERING_SAID_EVERY_S: Final = 30.0
-"""How often a founder says in its log who is still missing: whoever looks there does not have to go far back,
-and a night of waiting is a thousand lines."""
+"""Interval between warnings about members that are missing during bootstrap."""
 
 DISCOVERY_EVERY_S: Final = 0.25
-"""How often those that are missing are asked again; it is the first start of several processes."""
+"""Interval between discovery requests to missing members."""
 
 AUDIT_EVERY_S: Final = 0.1
-"""How often lines of the audit log are written: what a crash may lose of them."""
+"""Flush interval of the audit log, which bounds what a crash can lose."""
 
 AUDIT_FILE_BYTES_MAX: Final = 10_000_000
-"""Length at which a new file of the audit log is begun, as in ZooKeeper's configuration of its logs."""
+"""Size at which the audit log is rotated, as in ZooKeeper's default logging configuration."""
 
 AUDIT_FILES_KEPT: Final = 10
-"""Older files of the audit log that are kept, as there."""
+"""Number of rotated audit log files to keep."""
 
 AUDIT_RETRY_S: Final = 1.0
-"""How long a file of the audit log is left alone that could not be written: mostly the disk is full."""
+"""Delay before retrying a failed audit log write."""
 
 AUDIT_CLOSE_S: Final = 5.0
-"""How long the end of a node waits for a slow disk to take the last lines."""
+"""Time allowed at shutdown for writing the last audit log lines."""

@@ -1,4 +1,4 @@
-"""Binding of the node's ports, early and with a sentence a person can use when it fails; accepting."""
+"""Helpers for binding ports and accepting connections."""
 
 import asyncio
 import errno
@@ -16,53 +16,64 @@ log = get_logger(__name__)
 T = TypeVar("T")
 
 EVERYWHERE, EVERYWHERE_4 = "::", "0.0.0.0"
-NO_VERSION_6 = frozenset({errno.EAFNOSUPPORT, errno.EADDRNOTAVAIL})
-"""What binding to `::` fails with on a host that has version 4 of IP alone."""
+NO_IPV6_ERRNOS = frozenset({errno.EAFNOSUPPORT, errno.EADDRNOTAVAIL})
+"""Errors from binding to `::` on a host without IPv6."""
 
 
 def bind(address: str, port: int, section: str, key: str = "port") -> socket.socket:
-    """A bound TCP socket that does not listen yet. `section` and `key` of the configuration are to
-    blame. `::` is every address of both versions of IP, or of version 4 where a host has no other.
+    """Return a bound, non-blocking TCP socket that is not yet listening.
+
+    Args:
+        address: The address to bind. `::` covers IPv4 and IPv6, and falls back to IPv4 on hosts
+            without IPv6.
+        port: The port to bind.
+        section: The configuration section to name in errors.
+        key: The port's key in that section.
+
+    Raises:
+        NodeError: The address is invalid or the port is unavailable.
     """
     try:
         infos = socket.getaddrinfo(address, port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE)
     except socket.gaierror as error:
-        raise NodeError(f"{section}.listen: {address!r} is no address: {error.strerror}") from error
-    family, kind, protocol, _, place = infos[0]
+        raise NodeError(
+            f"{section}.listen: {address!r} is not a valid address: {error.strerror}"
+        ) from error
+    family, kind, protocol, _, sockaddr = infos[0]
     try:
         sock = socket.socket(family, kind, protocol)
     except OSError as error:
-        if address == EVERYWHERE and error.errno in NO_VERSION_6:
+        if address == EVERYWHERE and error.errno in NO_IPV6_ERRNOS:
             return bind(EVERYWHERE_4, port, section, key)
-        raise NodeError(_sentence(error, address, port, section, key)) from error
+        raise NodeError(_describe_bind_error(error, address, port, section, key)) from error
     try:
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         if family == socket.AF_INET6:
-            # `::` means every address, those of version 4 too, whatever the host's default is.
+            # Accept IPv4 connections too, regardless of the host's default.
             sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
-        sock.bind(place)
+        sock.bind(sockaddr)
         sock.setblocking(False)
     except OSError as error:
         sock.close()
-        if address == EVERYWHERE and error.errno in NO_VERSION_6:
+        if address == EVERYWHERE and error.errno in NO_IPV6_ERRNOS:
             return bind(EVERYWHERE_4, port, section, key)
-        raise NodeError(_sentence(error, address, port, section, key)) from error
+        raise NodeError(_describe_bind_error(error, address, port, section, key)) from error
     return sock
 
 
 async def accept(sock: socket.socket, port: str) -> tuple[socket.socket, Any]:
-    """The next connection of a listening socket, and the address of its other end.
+    """Accept the next connection and return it with its remote address.
 
-    An accept that fails is tried again: mostly no file descriptor is left, and the kernel keeps the connection until
-    there is one. `port`: the name of the port, for the log.
+    Failures, usually caused by a lack of file descriptors, are logged under the name `port` and
+    retried.
     """
     while True:
-        # Not `sock_accept`: a task that is cancelled there may lose a socket that was accepted already.
+        # Avoid `sock_accept`, which can leak an accepted socket if the task is canceled.
         await wait_readable(sock)
         try:
             return sock.accept()
         except BlockingIOError:
-            continue  # it was gone again
+            continue  # the client has already disconnected
         except OSError as error:
             retry_s = limits.ACCEPT_RETRY_S
             log.error("accept.failed", port=port, reason=str(error), retry_s=retry_s)
@@ -82,18 +93,15 @@ async def wait_readable(sock: socket.socket) -> None:
 
 def choose_eviction(addresses: Mapping[T, str]) -> T:
     """Return the first connection of the remote address that has the most connections."""
-    [(crowded, _)] = Counter(addresses.values()).most_common(1)
-    return next(connection for connection, address in addresses.items() if address == crowded)
+    [(busiest, _)] = Counter(addresses.values()).most_common(1)
+    return next(connection for connection, address in addresses.items() if address == busiest)
 
 
-def _sentence(error: OSError, address: str, port: int, section: str, key: str) -> str:
+def _describe_bind_error(error: OSError, address: str, port: int, section: str, key: str) -> str:
     if error.errno == errno.EADDRINUSE:
-        return (
-            f"port {port} on {address} is in use, by another node perhaps: "
-            f"stop it, or choose another {section}.{key}"
-        )
+        return f"port {port} on {address} is in use: stop the process that uses it, or change {section}.{key}"
     if error.errno == errno.EACCES:
         return f"no permission for port {port} on {address}: choose {section}.{key} above 1023"
     if error.errno == errno.EADDRNOTAVAIL:
-        return f"{address} is no address of this host: correct {section}.listen"
+        return f"{address} is not an address of this host: correct {section}.listen"
     return f"cannot bind {address}:{port} ({section}.listen, {section}.{key}): {error.strerror}"

@@ -1,8 +1,8 @@
-"""Log lines of a node: one event a line, JSON or console, on standard error.
+"""Structured logging to standard error, as JSON or console lines.
 
-Event names are stable (`node.serving`, `client.closed`): people search and alert for them. Lines
-of the standard library's loggers, ours below storage among them, come out in the same form. All lines
-are rate-limited and truncated; see `log_limiter`.
+Event names such as `node.serving` are stable, because users search and alert on them. Records from
+standard library loggers use the same format. All lines are rate-limited and truncated (see
+`log_limiter`).
 """
 
 import asyncio
@@ -15,8 +15,8 @@ from raftkeeper.server import limits
 from raftkeeper.server.clock import SystemClock
 from raftkeeper.server.log_limiter import LogLimiter, truncate
 
-# structlog's console module loads rich when it finds it, 4 MB that a server never uses: it is hidden
-# for the length of this import, and structlog falls back to its plain traceback.
+# structlog imports rich if it is installed, which costs 4 MB. Hide it during the import, so that
+# structlog falls back to plain tracebacks.
 _hidden = {name: sys.modules.get(name) for name in ("rich",)}
 sys.modules["rich"] = None  # type: ignore[assignment]
 try:
@@ -31,11 +31,11 @@ finally:
 Processor = Callable[[Any, str, MutableMapping[str, Any]], Any]
 
 limiter = LogLimiter(SystemClock.now_us)
-"""Process-wide, like the logging configuration."""
+"""The rate limiter shared by all loggers in the process."""
 
 
 def set_up_logging(level: str, form: str) -> None:
-    """Sends every log line of this process to standard error in the configured form."""
+    """Send all logging to standard error with the given level and format."""
     console = form == "console" or (form == "auto" and sys.stderr.isatty())
     shared: list[Processor] = [
         structlog.stdlib.add_log_level,
@@ -76,7 +76,7 @@ def set_up_logging(level: str, form: str) -> None:
 
 
 def get_logger(name: str) -> "structlog.stdlib.BoundLogger":
-    """The logger of one module."""
+    """Return the logger for a module."""
     logger: structlog.stdlib.BoundLogger = structlog.stdlib.get_logger(name)
     return logger
 

@@ -1,17 +1,17 @@
-"""Why a node cannot start or go on, as a person should read it. It must hold no logic."""
+"""Fatal node errors and process exit codes."""
 
 from typing import Final
 
 EXIT_OK: Final = 0
 EXIT_FAILED: Final = 1
-"""The node cannot start or had to stop: port, folder, disk."""
+"""The node could not start or had to stop."""
 EXIT_USAGE: Final = 2
-"""The command line or the configuration is wrong."""
+"""The command line or the configuration is invalid."""
 
 
 class NodeError(Exception):
-    """The node cannot start or go on. The text is one line, and says what to do."""
+    """The node cannot start or continue. The message is one line and suggests a fix."""
 
 
 class DamagedData(NodeError):
-    """The data folder is not what was written, and no other start will find it better."""
+    """The data directory is corrupt, and restarting will not help."""

@@ -1,4 +1,4 @@
-"""The account that ends a `convert` or `migrate` report: znodes in the source = copied + skipped, with reasons."""
+"""The totals that end a conversion or migration report: source znodes = copied + skipped."""
 
 from collections import Counter
 from dataclasses import dataclass, field
@@ -9,12 +9,12 @@ SERVER_METADATA: Final = "metadata of the old server"
 
 @dataclass(slots=True)
 class Reconciliation:
-    """Counts of znodes."""
+    """The number of znodes in the source, copied and skipped."""
 
     source: int = 0
     copied: int = 0
     skipped: Counter[str] = field(default_factory=Counter)
-    """By reason."""
+    """Skipped znodes by reason."""
 
     def skip_copied(self, count: int, reason: str) -> None:
         """Reclassify znodes that were counted as copied."""

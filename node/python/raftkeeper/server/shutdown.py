@@ -1,7 +1,7 @@
-"""How a node stops: signals, and the draining of what clients were promised.
+"""Signal handling and graceful shutdown.
 
-Nothing here is needed for safety, a SIGKILL loses nothing that was acknowledged; it is politeness
-towards clients and a faster next start. Every wait has a deadline.
+Safety does not depend on this module, since SIGKILL loses no acknowledged write. A graceful
+shutdown only reduces disruption for clients. Every wait has a deadline.
 """
 
 import asyncio
@@ -22,7 +22,7 @@ T = TypeVar("T")
 
 
 class StopRequest:
-    """Told by a signal, or by a failure, that the node is to stop."""
+    """A request to stop the node, triggered by SIGTERM, SIGINT or a fatal error."""
 
     def __init__(self) -> None:
         self._event = asyncio.Event()
@@ -31,13 +31,13 @@ class StopRequest:
             loop.add_signal_handler(number, self.request, signal.Signals(number).name)
 
     def request(self, reason: str) -> None:
-        """Asks for the stop. A second time changes nothing."""
+        """Request a stop. Repeated calls have no effect."""
         if not self._event.is_set():
             log.info("node.stopping", reason=reason)
             self._event.set()
 
     async def wait(self, timeout_s: float) -> bool:
-        """Whether it was asked for, after at most this long."""
+        """Wait up to `timeout_s` and return whether a stop was requested."""
         try:
             await asyncio.wait_for(self._event.wait(), timeout_s)
         except TimeoutError:
@@ -45,11 +45,11 @@ class StopRequest:
         return True
 
     async def wait_for_ever(self) -> None:
-        """Until it is asked for."""
+        """Wait until a stop is requested."""
         await self._event.wait()
 
     async def unless_stopped(self, work: "asyncio.Future[T]") -> T | None:
-        """The result of the work; None, and the work is cancelled, when the stop came first."""
+        """Return the result of `work`, or cancel it and return None if a stop is requested first."""
         stop = asyncio.ensure_future(self._event.wait())
         either: set[asyncio.Future[Any]] = {work, stop}
         await asyncio.wait(either, return_when=asyncio.FIRST_COMPLETED)
@@ -61,7 +61,7 @@ class StopRequest:
         return work.result()
 
     async def wait_unless(self, ready: asyncio.Event) -> bool:
-        """Waits for `ready` without bound; False when the stop came first."""
+        """Wait for `ready`, and return False if a stop is requested first."""
         waits = {
             asyncio.ensure_future(ready.wait()),
             asyncio.ensure_future(self._event.wait()),
@@ -73,9 +73,7 @@ class StopRequest:
 
 
 async def drain(parts: NodeParts, *, snapshot: bool) -> None:
-    """Hands leadership over, takes no more requests, finishes those it has, says goodbye,
-    snapshots if asked.
-    """
+    """Transfer leadership, finish requests in flight, close connections and optionally take a snapshot."""
     await _transfer_leadership(parts)
     parts.clients.stop_reading()
     driver = parts.driver
@@ -95,7 +93,7 @@ async def drain(parts: NodeParts, *, snapshot: bool) -> None:
 
 
 async def _transfer_leadership(parts: NodeParts) -> None:
-    """While it still serves: the next leader is there before this one is gone."""
+    """Transfer leadership while still serving, so that there is no gap without a leader."""
     core, driver = parts.core, parts.driver
     if core.role is not Role.LEADER or not core.members:
         return
@@ -111,14 +109,12 @@ async def _transfer_leadership(parts: NodeParts) -> None:
         )
     except TimeoutError:
         log.warning(
-            "node.leader_transfer_timeout", effect="the others elect a leader without this one"
+            "node.leader_transfer_timeout", effect="the remaining members will hold an election"
         )
 
 
 def has_quorum_linked(driver: Driver) -> bool:
-    """Whether the others are there to finish anything: when all members are told to stop at once,
-    the last ones need not wait for what nobody can do any more.
-    """
+    """Return whether a quorum is connected. If not, as when all members stop together, waiting is pointless."""
     core, links = driver.core, driver.links
     me = core.config.member_id
     present = [member for member in core.members if links.is_up(member)]

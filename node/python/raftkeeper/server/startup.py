@@ -1,7 +1,7 @@
-"""From a folder on disk to the parts of a node: identity, snapshot, log, engine, Raft core.
+"""Opens the data directory and loads the identity, snapshot, engine and Raft core.
 
-Nothing serves yet when this is done: the log behind the snapshot is applied by the driver. A
-damaged file stops the start with its name and the way out; it is never guessed around.
+The driver replays the log afterwards. A corrupt file aborts startup with an error that names the
+file and a remedy.
 """
 
 import asyncio
@@ -48,7 +48,7 @@ log = get_logger(__name__)
 
 @dataclass(frozen=True, slots=True)
 class OpenData:
-    """A data folder that is locked, checked and read in."""
+    """A locked, validated data directory and the state loaded from it."""
 
     directory: DataDirectory
     identity: Identity
@@ -59,7 +59,7 @@ class OpenData:
 
 
 def build_engine(config: "Config") -> Engine:
-    """An empty engine with this configuration's bounds."""
+    """Create an empty engine with the configured limits and features."""
     budget = read_budget(config)
     # The largest znode that a client may write must stay readable under any budget.
     response_bytes_max = max(budget.clients_bytes, 2 * config.client.frame_bytes_max)
@@ -92,29 +92,38 @@ def build_engine(config: "Config") -> Engine:
 
 
 def lock_data(config: "Config") -> DataDirectory:
-    """Opens the folder for this process alone, having set aside what counts no more."""
+    """Lock the data directory, first moving aside data that a forced recovery has superseded.
+
+    Raises:
+        NodeError: The directory is in use, is unusable, or belongs to another product.
+        CorruptData: The directory is corrupt.
+    """
     with suppress(OSError):  # open_directory reports an unusable directory
         if foreign := describe_foreign_data(config.storage.data_dir):
             raise NodeError(foreign)
-    order = parse_recovery(config.ensemble.recovery)
-    if order is not None and order.survivor != config.peer_address:
+    recovery = parse_recovery(config.ensemble.recovery)
+    if recovery is not None and recovery.survivor != config.peer_address:
         try:
-            aside = discard_data(config.storage.data_dir, _build_options(config), order.epoch)
+            aside = discard_data(config.storage.data_dir, _build_options(config), recovery.epoch)
         except StorageError as error:
             raise _as_node_error(error) from error
         if aside is not None:
             log.warning(
                 "data.set_aside",
-                reason=f"recovery {order.epoch} has made another ensemble of the data of "
-                f"{order.survivor}",
+                reason=f"recovery {recovery.epoch} created a new ensemble from the data of {recovery.survivor}",
                 old_data=str(aside),
-                effect="this node has an empty disk and waits to be added",
+                effect="this node starts empty and waits to be added",
             )
     return open_directory(config)
 
 
 def open_directory(config: "Config") -> DataDirectory:
-    """Opens the folder for this process alone, as it is."""
+    """Lock the data directory without applying `ensemble.recovery`.
+
+    Raises:
+        NodeError: The directory is in use or unusable.
+        CorruptData: The directory is corrupt.
+    """
     path: Path = config.storage.data_dir
     try:
         return DataDirectory.open(path, _build_options(config))
@@ -122,7 +131,7 @@ def open_directory(config: "Config") -> DataDirectory:
         raise _as_node_error(error) from error
     except OSError as error:
         raise NodeError(
-            f"cannot use {path} as data folder (storage.data_dir): {error.strerror}"
+            f"cannot use {path} as the data directory (storage.data_dir): {error.strerror}"
         ) from error
 
 
@@ -138,56 +147,61 @@ def _build_options(config: "Config") -> StorageOptions:
 async def open_data(
     config: "Config", directory: DataDirectory, transport: Discovery | None, clock: Clock
 ) -> OpenData:
-    """Reads everything a locked folder holds, or makes it a new node's, which may take for ever:
-    until others are there, or take this node in.
+    """Load a locked data directory, or initialize it if it is empty.
+
+    A new node waits without a timeout until it has bootstrapped or been added to an ensemble.
+
+    Raises:
+        NodeError: The data does not match the configuration or this release.
+        CorruptData: The data is corrupt.
     """
-    await asyncio.to_thread(_follow_recovery_setting, config, directory)
+    await asyncio.to_thread(_apply_recovery_setting, config, directory)
     engine = build_engine(config)
     try:
         identity, bootstrap = await find_identity(config, directory, transport)
         engine.set_member(identity.member_id)
-        # The scan of the log may take seconds of reading; health is asked meanwhile.
+        # Scanning the log can take seconds, so use a thread to keep health checks responsive.
         recovered = await asyncio.to_thread(directory.recover)
         core = build_core(_build_core_config(config, identity), recovered, directory.path)
-        _say_loss(recovered)
+        _log_lost_tail(recovered)
         began_us = clock.now_us()
         if recovered.snapshot is not None:
             await _restore(engine, directory, recovered.snapshot)
         snapshot_load_us = clock.now_us() - began_us
     except MembershipTooNew as error:
         held = config.ensemble.feature_level_max < FEATURE_LEVEL
-        way_out = ", or leave ensemble.feature_level_max out" if held else ""
-        raise NodeError(f"{error}{way_out}") from error
+        hint = ", or unset ensemble.feature_level_max" if held else ""
+        raise NodeError(f"{error}{hint}") from error
     except StorageError as error:
         raise _as_node_error(error) from error
     if core.last_index == 0 and identity.bootstraps:
         bootstrap = bootstrap or await resume_bootstrap(config, identity, transport)
         if bootstrap is None:
             raise DamagedData(
-                "the members of ensemble.members belong to an ensemble without this one: start this "
-                "node with an empty directory, and let it be added"
+                "the nodes in ensemble.members already form an ensemble without this one: "
+                "start this node with an empty data directory and add it as a new member"
             )
         core.bootstrap(bootstrap)
     elif len(config.ensemble.members) > 1 and core.membership.members and not core.members:
         log.warning(
             "ensemble.members_ignored",
-            reason="this data folder has a membership of its own, and this node is its only member",
+            reason="the data directory already has a membership in which this node is the only member",
             hint="add the others with `raftkeeper member add HOST:PORT`",
         )
     if core.members and not config.talks_to_members:
         raise NodeError(
-            f"the data folder belongs to an ensemble with members {sorted(core.members)} beside this "
-            "one: set peer.enabled"
+            "the data directory belongs to an ensemble with other members "
+            f"{sorted(core.members)}: set peer.enabled"
         )
     return OpenData(directory, identity, engine, core, recovered.snapshot, snapshot_load_us)
 
 
-def _say_loss(recovered: Recovered) -> None:
+def _log_lost_tail(recovered: Recovered) -> None:
     if recovered.lost is not None:
         log.error(
             "log.tail_lost",
             reason=recovered.lost.finding,
-            effect="the other members bring it back; until then this one votes as if it had it",
+            effect="the leader will resend the lost entries; until then this member votes as if it still had them",
         )
 
 
@@ -204,16 +218,19 @@ def _build_core_config(config: "Config", identity: Identity) -> RaftConfig:
     )
 
 
-def _follow_recovery_setting(config: "Config", directory: DataDirectory) -> None:
-    """Does what `ensemble.recovery` asks of the survivor, once; in a worker's thread, for it reads all."""
-    order, identity = parse_recovery(config.ensemble.recovery), directory.identity
-    if order is None or order.survivor != config.peer_address:
+def _apply_recovery_setting(config: "Config", directory: DataDirectory) -> None:
+    """Perform the forced recovery in `ensemble.recovery` if this node is the survivor.
+
+    Blocks while reading all data.
+    """
+    recovery, identity = parse_recovery(config.ensemble.recovery), directory.identity
+    if recovery is None or recovery.survivor != config.peer_address:
         return
     if identity is None or identity.is_waiting:
-        return  # the survivor's disk was replaced since: it waits to be added, as any other
-    if identity.recovery_epoch >= order.epoch:
+        return  # the survivor's disk has since been replaced, so it waits to be added
+    if identity.recovery_epoch >= recovery.epoch:
         return
-    survivor = Survivor(order.epoch, config.peer_address, config.ensemble.zone)
+    survivor = Survivor(recovery.epoch, config.peer_address, config.ensemble.zone)
     try:
         outcome = recover_alone(directory, build_engine(config), survivor)
     except RecoveryRejected as error:
@@ -227,15 +244,15 @@ def _follow_recovery_setting(config: "Config", directory: DataDirectory) -> None
         index=outcome.index,
         zxid=f"0x{outcome.zxid:x}",
         old_data=str(outcome.old_data),
-        effect="this member alone is the ensemble; what others acknowledged without it is lost",
+        effect="this node is now the only member; writes acknowledged without it are lost",
     )
 
 
 def build_first_entry(engine: Engine, identity: Identity, clock: Clock) -> bytes:
-    """The entry that gives a new cluster its id, its secret and its first session id.
+    """Build the entry that sets a new cluster's ID, secret and first session ID.
 
-    The session id is ZooKeeper's form, the member in the top byte and milliseconds below, so that
-    two clusters that a client confuses do not hand out the same ones.
+    As in ZooKeeper, the session ID combines the member ID and the time, so different clusters issue
+    different IDs.
     """
     now_ms = clock.wall_ms()
     first_session = (identity.member_id << 56) | ((now_ms << 16) & 0x00FF_FFFF_FFFF_FFFF)
@@ -248,19 +265,18 @@ def build_first_entry(engine: Engine, identity: Identity, clock: Clock) -> bytes
 
 
 def mark_data_damaged(directory: DataDirectory, lost: AcknowledgedEntryLost) -> NodeError:
-    """Writes down that the disk has lost entries, so that the next start stays and says so, as with any
-    other damage, instead of dying of the same again. What the person who starts it should read now.
+    """Mark the directory corrupt because it lost acknowledged entries, and return the error to report.
+
+    The next start then reports the corruption instead of crashing in the same way.
     """
-    reason = (
-        f"{lost}; where most members say so, the runbook, disk-lost, has the way that loses nothing"
-    )
+    reason = f"{lost}; if most members report this, see docs/runbook/volume-lost.md to recover without data loss"
     try:
         directory.mark_corrupt(reason)
     except StorageError as error:
         log.error(
             "node.corruption_marker_failed",
             reason=str(error),
-            effect="the next start finds out anew",
+            effect="the next start will detect the corruption again",
         )
     return DamagedData(f"{directory.path}: {reason}. {CORRUPTION_HINT}")
 
@@ -276,6 +292,6 @@ async def _restore(engine: Engine, directory: DataDirectory, snapshot: SnapshotM
             await asyncio.sleep(0)
     except EngineError as error:
         raise DamagedData(
-            f"the snapshot of index {snapshot.index} does not fit together: {error}; "
-            "move it out of the snapshots folder to start from the one before it"
+            f"snapshot {snapshot.index} is inconsistent: {error}; move it out of the snapshots "
+            "directory to start from the previous snapshot"
         ) from error

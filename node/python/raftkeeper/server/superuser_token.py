@@ -17,7 +17,7 @@ from raftkeeper.storage.layout import SUPERUSER_TOKEN
 
 TOKEN_BYTES: Final = 16
 FILE_BYTES_MAX: Final = 4096
-"""The server chooses which file a tool reads, so the read is bounded."""
+"""Maximum size of a token file. The server chooses which file a tool reads, so the read must be bounded."""
 
 
 def issue_token(engine: Engine, data_dir: Path, ports: Iterable[int]) -> None:

@@ -1,10 +1,8 @@
-"""TLS on the ports for clients, for members and for admins: what each shows, whom it believes, and until when.
+"""TLS configuration for the client, peer and admin ports.
 
-All certificates may be replaced while the node runs: the files are looked at before each new connection (see
-`followed_files`). Connections that are there keep what they have shaken hands with. Clients' handshakes are in the
-threads that serve clients: see `node/crates/client-io`.
-
-A certificate whose dates are wrong is warned of and used all the same. TLS, at the other end, decides on that.
+Certificates can be replaced at run time, and new connections pick them up (see `followed_files`).
+Client handshakes run in `node/crates/client-io`. An expired certificate causes a warning but is
+still presented.
 """
 
 import fnmatch
@@ -30,15 +28,15 @@ log = get_logger(__name__)
 
 _CERTIFICATE = re.compile(r"-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----", re.DOTALL)
 
-_SHOWN = "it is shown all the same; whoever checks it refuses the connection"
-_RENEWED = "put a new one in its place; it is used from then on, with no restart"
+_INVALID_EFFECT = "it is still presented, but peers that verify it will reject the connection"
+_RENEW_HINT = "replace the file; no restart is needed"
 
 
 class AdminTls:
-    """On the admin port, in Python: always the newest certificates that fit together."""
+    """TLS for the admin port, using the latest valid certificate files."""
 
     def __init__(self, certificate: str, key: str, client_ca: str) -> None:
-        """Raises ssl.SSLError or OSError when the files cannot be used."""
+        """Load the files, or raise ssl.SSLError or OSError if they are unusable."""
         self._certificate = Path(certificate)
         self._key = Path(key) if key else self._certificate
         self._client_ca = Path(client_ca) if client_ca else None
@@ -47,7 +45,7 @@ class AdminTls:
             [path for path in paths if path is not None], self._load, "admin.tls"
         )
         self.context = self._build()
-        """For the listening socket: each handshake goes on with the newest."""
+        """The listener's context. Each handshake switches to the latest certificates."""
         self.context.sni_callback = self._choose
 
     def _choose(
@@ -69,16 +67,16 @@ class AdminTls:
         context.load_cert_chain(self._certificate, self._key)
         if self._client_ca is not None:
             trust(context, self._client_ca)
-            # A token serves as well, so a certificate is asked for and not demanded.
+            # Certificates are optional, because clients can authenticate with a token instead.
             context.verify_mode = ssl.CERT_OPTIONAL
         return context
 
 
 class ClientTls:
-    """On the client port, whose threads are told of new certificates by `Clients.follow_certificate`."""
+    """TLS for the client port. `Clients.follow_certificate` passes renewed certificates to the I/O threads."""
 
     def __init__(self, settings: "Client") -> None:
-        """NodeError when the files cannot be used."""
+        """Load the files, or raise NodeError if they are unusable."""
         self._certificate = Path(settings.tls_certificate)
         self._key = Path(settings.tls_key or settings.tls_certificate)
         self._ca = Path(settings.tls_ca) if settings.tls_ca else None
@@ -93,7 +91,7 @@ class ClientTls:
             ) from error
 
     def newest(self) -> TlsConfig:
-        """Made of the newest files that fit together."""
+        """Return the configuration from the latest valid files."""
         return self._files.newest()
 
     def _load(self) -> TlsConfig:
@@ -109,20 +107,19 @@ class ClientTls:
 
 @dataclass(frozen=True, slots=True)
 class PeerTlsSettings:
-    """Where this member's certificate is, and whose it trusts."""
+    """This member's certificate and the peers that it trusts."""
 
     certificate_file: Path
-    """PEM, with the chain behind it."""
+    """PEM file with the certificate followed by its chain."""
     key_file: Path
     ca_file: Path
-    """PEM of those who sign members' certificates; best a CA of the ensemble's own."""
+    """PEM file with the CAs that sign members' certificates, ideally dedicated to this ensemble."""
     peer_names: tuple[str, ...] = ()
-    """Patterns (`*.raftkeeper.svc`): one of a member's DNS names must fit one. Empty: whoever the CA
-    has signed is a member."""
+    """Patterns, one of which must match a DNS name in a peer's certificate. Empty accepts any signed certificate."""
 
 
 class PeerTls:
-    """The contexts of both roles, always from the newest files that fit together."""
+    """Server and client TLS contexts for peer connections, using the latest valid certificate files."""
 
     def __init__(self, settings: PeerTlsSettings) -> None:
         self._settings = settings
@@ -134,19 +131,19 @@ class PeerTls:
 
     @property
     def reloads(self) -> int:
-        """How often the files were read anew."""
+        """Number of times the files have been reloaded."""
         return self._files.reloads
 
     def server(self) -> ssl.SSLContext:
-        """For a connection that came in."""
+        """Return the context for incoming connections."""
         return self._files.newest()[0]
 
     def client(self) -> ssl.SSLContext:
-        """For one that goes out."""
+        """Return the context for outgoing connections."""
         return self._files.newest()[1]
 
     def wrong_name(self, certificate: Mapping[str, object] | None) -> str:
-        """Why the bearer of this certificate is no member; empty when it may be one."""
+        """Return why the certificate matches none of `peer_names`, or '' if it is acceptable."""
         if not self._settings.peer_names:
             return ""
         names = dns_names(certificate or {})
@@ -164,8 +161,8 @@ class PeerTls:
         for role in (ssl.PROTOCOL_TLS_SERVER, ssl.PROTOCOL_TLS_CLIENT):
             context = ssl.SSLContext(role)
             context.minimum_version = ssl.TLSVersion.TLSv1_2
-            # Members are known by their CA and `peer_names`; the address that was dialed may be
-            # a number or a service's.
+            # Peers are identified by the CA and `peer_names`. The dialed address may be an IP
+            # address or a service name.
             context.check_hostname = False
             context.verify_mode = ssl.CERT_REQUIRED
             trust(context, settings.ca_file)
@@ -176,7 +173,7 @@ class PeerTls:
 
 
 def dns_names(certificate: Mapping[str, object]) -> tuple[str, ...]:
-    """The DNS names of a checked certificate, as `ssl` tells them."""
+    """Return the DNS names in a certificate as decoded by `ssl`."""
     names = certificate.get("subjectAltName", ())
     if not isinstance(names, Sequence):
         return ()
@@ -184,73 +181,72 @@ def dns_names(certificate: Mapping[str, object]) -> tuple[str, ...]:
 
 
 def trust(context: ssl.SSLContext, file: Path) -> None:
-    """For a port: accepts every certificate that is in this file, or that is signed by one in it.
+    """Trust every certificate in `file` and any certificate signed by one of them.
 
-    OpenSSL by itself accepts only a root as the end of a chain. Java accepts any certificate of a truststore, and
-    people rely on that: they put in an intermediate CA, or the members' own certificates, as ZooKeeper's own
-    script does.
+    By default OpenSSL accepts only root certificates as trust anchors. Java accepts any certificate
+    in a truststore, and ZooKeeper deployments rely on this by listing an intermediate CA or the
+    members' own certificates.
     """
     context.load_verify_locations(file)
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
 
 
 def build_client_context(ca: Path | str | None) -> ssl.SSLContext:
-    """For a client: accepts servers whose certificates this CA has signed, or one of the system's where it is None.
+    """Create a client context that trusts `ca`, or the system's CAs if it is None.
 
-    From Python 3.13 on the default is strict and refuses a CA without the field for key usage, as `openssl req
-    -x509` makes them. Who is trusted must not depend on the version of Python.
+    Strict verification is disabled. Python 3.13 enables it by default, and it rejects CAs without a
+    key usage extension, such as those from `openssl req -x509`.
     """
     context = ssl.create_default_context(cafile=ca)
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     return context
 
 
-def warn_of_dates(file: Path, of: str, now_ms: int | None = None) -> None:
-    """Logs what is wrong, or soon will be, with the dates of the first certificate in this PEM file.
+def warn_of_dates(file: Path, setting: str, now_ms: int | None = None) -> None:
+    """Warn if the first certificate in a PEM file is expired, not yet valid or about to expire.
 
-    It is used all the same. A node that refused to start for it would take its part of the quorum, and
-    every plain port, away from those who could still use them; and a clock that is wrong would do that
-    to a good certificate. Of a chain only the first one is the node's: it is the one to be renewed.
+    This is not an error, because refusing to start would also take down the node's vote and its
+    plaintext ports, possibly only because of a wrong clock.
     """
     try:
         since, until = _dates_in(file)
     except (OSError, ValueError) as error:
-        log.warning("certificate.dates_unknown", setting=of, file=str(file), reason=str(error))
+        log.warning("certificate.dates_unknown", setting=setting, file=str(file), reason=str(error))
         return
     wall_ms = SystemClock.wall_ms() if now_ms is None else now_ms
     now = datetime.fromtimestamp(wall_ms / 1000, UTC)
     if until < now:
         log.warning(
             "certificate.expired",
-            setting=of,
+            setting=setting,
             file=str(file),
             expired=until.isoformat(),
-            effect=_SHOWN,
-            hint=_RENEWED,
+            effect=_INVALID_EFFECT,
+            hint=_RENEW_HINT,
         )
     elif since > now:
         log.warning(
             "certificate.not_yet_valid",
-            setting=of,
+            setting=setting,
             file=str(file),
             valid_from=since.isoformat(),
-            effect=_SHOWN,
-            hint=f"if the clock of this machine is right, {_RENEWED}",
+            effect=_INVALID_EFFECT,
+            hint=f"if this machine's clock is correct, {_RENEW_HINT}",
         )
     elif until - now < timedelta(days=limits.CERTIFICATE_EXPIRY_WARNING_DAYS):
         log.warning(
             "certificate.expires_soon",
-            setting=of,
+            setting=setting,
             file=str(file),
             expires=until.isoformat(),
-            hint=_RENEWED,
+            hint=_RENEW_HINT,
         )
 
 
 def dates_of(certificate: bytes) -> tuple[datetime, datetime]:
-    """From when to when a certificate in DER is good. ValueError when that cannot be read.
+    """Return the validity period of a DER certificate, or raise ValueError if it cannot be parsed.
 
-    Python's `ssl` tells dates only of CAs and of peers it has verified, so the engine's module reads them.
+    Python's `ssl` exposes dates only for CAs and verified peers, so the engine parses them.
     """
     since, until = certificate_dates(certificate)
     return datetime.fromtimestamp(since, UTC), datetime.fromtimestamp(until, UTC)
@@ -259,5 +255,5 @@ def dates_of(certificate: bytes) -> tuple[datetime, datetime]:
 def _dates_in(file: Path) -> tuple[datetime, datetime]:
     found = _CERTIFICATE.search(file.read_text(encoding="ascii", errors="replace"))
     if found is None:
-        raise ValueError("there is no BEGIN CERTIFICATE in it")
+        raise ValueError("the file contains no BEGIN CERTIFICATE block")
     return dates_of(ssl.PEM_cert_to_DER_cert(found.group()))

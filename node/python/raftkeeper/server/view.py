@@ -1,4 +1,4 @@
-"""What the admin surfaces may see of a node: one record of its parts, to be read and not driven."""
+"""The view of a running node that is exposed to the admin package."""
 
 import os
 import socket
@@ -28,19 +28,19 @@ if TYPE_CHECKING:
 
 
 def node_version() -> str:
-    """The installed version of this package."""
+    """Return the installed version of this package."""
     return metadata.version("raftkeeper")
 
 
 @cache
 def engine_built_on() -> str:
-    """When the engine was compiled, as ZooKeeper writes it; the rest of a node is not built."""
+    """Return the engine's build time in ZooKeeper's format."""
     return strftime("%Y-%m-%d %H:%M UTC", gmtime(Path(_engine.__file__).stat().st_mtime))
 
 
 @dataclass(frozen=True, slots=True)
 class NodeParts:
-    """The parts of a node that has its data open."""
+    """The components of a node that has loaded its data."""
 
     engine: Engine
     core: RaftCore
@@ -51,32 +51,32 @@ class NodeParts:
     data: DataDirectory
     operations: Operations
     links: PeerTransport | None
-    """None on a node that listens for no members."""
+    """The peer transport, or None if the peer port is disabled."""
 
 
 @dataclass(slots=True)
 class NodeView:
-    """A node from its start on. `parts` is None until its data is open."""
+    """The state of a node throughout its life. `parts` is None until the data is loaded."""
 
     config: "Config"
     clock: Clock
     member_id: int = 1
     directory: DataDirectory | None = None
-    """From the moment it is locked."""
+    """The data directory, once it is locked."""
     started_us: int = 0
     started_ms: int = 0
     opened_us: int = 0
-    """When the data had been read in."""
+    """Time at which the data finished loading."""
     snapshot_load_us: int = 0
-    """How long that took for the snapshot."""
+    """Time spent loading the snapshot."""
     serving_us: int = 0
     parts: NodeParts | None = None
     stopping: str = ""
     failure: str = ""
     corruption: str = ""
-    """What is broken in the data folder; the node then only says so."""
+    """Description of corruption in the data directory. If set, the node only reports it and does not serve."""
     http_connections_evicted: int = 0
-    """Sockets of the HTTP and admin ports that came when all places were taken."""
+    """Connections to the HTTP and admin ports that were closed to stay within the connection limit."""
     state: str = "starting"
     version: str = field(default_factory=node_version)
     host_name: str = field(default_factory=socket.gethostname)
@@ -92,16 +92,16 @@ class NodeView:
 
     @property
     def identity(self) -> Identity | None:
-        """Whose disk it is, once it is known. Member 0 waits to be added to an ensemble."""
+        """The data directory's identity, once known. Member ID 0 means that the node is waiting to be added."""
         return self.directory.identity if self.directory is not None else None
 
     @property
     def uptime_ms(self) -> int:
-        """Since the process began to serve, or to start."""
+        """Time since the node started."""
         return (self.clock.now_us() - self.started_us) // 1000
 
     def not_serving(self) -> str:
-        """Why this node does not serve, '' when it does."""
+        """Return why this node is not serving, or '' if it is."""
         if self.failure or self.corruption:
             return self.failure or self.corruption
         if self.stopping:

@@ -1,5 +1,5 @@
-"""What a node does because there are others: bootstrap, leadership, membership changes, comparing states.
+"""Cluster-level behavior: bootstrap, leadership, membership changes and consistency checks.
 
-Everything but `bootstrap` and `operations` is synchronous and owns no socket, clock or randomness: they come through
-`write_path.interfaces`, so that the simulator runs the very same code. The parts must not know each other.
+Except for `bootstrap` and `operations`, these modules are synchronous and get their network, clock
+and randomness through `write_path.interfaces`, so the simulator runs the same code.
 """

@@ -1,10 +1,10 @@
-"""How a node with an empty folder gets its ensemble: it bootstraps one, alone or with others, or waits.
+"""Bootstrap of a node with an empty data directory: it creates an ensemble or waits to be added to one.
 
-An ensemble is bootstrapped once, by the listed member with the lowest id: the founder. It asks every other
-member who it is, and goes on only when all of them wait and belong to no ensemble. Then it names the
-incarnation of each disk in the first entry. So a founder whose disk was wiped finds members that belong to an
-ensemble already, and waits instead of making a second one. And a disk that is wiped later gets another
-incarnation, so it is not the one that the first entry names.
+The listed member with the lowest ID (the founder) creates the ensemble. It queries every other
+member and proceeds only if all of them are waiting and none belongs to an ensemble. The first entry
+records the incarnation of each disk. A founder whose disk was wiped therefore finds the existing
+ensemble and waits instead of creating a second one, and a disk that is wiped later has a new
+incarnation that does not match the first entry.
 """
 
 import asyncio
@@ -26,12 +26,12 @@ log = get_logger(__name__)
 
 FIRST_MEMBER_ID = 1
 
-NO_PRIORITY = 1
-"""The default of the configuration: nothing is asked for."""
+DEFAULT_PRIORITY = 1
+"""The default priority, which expresses no preference."""
 
 
 class DiscoveredNode(Protocol):
-    """What a node says of itself to a stranger."""
+    """The identity that a node reports in response to a discovery request."""
 
     @property
     def cluster_id(self) -> bytes: ...
@@ -50,34 +50,35 @@ class DiscoveredNode(Protocol):
 
 
 class Discovery(Protocol):
-    """The transport, before there are links."""
+    """The part of the peer transport that is used before the node has an identity."""
 
     def wait(self, incarnation: bytes, on_adopted: "Callable[[bytes, int], None]") -> None:
-        """Lets a member of an ensemble adopt this node."""
+        """Allow a member of an existing ensemble to adopt this node."""
 
     async def discover(self, address: str, timeout_s: float) -> DiscoveredNode | None:
-        """Who is there; None when nobody answers."""
+        """Return the identity of the node at `address`, or None if it does not respond."""
 
 
 async def find_identity(
     config: "Config", directory: DataDirectory, transport: Discovery | None
 ) -> tuple[Identity, Membership | None]:
-    """Binds the folder; and the membership to bootstrap with, where it was just bound to bootstrap.
+    """Load or create this node's identity. Waiting to be adopted has no timeout; cancel the task to stop it.
 
-    Waits without bound where this node is to be adopted; the caller stops it.
+    Returns:
+        The identity, and the initial membership if this node has just created an ensemble.
     """
     identity = directory.identity
     if identity is not None and not identity.is_waiting:
         return identity, None
     settings = config.ensemble
-    order = parse_recovery(settings.recovery)
-    if transport is None or not (settings.members or settings.join or order):
+    recovery = parse_recovery(settings.recovery)
+    if transport is None or not (settings.members or settings.join or recovery):
         return _bootstrap_alone(config, directory, identity)
-    identity = _as_waiting(directory, identity, order.epoch if order else 0)
+    identity = _as_waiting(directory, identity, recovery.epoch if recovery else 0)
     listed = parse_members(settings.members)
     me = config.listed_as
-    # An ensemble that was recovered exists: an empty disk never bootstraps a second one beside it.
-    bootstraps = bool(listed) and settings.bootstrap and me == min(listed) and order is None
+    # After a forced recovery the ensemble exists, so an empty disk must not bootstrap another.
+    bootstraps = bool(listed) and settings.bootstrap and me == min(listed) and recovery is None
     adopted: asyncio.Future[Identity] = asyncio.get_running_loop().create_future()
     incarnation, epoch = identity.incarnation, identity.recovery_epoch
 
@@ -93,10 +94,10 @@ async def find_identity(
         member=me,
         reason="to bootstrap an ensemble with all of ensemble.members"
         if bootstraps
-        else "to be taken in",
+        else "to be added to an ensemble",
     )
     if bootstraps:
-        membership = await _gather(config, listed, incarnation, transport, adopted)
+        membership = await _wait_for_members(config, listed, incarnation, transport, adopted)
         if membership is not None:
             founder = Identity(
                 os.urandom(16), me, incarnation, bootstraps=True, recovery_epoch=epoch
@@ -115,10 +116,12 @@ async def find_identity(
 async def resume_bootstrap(
     config: "Config", identity: Identity, transport: Discovery | None
 ) -> Membership | None:
-    """The first membership for a founder that was stopped before it was durable.
+    """Rebuild the initial membership of a founder that stopped before its first entry was durable.
 
-    Nobody has heard of that ensemble, because a founder speaks only when its log holds the first
-    entry. None where somebody has become another's member meanwhile.
+    This is safe because a founder contacts other members only after that entry is durable.
+
+    Returns:
+        The membership, or None if a listed node has joined another ensemble in the meantime.
     """
     if transport is None or not config.ensemble.members:
         return Membership.initial(
@@ -126,18 +129,20 @@ async def resume_bootstrap(
         )
     never: asyncio.Future[Identity] = asyncio.get_running_loop().create_future()
     listed = parse_members(config.ensemble.members)
-    return await _gather(config, listed, identity.incarnation, transport, never)
+    return await _wait_for_members(config, listed, identity.incarnation, transport, never)
 
 
 def parse_members(items: tuple[str, ...]) -> dict[int, str]:
-    """The addresses of `ensemble.members`, by id."""
+    """Parse `ensemble.members` into addresses by member ID."""
     pairs = (item.split("=", 1) for item in items)
     return {int(number): address for number, address in pairs}
 
 
 def _as_waiting(directory: DataDirectory, known: Identity | None, epoch: int) -> Identity:
-    """Bound to wait, by an identity that has passed the recovery there was: what such a node will
-    hold comes from the ensemble that was recovered, and must not be set aside at its next start.
+    """Persist a waiting identity in the current recovery epoch.
+
+    The node will receive its data from the recovered ensemble, so that data must not be moved aside
+    at the next start.
     """
     incarnation = known.incarnation if known else os.urandom(16)
     waiting = Identity.waiting(incarnation, max(epoch, known.recovery_epoch if known else 0))
@@ -161,7 +166,7 @@ def _bootstrap_alone(
 
 
 def describe_self(config: "Config", identity: Identity) -> Member:
-    """This member, as the others are to know it."""
+    """Return this node's membership record."""
     settings = config.ensemble
     address = config.peer_address if config.talks_to_members else ""
     return Member(
@@ -175,98 +180,97 @@ def describe_self(config: "Config", identity: Identity) -> Member:
 
 
 def say_other_details(config: "Config", member: Member | None) -> None:
-    """In the log, where the configuration says something else of this member than the membership,
-    which counts. What a person or the operator has set there must not be undone by each restart.
+    """Warn if the configured zone or priority differs from the membership.
+
+    The membership takes precedence, so that a restart does not undo a change made through the admin
+    API.
     """
     settings = config.ensemble
     if member is None:
         return
     is_other_zone = bool(settings.zone) and settings.zone != member.zone
-    is_other_priority = settings.priority not in {NO_PRIORITY, member.priority}
+    is_other_priority = settings.priority not in {DEFAULT_PRIORITY, member.priority}
     if is_other_zone or is_other_priority:
         log.warning(
             "ensemble.member_config_mismatch",
             configured=f"zone {settings.zone!r}, priority {settings.priority}",
-            effective=f"zone {member.zone!r}, priority {member.priority}, of the membership",
-            hint=f"change it by `raftkeeper member update {member.id} --zone … --priority …`, or "
-            "correct the configuration",
+            effective=f"zone {member.zone!r}, priority {member.priority} (from the membership)",
+            hint=f"run `raftkeeper member update {member.id} --zone … --priority …`, or correct the configuration",
         )
 
 
-async def _gather(
+async def _wait_for_members(
     config: "Config",
     listed: dict[int, str],
     incarnation: bytes,
     transport: Discovery,
     adopted: "asyncio.Future[Identity]",
 ) -> Membership | None:
-    """Until all are there; None when one of them belongs to an ensemble, or somebody took us in."""
+    """Wait for all listed members. Return None if one belongs to an ensemble or this node is adopted."""
     me = config.listed_as
-    said = _Missing()
+    reporter = _MissingMembersLog()
     while not adopted.done():
         others = sorted(member for member in listed if member != me)
-        answers = await asyncio.gather(
+        responses = await asyncio.gather(
             *(transport.discover(listed[member], limits.DISCOVERY_TIMEOUT_S) for member in others)
         )
-        found = dict(zip(others, answers, strict=True))
-        taken = {member: answer for member, answer in found.items() if answer and answer.member_id}
-        if taken:
-            member, answer = next(iter(taken.items()))
+        found = dict(zip(others, responses, strict=True))
+        joined = {member: node for member, node in found.items() if node and node.member_id}
+        if joined:
+            member, node = next(iter(joined.items()))
             log.error(
                 "ensemble.exists",
-                reason=f"member {member} belongs to cluster {answer.cluster_id.hex()} already, as "
-                f"member {answer.member_id}",
-                effect="this node bootstraps nothing; it waits to be added as a new member",
+                reason=f"member {member} is already member {node.member_id} of cluster {node.cluster_id.hex()}",
+                effect="this node does not bootstrap and waits to be added as a new member",
             )
             return None
-        missing = tuple(listed[member] for member, answer in found.items() if answer is None)
+        missing = tuple(listed[member] for member, node in found.items() if node is None)
         if not missing:
             own = Identity(bytes(16), me, incarnation)
-            spoken = (answer.feature_level for answer in answers if answer)
+            levels = (node.feature_level for node in responses if node)
             return Membership.initial(
                 [
                     describe_self(config, own),
                     *(
                         Member(
                             member,
-                            answer.incarnation,
+                            node.incarnation,
                             listed[member],
-                            answer.zone,
-                            answer.priority,
-                            answer.client_address,
+                            node.zone,
+                            node.priority,
+                            node.client_address,
                         )
-                        for member, answer in found.items()
-                        if answer
+                        for member, node in found.items()
+                        if node
                     ),
                 ],
-                level_of_all(config.ensemble.feature_level_max, spoken),
+                level_of_all(config.ensemble.feature_level_max, levels),
             )
-        said.tell(missing, asyncio.get_running_loop().time())
+        reporter.report(missing, asyncio.get_running_loop().time())
         await asyncio.wait({adopted}, timeout=limits.DISCOVERY_EVERY_S)
     return None
 
 
-class _Missing:
-    """Who has not come yet, in the log: at once when that changes, and from time to time."""
+class _MissingMembersLog:
+    """Logs the unreachable members whenever the set changes, and periodically otherwise."""
 
     def __init__(self) -> None:
-        self._told: tuple[str, ...] = ()
-        self._told_at_s = self._since_s = 0.0
+        self._logged: tuple[str, ...] = ()
+        self._logged_at_s = self._since_s = 0.0
 
-    def tell(self, missing: tuple[str, ...], now_s: float) -> None:
-        """At each look; `now_s` is the loop's."""
+    def report(self, missing: tuple[str, ...], now_s: float) -> None:
         names = ", ".join(missing)
-        if missing != self._told:
+        if missing != self._logged:
             log.info("ensemble.waiting_for_members", missing=names)
-            self._told, self._told_at_s, self._since_s = missing, now_s, now_s
-        elif now_s - self._told_at_s >= limits.GATHERING_SAID_EVERY_S:
+            self._logged, self._logged_at_s, self._since_s = missing, now_s, now_s
+        elif now_s - self._logged_at_s >= limits.GATHERING_SAID_EVERY_S:
             log.warning(
                 "ensemble.waiting_for_members",
                 missing=names,
                 waited_s=round(now_s - self._since_s),
-                effect="the ensemble is bootstrapped when all of ensemble.members are there; until then this "
-                "node serves nobody",
-                hint="start those that are missing, see that their addresses can be reached from here, and"
-                " that all members have the same peer.secret_file, or good certificates or keytabs",
+                effect="this node serves no clients until all of ensemble.members are reachable",
+                hint="start the missing members, check that they can be reached from here, and "
+                "check that all members have the same peer.secret_file or valid certificates "
+                "or keytabs",
             )
-            self._told_at_s = now_s
+            self._logged_at_s = now_s

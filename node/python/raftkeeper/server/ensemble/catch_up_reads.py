@@ -1,9 +1,8 @@
-"""Reads old entries of the log for members that are far behind, one read at a time and at a rate.
+"""Rate-limited reads of old log entries for lagging members, one read at a time.
 
-The core asks for them as soon as the member's window allows, which would fill the leader's loop, and
-then the processors that members may share, with the past while clients wait for the present. What is
-still in memory never comes through here, so a member that is a little behind is not slowed. It must
-not decide what is sent.
+The core requests entries as fast as the member's window allows. Serving them at that rate would
+take event loop time and CPU from client requests. Entries still in memory bypass this module, so a
+slightly lagging member is not slowed down.
 """
 
 from collections.abc import Iterable
@@ -17,7 +16,7 @@ from raftkeeper.storage import StorageFull, Writer
 
 
 class CatchUpReads:
-    """What the core has asked for and has not got; at most one for each member."""
+    """Queue of the core's pending disk reads, with at most one per member."""
 
     def __init__(
         self,
@@ -36,16 +35,16 @@ class CatchUpReads:
         self._clock = clock
         self._bytes_per_s = bytes_per_s
         self._waiting: dict[MemberId, DiskRead] = {}
-        """In the order of asking. A newer one of a member takes the place of one that was given up."""
+        """Pending reads in request order. A member's newer request replaces its older one."""
         self._due = False
         self._debt_bytes = 0.0
-        """What was read and is not yet paid for by time."""
+        """Bytes read in excess of the rate limit."""
         self._paid_us = clock.now_us()
         self._paid_logged = writer.bytes_written
 
-    def take(self, asked: Iterable[DiskRead]) -> None:
-        """They are answered in later turns."""
-        for disk_read in asked:
+    def take(self, requests: Iterable[DiskRead]) -> None:
+        """Queue reads, to be served in later loop iterations."""
+        for disk_read in requests:
             self._waiting.pop(disk_read.to, None)
             self._waiting[disk_read.to] = disk_read
         self._work_soon()
@@ -63,13 +62,13 @@ class CatchUpReads:
     def _work(self) -> None:
         self._due = False
         if self._waiting and not self._pause_s():
-            self._answer(self._waiting.pop(next(iter(self._waiting))))
+            self._read(self._waiting.pop(next(iter(self._waiting))))
         self._work_soon()
 
-    def _answer(self, disk_read: DiskRead) -> None:
+    def _read(self, disk_read: DiskRead) -> None:
         core = self._core
         if core.role is not Role.LEADER or disk_read.term != core.term:
-            return  # nobody waits for it any more, and the log may be another member's now
+            return  # stale request; a new leader may have overwritten the entries
         entries: list[Entry] = []
         total = cost = 0
         try:
@@ -80,19 +79,21 @@ class CatchUpReads:
                 if total >= core.config.append_bytes_max:
                     break
         except (KeyError, StorageFull):
-            # The entries were purged meanwhile, or no file descriptor is left to read them: the core sends a snapshot.
+            # The entries were purged, or no file descriptor is available. The core sends a snapshot
+            # instead.
             entries.clear()
         self._debt_bytes += cost
         core.entries_read(disk_read, tuple(entries))
         self._runner.schedule()
 
     def _pause_s(self) -> float:
-        """How long to wait before the next read. No more than one of them can be saved up."""
+        """Return the delay before the next read. Unused allowance accumulates up to one read."""
         if not self._bytes_per_s:
             return 0.0
         now_us, logged = self._clock.now_us(), self._writer.bytes_written
         paid = (now_us - self._paid_us) * self._bytes_per_s / 1e6
-        # Else members would never catch up with clients that write faster than this rate.
+        # Add a multiple of the write rate, or members could never catch up with writes faster than
+        # the limit.
         times = limits.CATCH_UP_TIMES_LOGGED * len(self._core.members)
         paid += times * (logged - self._paid_logged)
         self._paid_us, self._paid_logged = now_us, logged

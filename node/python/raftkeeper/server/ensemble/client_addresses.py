@@ -1,8 +1,7 @@
-"""Keeps the client addresses in the membership up to date; clients read them in /zookeeper/config.
+"""Keeps the client addresses in the membership, and thus in /zookeeper/config, up to date.
 
-A member tells its client address when it bootstraps an ensemble or joins one. It may be restarted with another address
-later, and members of older releases told none. The leader compares the membership with what each member says in
-the handshake, and writes the difference to the log.
+A member may restart with a different client address. The leader compares the membership with the
+address in each member's handshake and replicates any difference.
 """
 
 from raftkeeper.raft import ChangeRejected, Member, RaftCore, Role, UpdateClientAddresses
@@ -11,7 +10,7 @@ from raftkeeper.storage import Writer
 
 
 class ClientAddresses:
-    """Part of an ensemble's driver. `own`: the client address of this member."""
+    """Replicates changed client addresses. `own` is this member's address."""
 
     def __init__(self, *, core: RaftCore, writer: Writer, links: PeerLinks, own: str) -> None:
         self._core = core
@@ -20,7 +19,7 @@ class ClientAddresses:
         self._own = own
 
     def tick(self) -> bool:
-        """Called by each slow tick. Proposes all changed addresses in one entry; True when it did."""
+        """Propose all changed addresses in one entry, and return whether anything was proposed."""
         core = self._core
         if core.role is not Role.LEADER or self._writer.full:
             return False
@@ -33,7 +32,7 @@ class ClientAddresses:
         try:
             core.change(UpdateClientAddresses(changed), core.config_index)
         except ChangeRejected:
-            return False  # another change, or a transfer of leadership, is under way; the next tick tries again
+            return False  # another change or a transfer is in progress; retry on the next tick
         return True
 
     def _address_of(self, member: Member) -> str:

@@ -1,12 +1,14 @@
-"""When members compare their states: each sends a digest of its state to all others.
+"""Schedules the exchange of state digests between members.
 
-    at multiples of an index    all pass them, so under load all compare the same states
-    when it has caught up       so the state that a start has made of the files is compared once
-    when nothing is written     now and then, at the last index, which is the same for all
+A member sends its digest to all others:
 
-Only states at the same index can be compared. So a member that gets a digest for its own current index sends
-its own, too. And a member that gets a digest that differs from its own answers with its own, once: a member
-that has just started does not know what the others sent before.
+- at multiples of a fixed index, so that busy members compare the same states;
+- after catching up, to verify the state that it loaded from disk;
+- periodically while idle, when all members are at the same last index.
+
+Digests are comparable only at the same index, so a member that receives one for its current index
+sends its own. A member also responds once to a digest that differs from its own, because the sender
+may have just started and missed earlier digests.
 """
 
 from collections.abc import Callable
@@ -20,7 +22,7 @@ from raftkeeper.server.write_path.interfaces import PeerLinks
 
 
 class ConsistencyCheck:
-    """Part of a driver. It runs from when this member serves until it does not."""
+    """Sends and checks state digests while this member is serving."""
 
     def __init__(
         self,
@@ -32,11 +34,11 @@ class ConsistencyCheck:
         settings: EnsembleSettings,
     ) -> None:
         self.at: Index = 0
-        """The next index at which all compare; 0 while this member does not."""
+        """The next index at which digests are compared, or 0 while checks are stopped."""
         self.mismatches = 0
-        """How often this member's state turned out to be wrong."""
-        self.on_mismatch: Callable[[frozenset[MemberId]], None] = lambda _right: None
-        """Told when a majority has another state than this member."""
+        """Number of times this member's state diverged from the majority."""
+        self.on_mismatch: Callable[[frozenset[MemberId]], None] = lambda _majority: None
+        """Called with the agreeing majority when this member's state differs from it."""
         self._digests = Digests(core.config.member_id)
         self._engine = engine
         self._core = core
@@ -47,55 +49,55 @@ class ConsistencyCheck:
         self._running = False
         self._due_us = 0
         self._index_at_tick: Index = 0
-        self._answered: dict[MemberId, Index] = {}
+        self._responded: dict[MemberId, Index] = {}
 
     def start(self) -> None:
-        """This member is as new as it must be: from here on, and once now."""
+        """Start checking after this member has caught up, and compare the current state immediately."""
         self._running = True
-        self._plan()
+        self._schedule_next()
         if self.at:
             self._compare()
 
     def stop(self) -> None:
-        """The own state is being replaced, or counts no more."""
+        """Stop checking and discard all digests, because the local state is no longer valid."""
         self._running = False
         self.at = 0
         self._digests.clear()
-        self._answered.clear()
+        self._responded.clear()
 
     def follow(self, membership: Membership) -> None:
-        """Another membership counts."""
+        """Adjust to a new membership."""
         self._digests.keep_members(membership.member_ids)
-        self._plan()
+        self._schedule_next()
 
     def pass_index(self) -> None:
-        """The engine is at the index where all compare."""
+        """Compare digests now that the engine has reached index `at`."""
         self.at += self._every_entries
         self._compare()
 
     def tick(self) -> None:
-        """By each slow tick: compares where nothing has been applied since the last."""
+        """Compare digests if one is due and nothing was applied since the previous slow tick."""
         index = self._engine.applied_index
-        is_still, self._index_at_tick = index == self._index_at_tick, index
-        if self.at and is_still and self._clock.now_us() >= self._due_us:
+        is_idle, self._index_at_tick = index == self._index_at_tick, index
+        if self.at and is_idle and self._clock.now_us() >= self._due_us:
             self._compare()
 
     def on_digest(self, sender: MemberId, index: Index, zxid: int, digest: int) -> None:
-        """Another member's state."""
+        """Handle another member's digest."""
         membership = self._core.membership
         if sender not in membership.member_ids:
             return
-        right = self._digests.hear(sender, index, zxid, digest, membership)
+        majority = self._digests.hear(sender, index, zxid, digest, membership)
         mine = self._digests.own_at(index)
-        if right:
-            self._on_mismatch(right)
+        if majority:
+            self._on_mismatch(majority)
         elif self.at and mine is None and index == self._engine.applied_index:
             self._compare()
         elif mine is not None and mine != State(zxid, digest):
-            self._answer(sender, index, mine)
+            self._respond(sender, index, mine)
 
-    def _plan(self) -> None:
-        """Alone there is nobody to compare with."""
+    def _schedule_next(self) -> None:
+        """Set the next comparison index. A sole member never compares."""
         every = self._every_entries
         if self._running and every and self._core.members:
             self.at = (self._engine.applied_index // every + 1) * every
@@ -105,17 +107,17 @@ class ConsistencyCheck:
     def _compare(self) -> None:
         self._due_us = self._clock.now_us() + self._every_us
         index, zxid, digest = self._engine.digest()
-        right = self._digests.take(index, zxid, digest, self._core.membership)
+        majority = self._digests.take(index, zxid, digest, self._core.membership)
         for member in self._core.members:
             self._links.send_digest(member, index, zxid, digest)
-        if right:
-            self._on_mismatch(right)
+        if majority:
+            self._on_mismatch(majority)
 
-    def _on_mismatch(self, right: frozenset[MemberId]) -> None:
+    def _on_mismatch(self, majority: frozenset[MemberId]) -> None:
         self.mismatches += 1
-        self.on_mismatch(right)
+        self.on_mismatch(majority)
 
-    def _answer(self, sender: MemberId, index: Index, mine: State) -> None:
-        if self._answered.get(sender) != index:
-            self._answered[sender] = index
+    def _respond(self, sender: MemberId, index: Index, mine: State) -> None:
+        if self._responded.get(sender) != index:
+            self._responded[sender] = index
             self._links.send_digest(sender, index, *mine)

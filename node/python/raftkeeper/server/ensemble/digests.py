@@ -1,8 +1,7 @@
-"""Compares the members' states: all that were applied to the same index must have the same digest.
+"""Comparison of state digests. Members that have applied the same index must have the same digest.
 
-Every member tells every other what it has at the same round indexes. One that a majority of voters
-contradicts, all saying the same, is wrong and says so itself; without such a majority nobody knows
-who is, and that is said as loudly.
+A member whose digest differs from that of a majority of voters declares itself diverged. A mismatch
+without such a majority cannot be attributed to a member, and is logged as critical.
 """
 
 from collections import Counter, deque
@@ -17,32 +16,30 @@ log = get_logger(__name__)
 
 
 class State(NamedTuple):
-    """What a member has at an index."""
+    """A member's last zxid and digest at one log index."""
 
     zxid: int
     digest: int
 
 
 class Digests:
-    """What is known of the last few indexes that are compared."""
+    """The digests of all members at the most recently compared indexes."""
 
     def __init__(self, me: MemberId) -> None:
         self.compared_index = 0
-        """The newest index at which another member agreed."""
+        """The latest index at which another member's digest matched."""
         self._me = me
         self._states: dict[int, dict[MemberId, State]] = {}
         self._own_order: deque[int] = deque()
-        self._heard_last: dict[MemberId, deque[int]] = {}
+        self._received: dict[MemberId, deque[int]] = {}
         self._disputed: set[int] = set()
 
     def take(
         self, index: int, zxid: int, digest: int, membership: Membership
     ) -> frozenset[MemberId]:
-        """This member's own; who contradicts it as a majority, nobody when all is well."""
+        """Record this member's digest. Return the majority that disagrees with it, or an empty set."""
         self._states.setdefault(index, {})[self._me] = State(zxid, digest)
-        if (
-            not self._own_order or self._own_order[-1] != index
-        ):  # the same again, where all is quiet
+        if not self._own_order or self._own_order[-1] != index:  # an idle member repeats its index
             self._own_order.append(index)
         if len(self._own_order) > limits.DIGESTS_KEPT:
             self._forget_to(self._own_order.popleft())
@@ -51,32 +48,32 @@ class Digests:
     def hear(
         self, sender: MemberId, index: int, zxid: int, digest: int, membership: Membership
     ) -> frozenset[MemberId]:
-        """Another's; who contradicts this member as a majority."""
+        """Record another member's digest. Return the majority that disagrees with this member, or an empty set."""
         if self._own_order and index < self._own_order[0]:
             return frozenset()
-        heard = self._heard_last.setdefault(sender, deque())
-        if not heard or heard[-1] != index:
-            heard.append(index)
-        if len(heard) > limits.DIGESTS_KEPT:
-            self._forget_one(heard.popleft(), sender)
+        received = self._received.setdefault(sender, deque())
+        if not received or received[-1] != index:
+            received.append(index)
+        if len(received) > limits.DIGESTS_KEPT:
+            self._forget_one(received.popleft(), sender)
         self._states.setdefault(index, {})[sender] = State(zxid, digest)
         return self._judge(index, membership)
 
     def own_at(self, index: int) -> State | None:
-        """What this member has said of itself, if that is remembered."""
+        """Return this member's recorded state at `index`, if any."""
         return self._states.get(index, {}).get(self._me)
 
     def clear(self) -> None:
-        """The own state has been replaced."""
+        """Discard all digests."""
         self._states.clear()
         self._own_order.clear()
-        self._heard_last.clear()
+        self._received.clear()
         self._disputed.clear()
 
     def keep_members(self, members: Collection[MemberId]) -> None:
-        """Forgets those that left."""
-        for member in [known for known in self._heard_last if known not in members]:
-            for index in self._heard_last.pop(member):
+        """Discard the digests of members that are not in `members`."""
+        for member in [known for known in self._received if known not in members]:
+            for index in self._received.pop(member):
                 self._forget_one(index, member)
 
     def _judge(self, index: int, membership: Membership) -> frozenset[MemberId]:
@@ -93,13 +90,13 @@ class Digests:
         if state != mine and count > len(membership.voters) // 2:
             return frozenset(m for m, other in states.items() if other == state)
         if any(other != mine for other in states.values()):
-            self._say_disputed(index, states)
+            self._log_mismatch(index, states)
         else:
             self.compared_index = max(self.compared_index, index)
         return frozenset()
 
-    def _say_disputed(self, index: int, states: dict[MemberId, State]) -> None:
-        """Once for each index: another member is wrong, or nobody can tell who is."""
+    def _log_mismatch(self, index: int, states: dict[MemberId, State]) -> None:
+        """Log a mismatch that is not attributed to this member, once per index."""
         if index in self._disputed:
             return
         self._disputed.add(index)
@@ -107,8 +104,8 @@ class Digests:
             "digest.mismatch",
             index=index,
             digests={str(m): f"{state.digest:016x}" for m, state in sorted(states.items())},
-            effect="the one that a majority contradicts stops serving and fetches a snapshot; "
-            "without a majority take a copy of all data and ask for help",
+            effect="a member that differs from the majority stops serving and fetches a snapshot; if "
+            "there is no majority, back up all data directories and report a bug",
         )
 
     def _forget_to(self, index: int) -> None:

@@ -1,8 +1,9 @@
 """Decides whether this member's disk is persistently much slower than the other voters' disks.
 
-Members exchange their mean fsync time. The comparison is relative, so disks that are all slow cause no transfer. Each
-member judges itself in every role: a former leader stays ineligible while its disk is slow, so neither its priority
-nor the operator moves leadership back. `leader_placement` acts on the result.
+Members exchange their mean fsync time. The comparison is relative, so uniformly slow disks cause no
+transfer. Each member checks itself in every role: a former leader stays ineligible while its disk
+is slow, so neither its priority nor the operator moves leadership back. `leader_placement` acts on
+the result.
 """
 
 from raftkeeper.raft import MemberId, RaftCore

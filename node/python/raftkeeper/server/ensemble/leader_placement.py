@@ -1,7 +1,8 @@
-"""Which member should lead: a leader transfers its leadership to a preferred member, and away from itself
-when it should not lead, because it is drained, has a full or slow disk, or is about to stop.
+"""Automatic leadership transfers.
 
-None of these transfers is urgent. One that fails is tried again after a pause. The core decides who can lead.
+A leader transfers leadership to a preferred member, or away from itself when it is draining, is
+shutting down, or has a full or slow disk. The core chooses among eligible members. Failed transfers
+are retried.
 """
 
 from raftkeeper.raft import NO_MEMBER, NotLeader, RaftCore, Role, TransferRejected
@@ -15,15 +16,15 @@ SLOW_DISK = "its disk is much slower than the other voters' disks"
 
 
 class LeaderPlacement:
-    """Asked by each slow tick."""
+    """Decides on every slow tick whether to transfer leadership."""
 
     def __init__(self, core: RaftCore, clock: Clock) -> None:
         self.leaving = False
-        """The node is about to stop: it transfers its leadership, to anybody."""
+        """Whether the node is shutting down and should hand over to any voter."""
         self.drained = False
-        """A person has asked this member to lead no more."""
+        """Whether an administrator has drained this member of leadership."""
         self.ineligible = ""
-        """Why this member should not lead, as of the last tick; '' when it may."""
+        """Why this member should not lead, as of the last tick, or '' if it may."""
         self._core = core
         self._clock = clock
         self._not_before_us = 0
@@ -33,7 +34,7 @@ class LeaderPlacement:
 
     @property
     def leader_age_ms(self) -> int:
-        """For how long the same leader, or none, has been known; by the last tick."""
+        """Time since the leader or term last changed, as observed on ticks."""
         return (self._clock.now_us() - self._leader_since_us) // 1000
 
     def tick(self, *, ineligible: str, slow_disk: bool = False) -> None:
@@ -43,7 +44,7 @@ class LeaderPlacement:
             ineligible: Why this member must hand over immediately, such as a full disk; '' if it need not.
             slow_disk: Its disk is much slower than the others'. It still works, so such transfers are rate-limited.
         """
-        stops = "it stops" if self.leaving else ""
+        stops = "it is shutting down" if self.leaving else ""
         urgent = ineligible or stops or ("it is being drained" if self.drained else "")
         self.ineligible = urgent or (SLOW_DISK if slow_disk else "")
         leader = (self._core.term, self._core.leader_id)
@@ -58,7 +59,8 @@ class LeaderPlacement:
         if self.leaving:
             self._move(NO_MEMBER, self.ineligible)
         elif urgent:
-            # Only to one that can take over: to ask others again and again would stop all writes.
+            # Choose only a member that is ready to take over, because each failed transfer blocks
+            # writes.
             successor = self._core.find_transferee()
             if successor != NO_MEMBER:
                 self._move(successor, self.ineligible)

@@ -1,9 +1,8 @@
-"""The feature level in use: raised when every member speaks a higher one, and what may be written with it.
+"""Raises the ensemble's feature level once every member supports a higher one.
 
-The level is a part of the membership, so it is replicated, in every snapshot, and there at each start; it
-counts, as the membership does, from the moment it is in the log. What is written because of it comes behind
-it in the same log: whoever gets that has got the level first, and stopped if it cannot follow. A level that
-is cut off with a leader's last entries takes with it all that rested on it.
+The level is part of the membership, so it takes effect when its entry is appended. Entries that
+depend on it follow it in the log: a member sees the level first and stops if it does not support
+it, and truncating the level also truncates those entries.
 """
 
 from raftkeeper.raft import ChangeRejected, Membership, RaftCore, RaiseLevel, Role
@@ -16,7 +15,7 @@ log = get_logger(__name__)
 
 
 class LevelInUse:
-    """Part of an ensemble's driver."""
+    """Tracks the feature level in use and, on the leader, raises it."""
 
     def __init__(self, *, core: RaftCore, writer: Writer, links: PeerLinks) -> None:
         self._core = core
@@ -25,7 +24,7 @@ class LevelInUse:
         self._followed = 0
 
     def follow(self, membership: Membership) -> None:
-        """At the start, and whenever another membership counts."""
+        """Log the level of a new membership if it has changed."""
         level = membership.level
         if level == self._followed:
             return
@@ -33,20 +32,19 @@ class LevelInUse:
         log.info("ensemble.feature_level", in_use=level, supported=self._core.config.level_max)
 
     def tick(self) -> bool:
-        """By each slow tick: the leader raises the level if all can; whether it did.
+        """On the leader, propose a higher level if all members support it. Return whether one was proposed.
 
-        All are those linked to it at this moment, each with the level it said when the link was made. A
-        member that is away keeps the level where it is.
+        Each member reports its level in the handshake, so a disconnected member blocks the change.
         """
         core = self._core
-        in_use, spoken = core.membership.level, core.config.level_max
-        if core.role is not Role.LEADER or spoken <= in_use or self._writer.full:
+        in_use, supported = core.membership.level, core.config.level_max
+        if core.role is not Role.LEADER or supported <= in_use or self._writer.full:
             return False
-        level = level_of_all(spoken, map(self._links.level_of, core.members))
+        level = level_of_all(supported, map(self._links.level_of, core.members))
         if level <= in_use:
             return False
         try:
             core.change(RaiseLevel(level), core.config_index)
         except ChangeRejected:
-            return False  # another change or a transfer is under way: the next tick looks again
+            return False  # another change or a transfer is in progress; retry on the next tick
         return True

@@ -1,26 +1,26 @@
-"""What a membership may say of a member. Configuration, handshake and admin API all check these bounds.
+"""Limits on member attributes, shared by the configuration, the handshake and the admin API.
 
-The membership is in every snapshot, so what it says must stay short. The schema of the configuration must not be
-imported here: see `handover`.
+The membership is stored in every snapshot, so it must stay small. This module must not import the
+configuration schema (see `handover`).
 """
 
 import re
 from typing import Final
 
 PRIORITY_MAX: Final = 1_000
-"""Only the order counts; more steps than anybody has members."""
+"""Highest leader priority. Only the relative order of priorities matters."""
 
 ZONE_CHARACTERS_MAX: Final = 255
-"""Kubernetes' labels have 63, clouds' own names fewer."""
+"""Maximum length of a zone name. Kubernetes labels are limited to 63 characters."""
 
 HOST_CHARACTERS_MAX: Final = 255
-"""Of a name in the DNS."""
+"""Maximum length of a DNS name."""
 
 _HOST = rf"[A-Za-z0-9_.:%-]{{1,{HOST_CHARACTERS_MAX}}}"
 _ADDRESS = re.compile(rf"(?:{_HOST}|\[{_HOST}\]):([0-9]{{1,5}})")
 
 
 def is_address(text: str) -> bool:
-    """Whether this is host:port, made only of characters that cannot break a line of /zookeeper/config."""
+    """Return whether `text` is a host:port that is safe to include in /zookeeper/config."""
     match = _ADDRESS.fullmatch(text)
     return match is not None and 1 <= int(match[1]) <= 65535

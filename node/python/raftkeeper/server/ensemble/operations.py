@@ -1,7 +1,6 @@
-"""What an operator asks of an ensemble, as calls that wait: membership, leadership, barrier, drain.
+"""Awaitable administrative operations: membership changes, leadership transfer, barriers and draining.
 
-Each has a deadline; TimeoutError means that the end was not seen in time, not that nothing happened.
-The driver looks after each step whether they are done.
+A TimeoutError means that the outcome is unknown; the operation may still complete.
 """
 
 import asyncio
@@ -12,16 +11,27 @@ from raftkeeper.server.write_path.driver import Driver
 
 
 class Operations:
-    """For the admin surfaces; on the loop's thread."""
+    """Operations for the admin API. Must be used on the event loop's thread."""
 
     def __init__(self, driver: Driver) -> None:
         self._driver = driver
 
     async def change(self, change: Change, config_index: int, *, timeout_s: float) -> int:
-        """The index of the change, committed and no longer joint.
+        """Change the membership, and wait until the change is committed and no longer joint.
 
-        Raises NotLeader, ChangeRejected: then nothing was done. NotLeader also when another leader has
-        put its own entry in the place of the change.
+        Args:
+            change: The change to make.
+            config_index: Index of the membership that the caller expects to be current.
+            timeout_s: How long to wait for the commit.
+
+        Returns:
+            The index of the resulting membership.
+
+        Raises:
+            NotLeader: This member is not the leader, or a new leader overwrote the entry. Nothing
+                changed.
+            ChangeRejected: The change is invalid or cannot be made now. Nothing changed.
+            TimeoutError: The outcome is unknown.
         """
         core = self._driver.core
         index = core.change(change, config_index)
@@ -32,8 +42,8 @@ class Operations:
             return core.commit_index >= index and core.term_at(index) not in {term, None}
 
         def done() -> bool:
-            is_whole = not core.membership.is_joint
-            return is_lost() or (is_whole and core.commit_index >= max(index, core.config_index))
+            is_final = not core.membership.is_joint
+            return is_lost() or (is_final and core.commit_index >= max(index, core.config_index))
 
         await self._wait(done, timeout_s)
         if is_lost():
@@ -41,7 +51,20 @@ class Operations:
         return core.config_index
 
     async def transfer(self, to: MemberId, *, timeout_s: float) -> MemberId:
-        """Who leads now; 0 asks for the best one. Raises NotLeader, TransferRejected."""
+        """Transfer leadership and wait for a new leader.
+
+        Args:
+            to: The target member, or 0 to choose the best one.
+            timeout_s: How long to wait for the new leader.
+
+        Returns:
+            The ID of the new leader.
+
+        Raises:
+            NotLeader: This member is not the leader.
+            TransferRejected: The target cannot take over.
+            TimeoutError: No other member became the leader in time.
+        """
         core = self._driver.core
         core.transfer(to)
         self._driver.runner.schedule()
@@ -50,22 +73,33 @@ class Operations:
         return core.leader_id
 
     async def barrier(self, *, timeout_s: float) -> None:
-        """Everything that was committed before the call is applied here. Raises NotLeader."""
-        answer: asyncio.Future[bool] = asyncio.get_running_loop().create_future()
+        """Wait until this member has applied everything that was committed before the call.
 
-        def on_passed(passed: bool) -> None:  # noqa: FBT001  a barrier's answer
-            if not answer.done():
-                answer.set_result(passed)
+        Raises:
+            NotLeader: No leader confirmed the barrier.
+            TimeoutError: The barrier did not complete in time.
+        """
+        result: asyncio.Future[bool] = asyncio.get_running_loop().create_future()
+
+        def on_passed(passed: bool) -> None:  # noqa: FBT001  barrier callback
+            if not result.done():
+                result.set_result(passed)
 
         self._driver.barriers.ask(on_passed)
         self._driver.runner.schedule()
         async with asyncio.timeout(timeout_s):
-            if not await answer:
+            if not await result:
                 raise NotLeader(self._driver.core.leader_id)
 
     async def drain(self, *, leadership: bool, timeout_s: float) -> int:
-        """Sends clients away, a few at a time, and lets no new ones in; how many are left. With
-        `leadership` this member does not lead meanwhile if another can.
+        """Reject new clients and gradually disconnect existing ones, until `undrain` is called.
+
+        Args:
+            leadership: Also transfer leadership away if another member can take it.
+            timeout_s: How long to wait for the clients to leave. Draining continues afterwards.
+
+        Returns:
+            The number of clients still connected.
         """
         driver = self._driver
         driver.draining = True
@@ -75,11 +109,11 @@ class Operations:
         try:
             await self._wait(lambda: driver.clients_left == 0, timeout_s)
         except TimeoutError:
-            pass  # the answer says how many are left, and it goes on
+            pass  # draining continues in the background
         return driver.clients_left
 
     def undrain(self) -> None:
-        """Lets clients in again."""
+        """Accept clients and leadership again."""
         self._driver.draining = self._driver.leader_placement.drained = False
         self._driver.engine.undrain()
 
@@ -88,7 +122,7 @@ class Operations:
 
 
 async def wait_until(driver: Driver, done: Callable[[], bool], timeout_s: float) -> None:
-    """Until the condition holds; TimeoutError when it does not in time."""
+    """Wait until `done` returns True, checking after each driver step. Raise TimeoutError on timeout."""
     future: asyncio.Future[None] = asyncio.get_running_loop().create_future()
 
     def finish() -> None:

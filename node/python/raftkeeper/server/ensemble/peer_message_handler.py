@@ -1,7 +1,7 @@
-"""What the links call when something arrives: it goes to the part of the driver that handles it.
+"""Dispatches events from the peer transport to the driver's components.
 
-Nothing is decided here. The driver does at once what follows from a message or a batch. What follows from other calls
-it does once for all calls of a loop turn.
+Raft messages and batches advance the driver immediately. Other events schedule one pass for the
+whole loop iteration.
 """
 
 from raftkeeper.raft import Append, InvalidMessage, MemberId, Message
@@ -14,13 +14,13 @@ log = get_logger(__name__)
 
 
 class PeerMessageHandler:
-    """The driver's side of the links; `write_path.interfaces.PeerHandler`."""
+    """Implements `write_path.interfaces.PeerHandler`."""
 
     def __init__(self, driver: Driver) -> None:
         self._driver = driver
 
     def on_message(self, message: Message) -> None:
-        """For the core. A full disk takes no entries: they count as lost on their way."""
+        """Pass a Raft message to the core. While the disk is full, appends with entries are dropped as if lost."""
         driver = self._driver
         if driver.runner.stopped or (
             driver.writer.full and isinstance(message, Append) and message.entries
@@ -33,7 +33,7 @@ class PeerMessageHandler:
         except InvalidMessage as error:
             log.error("peer.invalid_message", member=message.sender, reason=str(error))
             driver.links.drop(message.sender, str(error))
-        except Exception as error:  # noqa: BLE001  as in `StepRunner.guarded`, and one call less for each message
+        except Exception as error:  # noqa: BLE001  as in `StepRunner.guarded`; inlined to save a call
             driver.runner.fail(error)
 
     def on_batch(self, sender: MemberId, batch: ForwardedBatch) -> None:

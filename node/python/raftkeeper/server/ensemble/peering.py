@@ -1,7 +1,7 @@
-"""One member among others: what arrives over the links, whom it follows, and what it tells them.
+"""Tracks this member's role and its links to the other members.
 
-It turns the core's view (role, leader, term) into who proposes, which batches go out again, and what
-the engine is told about leadership. The driver calls it; it must not apply, persist or wait.
+From the core's role, leader and term, it selects the batcher, resends pending batches and tells the
+engine whether it leads. It never applies entries, writes to disk or blocks.
 """
 
 from collections.abc import Callable
@@ -36,7 +36,7 @@ log = get_logger(__name__)
 
 
 class Peering:
-    """The parts of a driver that exist because there may be others."""
+    """Keeps the batcher, the engine and the peer links in step with the Raft core."""
 
     def __init__(
         self,
@@ -60,12 +60,12 @@ class Peering:
         )
         self.batcher: Batcher = NoBatcher()
         self.may_serve = False
-        """This node's state is known to be as new as it must be; then its batches may go out."""
+        """Whether this node has caught up and may submit its clients' batches."""
         self.has_others = False
         """Whether there are other members."""
         self.elections = ElectionMetrics()
         self.leaderless = False
-        """No leader was heard of for an election timeout."""
+        """Whether no leader has been known for a full election timeout."""
         self._engine = engine
         self._core = core
         self._clock = clock
@@ -93,13 +93,13 @@ class Peering:
 
     @property
     def is_alone(self) -> bool:
-        """The only member there is."""
+        """Whether this is the only member."""
         return not self.has_others and bool(self._core.membership.voters)
 
-    # ---- at the start, and when things change ---------------------------------------------------
+    # ---- startup and state changes ----
 
     def start(self) -> None:
-        """Before the first tick."""
+        """Initialize the engine and the links from the core. Call it before the first tick."""
         self._engine.set_quota_enforcement(enabled=self._settings.enforce_quotas)
         self._reset_election_timeout()
         self._follow_membership(self._core.membership)
@@ -108,8 +108,10 @@ class Peering:
         self.follow_role()
 
     def allow_own_batches(self, *, allowed: bool) -> None:
-        """This node's state is new enough for clients, or (False) is being replaced. Then its batches must wait: the
-        node does not know the number of its run.
+        """Allow or block this node's own batches.
+
+        They are blocked while the state is being replaced, because the node does not know its run
+        number then.
         """
         self.may_serve = allowed
         bytes_max = self._settings.pending_bytes_max if allowed else 0
@@ -117,7 +119,7 @@ class Peering:
         self._choose_batcher()
 
     def on_ready(self, ready: Ready) -> None:
-        """The rare parts of a Ready, those that need a link or randomness."""
+        """Handle the parts of a Ready that need a link or a random number."""
         if ready.reset_election_timeout:
             self._reset_election_timeout()
         if ready.membership is not None:
@@ -127,13 +129,13 @@ class Peering:
             self.links.fetch_snapshot(fetch.sender, fetch.covers_index)
 
     def follow_role(self) -> bool:
-        """Looks whether role, leader or term have changed, and does what that means."""
+        """React to a change of role, leader or term, and return whether there was one."""
         core = self._core
         now = (core.role, core.leader_id, core.term)
         if now == self._followed:
             return False
         led = self._followed is not None and self._followed[0] is Role.LEADER
-        told = self._followed[1:] if self._followed else (NO_MEMBER, 0)
+        previous = self._followed[1:] if self._followed else (NO_MEMBER, 0)
         self._followed = now
         if self.has_others:
             self.elections.follow(core.leader_id, core.term, self._clock.now_us())
@@ -142,7 +144,7 @@ class Peering:
             self._engine.set_leader(leads, self._clock.now_us())
         if core.leader_id != NO_MEMBER:
             self._on_leader_known()
-            if told != now[1:] and not self.is_alone:
+            if previous != now[1:] and not self.is_alone:
                 log.info("ensemble.leader", leader=core.leader_id, term=core.term)
         self._choose_batcher()
         if self.batcher is self._following:
@@ -150,45 +152,47 @@ class Peering:
         return True
 
     def tick(self) -> None:
-        """By each Raft tick."""
+        """Count Raft ticks without a leader, and warn after an election timeout."""
         if self._core.leader_id != NO_MEMBER:
             return
         self._leaderless_ticks += 1
         if self._leaderless_ticks == self._settings.election_ticks and not self.is_alone:
             self.leaderless = True
-            log.warning("ensemble.no_leader", effect="no writes until there is one again")
+            log.warning(
+                "ensemble.no_leader", effect="writes are unavailable until a leader is elected"
+            )
 
     def send_eligibility(self, ineligible: str) -> None:
-        """By each slow tick: whether this follower should lead. Again and again, because any message may
-        be lost, and leaders change.
-        """
-        if self._has_leader_to_tell:
+        """Tell the leader whether this member may lead. Repeated on every slow tick, since messages can be lost."""
+        if self._is_linked_to_leader:
             self.links.send_eligibility(self._core.leader_id, self._core.term, ineligible)
 
     def connect_new_members(self) -> None:
-        """Connects to a new member as soon as its id is final. The first message binds a
-        waiting node to its id, and that cannot be taken back if the entry with the id is cut off.
+        """Connect to new members once their IDs are final.
+
+        The first message binds a waiting node to its ID, which cannot be undone if the entry is
+        later truncated.
         """
         if self._joining and self._choose_linked() != self._linked:
             self._follow_links()
 
     def drop_removed_links(self) -> None:
-        """By each slow tick: ends links to those whose removal is committed since a while."""
+        """Close the links to removed members once the removal is committed and a grace period has passed."""
         core = self._core
         if not self._departed or core.commit_index < core.config_index:
             return
         now_us = self._clock.now_us()
         for member in [m for m, (_, until_us) in self._departed.items() if now_us >= until_us]:
             del self._departed[member]
-            self._tell_links()
+            self._update_links()
 
-    # ---- what arrives ---------------------------------------------------------------------------
+    # ---- peer events ----
 
     def on_batch(self, sender: MemberId, batch: ForwardedBatch) -> bool:
-        """A follower's batch; whether there is something to propose now."""
+        """Queue a follower's batch, and return whether it was accepted."""
         core = self._core
         if core.role is not Role.LEADER or batch.term != core.term:
-            return False  # it goes to the right one when its node hears who that is
+            return False  # the follower resends it when it learns of the new leader
         try:
             self._engine.queue_batch(sender, batch.number, batch.data, batch.is_prompt)
         except ValueError as error:
@@ -198,12 +202,12 @@ class Peering:
         return True
 
     def on_eligibility(self, sender: MemberId, term: int, ineligible: str) -> None:
-        """Whether a follower should lead."""
+        """Record whether a follower may become the leader."""
         if term == self._core.term:
             self._core.mark_ineligible(sender, ineligible)
 
     def link_up(self, member: MemberId) -> None:
-        """A link is new. All unsettled batches must be sent over it again."""
+        """Handle a new link. If it leads to the leader, resend all pending batches."""
         self._engine.discard_queued_batches(member)
         if self.batcher is not self._leading:
             self._following.count_reconnect(member)
@@ -211,15 +215,15 @@ class Peering:
             self._following.send_again()
 
     def link_lost(self, member: MemberId, *, reset: bool) -> None:
-        """A process that is gone is no reason to wait for a timeout."""
+        """Drop the peer's queued batches. If the leader reset the connection, do not wait for the election timeout."""
         self._engine.discard_queued_batches(member)
         if reset:
             self._core.leader_unreachable(member)
 
-    # ---- inside ---------------------------------------------------------------------------------
+    # ---- helpers ----
 
     @property
-    def _has_leader_to_tell(self) -> bool:
+    def _is_linked_to_leader(self) -> bool:
         leader = self._core.leader_id
         return (
             self._core.role is not Role.LEADER and leader != NO_MEMBER and self.links.is_up(leader)
@@ -248,7 +252,7 @@ class Peering:
         self._choose_batcher()
 
     def _choose_linked(self) -> dict[MemberId, Member]:
-        """All others, except for those that are not certain to become members under their ids."""
+        """Return the other members whose IDs are final."""
         core = self._core
         known = core.confirmed_members() - {core.config.member_id}
         return {member.id: member for member in core.membership.members if member.id in known}
@@ -263,10 +267,10 @@ class Peering:
             del self._departed[member]
         self._linked = linked
         self._joining = linked.keys() != self._core.members
-        self._tell_links()
+        self._update_links()
 
-    def _tell_links(self) -> None:
-        """A leader that is removed leads until that is committed, so its link must stay."""
+    def _update_links(self) -> None:
+        """Update the transport's members. Departed ones are kept, because a removed leader leads until the commit."""
         departed = {member: known for member, (known, _) in self._departed.items()}
         self.links.set_members(self._linked | departed, self._core.membership.level)
 

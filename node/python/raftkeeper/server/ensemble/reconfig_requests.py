@@ -1,7 +1,7 @@
-"""ZooKeeper's reconfig requests: a client's member sends them to the leader, and answers with its result.
+"""Routing of ZooKeeper's reconfig requests from a client's member to the leader and back.
 
-On the leader the admin package carries a request out; it has set `on_request`. This file moves requests and
-results between the engine, the links and that package, and tells the engine every final membership.
+On the leader, the admin package executes them through `on_request`. This module also publishes each
+final membership to the engine as /zookeeper/config.
 """
 
 from collections.abc import Callable
@@ -20,11 +20,11 @@ UNIMPLEMENTED = -6
 RECONFIG_IN_PROGRESS = -14
 
 Reply = Callable[[int], None]
-"""Takes the protocol's error code, 0 when it is done."""
+"""Callback that takes a ZooKeeper error code, or 0 for success."""
 
 
-class _Asked(NamedTuple):
-    """A request that the leader was asked to carry out."""
+class _Forwarded(NamedTuple):
+    """A request that was forwarded to the leader and awaits its result."""
 
     conn: int
     leader: MemberId
@@ -32,7 +32,7 @@ class _Asked(NamedTuple):
 
 
 class ReconfigRequests:
-    """One node's."""
+    """Forwards, tracks and completes the reconfig requests of one node."""
 
     def __init__(
         self,
@@ -45,68 +45,70 @@ class ReconfigRequests:
         schedule: Callable[[], None],
     ) -> None:
         self.on_request: Callable[[bytes, Reply], None] | None = None
-        """(body of the request, whom to tell later)."""
+        """Executes a request, given its body and a completion callback."""
         self.config = b""
-        """The data of /zookeeper/config; empty while a member has no address for others."""
+        """The data of /zookeeper/config. Empty if any member has no peer address."""
         self._engine = engine
         self._core = core
         self._links = links
         self._waiters = waiters
         self._schedule = schedule
         self._clock = clock
-        self._told_index = 0
+        self._published_index = 0
         self._number = 0
-        self._asked: dict[int, _Asked] = {}
+        self._forwarded: dict[int, _Forwarded] = {}
 
-    # ---- this node's clients ---------------------------------------------------------------------
+    # ---- requests from local clients ----
 
     def take_requests(self) -> None:
-        """Passes on what clients ask for: to the leader, or to who carries it out here."""
+        """Take new requests from the engine, and execute them locally or forward them to the leader."""
         for conn, body in self._engine.take_reconfigs():
             leader = self._core.leader_id
             if self.on_request is None:
-                self._answer(conn, UNIMPLEMENTED)
+                self._respond(conn, UNIMPLEMENTED)
             elif leader in {NO_MEMBER, self._core.config.member_id}:
-                self.on_request(body, self._answer_of(conn))
-            elif len(self._asked) >= limits.RECONFIGS_ASKED_MAX:
-                self._answer(conn, RECONFIG_IN_PROGRESS)
+                self.on_request(body, self._responder_for(conn))
+            elif len(self._forwarded) >= limits.RECONFIGS_ASKED_MAX:
+                self._respond(conn, RECONFIG_IN_PROGRESS)
             else:
                 self._number += 1
                 until_us = self._clock.now_us() + int(limits.RECONFIG_ANSWER_S * 1_000_000)
-                self._asked[self._number] = _Asked(conn, leader, until_us)
+                self._forwarded[self._number] = _Forwarded(conn, leader, until_us)
                 self._links.send_reconfig_request(leader, self._number, body)
 
     def on_reconfig_result(
         self, sender: MemberId, number: int, error: int, config_index: int
     ) -> None:
-        """The leader's. A client is shown what it has changed, so that must be here first."""
-        asked = self._asked.get(number)
-        if asked is None or asked.leader != sender:
+        """Handle the leader's result. Success is reported only once the new membership is visible locally."""
+        request = self._forwarded.get(number)
+        if request is None or request.leader != sender:
             return
         if error:
             self._end(number, -error)
         else:
             self._waiters.add(
-                lambda: number not in self._asked or self._told_index >= config_index,
+                lambda: number not in self._forwarded or self._published_index >= config_index,
                 lambda: self._end(number, 0),
             )
 
     def link_lost(self, member: MemberId) -> None:
-        """Nobody knows what became of what it was asked."""
-        for number in [n for n, asked in self._asked.items() if asked.leader == member]:
+        """Fail the requests forwarded to `member`, whose outcome is now unknown."""
+        for number in [n for n, request in self._forwarded.items() if request.leader == member]:
             self._end(number, RECONFIG_IN_PROGRESS)
 
     def tick(self) -> None:
-        """What was not answered in time may still happen."""
-        if self._asked:
+        """Fail requests that have timed out. They may still take effect."""
+        if self._forwarded:
             now_us = self._clock.now_us()
-            for number in [n for n, asked in self._asked.items() if now_us >= asked.until_us]:
+            for number in [
+                n for n, request in self._forwarded.items() if now_us >= request.until_us
+            ]:
                 self._end(number, RECONFIG_IN_PROGRESS)
 
-    # ---- those of other members ------------------------------------------------------------------
+    # ---- requests from other members ----
 
     def on_reconfig_request(self, sender: MemberId, number: int, body: bytes) -> None:
-        """Carries it out if this is the leader; who asks has checked who may."""
+        """Execute a forwarded request if this member leads. The sender has already authorized the client."""
 
         def reply(code: int) -> None:
             self._links.send_reconfig_result(sender, number, -code, self._core.config_index)
@@ -118,33 +120,33 @@ class ReconfigRequests:
         else:
             self.on_request(body, reply)
 
-    # ---- the config ------------------------------------------------------------------------------
+    # ---- /zookeeper/config ----
 
     def publish(self) -> None:
-        """Tells the engine the newest membership that is committed and final, once.
+        """Publish the latest membership to the engine once it is committed and not joint.
 
-        Members without an address, as a node has that is alone, are nothing that a client could use.
+        Nothing is published if a member has no peer address, as on a standalone node.
         """
         core = self._core
         index = core.config_index
-        if index == self._told_index or core.commit_index < index:
+        if index == self._published_index or core.commit_index < index:
             return
         membership = core.membership
         if membership.is_joint:
             return
-        self._told_index = index
+        self._published_index = index
         if all(is_address(member.address) for member in membership.members):
             self.config = render_config(membership, index)
             self._engine.set_config(self.config)
 
     def _end(self, number: int, code: int) -> None:
-        asked = self._asked.pop(number, None)
-        if asked is not None:
-            self._answer(asked.conn, code)
+        request = self._forwarded.pop(number, None)
+        if request is not None:
+            self._respond(request.conn, code)
 
-    def _answer_of(self, conn: int) -> Reply:
-        return lambda code: self._answer(conn, code)
+    def _responder_for(self, conn: int) -> Reply:
+        return lambda code: self._respond(conn, code)
 
-    def _answer(self, conn: int, code: int) -> None:
+    def _respond(self, conn: int, code: int) -> None:
         self._engine.complete_reconfig(conn, code, self._clock.now_us())
         self._schedule()

@@ -1,4 +1,4 @@
-"""What an operator may set of an ensemble, as the driver takes it. Values only."""
+"""Settings of the driver and its components."""
 
 from dataclasses import dataclass
 
@@ -8,17 +8,16 @@ from raftkeeper.server import limits
 
 @dataclass(frozen=True, slots=True)
 class EnsembleSettings:
-    """Times in ticks of the Raft core, as long as `tick_s` says."""
+    """Timeouts and limits derived from the configuration. The defaults are used in tests."""
 
     tick_s: float = 0.025
-    """A killed leader is seen by its closed connection, so ticks matter for a frozen one only."""
+    """Duration of a Raft tick, which determines how quickly a hung leader is detected."""
 
     election_ticks: int = 10
-    """The shortest election timeout; the longest is nearly twice that. A quarter of a second: stalls of a
-    loaded machine (garbage, a slow disk's neighbour) are shorter."""
+    """Minimum election timeout in ticks. The default of 250 ms exceeds typical pauses on a loaded machine."""
 
     pending_bytes_max: int = 4 * 1024 * 1024
-    """Own batches that the ensemble has not answered yet; then clients wait."""
+    """Maximum size of this member's batches in flight. Further client writes wait."""
 
     log_bytes_max: int = 16 * 1024 * 1024
     """Log entries in memory at which a leader stops proposing. Must exceed the size of the core's log cache."""
@@ -27,24 +26,24 @@ class EnsembleSettings:
     """The largest state size that this member can hold; 0 if it has no memory budget."""
 
     catch_up_bytes_per_s: int = 16 * 1024 * 1024
-    """Old entries of the log sent to members that are far behind, in all; 0 for no bound."""
+    """Total rate limit for sending old log entries to lagging members; 0 for no limit."""
 
     compare_every_entries: int = limits.DIGEST_EVERY_ENTRIES
-    """At multiples of this index members compare their states; 0 for never at all."""
+    """Members compare digests at multiples of this index; 0 disables comparison."""
 
     compare_every_s: float = limits.DIGEST_EVERY_S
-    """And so often where nothing goes on."""
+    """Interval between digest comparisons while the ensemble is idle."""
 
     log_stall_s: float = limits.LOG_STALL_S
     """How long an entry may stay unapplied before the log counts as stalled."""
 
     enforce_quotas: bool = False
-    """As the leader, hard limits of quotas are enforced, once the feature level in use allows it."""
+    """Whether this member enforces hard quotas when it is the leader."""
 
     client_address: str = ""
-    """Where clients reach this member, host:port; empty when it is not known."""
+    """The host:port advertised to clients, or empty if unknown."""
 
     @property
     def election_ticks_longest(self) -> int:
-        """What a member draws its election timeout up to."""
+        """Maximum election timeout in ticks."""
         return longest_timeout_ticks(self.election_ticks)

@@ -1,4 +1,4 @@
-"""What the admin side sees of an ensemble: plain values, taken at one moment."""
+"""Point-in-time views of the ensemble for the admin API."""
 
 from dataclasses import dataclass
 
@@ -8,12 +8,12 @@ from raftkeeper.server.write_path.interfaces import PeerLinks
 
 @dataclass(frozen=True, slots=True)
 class EnsembleStatus:
-    """This member, as it sees itself."""
+    """This member's view of its own state."""
 
     member_id: int
     role: str
     leader_id: int
-    """0 when none is known."""
+    """The current leader, or 0 if unknown."""
     term: int
     commit_index: int
     applied_index: int
@@ -24,24 +24,24 @@ class EnsembleStatus:
     transferring: int
     read_only: bool
     diverged: str
-    """Why this member's state is not the ensemble's; '' when it is, as far as is known."""
+    """Why this member's state differs from the ensemble's, or '' if it is not known to."""
     serving: bool
     waiting: str
-    """What it waits for while it does not serve."""
+    """Why the member is not serving, or '' if it is."""
 
 
 @dataclass(frozen=True, slots=True)
 class MemberStatus:
-    """One member, as this one sees it. Progress is known to the leader only."""
+    """The status of one member. Only the leader knows its replication progress."""
 
     id: int
     role: str
-    """leader, voter, learner, or leaving (a voter that the change under way removes)."""
+    """One of leader, voter, learner, or leaving (a voter that a joint change is removing)."""
     address: str
     zone: str
     priority: int
     client_address: str
-    """Where it says that clients reach it; empty when it is not known."""
+    """The host:port that the member advertises to clients, or empty if unknown."""
     incarnation: bytes
     match_index: int | None
     state: str
@@ -50,13 +50,13 @@ class MemberStatus:
     last_contact_ms: int | None
     link_up: bool
     ineligible: str | None
-    """Why it should not lead, '' when it may."""
+    """Why the member should not lead, '' if it may, or None if unknown."""
 
 
 def list_members(
     core: RaftCore, links: PeerLinks, tick_s: float, own_ineligible: str
 ) -> tuple[MemberStatus, ...]:
-    """Everyone of the membership that counts now, by id."""
+    """Return the status of every current member, ordered by ID."""
     me = core.config.member_id
     progress = {view.member: view for view in core.followers()}
     membership = core.membership
@@ -94,7 +94,7 @@ def _role(member: int, leader: int, membership: Membership) -> str:
 
 
 def describe_role(core: RaftCore) -> str:
-    """The core's name for the role, except for learners, which follow without a vote."""
+    """Return the name of the core's role, or `learner` for a non-voting follower."""
     if core.role is Role.FOLLOWER and core.config.member_id in core.membership.learners:
         return "learner"
     return core.role.value

@@ -1,19 +1,19 @@
-"""The membership as ZooKeeper writes it: the data of /zookeeper/config.
+"""Rendering of the membership in the format of /zookeeper/config.
 
-    server.<id>=<host>:<port>:<election port>:<role>;<client's host>:<client's port>
-    version=<the log index of the membership, hexadecimal>
+    server.<id>=<host>:<port>:<election port>:<role>;<client host>:<client port>
+    version=<log index of the membership, hexadecimal>
 
-Learners are `observer`. The client's address is left out where the member has not told it.
+Learners appear as `observer`. The client address is omitted if unknown.
 """
 
 from raftkeeper.raft import Index, Membership
 
 ELECTION_PORT_STEP = 1_000
-"""From ZooKeeper's 2888 to its 3888."""
+"""Offset between ZooKeeper's conventional quorum port (2888) and election port (3888)."""
 
 
 def render_config(membership: Membership, config_index: Index) -> bytes:
-    """The same bytes on every member for the same membership."""
+    """Render the membership. The result is identical on every member."""
     lines = []
     for member in membership.members:
         role = "observer" if member.id in membership.learners else "participant"
@@ -25,10 +25,9 @@ def render_config(membership: Membership, config_index: Index) -> bytes:
 
 
 def election_address(address: str) -> str:
-    """The member's address with an election port, on which nobody listens.
+    """Return the address with a placeholder election port.
 
-    Members have only one port for each other here. ZooKeeper's library wants to read two ports, and refuses a member
-    whose two are equal.
+    RaftKeeper uses one peer port, but ZooKeeper's client library requires two different ports.
     """
     host, _, port = address.rpartition(":")
     other = int(port) + ELECTION_PORT_STEP
@@ -36,6 +35,6 @@ def election_address(address: str) -> str:
 
 
 def _bracketed(address: str) -> str:
-    """With brackets around an IPv6 host, so that its colons do not separate fields of the line."""
+    """Put brackets around an IPv6 host, so that its colons are not read as field separators."""
     host, _, port = address.rpartition(":")
     return f"[{host}]:{port}" if ":" in host and not host.startswith("[") else address

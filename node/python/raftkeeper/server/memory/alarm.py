@@ -34,7 +34,7 @@ class AlarmStatus:
 
 
 class MemoryAlarm:
-    """The part of the driver that reports this member's capacity and, on the leader, replicates all of them."""
+    """Reports this member's capacity and, on the leader, replicates the capacities of all members."""
 
     def __init__(
         self, engine: Engine, core: RaftCore, links: PeerLinks, clock: Clock, capacity_bytes: int

@@ -22,7 +22,7 @@ CLIENTS_BYTES_MAX: Final = 512 * MIB
 
 WINDOW_BYTES_MIN: Final = 1 * MIB
 WINDOW_BYTES_MAX: Final = 4 * MIB
-"""From one full batch up to 10 ms of a 2.5 Gbit/s link."""
+"""Bounds of the replication window: from one full batch to 10 ms of a 2.5 Gbit/s link."""
 
 UNAPPLIED_WINDOWS: Final = 4
 """A leader stops proposing when its log holds this many windows in memory, as happens when its own disk lags."""
@@ -50,8 +50,8 @@ class MemoryBudget:
     clients_bytes: int
     """Watches, requests and responses of all connections."""
     window_bytes: int
-    """Each of: the Raft log cache, entries in flight to one follower, and this member's batches in flight. The last
-    two are what fills a peer queue."""
+    """Size of each of: the Raft log cache, the entries in flight to one follower, and this member's batches in flight.
+    """
     snapshot_bytes: int
     """Copy-on-write records of a snapshot in progress."""
 

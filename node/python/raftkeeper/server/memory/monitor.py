@@ -86,7 +86,7 @@ class MemoryMonitor:
                     alarm.under_pressure = self.under_pressure
                     self._log_level(engine)
                 await asyncio.sleep(COMPACTION_PAUSE_S if is_compacting else SAMPLE_INTERVAL_S)
-        except Exception as error:  # noqa: BLE001  the top frame of a task
+        except Exception as error:  # noqa: BLE001  top-level handler
             on_fatal(error)
 
     def record(self, limit: system.MemoryLimit, used_bytes: int) -> None:

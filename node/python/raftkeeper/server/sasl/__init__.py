@@ -1,7 +1,7 @@
-"""Logins of clients by SASL: with a password (DIGEST-MD5), or by Kerberos (GSSAPI).
+"""SASL authentication of clients with DIGEST-MD5 or Kerberos (GSSAPI), the mechanisms that ZooKeeper's clients use.
 
-`client_logins` moves tokens between the engine and a mechanism; `digest_md5` and `kerberos` are the two that
-ZooKeeper's clients speak. None of them knows ACLs: who has logged in is told to the engine, and an id from then on.
+`authenticator` passes tokens between the engine and a mechanism. This package knows nothing about
+ACLs: it reports the authenticated name to the engine.
 """
 
 from raftkeeper.server.sasl.client_logins import ClientLogins, open_mechanisms

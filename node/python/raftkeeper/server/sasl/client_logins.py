@@ -1,10 +1,11 @@
-"""Carries clients' logins out: takes their tokens from the engine, and answers each when a mechanism has judged it.
+"""Runs SASL exchanges: takes client tokens from the engine, verifies them and returns the responses.
 
-The mechanisms run in a thread of their own, because Kerberos reads files. The loop, on which consensus runs, only
-moves tokens. A connection sends no second token before the first is answered, so nothing needs more order than that.
+Mechanisms run in a dedicated thread, because Kerberos reads files and must not block the event
+loop. A connection sends its next token only after the previous response, so no further ordering is
+needed.
 
-The thread has one token at a time, chosen by the scheduler. The others stay in the engine, where they count against
-the client memory budget and are freed when their connection closes.
+The thread has one token at a time, chosen by the scheduler. The others stay in the engine, where
+they count against the client memory budget and are freed when their connection closes.
 """
 
 import asyncio
@@ -32,14 +33,14 @@ log = get_logger(__name__)
 
 
 class Mechanisms(NamedTuple):
-    """Those that the node is configured for."""
+    """The configured SASL mechanisms."""
 
     password: Mechanism | None
     kerberos: Mechanism | None
 
 
 def open_mechanisms(auth: "Auth") -> Mechanisms:
-    """Reads the files that they need. Raises NodeError."""
+    """Load the configured mechanisms, or raise NodeError if their files or packages are unusable."""
     password: Mechanism | None = None
     kerberos: Mechanism | None = None
     try:
@@ -56,22 +57,22 @@ def open_mechanisms(auth: "Auth") -> Mechanisms:
             kerberos = KerberosMechanism(Path(auth.kerberos_keytab), rules)
     except ImportError as error:
         raise NodeError(
-            f"auth.kerberos_keytab needs the package gssapi ({error}): pip install 'raftkeeper[kerberos]'"
+            f"auth.kerberos_keytab requires the gssapi package ({error}): pip install 'raftkeeper[kerberos]'"
         ) from error
     except UNUSABLE as error:
-        raise NodeError(f"clients could not log in: {error}") from error
+        raise NodeError(f"cannot load SASL credentials: {error}") from error
     return Mechanisms(password, kerberos)
 
 
 @dataclass(slots=True)
-class _Login:
+class _PendingAuth:
     exchange: Exchange | None = None
     """Used only by the thread."""
     cancel: Cancel | None = None
 
 
 class ClientLogins:
-    """One node's."""
+    """Authenticates the SASL clients of one node."""
 
     def __init__(
         self,
@@ -83,15 +84,15 @@ class ClientLogins:
         super_user: str,
         on_work: Callable[[], None],
     ) -> None:
-        """`on_work`: the engine has answers."""
+        """Create an authenticator that calls `on_work` whenever the engine has responses to send."""
         self._engine = engine
         self._mechanisms = mechanisms
         self._clock = clock
         self._scheduler = scheduler
         self._super_user = super_user
         self._on_work = on_work
-        self._thread = ThreadPoolExecutor(1, "logins")
-        self._open: dict[int, _Login] = {}
+        self._thread = ThreadPoolExecutor(1, "sasl")
+        self._open: dict[int, _PendingAuth] = {}
         """Exchanges in progress, by connection."""
 
     def take_events(self) -> None:
@@ -100,57 +101,58 @@ class ClientLogins:
             if address is None:
                 self._discard(conn)
             else:
-                login = self._open.setdefault(conn, _Login())
-                step = partial(self._start_step, conn, login)
-                login.cancel = self._scheduler.submit(Lane.SASL, address, step)
+                pending = self._open.setdefault(conn, _PendingAuth())
+                step = partial(self._start_step, conn, pending)
+                pending.cancel = self._scheduler.submit(Lane.SASL, address, step)
 
     def close(self) -> None:
-        """Nobody logs in any more."""
+        """Discard all exchanges in progress and stop the thread."""
         for conn in tuple(self._open):
             self._discard(conn)
         self._thread.shutdown(wait=True, cancel_futures=True)
 
-    # ---- in the thread ---------------------------------------------------------------------------
+    # ---- in the worker thread ----
 
-    def _judge(self, login: _Login, token: bytes) -> Answer:
-        """Raises LoginRefused."""
-        if login.exchange is None:
-            login.exchange = self._begin(token)
-        return login.exchange.step(token)
+    def _verify(self, pending: _PendingAuth, token: bytes) -> Answer:
+        """Process one token, or raise AuthenticationFailed."""
+        if pending.exchange is None:
+            pending.exchange = self._begin(token)
+        return pending.exchange.step(token)
 
     def _begin(self, token: bytes) -> Exchange:
-        """A client does not name its mechanism: with a password it sends an empty token first, otherwise a ticket."""
+        """Select the mechanism from the first token, which is empty for DIGEST-MD5 and a ticket for Kerberos."""
         mechanism = self._mechanisms.kerberos if token else self._mechanisms.password
         if mechanism is None:
             missing = "auth.kerberos_keytab" if token else "auth.sasl_users_file"
-            raise LoginRefused(f"{missing} is not set, and the client logs in by that")
+            kind = "Kerberos" if token else "DIGEST-MD5"
+            raise LoginRefused(f"client requested {kind} authentication, but {missing} is not set")
         return mechanism.begin()
 
     # ---- on the loop -----------------------------------------------------------------------------
 
-    def _start_step(self, conn: int, login: _Login) -> None:
+    def _start_step(self, conn: int, pending: _PendingAuth) -> None:
         token = self._engine.take_sasl_token(conn)
         if token is not None:
             self._scheduler.pause(Lane.SASL)
             loop = asyncio.get_running_loop()
-            judged = loop.run_in_executor(self._thread, self._judge, login, token)
-            judged.add_done_callback(partial(self._answer, conn))
+            future = loop.run_in_executor(self._thread, self._verify, pending, token)
+            future.add_done_callback(partial(self._respond, conn))
 
     def _discard(self, conn: int) -> None:
-        login = self._open.pop(conn, None)
-        if login is not None and login.cancel is not None:
-            login.cancel()
+        pending = self._open.pop(conn, None)
+        if pending is not None and pending.cancel is not None:
+            pending.cancel()
 
-    def _answer(self, conn: int, judged: "asyncio.Future[Answer]") -> None:
+    def _respond(self, conn: int, future: "asyncio.Future[Answer]") -> None:
         self._scheduler.resume(Lane.SASL)
-        if judged.cancelled():
+        if future.cancelled():
             return
         now_us = self._clock.now_us()
-        error = judged.exception()
-        if error is not None or judged.result().name is not None:
+        error = future.exception()
+        if error is not None or future.result().name is not None:
             self._discard(conn)
         if error is None:
-            token, name = judged.result()
+            token, name = future.result()
             is_super = bool(name) and name == self._super_user
             self._engine.send_sasl_response(conn, token, now_us, name=name, is_super=is_super)
         else:

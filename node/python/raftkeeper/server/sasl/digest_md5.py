@@ -1,7 +1,7 @@
-"""DIGEST-MD5 (RFC 2831), the server's half, as clients of ZooKeeper speak it: a password that is not sent.
+"""Server side of SASL DIGEST-MD5 (RFC 2831), as used by ZooKeeper's clients.
 
-No library has this half. The mechanism is old and its hash is weak, so whoever can listen can guess passwords: it
-belongs behind TLS. It is here because clients that are configured for ZooKeeper use it.
+No library implements the server side. The mechanism is supported for compatibility only: an
+eavesdropper can brute-force passwords, so use it with TLS.
 """
 
 import hmac
@@ -15,10 +15,10 @@ from raftkeeper.server.followed_files import FollowedFiles
 from raftkeeper.server.sasl.mechanism import Answer, LoginRefused
 
 REALM = "zk-sasl-md5"
-"""ZooKeeper's. Its clients have it built in, as the name of the server too."""
+"""The realm and server name that ZooKeeper's clients have built in."""
 
 SERVICE = "zookeeper/"
-"""How the address begins that a client puts into its answer."""
+"""Required prefix of the `digest-uri` in a client's response."""
 
 NONCE_BYTES = 24
 
@@ -30,21 +30,21 @@ _ESCAPED = re.compile(r"\\(.)", re.DOTALL)
 
 
 class PasswordMechanism:
-    """The mechanism, with the users of a file: `user:password`, one in a line. It is read again when it changes."""
+    """DIGEST-MD5 with credentials from a file of `user:password` lines, which is reloaded when it changes."""
 
     def __init__(self, users_file: Path) -> None:
-        """Raises OSError or ValueError when the file cannot be used."""
+        """Load the credentials, or raise OSError or ValueError if the file is unusable."""
         self._users = FollowedFiles(
             [users_file], lambda: read_users(users_file), "auth.sasl_users_file"
         )
 
     def begin(self) -> "PasswordExchange":
-        """The newest users count."""
+        """Start an exchange with the current credentials."""
         return PasswordExchange(self._users.newest().get, secrets.token_urlsafe(NONCE_BYTES))
 
 
 class PasswordExchange:
-    """One login: the client sends an empty token, is given a nonce, and proves that it knows the password."""
+    """One exchange: the client sends an empty token, receives a nonce and proves that it knows the password."""
 
     def __init__(self, password_of: Callable[[str], str | None], nonce: str) -> None:
         self._password_of = password_of
@@ -52,7 +52,7 @@ class PasswordExchange:
         self._is_challenged = False
 
     def step(self, token: bytes) -> Answer:
-        """Raises LoginRefused."""
+        """Return the challenge, or verify the client's response. Raise AuthenticationFailed if it is invalid."""
         if not self._is_challenged:
             self._is_challenged = True
             return Answer(
@@ -61,38 +61,38 @@ class PasswordExchange:
         fields = parse_fields(token)
         uri = fields.get("digest-uri", "")
         if fields.get("nonce") != self._nonce or fields.get("nc") != "00000001":
-            raise LoginRefused("the answer belongs to another login")
+            raise LoginRefused("DIGEST-MD5 response has the wrong nonce or nonce count")
         if fields.get("qop", "auth") != "auth" or not uri.startswith(SERVICE):
-            raise LoginRefused("the answer asks for what is not offered")
-        coding = "utf-8" if fields.get("charset") == "utf-8" else "latin-1"
+            raise LoginRefused("DIGEST-MD5 response has an unsupported qop or digest-uri")
+        charset = "utf-8" if fields.get("charset") == "utf-8" else "latin-1"
         try:
-            user = fields.get("username", "").encode("latin-1").decode(coding)
+            user = fields.get("username", "").encode("latin-1").decode(charset)
         except UnicodeDecodeError:
-            raise LoginRefused("the user's name is not in the coding that it names") from None
+            raise LoginRefused("user name is not valid in the declared charset") from None
         password = self._password_of(user)
         # An unknown user takes as long as a wrong password.
         expected = prove(user, password or "", fields, f"AUTHENTICATE:{uri}")
         is_proven = hmac.compare_digest(expected.encode(), fields.get("response", "").encode())
         if password is None or not is_proven:
-            raise LoginRefused(f"user {user!r} is not known, or has another password")
+            raise LoginRefused(f"unknown user {user!r} or wrong password")
         return Answer(f"rspauth={prove(user, password, fields, f':{uri}')}".encode(), user)
 
 
 def prove(user: str, password: str, fields: Mapping[str, str], request: str) -> str:
-    """The hash that only somebody who knows the password can make. Client and server differ in `request`."""
+    """Compute the RFC 2831 response value. The client's and the server's values differ only in `request`."""
     realm = fields.get("realm", "").encode("latin-1")
-    secret = _hash(_coded(user) + b":" + realm + b":" + _coded(password))
+    secret = _hash(_encode(user) + b":" + realm + b":" + _encode(password))
     parts = [fields.get("nonce", ""), fields.get("cnonce", "")]
     if "authzid" in fields:
         parts.append(fields["authzid"])
     session = _hash(secret + f":{':'.join(parts)}".encode("latin-1")).hex()
-    asked = _hash(request.encode("latin-1")).hex()
+    request_hash = _hash(request.encode("latin-1")).hex()
     counted = f"{fields.get('nonce', '')}:{fields.get('nc', '')}:{fields.get('cnonce', '')}"
-    return _hash(f"{session}:{counted}:auth:{asked}".encode("latin-1")).hex()
+    return _hash(f"{session}:{counted}:auth:{request_hash}".encode("latin-1")).hex()
 
 
 def parse_fields(token: bytes) -> dict[str, str]:
-    """The fields of a client's answer. A character stands for a byte. Raises LoginRefused."""
+    """Parse the fields of a client's response as Latin-1, or raise AuthenticationFailed if it is malformed."""
     if len(token) > RESPONSE_BYTES_MAX:
         raise LoginRefused(
             f"DIGEST-MD5 response of {len(token)} bytes exceeds the limit of {RESPONSE_BYTES_MAX}"
@@ -102,7 +102,7 @@ def parse_fields(token: bytes) -> dict[str, str]:
     while at < len(text):
         found = _FIELD.match(text, at)
         if not found or found[1] in fields:
-            raise LoginRefused("the answer is not in the form of DIGEST-MD5")
+            raise LoginRefused("malformed DIGEST-MD5 response")
         quoted, plain = found[2], found[3]
         fields[found[1]] = plain if quoted is None else _ESCAPED.sub(r"\1", quoted)
         at = found.end()
@@ -110,7 +110,7 @@ def parse_fields(token: bytes) -> dict[str, str]:
 
 
 def read_users(file: Path) -> dict[str, str]:
-    """Passwords by user. Raises OSError or ValueError."""
+    """Read the passwords by user name. Raise OSError or ValueError if the file is unusable."""
     users: dict[str, str] = {}
     for number, line in enumerate(file.read_text(encoding="utf-8").splitlines(), 1):
         user, colon, password = line.partition(":")
@@ -122,8 +122,8 @@ def read_users(file: Path) -> dict[str, str]:
     return users
 
 
-def _coded(text: str) -> bytes:
-    """RFC 2831: a name is hashed in ISO 8859-1 where that has all its letters."""
+def _encode(text: str) -> bytes:
+    """Encode as ISO 8859-1 if possible and as UTF-8 otherwise, as RFC 2831 requires."""
     try:
         return text.encode("latin-1")
     except UnicodeEncodeError:

@@ -1,7 +1,7 @@
-"""GSSAPI (RFC 4752), the server's half: a client shows a ticket of Kerberos for this service.
+"""Server side of SASL GSSAPI (RFC 4752), which authenticates clients with Kerberos tickets.
 
-The library does all that is cryptography. It is not installed with a node, because it has to be compiled against the
-Kerberos of the machine. Only this file and `peers/member_tickets.py` load it.
+The gssapi package is optional because it must be compiled against the system's Kerberos library.
+Only this module and `peers/member_tickets.py` import it.
 """
 
 from pathlib import Path
@@ -12,17 +12,17 @@ from raftkeeper.server.sasl.mechanism import Answer, LoginRefused
 from raftkeeper.server.sasl.name_rules import NameRules
 
 NO_LAYER = b"\x01\0\0\0"
-"""What is agreed on after the ticket: requests are neither signed nor encrypted by Kerberos. TLS does that."""
+"""The only security layer offered: none. Use TLS for integrity and confidentiality."""
 
 LAYER_BYTES = 4
 
 
 class KerberosMechanism:
-    """The mechanism, for every principal whose key is in the keytab. The library reads that again for each client."""
+    """GSSAPI for every service principal in a keytab, which the library rereads for each client."""
 
     def __init__(self, keytab: Path, rules: NameRules) -> None:
-        """Raises OSError or ValueError when there are no keys."""
-        keytab.open("rb").close()  # the library would say less
+        """Load the keytab, or raise OSError or ValueError if it has no usable key."""
+        keytab.open("rb").close()  # gives a clearer error than the library
         self._rules = rules
         try:
             self._credentials = gssapi.Credentials(
@@ -32,13 +32,13 @@ class KerberosMechanism:
             raise ValueError(f"{keytab} has no usable key: {error}") from error
 
     def begin(self) -> "KerberosExchange":
-        """The first token has the ticket."""
+        """Start an exchange. The client's first token contains its ticket."""
         context = gssapi.SecurityContext(creds=self._credentials, usage="accept")
         return KerberosExchange(context, self._rules)
 
 
 class KerberosExchange:
-    """One login."""
+    """One client's GSSAPI exchange."""
 
     def __init__(self, context: gssapi.SecurityContext, rules: NameRules) -> None:
         self._context = context
@@ -46,7 +46,7 @@ class KerberosExchange:
         self._has_offered = False
 
     def step(self, token: bytes) -> Answer:
-        """Raises LoginRefused."""
+        """Process the client's next token, or raise AuthenticationFailed."""
         try:
             return self._step(token)
         except gssapi.exceptions.GSSError as error:
@@ -55,15 +55,16 @@ class KerberosExchange:
     def _step(self, token: bytes) -> Answer:
         context = self._context
         if not context.complete:
-            answer = context.step(token)
-            if answer or not context.complete:
-                return Answer(answer or b"")
+            output = context.step(token)
+            if output or not context.complete:
+                return Answer(output or b"")
         if not self._has_offered:
             self._has_offered = True
             return Answer(context.wrap(NO_LAYER, encrypt=False).message)
         chosen = context.unwrap(token).message
-        # What follows is a name that the client would like to have. As in ZooKeeper, the ticket says who it is.
+        # The rest of the token is the requested authorization ID. Like ZooKeeper, ignore it and use
+        # the ticket's principal.
         if len(chosen) < LAYER_BYTES or chosen[0] != NO_LAYER[0]:
-            raise LoginRefused("the client insists on a layer of Kerberos around its requests")
+            raise LoginRefused("client requested a Kerberos security layer, which is not supported")
         own_realm = str(context.target_name).rpartition("@")[2]
         return Answer(None, self._rules.id_of(str(context.initiator_name), own_realm))

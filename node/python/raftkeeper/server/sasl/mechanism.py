@@ -1,30 +1,30 @@
-"""What a mechanism of SASL is to the rest."""
+"""The interface of a SASL mechanism."""
 
 from typing import NamedTuple, Protocol
 
 
 class LoginRefused(Exception):
-    """The client is not who it says, or does not speak the mechanism. The text is for the log."""
+    """The peer's credentials or tokens are invalid. The message is meant for the log."""
 
 
 class Answer(NamedTuple):
-    """What the client gets for a token."""
+    """The server's response to one token."""
 
     token: bytes | None
-    """None only at the end, where the mechanism has nothing more to say. Java's clients wait for that."""
+    """The token to send. None only in the final step, where Java clients expect a null token."""
     name: str | None = None
-    """Who the client is, once that is known. It is the end of the login."""
+    """The authenticated name. Set only in the final step."""
 
 
 class Exchange(Protocol):
-    """One login of one client."""
+    """One client's authentication exchange."""
 
     def step(self, token: bytes) -> Answer:
-        """Takes what the client has sent. Raises LoginRefused."""
+        """Process the client's next token, or raise AuthenticationFailed."""
 
 
 class Mechanism(Protocol):
-    """Begins the logins of one kind."""
+    """A factory for the exchanges of one SASL mechanism."""
 
     def begin(self) -> Exchange:
-        """For a client that has not sent anything yet."""
+        """Start an exchange with a new client."""

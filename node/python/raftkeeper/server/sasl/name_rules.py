@@ -1,9 +1,11 @@
-"""How a principal of Kerberos becomes the id that ACLs hold, as ZooKeeper's settings say it.
+"""Mapping of Kerberos principals to ACL identities, compatible with ZooKeeper's settings.
 
-Rules are those of Hadoop and ZooKeeper (`auth_to_local`). The first that fits gives the short name:
+Rules use the `auth_to_local` syntax of Hadoop and ZooKeeper. The first matching rule yields the
+short name:
 
-    RULE:[2:$1@$0](.*@OTHER)s/@.*//     of name/host@REALM: what to look at, whether it fits, what to replace in it
-    DEFAULT                             the name, if the realm is that of this node
+    RULE:[2:$1@$0](.*@OTHER)s/@.*//     for name/host@REALM: a template, a condition and a
+    substitution
+    DEFAULT                             the name, if the principal is in this node's realm
 """
 
 import re
@@ -18,10 +20,10 @@ _PARAMETER = re.compile(r"\$(\d)")
 
 @dataclass(frozen=True, slots=True)
 class Rule:
-    """One of them; DEFAULT has no components."""
+    """One `auth_to_local` rule. DEFAULT has zero components."""
 
     components: int = 0
-    """Of the principals that it is for: 2 with a host, otherwise 1."""
+    """Number of components in matching principals: 2 with a host, otherwise 1."""
     template: str = ""
     condition: re.Pattern[str] | None = None
     pattern: re.Pattern[str] | None = None
@@ -29,7 +31,7 @@ class Rule:
     replaces_all: bool = False
 
     def short_name(self, realm: str, names: tuple[str, ...], own_realm: str) -> str | None:
-        """None when the rule does not fit."""
+        """Return the short name, or None if the rule does not match."""
         if not self.components:
             return names[0] if realm == own_realm else None
         if len(names) != self.components:
@@ -43,12 +45,12 @@ class Rule:
 
 
 def parse_rules(text: str) -> tuple[Rule, ...]:
-    """Raises ValueError with the first that is none."""
+    """Parse a list of rules, or raise ValueError for the first invalid one."""
     rules, at = [], 0
     while at < len(text):
         found = _RULE.match(text, at)
         if not found:
-            raise ValueError(f"{text[at:]!r} does not begin with a rule")
+            raise ValueError(f"{text[at:]!r} does not begin with a valid rule")
         at = found.end()
         components, template, condition, pattern, replacement, replaces_all = found.groups("")
         try:
@@ -65,24 +67,26 @@ def parse_rules(text: str) -> tuple[Rule, ...]:
         highest = max(map(int, _PARAMETER.findall(template)), default=0)
         groups = max(map(int, _PARAMETER.findall(replacement)), default=0)
         if highest > rule.components or groups > (rule.pattern.groups if rule.pattern else 0):
-            raise ValueError(f"{found[0].strip()!r} names a part that there is not")
+            raise ValueError(
+                f"{found[0].strip()!r} refers to a component or group that does not exist"
+            )
         rules.append(rule)
     return tuple(rules)
 
 
 @dataclass(frozen=True, slots=True)
 class NameRules:
-    """What of a principal is left out in its id, and how its name is changed."""
+    """The settings that map a principal to an ACL identity."""
 
     remove_host: bool = False
     remove_realm: bool = False
     rules: tuple[Rule, ...] = (Rule(),)
 
     def id_of(self, principal: str, own_realm: str) -> str:
-        """`hbase/host@REALM` as ACLs know it.
+        """Return the ACL identity of a principal such as `hbase/host@REALM`.
 
-        Where no rule fits, as by default for other realms, principals keep their whole name. So nobody there can be
-        taken for somebody here.
+        A principal that matches no rule keeps its full name, so users of other realms cannot
+        impersonate local ones.
         """
         found = _PRINCIPAL.fullmatch(principal)
         if not found:

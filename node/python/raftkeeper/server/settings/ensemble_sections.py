@@ -171,7 +171,7 @@ class Peer(Section):
         description="File with the shared secret that members use to authenticate each other; create it "
         "with `raftkeeper secret create`. Required on non-loopback addresses unless TLS or "
         "Kerberos is configured. On loopback, members default to an automatically created "
-        "`~/.raftkeeper/peer.secret`. Reloaded when it changes; see docs/reference/tls.md for "
+        "`~/.raftkeeper/peer.secret`. Reloaded when it changes; see docs/operating/tls.md for "
         "rotation.",
     )
     catch_up_bytes_per_s: int = Field(

@@ -1,51 +1,51 @@
-"""A member's state: how snapshots of it are taken, and every way in which it is replaced.
+"""Snapshots of a member's state, and every way in which that state is replaced.
 
-The state is in two places, the engine's memory and the data directory. A process may be killed at any point, and what
-it leaves on the disk must make one whole state again. The words are those of etcd and ZooKeeper:
+The state lives in the engine's memory and in the data directory. The process can be killed at any point, and the files
+on disk must always yield one consistent state. The terms follow etcd and ZooKeeper:
 
-    fetch     copy another member's newest snapshot to this disk
-    install   the core gives up its log for a snapshot
-    restore   the engine loads the state of a snapshot
-    replay    the engine applies the log behind that snapshot
-    recover   read what a data directory holds; a forced recovery makes another ensemble of it
-    swap      other data take the place of all data in a directory
+    fetch     copy another member's latest snapshot to this disk
+    install   the core discards its log in favor of a snapshot
+    restore   the engine loads a snapshot
+    replay    the engine applies the log after that snapshot
+    recover   read a data directory; a forced recovery also turns it into a new ensemble
+    swap      atomically replace the contents of a data directory
 
 
-1. While the node runs: `snapshot_installer`. Steps in capitals are those of its class `Step`.
+1. At run time: `snapshot_installer`. Names in capitals are values of its `Step` enum.
 
-    The leader's log begins                 A majority has another state. Cut clients off,
-    behind the end of ours.                 write the file `diverged`.
+    The leader has compacted                The state differs from the majority's.
+    entries that we need.                   Disconnect clients, write the file `diverged`.
               │                                        │
-            fetch                                    fetch, from a member that is right
+            fetch                                    fetch from a member of the majority
               │                                        ▼
               │                                     WAITING ───► CLEARING ───► CLEARED
               ▼                                                                   │
          INSTALLING ◄───────── the snapshot is ahead of our commit index ─────────┤
-              │ cut clients off,                                                  │
+              │ disconnect clients,                                               │
               │ restart the log                                                   │
               ▼                                                                   │
-          RESTORING ◄───────── the core has handed over all that is in it ────────┘
+          RESTORING ◄───────── the core has delivered every entry in it ──────────┘
               │ remove `diverged`
               ▼
-            NONE ───► replay ───► catch up with the leader ───► let clients in
+            NONE ───► replay ───► catch up with the leader ───► accept clients
 
-2. At a start: `recovered_state`, called by `server/startup.py`.
+2. At startup: `recovered_state`, called by `server/startup.py`.
 
-    finish a swap ───► recover ───► restore ───► replay ───► catch up ───► let clients in
+    finish any swap ───► recover ───► restore ───► replay ───► catch up ───► accept clients
 
-3. When a person says so: `forced_recovery`. No node serves with the data meanwhile. `storage/directory_swap.py` draws
-   how the swap survives a crash.
+3. On an administrator's request: `forced_recovery`. The node does not serve meanwhile. `storage/directory_swap.py`
+   explains how the swap survives a crash.
 
-    recover ───► restore ───► replay ───► write the state as another ensemble's ───► swap
+    recover ───► restore ───► replay ───► write the state under a new cluster ID ───► swap
 
 
 Invariants:
 
--   A snapshot is whole and durable before anything counts on it.
--   An install goes to the disk in this order: snapshot, term and vote, the record that restarts the log, new entries.
-    Killed in between, the next start sees that log and snapshot do not go together, and restarts the log itself.
--   While the engine restores, no client is connected and no entry is applied.
--   The engine is never ahead of the core, which would hand over entries that the engine has already.
--   A state that is known to be wrong serves nobody, also after a start. `diverged` stays on the disk until the engine
-    has another state, and the snapshots of the wrong one are removed before that.
+-   A snapshot is complete and durable before anything depends on it.
+-   An install is written in this order: snapshot, term and vote, the log restart record, new entries. After a crash
+    in between, startup detects that the log and the snapshot do not match and restarts the log.
+-   While the engine restores a snapshot, no client is connected and no entry is applied.
+-   The engine is never ahead of the core, which would otherwise deliver entries that the engine already has.
+-   A diverged state is never served, even after a restart. `diverged` stays on disk until the engine has a new state,
+    and snapshots of the diverged state are removed first.
 """

@@ -1,13 +1,14 @@
-"""Begins a new ensemble, the successor, with the state of an old one: by a forced recovery, or from a backup.
+"""Creates a new ensemble (the successor) from the state of an old one, for forced recovery and backup restore.
 
-A forced recovery makes the data of one survivor an ensemble of one, when a majority is lost for good and a
-person says so. Everything in the survivor's log is kept, also what it does not know to be committed: the lost
-members may have acknowledged it. What they acknowledged without this one is lost, and nobody can tell what it was.
+When a majority is permanently lost, an administrator can turn one survivor into a single-member
+ensemble. Its whole log is kept, including entries not known to be committed, because the lost
+members may have acknowledged them. Writes acknowledged without the survivor are lost and cannot be
+identified.
 
-The successor has an id of its own, so that no member of the old ensemble can ever vote in it or be believed by it.
-Its state may be older than what clients have already seen. So it never uses a zxid or session id of the old one
-again, and tells every old client that its session has expired: what that client saw, or a lock that it holds, may
-be lost (`crates/engine/src/machine/fork.rs`).
+The successor has a new cluster ID, so members of the old ensemble cannot join or vote in it. Its
+state may be older than what clients have seen. It therefore never reuses a zxid or session ID, and
+it expires all old sessions, whose reads and locks may no longer be valid
+(`crates/engine/src/machine/fork.rs`).
 """
 
 import os
@@ -31,41 +32,43 @@ from raftkeeper.storage import (
 from raftkeeper.storage.layout import DIVERGED
 
 SECRET_BYTES = 32
-"""Of an ensemble; passwords of sessions are computed from it."""
+"""Size of the cluster secret from which session passwords are derived."""
 
 TERMS_SKIPPED = 1_000_000
-"""The lost members may have elected leaders that this one never heard of, but not so many. Only for
-those who compare log lines: members of the two ensembles do not talk to each other."""
+"""Term increment for the successor, larger than any term that the lost members could have reached.
+
+It only keeps logs unambiguous; the two ensembles never communicate.
+"""
 
 
 class RecoveryRejected(Exception):
-    """Nothing was changed. The sentence ends with what to do."""
+    """The recovery was not performed and nothing was changed. The message suggests a fix."""
 
 
 @dataclass(frozen=True, slots=True)
 class Survivor:
-    """Who goes on alone."""
+    """The member that becomes the new single-member ensemble."""
 
     epoch: int
     address: str
-    """host:port at which members will reach it."""
+    """Its peer address, as host:port."""
     zone: str = ""
-    """'' for what the membership says."""
+    """Its zone, or '' to keep the zone in the old membership."""
 
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """What was kept, and as what it goes on."""
+    """The result of a forced recovery: the recovered state and the new identity."""
 
     epoch: int
     index: int
     term: int
-    """Of the last entry that was kept, as the old ensemble counted."""
+    """Term of the last recovered entry in the old ensemble."""
     snapshot_index: int
     zxid: int
-    """The last of the old ensemble that is known here."""
+    """The last zxid of the old ensemble in the recovered state."""
     zxid_after: int
-    """Those of the new one are above it."""
+    """The new ensemble's starting zxid. All new writes have higher ones."""
     znodes: int
     sessions: int
     digest: str
@@ -74,57 +77,72 @@ class Outcome:
     from_cluster_id: str
     from_member_id: int
     others: tuple[str, ...]
-    """Voters of the old membership that may have acknowledged more."""
+    """Other voters of the old ensemble, which may have acknowledged later writes."""
     lost: str
-    """Where the log has lost its end, and with it what was acknowledged; '' where it has not."""
+    """Description of the lost log tail, which may have held acknowledged writes, or '' if the log is intact."""
     old_data: Path
 
 
 def is_due(identity: Identity | None, epoch: int) -> bool:
-    """Whether a member's data have not passed this epoch yet. RecoveryRejected where there are none."""
+    """Return whether the data directory predates the recovery `epoch`.
+
+    Raises:
+        RecoveryRejected: The directory has no ensemble data, or is already in a later epoch.
+    """
     if identity is None or identity.is_waiting:
         raise RecoveryRejected(
-            "the data folder belongs to no ensemble, so there is nothing to recover; name the folder "
-            "of a member that has its data"
+            "the data directory does not belong to an ensemble, so there is nothing to "
+            "recover; specify the directory of a member that still has its data"
         )
     if identity.recovery_epoch > epoch:
         raise RecoveryRejected(
-            f"these data have passed recovery {identity.recovery_epoch}; epoch {epoch} is none to "
-            "come: use a greater one"
+            f"the data directory is already at recovery epoch {identity.recovery_epoch}, which "
+            f"is later than epoch {epoch}: use a greater one"
         )
     return identity.recovery_epoch < epoch
 
 
 def recover_alone(directory: DataDirectory, engine: Engine, survivor: Survivor) -> Outcome:
-    """Durable on return; killed before, the data are those of before, or a next start finishes it.
+    """Turn a survivor's data directory into a new single-member ensemble.
 
-    The engine is an empty one of the caller's thread and of no use afterwards. Raises RecoveryRejected
-    where the data cannot be read whole.
+    The result is durable on return. After a crash, the directory is either unchanged or completed
+    by the next start.
+
+    Args:
+        directory: The survivor's locked data directory.
+        engine: An empty engine owned by the calling thread. It cannot be used afterwards.
+        survivor: The recovery epoch and the survivor's address.
+
+    Returns:
+        A description of the recovered state and the new identity.
+
+    Raises:
+        RecoveryRejected: The recovery is already done, or the data is diverged or unreadable.
     """
     old = directory.identity
     if old is None or not is_due(old, survivor.epoch):
-        raise RecoveryRejected(f"recovery {survivor.epoch} is done already")
+        raise RecoveryRejected(f"recovery {survivor.epoch} has already been performed")
     if directory.diverged is not None:
         raise RecoveryRejected(
-            f"the state made of these data is known to be wrong: {directory.diverged.reason}. Recover "
-            "one of the members that are right; where none of them is left, remove the file "
-            f"{directory.path / DIVERGED} to take this state all the same"
+            f"the state in this directory has diverged: {directory.diverged.reason}. Recover a "
+            "member with the correct state; if none is left, remove "
+            f"{directory.path / DIVERGED} to use this state anyway"
         )
     try:
         recovered = directory.recover()
         try:
-            return _succeed(directory, engine, survivor, old, recovered)
+            return _recover(directory, engine, survivor, old, recovered)
         finally:
             directory.release_recovered()
     except (StorageError, EngineError, ValueError) as error:
         raise RecoveryRejected(
-            f"{error}. Nothing was changed. These data cannot be the survivor's: recover the member "
-            "that knows most of the others, or restore a backup into a new ensemble"
+            f"{error}. Nothing was changed. This member cannot be the survivor: recover the "
+            "most up-to-date of the other members, or restore a backup into a new ensemble"
         ) from error
 
 
 class WholeState(Protocol):
-    """An `Engine`, or a `StateImport`."""
+    """A complete state that can be written as a snapshot: an `Engine` or a `StateImport`."""
 
     def fork_cluster(self, *, cluster_id: bytes, secret: bytes, now_ms: int) -> None: ...
     def snapshot_begin(self) -> tuple[int, int]: ...
@@ -138,10 +156,20 @@ def begin_successor(
     membership: Membership,
     term: int,
 ) -> Path:
-    """The engine's state takes the place of all data in the directory, as if applied up to an entry of `term`.
+    """Replace the directory's contents with the engine's state, as the first snapshot of a new ensemble.
 
-    Returns where the old data are now; the directory's own path where there were none. The engine must not be
-    used afterwards, except for metrics. Raises EngineError when it holds no state.
+    Args:
+        directory: The locked data directory.
+        engine: The state. Afterwards it may be used only for metrics.
+        identity: The identity of the first member.
+        membership: The initial membership.
+        term: The term to record for the snapshot's last entry.
+
+    Returns:
+        The new location of the previous data, or the directory's own path if it was empty.
+
+    Raises:
+        EngineError: The engine has no state.
     """
     engine.fork_cluster(
         cluster_id=identity.cluster_id,
@@ -161,8 +189,8 @@ def begin_successor(
     swap = directory.prepare_swap()
     job = swap.snapshots.begin(meta)
     try:
-        while piece := engine.snapshot_next(limits.SNAPSHOT_PIECE_BYTES):
-            job.add(piece)
+        while chunk := engine.snapshot_next(limits.SNAPSHOT_PIECE_BYTES):
+            job.add(chunk)
         job.finish()
     except BaseException:
         job.abandon()
@@ -171,17 +199,17 @@ def begin_successor(
 
 
 def begin_in(
-    folder: Path, state: WholeState, identity: Identity, membership: Membership, term: int
+    path: Path, state: WholeState, identity: Identity, membership: Membership, term: int
 ) -> None:
-    """Does the same in an empty folder, for the first member of an ensemble. After a crash it has to be done again."""
-    directory = DataDirectory.open(folder, StorageOptions(), restoring=True)
+    """Run `begin_successor` in an empty directory. It must be repeated after a crash."""
+    directory = DataDirectory.open(path, StorageOptions(), restoring=True)
     try:
         begin_successor(directory, state, identity, membership, term)
     finally:
         directory.close()
 
 
-def _succeed(
+def _recover(
     directory: DataDirectory,
     engine: Engine,
     survivor: Survivor,
@@ -189,9 +217,9 @@ def _succeed(
     recovered: Recovered,
 ) -> Outcome:
     snapshot = recovered.snapshot
-    pieces = directory.snapshots.read(snapshot) if snapshot else None
-    load_state(engine, pieces, directory.read_recovered(recovered))
-    before = _newest_membership(recovered)
+    chunks = directory.snapshots.read(snapshot) if snapshot else None
+    load_state(engine, chunks, directory.read_recovered(recovered))
+    before = _latest_membership(recovered)
     index, zxid, digest = engine.digest()
     new = Identity(os.urandom(16), before.next_id, os.urandom(16), recovery_epoch=survivor.epoch)
     term = max(recovered.term, _last_term(recovered)) + TERMS_SKIPPED
@@ -228,14 +256,14 @@ def _last_term(recovered: Recovered) -> int:
     return recovered.snapshot.term if recovered.snapshot else 0
 
 
-def _newest_membership(recovered: Recovered) -> Membership:
-    """Committed or not, with the highest next id that any of them knows."""
+def _latest_membership(recovered: Recovered) -> Membership:
+    """Return the latest membership, committed or not, with the highest `next_id` of any in the log."""
     known = [Membership.decode(payload) for _, payload in recovered.configs]
     if recovered.snapshot is not None:
         known.insert(0, Membership.decode(recovered.snapshot.membership))
     if not known:
         raise ValueError(
-            "the log holds no membership: no ensemble was ever bootstrapped on these data"
+            "the log contains no membership: this data directory was never bootstrapped"
         )
     next_id = max(membership.next_id for membership in known)
     newest = known[-1]
@@ -245,7 +273,7 @@ def _newest_membership(recovered: Recovered) -> Membership:
 def _membership_of_one(
     before: Membership, old: Identity, new: Identity, survivor: Survivor
 ) -> Membership:
-    """Under an id that nobody had, so that no word about the old member is taken for one about it."""
+    """Return a single-voter membership with a fresh member ID, so that it cannot be confused with the old member."""
     was = before.member(old.member_id) or Member(old.member_id)
     me = Member(
         new.member_id,

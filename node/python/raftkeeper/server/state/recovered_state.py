@@ -1,7 +1,7 @@
-"""What storage has recovered, handed to the core and the engine: the packages do not know each other.
+"""Loads recovered storage into the Raft core and the engine, which do not depend on the storage package.
 
-Whoever opens a directory (the node, `inspect`, the simulator, the crash tests) uses these; so what one
-of them accepts, all do.
+The node, `data inspect`, the simulator and the crash tests all use these functions, so they accept
+the same directories.
 """
 
 from collections.abc import Iterable, Iterator
@@ -22,7 +22,7 @@ from raftkeeper.storage import CORRUPTION_HINT, Record, Recovered, StorageError
 
 
 def initial_state_from(recovered: Recovered) -> InitialState:
-    """The core's past."""
+    """Convert recovered storage into the core's initial state."""
     snapshot = recovered.snapshot
     return InitialState(
         hard_state=HardState(recovered.term, recovered.vote),
@@ -38,34 +38,37 @@ def initial_state_from(recovered: Recovered) -> InitialState:
 
 
 def build_core(config: RaftConfig, recovered: Recovered, path: Path) -> RaftCore:
-    """A core on what the directory `path` holds. StorageError where that contradicts itself: the next
-    start would find the same, so it is damage like any other. And where the log has lost its end, and no
-    other voter has it.
+    """Create a Raft core from the recovered contents of the data directory at `path`.
+
+    Raises:
+        StorageError: The files are inconsistent, or the log lost its tail and no other voter can
+            restore it.
+        MembershipTooNew: The ensemble's feature level is not supported.
     """
     try:
         core = RaftCore(config, initial_state_from(recovered))
     except InvariantViolation as broken:
-        what = f"its files contradict each other, for it does not hold that {broken}"
+        what = f"the files are inconsistent: {broken}"
         raise StorageError(path, what, CORRUPTION_HINT) from broken
     check_not_alone(core, recovered)
     return core
 
 
 def check_not_alone(core: RaftCore, recovered: Recovered) -> None:
-    """Raises StorageError where the log has lost its end and no other voter has it. Before a writer goes
-    on with the rest.
-    """
+    """Raise StorageError if the log lost its tail and there is no other voter. Call it before writing to the log."""
     if recovered.lost is not None and not core.membership.voters - {core.config.member_id}:
         raise recovered.lost
 
 
-def restore_in_steps(engine: Engine, pieces: Iterable[bytes]) -> Iterator[None]:
-    """Replaces the engine's whole state by that of a snapshot, one step at each `next`. The caller lets
-    others have their turn between two steps. EngineError where the pieces do not fit together.
+def restore_in_steps(engine: Engine, chunks: Iterable[bytes]) -> Iterator[None]:
+    """Replace the engine's state with a snapshot, yielding after each step so that other work can run.
+
+    Raises:
+        EngineError: The snapshot is inconsistent.
     """
     engine.restore_begin()
-    for piece in pieces:
-        engine.restore_chunk(piece)
+    for chunk in chunks:
+        engine.restore_chunk(chunk)
         yield
     while engine.restore_step(limits.RESTORE_CHECK_ZNODES):
         yield
@@ -73,13 +76,17 @@ def restore_in_steps(engine: Engine, pieces: Iterable[bytes]) -> Iterator[None]:
 
 
 def load_state(
-    engine: Engine, pieces: Iterable[bytes] | None, records: Iterable[Record] = ()
+    engine: Engine, chunks: Iterable[bytes] | None, records: Iterable[Record] = ()
 ) -> None:
-    """An empty engine gets a snapshot, if there is one, and applies the entries behind it, committed
-    or not. All at once: for who looks or takes over, not for who serves. EngineError where they do not fit.
+    """Load a snapshot into an empty engine and apply the entries after it, whether committed or not.
+
+    This blocks until it is done, so it is meant for offline tools.
+
+    Raises:
+        EngineError: The snapshot or an entry is inconsistent.
     """
-    if pieces is not None:
-        for _ in restore_in_steps(engine, pieces):
+    if chunks is not None:
+        for _ in restore_in_steps(engine, chunks):
             pass
     for index, _, kind, payload in records:
         while not engine.apply(index, payload if kind == EntryKind.BATCH else b"", 0):

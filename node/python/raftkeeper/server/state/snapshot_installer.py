@@ -1,8 +1,7 @@
-"""Puts another member's snapshot in the place of this member's state, while the node runs.
+"""Replaces this member's state with another member's snapshot at run time.
 
-There are two reasons. The log of the others no longer reaches back to this member: then the core asks for a
-snapshot. Or a majority has another state: then this member heals. The diagram of the steps, and what must be true in
-each of them, is in the first file of this package.
+This happens when the leader has compacted entries that this member needs, and when this member's
+state has diverged from the majority. The package docstring has the state diagram and invariants.
 """
 
 import asyncio
@@ -27,23 +26,23 @@ log = get_logger(__name__)
 class Purpose(Enum):
     """Why a snapshot is being fetched."""
 
-    CATCH_UP = "the core asks for it"
-    HEAL = "the own state is wrong"
+    CATCH_UP = "requested by the core"
+    REPAIR = "repairs a diverged state"
 
 
 class Step(Enum):
-    """What is done with the snapshot that has arrived."""
+    """Progress of installing a fetched snapshot."""
 
-    NONE = "there is none"
-    WAITING = "it heals, and waits for the core"
-    CLEARING = "all other snapshots are being removed"
-    CLEARED = "it heals, and is the only snapshot on this disk"
-    INSTALLING = "the core has given up its log for it"
-    RESTORING = "the engine loads it"
+    NONE = "no snapshot"
+    WAITING = "repair is waiting for the core"
+    CLEARING = "removing all other snapshots"
+    CLEARED = "all other snapshots are removed"
+    INSTALLING = "the core has discarded its log"
+    RESTORING = "the engine is loading the snapshot"
 
 
 class SnapshotInstaller:
-    """Part of a driver. One fetch at a time; the core's outranks one that heals, because it heals too."""
+    """Fetches and installs one snapshot at a time. A fetch for the core supersedes a repair, since it also repairs."""
 
     def __init__(
         self,
@@ -60,11 +59,11 @@ class SnapshotInstaller:
         snapshots: Snapshots | None,
         suspend: Callable[[str], None],
     ) -> None:
-        """`suspend` cuts all clients off, and says why."""
+        """Create an installer that calls `suspend` with a reason to disconnect all clients."""
         self.diverged = ""
-        """Why this member's state is wrong; '' when it is not known to be."""
+        """Why this member's state is known to have diverged, or '' if it is not."""
         self.on_replace: Callable[[SnapshotMeta], None] = lambda _meta: None
-        """Told before the state is replaced."""
+        """Called before the state is replaced."""
         self._runner = runner
         self._clients = clients
         self._applier = applier
@@ -77,8 +76,8 @@ class SnapshotInstaller:
         self._snapshots = snapshots
         self._suspend = suspend
         self._faults: DataFaults | None = None
-        self._is_noted = False
-        self._right: frozenset[int] = frozenset()
+        self._is_marked = False
+        self._majority: frozenset[int] = frozenset()
         self._retry_at_us = 0
         self._fetching: Purpose | None = None
         self._step = Step.NONE
@@ -88,35 +87,35 @@ class SnapshotInstaller:
 
     @property
     def is_replacing(self) -> bool:
-        """Whether the engine's state is not to be touched."""
+        """Whether the engine's state is being replaced and must not be used."""
         return self._step in {Step.INSTALLING, Step.RESTORING}
 
     def remember(self, faults: DataFaults) -> None:
-        """Before the first tick: what an earlier life of this member has found out about its state."""
+        """Load any divergence recorded by a previous run. Call it before the first tick."""
         self._faults = faults
         if faults.diverged is not None:
             self.diverged = faults.diverged.reason
-            self._right = frozenset(faults.diverged.members)
-            self._is_noted = True
+            self._majority = frozenset(faults.diverged.members)
+            self._is_marked = True
             log.critical(
-                "digest.diverged", reason=self.diverged, effect="known from before the start"
+                "digest.diverged", reason=self.diverged, effect="recorded by a previous run"
             )
 
     def tick(self) -> None:
-        """By each slow tick: goes on with what waits, and tries again what has failed."""
+        """Continue or retry the repair of a diverged state. Called on every slow tick."""
         if not self.diverged:
             return
-        self._note()
+        self._persist_marker()
         if self._step is not Step.NONE:
             self._advance()
         elif self._fetching is None and self._clock.now_us() >= self._retry_at_us:
-            self._fetch_to_heal()
+            self._fetch_for_repair()
 
-    # ---- the way of the core: fetch, install, restore ---------------------------------------------
+    # ---- catching up: fetch, install, restore ----
 
     def on_core_fetch(self) -> None:
-        """The core's fetch begins. What it brings heals too, so nothing older is needed for that."""
-        if self._fetching is Purpose.HEAL:
+        """Note that the core has started a fetch, and cancel any repair that it supersedes."""
+        if self._fetching is Purpose.REPAIR:
             self._links.cancel_fetch()
         self._fetching = Purpose.CATCH_UP
         if not self.is_replacing:
@@ -125,12 +124,12 @@ class SnapshotInstaller:
                 self._step = Step.NONE
 
     def on_snapshot(self, meta: SnapshotMeta | None) -> None:
-        """A fetch has ended, with a durable snapshot or without one."""
+        """Handle the end of a fetch. `meta` describes the durable snapshot, or is None if the fetch failed."""
         purpose, self._fetching = self._fetching, None
         if meta is None:
             if purpose is Purpose.CATCH_UP:
-                # The links have said why, once. The core takes the next offer, which comes with each
-                # heartbeat, only when it is told.
+                # The transport has logged the cause. The core ignores further snapshot offers until
+                # it is told of the failure.
                 self._loop.call_later(
                     limits.HEAL_RETRY_S, self._runner.guarded, self._core.snapshot_failed
                 )
@@ -138,7 +137,7 @@ class SnapshotInstaller:
         is_behind_commit = meta.index <= self._core.commit_index
         if self.diverged and not self.is_replacing and purpose is not None:
             if purpose is Purpose.CATCH_UP and is_behind_commit:
-                self._offer(meta)  # so that the core knows that its fetch is over
+                self._offer(meta)  # completes the core's fetch
             self._snapshot = meta
             if self._step is not Step.CLEARING:
                 self._step = Step.WAITING
@@ -147,79 +146,83 @@ class SnapshotInstaller:
             self._offer(meta)
 
     def install(self, installed: CoreMeta) -> tuple[int, int]:
-        """The core's Ready says that a snapshot takes the place of the log: (index, term) for the driver
-        to write down.
+        """Start restoring the snapshot that the core has installed.
+
+        Return the index and term at which the log restarts.
         """
         if self._step is not Step.INSTALLING or self._snapshot is None:
-            raise RuntimeError("the core installs a snapshot that nobody has fetched")
-        self._suspend("the log of the others begins behind this member's: it takes a snapshot")
+            raise RuntimeError("the core installed a snapshot that was not fetched")
+        self._suspend("this member is too far behind the leader's log and is installing a snapshot")
         self._applier.clear()
         self._restore(self._snapshot)
         return installed.index, installed.term
 
     def _offer(self, meta: SnapshotMeta) -> None:
-        """To the core. If it gives up its log for the snapshot, its next Ready says so."""
+        """Offer a snapshot to the core. If the core accepts it, the next Ready installs it."""
         membership = Membership.decode(meta.membership)
         core_meta = CoreMeta(meta.index, meta.term, membership, meta.config_index)
         if self._core.install_snapshot(core_meta):
             self._step, self._snapshot = Step.INSTALLING, meta
             self._restoring = None  # an older one may be half loaded
 
-    # ---- the way of a wrong state: fetch, remove all others, restore -------------------------------
+    # ---- repairing a diverged state: fetch, remove other snapshots, restore ----
 
-    def on_mismatch(self, right: frozenset[int]) -> None:
-        """A majority has another state than this member."""
-        self._right = right
+    def on_mismatch(self, majority: frozenset[int]) -> None:
+        """Stop serving and start a repair, because this member's state differs from the majority's."""
+        self._majority = majority
         if self.diverged:
             return
         self.diverged = (
-            f"the state of this member differs from that of members {sorted(right)}: "
-            "it does not serve and fetches a snapshot"
+            f"the state of this member differs from that of members {sorted(majority)}: it has "
+            "stopped serving and is fetching a snapshot"
         )
         self._suspend(self.diverged)
-        self._note()
+        self._persist_marker()
         log.critical(
             "digest.diverged", reason=self.diverged, applied_index=self._core.applied_index
         )
-        self._fetch_to_heal()
+        self._fetch_for_repair()
 
-    def _note(self) -> None:
-        """On the disk, so that no start serves this state again. A full one is tried again."""
-        if self._is_noted or self._faults is None:
+    def _persist_marker(self) -> None:
+        """Record the divergence on disk, so that the state is not served after a restart.
+
+        Retried if the disk is full.
+        """
+        if self._is_marked or self._faults is None:
             return
         try:
-            self._faults.mark_diverged(DataFault(self.diverged, tuple(sorted(self._right))))
-            self._is_noted = True
+            self._faults.mark_diverged(DataFault(self.diverged, tuple(sorted(self._majority))))
+            self._is_marked = True
         except StorageFull as error:
-            log.error(
-                "digest.marker_failed", reason=str(error), effect="tried again with each tick"
-            )
+            log.error("digest.marker_failed", reason=str(error), effect="retrying on the next tick")
 
-    def _fetch_to_heal(self) -> None:
-        """Fetches from one that is right, the leader first. None of those may be a member any more:
-        then the leader's state is the best there is.
+    def _fetch_for_repair(self) -> None:
+        """Fetch a snapshot from the majority, preferring the leader.
+
+        If none of it is still a member, use the leader.
         """
         self._retry_at_us = self._clock.now_us() + int(limits.HEAL_RETRY_S * 1_000_000)
         core, leader = self._core, self._core.leader_id
-        right = (self._right & core.members) or (core.members & {leader})
-        up = sorted(member for member in right if self._links.is_up(member))
+        majority = (self._majority & core.members) or (core.members & {leader})
+        up = sorted(member for member in majority if self._links.is_up(member))
         if up and self._fetching is None:
-            self._fetching = Purpose.HEAL
+            self._fetching = Purpose.REPAIR
             sender = leader if leader in up else up[0]
-            self._links.fetch_snapshot(sender, max(self._log_begins_behind, 1))
+            self._links.fetch_snapshot(sender, max(self._min_snapshot_index, 1))
 
     @property
-    def _log_begins_behind(self) -> int:
-        """What a snapshot must cover at least for the own log to go on behind it."""
+    def _min_snapshot_index(self) -> int:
+        """The lowest snapshot index from which the local log can continue."""
         first = int(self._writer.metrics()["log_first_index"])
         return first - 1 if first else self._core.applied_index
 
     def _advance(self) -> None:
-        """Goes on with the snapshot that heals, if nothing has to be waited for.
+        """Take the next repair step, unless it has to wait.
 
-        The engine must not get ahead of the core: the core would hand over entries that the engine has
-        already. So the snapshot waits until Readys have brought all that is in it. A snapshot behind the
-        end of what is known to be committed is offered to the core, which installs it or learns of the commit.
+        The engine must not get ahead of the core, or the core would deliver entries that the engine
+        already has. The snapshot therefore waits until the core has delivered every entry that it
+        covers. A snapshot beyond the commit index is offered to the core, which installs it or
+        advances its commit index.
         """
         meta, core = self._snapshot, self._core
         if meta is None or self._step not in {Step.WAITING, Step.CLEARED}:
@@ -227,27 +230,27 @@ class SnapshotInstaller:
         is_ahead = meta.index > core.commit_index
         if not is_ahead and meta.index > core.applying_index:
             return
-        if meta.index < self._log_begins_behind:
+        if meta.index < self._min_snapshot_index:
             log.error(
                 "digest.repair_failed",
-                reason=f"the snapshot ends at {meta.index}, and the own log begins behind it",
+                reason=f"the snapshot ends at index {meta.index}, before the start of the local log",
                 retry_s=limits.HEAL_RETRY_S,
             )
             self._step, self._snapshot = Step.NONE, None
         elif self._step is Step.WAITING:
             self._remove_others(meta)
         else:
-            # The core may have asked for it, and have got there by its log meanwhile. Until it is told that its
-            # fetch is over, it begins no other.
+            # The core may have requested this snapshot and since caught up from the log. It starts
+            # no other fetch until this one is completed.
             self._offer(meta)
             if not is_ahead:
                 self._restore(meta)
 
     def _remove_others(self, meta: SnapshotMeta) -> None:
-        """They hold a state that is wrong; a start must not find them."""
+        """Remove all other snapshots, so that a restart cannot load the diverged state."""
         assert self._snapshots is not None
         self._step = Step.CLEARING
-        self.on_replace(meta)  # a snapshot of the wrong state that is just being taken goes first
+        self.on_replace(meta)  # aborts any snapshot of the diverged state in progress
 
         def on_removed(error: BaseException | None) -> None:
             self._runner.guarded(self._on_removed, meta, error)
@@ -260,14 +263,14 @@ class SnapshotInstaller:
         if self._snapshot is None:
             self._step = Step.NONE
         else:
-            # Another may have come meanwhile, and then the others are to be removed once more.
+            # If a different snapshot arrived in the meantime, the removal must be repeated.
             self._step = Step.CLEARED if self._snapshot is meta else Step.WAITING
         self._advance()
 
-    # ---- the engine, at the end of both ways -------------------------------------------------------
+    # ---- restoring the engine ----
 
     def _restore(self, meta: SnapshotMeta) -> None:
-        """Replaces the engine's whole state. A newer snapshot takes the place of one that is being loaded."""
+        """Start loading a snapshot into the engine, superseding any restore in progress."""
         assert self._snapshots is not None
         self._step, self._snapshot = Step.RESTORING, None
         self._applier.block(blocked=True)
@@ -278,11 +281,11 @@ class SnapshotInstaller:
         self._loop.call_soon(self._runner.guarded, self._restore_slice, steps, meta)
 
     def _restore_slice(self, steps: Iterator[None], meta: SnapshotMeta) -> None:
-        """Votes and heartbeats are answered between two slices."""
+        """Restore for one time slice, so that votes and heartbeats are handled between slices."""
         if steps is not self._restoring:
             return
         if self._clients.connected:
-            # They are cut off, and gone a little later.
+            # Wait for the disconnected clients' sockets to close.
             pause_s = limits.CLIENTS_GONE_POLL_S
         elif self._run_for_a_slice(steps):
             self._finish(meta)
@@ -292,18 +295,18 @@ class SnapshotInstaller:
         self._loop.call_later(pause_s, self._runner.guarded, self._restore_slice, steps, meta)
 
     def _run_for_a_slice(self, steps: Iterator[None]) -> bool:
-        """Takes steps until the time is over, or none is left; whether none is left."""
+        """Run steps until the time slice ends, and return whether all are done."""
         until_us = self._clock.now_us() + limits.RESTORE_SLICE_US
         return all(self._clock.now_us() < until_us for _ in steps)
 
     def _finish(self, meta: SnapshotMeta) -> None:
-        """The engine has the state of `meta`. What this member's log has behind it is applied next."""
+        """Complete the restore and resume applying the log after the snapshot."""
         self._step, self._restoring = Step.NONE, None
         if self.diverged:
             if self._faults is not None:
                 self._faults.mark_healed()
             log.warning("digest.repaired", applied_index=self._core.applied_index)
-        self.diverged, self._is_noted, self._right = "", False, frozenset()
+        self.diverged, self._is_marked, self._majority = "", False, frozenset()
         applier, applied_index = self._applier, self._core.applied_index
         if meta.index < applied_index:
             applier.put_first(meta.index + 1, applied_index)
@@ -312,23 +315,23 @@ class SnapshotInstaller:
 
 
 class SnapshotsInThread:
-    """The snapshots on disk as the installer needs them: what changes the disk is done in a worker's thread."""
+    """Implements `Snapshots` on a snapshot store, deleting files in a worker thread."""
 
     def __init__(self, store: SnapshotStore) -> None:
         self._store = store
 
     def read(self, meta: SnapshotMeta) -> Iterator[bytes]:
-        """The engine's pieces of one, in order."""
+        """Return the snapshot's chunks in order."""
         return self._store.read(meta)
 
     def keep_only(
         self, meta: SnapshotMeta, on_done: Callable[[BaseException | None], None]
     ) -> None:
-        """Removes all others in the background."""
+        """Remove all other snapshots in the background, then call `on_done` with the error or None."""
 
-        def tell(done: asyncio.Future[None]) -> None:
+        def notify(done: asyncio.Future[None]) -> None:
             if not done.cancelled():
                 on_done(done.exception())
 
         loop = asyncio.get_running_loop()
-        loop.run_in_executor(None, self._store.keep_only, meta).add_done_callback(tell)
+        loop.run_in_executor(None, self._store.keep_only, meta).add_done_callback(notify)

@@ -1,8 +1,8 @@
-"""Takes snapshots in small slices beside the requests, and cuts the log behind them.
+"""Takes snapshots incrementally while the node serves requests, and compacts the log afterwards.
 
-The engine freezes its state at once and hands it out piece by piece; a worker thread compresses and
-writes each piece while the loop goes on. A failed snapshot costs nothing but log space: it is
-dropped and tried again later. This module must never hold the loop for a whole snapshot.
+The engine freezes a view of its state and serializes it in chunks, which a worker thread compresses
+and writes. The event loop is never blocked for a whole snapshot. A failed snapshot is discarded and
+retried later.
 """
 
 import asyncio
@@ -25,7 +25,7 @@ log = get_logger(__name__)
 
 
 class Snapshotter:
-    """One node's snapshots. `maybe` about every second, `take` on demand; one at a time."""
+    """Takes one snapshot at a time, periodically or on demand."""
 
     def __init__(
         self,
@@ -42,8 +42,10 @@ class Snapshotter:
         why_held: Callable[[], str],
         on_fatal: Callable[[BaseException], None],
     ) -> None:
-        """`why_held`: why none is to be taken now, because the state is wrong or being replaced; ''
-        when they may be. `on_fatal` ends the node.
+        """Create a snapshotter.
+
+        `why_held` returns why no snapshot may be taken now, or '' if one may. `on_fatal` stops the
+        node.
         """
         self.taken = 0
         self.failed = 0
@@ -70,11 +72,11 @@ class Snapshotter:
 
     @property
     def running(self) -> bool:
-        """Whether one is being taken."""
+        """Whether a snapshot is in progress."""
         return self._task is not None and not self._task.done()
 
     def maybe(self) -> None:
-        """Starts one when enough was logged since the last."""
+        """Start a snapshot if enough has been logged since the last one. Call it about once a second."""
         if self.running or self._why_held() or self._clock.now_us() < self._not_before_us:
             return
         entries = self._core.applied_index - self.last_index
@@ -84,33 +86,42 @@ class Snapshotter:
             self.start()
 
     def interrupt(self) -> None:
-        """Drops one that is under way: the state it walks over is about to be replaced."""
+        """Abort the snapshot in progress, if any."""
         if self._task is not None and not self._task.done():
             self._task.cancel()
         if self._job is not None:
-            self._job.cancel()  # its thread may be finishing it right now
+            self._job.cancel()  # the worker thread may be about to finish it
 
     def follow_install(self, meta: SnapshotMeta) -> None:
-        """Another member's snapshot has become this member's newest."""
+        """Record that a snapshot from another member is now the latest local one."""
         self.interrupt()
         self.last_index, self.last_zxid = meta.index, meta.zxid
         self.last_ms = self._clock.wall_ms()
         self._bytes_at_last = self._metrics.bytes_applied
 
     def start(self) -> int | None:
-        """Starts one now; the log index it will hold, or None where none may be started."""
+        """Start a snapshot.
+
+        Returns:
+            The log index that it will cover, or None if one is in progress or snapshots are
+            blocked.
+        """
         if self.running or self._why_held():
             return None
         self._task = asyncio.get_running_loop().create_task(self._take())
         return self._core.applied_index
 
     def start_for_another(self) -> None:
-        """A member needs one that is not there. It asks again, so one that failed can wait here too."""
+        """Start a snapshot that another member needs, unless a recent failure is still backing off."""
         if self._clock.now_us() >= self._not_before_us:
             self.start()
 
     async def take(self, timeout_s: float) -> bool:
-        """Takes one, or joins one that is under way, and waits for it; whether it is on disk."""
+        """Take a snapshot, or wait for the one in progress.
+
+        Returns:
+            Whether the snapshot became durable within `timeout_s`.
+        """
         if not self.running and self.start() is None:
             return False
         task = self._task
@@ -119,7 +130,7 @@ class Snapshotter:
         return bool(done) and not task.cancelled() and task.result()
 
     async def close(self) -> None:
-        """Drops one that is under way."""
+        """Abort the snapshot in progress and stop the worker thread."""
         self.interrupt()
         if self._task is not None and not self._task.done():
             await asyncio.wait({self._task})
@@ -132,15 +143,15 @@ class Snapshotter:
             self._on_fatal(error)
             return False
         except (StorageError, OSError) as error:
-            return self._give_up(str(error))
-        except Exception as error:  # the top frame of a task: the node goes on without
+            return self._record_failure(str(error))
+        except Exception as error:  # top-level handler; a failed snapshot is not fatal
             log.critical("snapshot.internal_error", exc_info=error)
-            return self._give_up(repr(error))
+            return self._record_failure(repr(error))
         return True
 
     async def _take_and_purge(self) -> None:
         started_us = self._clock.now_us()
-        # What lies on disk counts: the last one taken may have turned out damaged since.
+        # Check the disk, because the last snapshot may since have been found corrupt.
         newest_index = await asyncio.get_running_loop().run_in_executor(
             self._thread, self._data.snapshots.newest_index
         )
@@ -162,7 +173,7 @@ class Snapshotter:
         )
 
     def _purge(self) -> int:
-        """Cuts the log, but not from under a living follower, unless that one is far behind."""
+        """Compact the log, keeping the entries that an active follower needs unless it is too far behind."""
         keep_bytes = limits.FOLLOWER_LOG_FACTOR * self._settings.every_log_bytes
         index = self._data.snapshots.purge_index(self._writer.before_tail)
         if self._writer.metrics()["log_disk_bytes"] < keep_bytes:
@@ -172,19 +183,19 @@ class Snapshotter:
             self._core.compact(purged_first - 1)
         return purged_first
 
-    def _give_up(self, reason: str) -> bool:
-        """The log holds everything, so a snapshot that failed is tried again later."""
+    def _record_failure(self, reason: str) -> bool:
+        """Count and log a failure, and delay the next attempt. No data is at risk, since the log is kept."""
         self.failed += 1
         self._not_before_us = self._clock.now_us() + int(limits.SNAPSHOT_RETRY_S * 1_000_000)
         log.error("snapshot.failed", reason=reason, retry_s=limits.SNAPSHOT_RETRY_S)
         return False
 
     async def _write(self) -> SnapshotMeta:
-        """The walk: a slice on the loop, its bytes in the thread, and so on to the end."""
+        """Serialize the state in chunks on the loop, and write each chunk in the worker thread."""
         loop = asyncio.get_running_loop()
         engine, core = self._engine, self._core
         bytes_at_start = self._metrics.bytes_applied
-        while engine.entry_in_progress:  # noqa: ASYNC110  for some turns of the loop; nobody tells when it ends
+        while engine.entry_in_progress:  # noqa: ASYNC110  there is no event for the end of an entry
             await asyncio.sleep(0)
         index, zxid = engine.snapshot_begin()
         finished = False
@@ -204,8 +215,8 @@ class Snapshotter:
             log.info("snapshot.begin", index=index, zxid=f"0x{zxid:x}")
             begun = self._thread.submit(self._data.snapshots.begin, meta)
             self._job = job = await asyncio.wrap_future(begun)
-            while piece := self._next_piece():
-                await loop.run_in_executor(self._thread, job.add, piece)
+            while chunk := self._next_chunk():
+                await loop.run_in_executor(self._thread, job.add, chunk)
             await loop.run_in_executor(self._thread, job.finish)
             finished = True
         finally:
@@ -213,19 +224,19 @@ class Snapshotter:
             if not finished:
                 engine.snapshot_abort()
                 if begun is not None:
-                    # In the same thread, hence after what that is doing right now.
+                    # Runs on the worker thread, and therefore after its current task.
                     self._thread.submit(_abandon, begun)
         self._bytes_at_last = bytes_at_start
         return meta
 
-    def _next_piece(self) -> bytes:
+    def _next_chunk(self) -> bytes:
         began_us = self._clock.now_us()
-        piece = self._engine.snapshot_next(limits.SNAPSHOT_PIECE_BYTES)
+        chunk = self._engine.snapshot_next(limits.SNAPSHOT_PIECE_BYTES)
         self.slice_times.add(self._clock.now_us() - began_us)
-        return piece
+        return chunk
 
 
 def _abandon(begun: "Future[SnapshotJob]") -> None:
-    """One that was begun, or was to be."""
+    """Discard a snapshot job if it was created."""
     if not begun.cancelled() and begun.exception() is None:
         begun.result().abandon()

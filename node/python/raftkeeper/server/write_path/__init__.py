@@ -1,1 +1,1 @@
-"""What a write passes, from a client's request to its answer. ARCHITECTURE.md follows one through it."""
+"""The path of a write from request to response. See "Life of a write" in ARCHITECTURE.md."""

@@ -1,12 +1,11 @@
-"""Committed entries go in here, and become answers to clients. Each entry is applied once, in the order of the log.
+"""Applies committed entries to the engine, exactly once and in log order, and delivers the responses.
 
-Most are applied at once. Some have to wait: the log that is read at a start, an entry that takes several turns of
-the loop, and everything behind these. They get a slice of time in each turn, so that health is told and votes are
-answered meanwhile. Nothing is applied while the engine's state is being replaced.
+Most entries are applied immediately. Entries replayed at startup, entries that take several loop
+iterations, and everything after them are queued and applied in time slices, so that health checks
+and votes are still handled. Nothing is applied while the engine's state is being replaced.
 
-The applier remembers which entries wait and not what is in them: they are read from the log on disk in their turn.
-The core forgets entries once a Ready has brought them, so a long wait costs no memory. Only an entry that is applied
-in part, and those that were committed with it, stay in memory.
+The queue holds index ranges and reads the entries from disk when needed, so a long backlog costs no
+memory. Only a partly applied entry and those committed with it stay in memory.
 """
 
 from collections import deque
@@ -31,18 +30,18 @@ LogRecord = tuple[int, int, int, bytes]
 
 
 @dataclass(slots=True)
-class _Stretch:
-    """Entries first..last, and the records once they are being read."""
+class _Range:
+    """A queued range of entries, and its records once reading has started."""
 
     first: Index
     last: Index
     records: Iterator[LogRecord] | None = None
     unfinished: tuple[LogRecord, ...] = ()
-    """The record that is applied in part, if there is one. It comes before the others."""
+    """The partly applied record, if any, which is resumed first."""
 
 
 class Applier:
-    """The only caller of `Engine.apply`. Entries that the engine has already are passed over."""
+    """The only caller of `Engine.apply` on a running node. Skips entries that the engine already has."""
 
     def __init__(
         self,
@@ -57,10 +56,10 @@ class Applier:
         clients: Clients,
         on_applied_later: Callable[[], None],
     ) -> None:
-        """`read` reads entries of the log; `on_applied_later` is called after each slice of those that waited."""
+        """Create an applier that reads the log with `read` and calls `on_applied_later` after each queued slice."""
         self.blocked = False
         self.applied_index: Index = 0
-        """How far the engine was when entries were applied last."""
+        """The index of the last entry that was applied."""
         self._clients = clients
         self._engine = engine
         self._loop = loop
@@ -70,16 +69,16 @@ class Applier:
         self._consistency = consistency
         self._metrics = metrics
         self._on_applied_later = on_applied_later
-        self._waiting: deque[_Stretch] = deque()
+        self._waiting: deque[_Range] = deque()
         self._due = False
 
     @property
     def is_empty(self) -> bool:
-        """Whether nothing waits."""
+        """Whether no entries are queued and the applier is not blocked."""
         return not self._waiting and not self.blocked
 
     def apply(self, entries: tuple[Entry, ...]) -> None:
-        """Applies entries that are committed, and sends the answers: now, or behind those that wait."""
+        """Apply committed entries and deliver the responses, or queue the entries if there is a backlog."""
         if self._waiting or self.blocked:
             self.add(entries[0].index, entries[-1].index)
             return
@@ -88,9 +87,9 @@ class Applier:
         for position, (index, _, kind, payload) in enumerate(entries):
             is_late = position > 0 and self._clock.now_us() - began_us >= limits.REPLAY_SLICE_US
             if is_late or not engine.apply(index, payload if kind == BATCH else b"", began_us):
-                # This entry needs another turn. It waits, and so do those behind it.
+                # This entry needs another loop iteration. Queue it with the remaining ones.
                 rest = entries[position:]
-                self._waiting.append(_Stretch(index, rest[-1].index, iter(rest)))
+                self._waiting.append(_Range(index, rest[-1].index, iter(rest)))
                 self._work_soon()
                 break
             self.applied_index = index
@@ -103,30 +102,30 @@ class Applier:
         metrics.commit.end(self.applied_index, ended_us)
 
     def replay(self, first: Index, last: Index) -> None:
-        """Committed entries that are on disk only, as at a start."""
+        """Queue committed entries that are only on disk, as at startup."""
         log.info("log.replay", first_index=first, last_index=last)
         self.add(first, last)
 
     def add(self, first: Index, last: Index) -> None:
-        """Durable entries, behind everything that waits."""
+        """Add a range of durable entries to the back of the queue."""
         newest = self._waiting[-1] if self._waiting else None
         if newest is not None and newest.records is None and newest.last + 1 == first:
             newest.last = last
         else:
-            self._waiting.append(_Stretch(first, last))
+            self._waiting.append(_Range(first, last))
         self._work_soon()
 
     def put_first(self, first: Index, last: Index) -> None:
-        """Durable entries, before everything that waits."""
-        self._waiting.appendleft(_Stretch(first, last))
+        """Add a range of durable entries to the front of the queue."""
+        self._waiting.appendleft(_Range(first, last))
         self._work_soon()
 
     def clear(self) -> None:
-        """All of it is in a snapshot."""
+        """Discard the queue, because a snapshot covers it."""
         self._waiting.clear()
 
     def block(self, *, blocked: bool) -> None:
-        """Whether the engine's state is being replaced."""
+        """Pause or resume applying. The applier is paused while the engine's state is being replaced."""
         self.blocked = blocked
         self._work_soon()
 
@@ -145,14 +144,14 @@ class Applier:
         now_us = self._clock.now_us()
         until_us = now_us + limits.REPLAY_SLICE_US
         while self._waiting and self._clock.now_us() < until_us:
-            stretch = self._waiting[0]
+            pending = self._waiting[0]
             try:
-                if not self._apply_stretch(stretch, now_us, until_us):
+                if not self._apply_range(pending, now_us, until_us):
                     break
                 self._waiting.popleft()
             except StorageFull as error:
                 log.error("log.read_failed", reason=str(error), retry_s=limits.READ_RETRY_S)
-                stretch.records = None
+                pending.records = None
                 self._due = True
                 self._loop.call_later(limits.READ_RETRY_S, self._guarded, self._work)
                 break
@@ -162,18 +161,18 @@ class Applier:
         self._metrics.commit.end(self.applied_index, self._clock.now_us())
         self._on_applied_later()
 
-    def _apply_stretch(self, stretch: _Stretch, now_us: int, until_us: int) -> bool:
-        """Returns whether all of it is applied. If not, the others have their turn."""
+    def _apply_range(self, pending: _Range, now_us: int, until_us: int) -> bool:
+        """Apply entries until the deadline, and return whether the range is complete."""
         engine = self._engine
-        if stretch.records is None:
-            stretch.records = self._read(stretch.first, stretch.last)
-        unfinished, stretch.unfinished = stretch.unfinished, ()
-        for record in chain(unfinished, stretch.records):
+        if pending.records is None:
+            pending.records = self._read(pending.first, pending.last)
+        unfinished, pending.unfinished = pending.unfinished, ()
+        for record in chain(unfinished, pending.records):
             index, _, kind, payload = record
             if index <= engine.applied_index:
                 continue
             if not engine.apply(index, payload if kind == BATCH else b"", now_us):
-                stretch.unfinished = (record,)
+                pending.unfinished = (record,)
                 return False
             self._metrics.replayed += 1
             self._metrics.bytes_replayed += len(payload)

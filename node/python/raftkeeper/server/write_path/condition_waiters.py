@@ -1,24 +1,24 @@
-"""Callbacks that wait for a condition. No time, no loop.
+"""Callbacks that wait for a condition.
 
-The driver checks the conditions after each of its steps. So a condition must be cheap. It must become true in
-the end: a caller that gives up makes its condition true.
+The driver checks the conditions after every step, so they must be cheap. There are no timeouts: a
+caller that stops waiting must make its condition true.
 """
 
 from collections.abc import Callable
 
 
 class ConditionWaiters:
-    """A few at a time: membership changes, transfers, drains."""
+    """A short list of pending waits, such as for membership changes, transfers and drains."""
 
     def __init__(self) -> None:
         self.waiting: list[tuple[Callable[[], bool], Callable[[], None]]] = []
 
     def add(self, condition: Callable[[], bool], then: Callable[[], None]) -> None:
-        """Calls `then` once the condition holds."""
+        """Call `then` once `condition` returns True."""
         self.waiting.append((condition, then))
 
     def check(self) -> None:
-        """Tells those whose condition holds by now."""
+        """Run and remove the callbacks whose conditions are true."""
         due = [wait for wait in self.waiting if wait[0]()]
         self.waiting = [wait for wait in self.waiting if wait not in due]
         for _, then in due:

@@ -1,12 +1,11 @@
-"""Joins the stages of a write, and decides what comes when. Only this file takes Readys from the core.
+"""The write path. This is the only module that takes Readys from the Raft core.
 
-    requests gathered → a batch → proposed (a follower forwards it to the leader) → written and fsynced
-    → committed → applied → one write for each socket
+    requests → batch → proposed (via the leader) → written and fsynced → committed → applied →
+    responses
 
-What arrives while a batch is under way is the next batch. Everything here is synchronous and runs on
-the loop's thread; it suspends nothing, so no state is ever half changed. It must never acknowledge
-what is not durable on a majority, and never go on after a failed fsync. What a node does because
-there are others is in `ensemble`.
+Requests that arrive while a batch is in flight form the next batch. All code here is synchronous
+and runs on the event loop's thread, so no partial state is ever visible. It never acknowledges a
+write before it is durable on a majority, and never continues after a failed fsync.
 """
 
 import asyncio
@@ -56,7 +55,7 @@ from raftkeeper.storage import Writer
 log = get_logger(__name__)
 
 WANTS_SERVICE = WANTS_ACTIONS | WANTS_BARRIER | WANTS_RECONFIGS | WANTS_LOGINS
-"""What the engine may want apart from writes."""
+"""Pending engine work other than writes."""
 
 
 @dataclass(kw_only=True, eq=False, repr=False)
@@ -109,7 +108,7 @@ class Driver:
     # ---- write path ----
 
     def on_wake(self) -> None:
-        """Another thread has woken the loop: clients have sent writes, or the disk has finished something."""
+        """Handle a wakeup from another thread: clients have sent writes, or a disk write has completed."""
         number = self.writer.poll()
         if number is not None:
             self.core.persisted(number)
@@ -122,10 +121,10 @@ class Driver:
         self.advance()
 
     def advance(self) -> None:
-        """Moves all writes on as far as they can go now.
+        """Process Readys and submit batches until there is nothing left to do.
 
-        When the core has no Ready left, the batcher may let the next batch leave, which brings another Ready. So
-        every change of the role is handled before a batcher is called.
+        The batcher runs only when the core has no Ready, so any role change has been handled by
+        then.
         """
         core, engine, applier = self.core, self.engine, self.applier
         while core.may_have_ready or (
@@ -154,12 +153,12 @@ class Driver:
             or self._membership_uncommitted
             or not self.peering.may_serve
         ):
-            self._tell_who_waits()
+            self._notify_waiters()
         if engine.pending_work & WANTS_SERVICE:
             self.runner.schedule()
 
     def serve_engine(self) -> None:
-        """Does what the engine wants apart from writes."""
+        """Perform the engine's pending work other than writes, then advance."""
         self.check_disk_full()
         if self.engine.pending_work & WANTS_BARRIER:
             self.barriers.gather()
@@ -172,7 +171,7 @@ class Driver:
         self.advance()
 
     def _handle_rare_parts(self, ready: Ready) -> None:
-        """Handles what writes do not bring: reads, another role, leader, term or membership, a member far behind."""
+        """Handle the infrequent parts of a Ready: reads, role and membership changes, and lagging members."""
         if ready.reads:
             self.barriers.on_grants(ready.reads)
         if ready.reads_failed:
@@ -188,12 +187,13 @@ class Driver:
             self._membership_uncommitted = True
             self.consistency.follow(ready.membership)
 
-    def _tell_who_waits(self) -> None:
-        """These parts wait until some entry is committed or applied."""
+    def _notify_waiters(self) -> None:
+        """Notify the components that wait for an entry to be committed or applied."""
         if self.barriers.granted and not self.applier.blocked:
             self.barriers.pass_applied()
         if self._membership_uncommitted:
-            # The newest membership counts for the core at once, and for others when it is committed.
+            # The core uses a membership as soon as it is appended; other components wait for the
+            # commit.
             self.peering.connect_new_members()
             self.reconfigs.publish()
             self._membership_uncommitted = self.core.commit_index < self.core.config_index
@@ -207,15 +207,15 @@ class Driver:
             self.waiters.check()
 
     def check_disk_full(self) -> None:
-        """A full disk refuses writes with an error; room again allows them."""
+        """Reject writes while the disk is full, and accept them again when space is available."""
         full = self.writer.full
         if full != self._rejecting:
             self._rejecting = full
             self.engine.reject_writes(full)
             if full:
-                log.error("storage.full", reason=full, effect="writes are refused, reads go on")
+                log.error("storage.full", reason=full, effect="writes are rejected")
             else:
-                log.warning("storage.space_available", effect="writes are taken again")
+                log.warning("storage.space_available", effect="writes are accepted again")
             self.runner.schedule()
 
     # ---- status and administration ----
@@ -226,13 +226,13 @@ class Driver:
         return self.serving_gate.serving
 
     def leave(self) -> None:
-        """The node stops: leadership goes to another member first."""
+        """Start transferring leadership away in preparation for shutdown."""
         self.leader_placement.leaving = True
         self.leader_placement.tick(ineligible="")
         self.runner.schedule()
 
     def status(self) -> EnsembleStatus:
-        """How this member sees itself."""
+        """Return this member's view of its own state."""
         core = self.core
         return EnsembleStatus(
             member_id=core.config.member_id,
@@ -253,25 +253,25 @@ class Driver:
         )
 
     def members(self) -> tuple[MemberStatus, ...]:
-        """Everyone, as this member sees them."""
+        """Return the status of every member, as known to this one."""
         ineligible = self.leader_placement.ineligible
         return list_members(self.core, self.links, self.settings.tick_s, ineligible)
 
     def propose_collection(self) -> bool:
-        """Puts some removable containers and TTL nodes into the next batch; whether there may be more."""
+        """Queue the deletion of some empty containers and expired TTL znodes. Return whether more may remain."""
         leads = self.serving.is_set() and self.core.role is Role.LEADER
-        goes_on = leads and self.engine.collect(self.clock.wall_ms())
+        has_more = leads and self.engine.collect(self.clock.wall_ms())
         if self.engine.pending_work & WANTS_BATCH:
             self.runner.schedule()
-        return goes_on
+        return has_more
 
     def count_fsyncs(self) -> None:
-        """Brings the histogram of fsyncs up to date. By each tick, and by whoever shows it."""
+        """Move the writer's recent fsync durations into the metrics. Called on slow ticks and before reporting."""
         durations_us = self.writer.fsync_us()
         self.metrics.count_fsyncs(durations_us)
         self.disk_latency.record(durations_us)
 
     @property
     def is_idle(self) -> bool:
-        """Whether no write of this node's clients is gathered or under way. Those of other members may never end."""
+        """Whether no writes from this node's own clients are queued or in flight."""
         return not self.engine.has_own_writes and self.applier.is_empty

@@ -1,4 +1,4 @@
-"""What the driver counts, for the admin views. Nothing is decided by it."""
+"""Counters and histograms of the write path. They are only reported, and never affect behavior."""
 
 from dataclasses import dataclass, field
 
@@ -13,7 +13,7 @@ log = get_logger(__name__)
 
 
 class ElectionMetrics:
-    """Counts elections, and measures how long this member knew no leader in each."""
+    """Counts elections and measures how long this member had no leader during each."""
 
     def __init__(self) -> None:
         self.begun = 0
@@ -22,9 +22,9 @@ class ElectionMetrics:
         self._since_us = 0
 
     def follow(self, leader: MemberId, term: int, now_us: int) -> None:
-        """Tells the leader and term that this member follows now; the leader may be itself, or NO_MEMBER.
+        """Record the current leader and term. `leader` may be this member or NO_MEMBER.
 
-        A change of the leader counts as an election also when there was no time without one in between.
+        A direct change from one leader to another also counts as an election.
         """
         before, self._leader = self._leader, (leader, term)
         if self._leader == before:
@@ -39,30 +39,30 @@ class ElectionMetrics:
 
 @dataclass(slots=True)
 class DriverMetrics:
-    """Since the start of the process."""
+    """Write path statistics since the process started."""
 
     batches: int = 0
     replayed: int = 0
-    """Entries that had to wait before they were applied, as the log that is read at a start."""
+    """Number of entries applied from the queue, such as during replay at startup."""
     bytes_replayed: int = 0
     late_ticks: int = 0
     fsync: Histogram = field(default_factory=Histogram.for_durations)
     block: Histogram = field(default_factory=Histogram.for_durations)
-    """From the moment at which the writer gets a Ready until it is durable."""
+    """Time from submitting a Ready to the log writer until it is durable."""
     apply: Histogram = field(default_factory=Histogram.for_durations)
-    """All entries that a Ready has brought to be applied."""
+    """Time to apply the committed entries of one Ready."""
     commit: Histogram = field(default_factory=Histogram.for_durations)
-    """From a leader's proposal to the moment it is committed and applied."""
+    """Time from a leader's proposal until the entry is applied."""
     entry_bytes: Histogram = field(default_factory=lambda: Histogram(()))
-    """Of each entry that was applied at once."""
+    """Sizes of the entries that were applied without queuing."""
 
     @property
     def bytes_applied(self) -> int:
-        """Of all entries."""
+        """Total size of all applied entries."""
         return self.entry_bytes.total + self.bytes_replayed
 
     def count_fsyncs(self, durations_us: list[int]) -> None:
-        """Takes the durations in; says which were too long."""
+        """Record fsync durations, and log a warning for each slow one."""
         for fsync_us in durations_us:
             self.fsync.add(fsync_us)
             if fsync_us > limits.FSYNC_WARNING_MS * 1000:

@@ -1,7 +1,7 @@
-"""What the driver needs of the world, as protocols: loop, links to the others, clients, snapshots.
+"""The driver's dependencies as protocols: event loop, peer links, clients and snapshots.
 
-A node passes in asyncio, TCP and the disk, the simulator its twins of them. Nothing behind these interfaces
-may block the caller, and everything that calls back does so on the loop's thread.
+A real node implements them with asyncio, TCP and the disk, and the simulator with fakes. No method
+may block, and all callbacks run on the event loop's thread.
 """
 
 from collections.abc import Callable, Iterator, Mapping
@@ -10,7 +10,7 @@ from typing import NamedTuple, Protocol
 from raftkeeper.raft import Member, MemberId, Message
 from raftkeeper.storage import DataFault, SnapshotMeta
 
-# The bits of `Engine.pending_work`, which explains them.
+# Bit flags of `Engine.pending_work`.
 WANTS_BATCH = 1
 WANTS_ACTIONS = 2
 WANTS_BARRIER = 4
@@ -20,7 +20,7 @@ WANTS_WHOLE_BATCH = 32
 WANTS_PROMPT_BATCH = 64
 
 RandInt = Callable[[int, int], int]
-"""A random whole number from the first to the second, both possible."""
+"""Returns a random integer between its two arguments, inclusive."""
 
 
 class Capacity(NamedTuple):
@@ -32,35 +32,35 @@ class Capacity(NamedTuple):
 
 
 class ForwardedBatch(NamedTuple):
-    """Requests of a follower's clients, for the leader of `term` to put into the log."""
+    """A batch of client requests that a follower forwards to the leader of `term`."""
 
     term: int
     number: int
-    """Within the run of the follower's process: they come in order, without a gap."""
+    """Sequence number within the follower's run. Batches arrive in order and without gaps."""
     data: bytes
     is_prompt: bool = False
-    """Its clients ask again at once when they are answered."""
+    """Whether its clients send their next request as soon as they get a response."""
 
 
 class LeaseGrant(NamedTuple):
     """The leader's response to a report of client activity, sent after a quorum has confirmed its leadership."""
 
     data: bytes
-    """For `Engine.renew_leases`."""
+    """Opaque payload for `Engine.renew_leases`."""
     commit_index: int
-    """The leader's. Heartbeats carry it only as far as the receiver has acknowledged entries."""
+    """The leader's commit index. Heartbeats carry it only up to the receiver's last acknowledged entry."""
     log_stalled: bool
-    """The leader's log is not making progress."""
+    """Whether the leader's log has stopped making progress."""
 
 
 class Loop(Protocol):
-    """The two calls of an event loop that are needed. asyncio's fits."""
+    """The subset of asyncio's event loop that the driver uses."""
 
     def call_soon(self, callback: Callable[..., object], *args: object) -> object:
-        """In the next turn."""
+        """Run `callback(*args)` in the next loop iteration."""
 
     def call_later(self, delay: float, callback: Callable[..., object], *args: object) -> object:
-        """After so many seconds."""
+        """Run `callback(*args)` after `delay` seconds."""
 
 
 class Clients(Protocol):
@@ -68,124 +68,166 @@ class Clients(Protocol):
 
     @property
     def connected(self) -> int:
-        """How many there are."""
+        """The number of open connections."""
 
     def deliver(self) -> None:
-        """Sends what the engine has for them: answers and events first, then what it wants of connections."""
+        """Send the engine's pending responses and watch events, then perform its connection actions."""
 
     def admit(self) -> None:
-        """Lets clients in."""
+        """Start accepting clients."""
 
     def disconnect_all(self) -> None:
-        """Closes all at once, and lets none in until `admit`. Each is gone a little later."""
+        """Close all connections and reject new ones until `admit`. `connected` drops to 0 asynchronously."""
 
 
 class Snapshots(Protocol):
     """The snapshots on this member's disk."""
 
     def read(self, meta: SnapshotMeta) -> Iterator[bytes]:
-        """The engine's pieces of one, in order."""
+        """Return the snapshot's chunks in order."""
 
     def keep_only(
         self, meta: SnapshotMeta, on_done: Callable[[BaseException | None], None]
     ) -> None:
-        """Removes all others, in the background: they hold a state that is not the ensemble's. Ends
-        with one `on_done`, and what went wrong.
+        """Remove all other snapshots in the background.
+
+        Args:
+            meta: The snapshot to keep.
+            on_done: Called exactly once, with the error or None.
         """
 
 
 class DataFaults(Protocol):
-    """What this member knows against its own state, on its disk."""
+    """The on-disk marker that this member's state has diverged."""
 
     @property
     def diverged(self) -> DataFault | None:
-        """Why the state is wrong and who has the right one; None when it is not known to be."""
+        """The recorded divergence and the members with the correct state, or None."""
 
     def mark_diverged(self, fault: DataFault) -> None:
-        """Durable on return; StorageFull where there is no room for it now."""
+        """Durably record a divergence.
+
+        Raises:
+            StorageFull: There is no free space for the marker.
+        """
 
     def mark_healed(self) -> None:
-        """The state on this disk is right again."""
+        """Remove the marker after the state has been repaired."""
 
 
 class PeerLinks(Protocol):
-    """The connections to the other members. What cannot be sent is dropped, except for batches."""
+    """The connections to the other members. Delivery is best effort, except as described for `send_batch`."""
 
     def set_members(self, members: Mapping[MemberId, Member], level: int) -> None:
-        """Everyone to talk to, without this member. New ones are dialled, others dropped. Who speaks
-        less than the feature level in use is refused from now on.
+        """Connect to new members and disconnect from removed ones.
+
+        Args:
+            members: All members except this one.
+            level: The feature level in use. Peers that do not support it are rejected from now on.
         """
 
     def is_up(self, member: MemberId) -> bool:
-        """Whether there is a link in both directions."""
+        """Return whether the member is connected."""
 
     def level_of(self, member: MemberId) -> int:
-        """The feature level of the member's release, 0 while there is no link."""
+        """Return the highest feature level that the member supports, or 0 if it is disconnected."""
 
     def client_address_of(self, member: MemberId) -> str:
-        """Where clients reach it, as it says itself; empty while there is no link."""
+        """Return the client address from the member's handshake, or '' if it is disconnected."""
 
     def send(self, message: Message) -> None:
-        """To `message.to`; may be lost."""
+        """Send a Raft message to `message.to`."""
 
     def send_batch(self, to: MemberId, batch: ForwardedBatch) -> None:
-        """In order with the others on this link. A link that cannot take one ends, instead of
-        leaving it out; when there is one again, all unsettled batches are sent again.
+        """Forward a batch to the leader, in order with the other batches on the link.
+
+        A batch is never skipped. If it cannot be queued, the link is closed, and the caller resends
+        all pending batches after reconnecting.
         """
 
     def send_touches(self, to: MemberId, term: int, touches: bytes) -> None:
-        """May be lost."""
+        """Report session activity to the leader.
+
+        Args:
+            to: The leader.
+            term: The leader's term.
+            touches: The result of `Engine.take_touches`.
+        """
 
     def send_lease_grant(self, to: MemberId, grant: LeaseGrant) -> None:
-        """Send the response to a member's touches. It may be lost."""
+        """Send a lease grant in response to a member's session activity report."""
 
     def send_eligibility(self, to: MemberId, term: int, ineligible: str) -> None:
-        """Why this member should not lead, '' when it may, for the leader of `term`. May be lost."""
+        """Tell the leader whether this member may lead.
+
+        Args:
+            to: The leader.
+            term: The leader's term.
+            ineligible: Why this member should not lead, or '' if it may.
+        """
 
     def send_capacity(self, to: MemberId, report: Capacity) -> None:
-        """Report how much state this member can hold to the leader. May be lost."""
+        """Report to the leader how much state this member can hold."""
 
     def send_disk_latency(self, to: MemberId, fsync_us: int) -> None:
-        """Report this member's mean fsync time. May be lost."""
+        """Report this member's mean fsync time."""
 
     def send_digest(self, to: MemberId, index: int, zxid: int, digest: int) -> None:
-        """May be lost."""
+        """Send this member's last zxid and state digest at log index `index`."""
 
     def send_reconfig_request(self, to: MemberId, number: int, body: bytes) -> None:
-        """A client's change of the membership, for the leader; may be lost."""
+        """Forward a client's reconfig request to the leader.
+
+        Args:
+            to: The leader.
+            number: A request ID that the result echoes.
+            body: The request in ZooKeeper's wire format.
+        """
 
     def send_reconfig_result(
         self, to: MemberId, number: int, error: int, config_index: int
     ) -> None:
-        """To the one that asked; may be lost."""
+        """Return the result of a forwarded reconfig request.
+
+        Args:
+            to: The member that forwarded it.
+            number: The request ID.
+            error: The negated ZooKeeper error code, or 0 for success.
+            config_index: The index of the leader's current membership.
+        """
 
     def fetch_snapshot(self, sender: MemberId, covers_index: int) -> None:
-        """In the background; ends with exactly one `on_snapshot`."""
+        """Fetch a snapshot in the background. Unless it is canceled, `on_snapshot` is called exactly once.
+
+        Args:
+            sender: The member to fetch from.
+            covers_index: The lowest acceptable snapshot index.
+        """
 
     def cancel_fetch(self) -> None:
-        """Then none comes."""
+        """Cancel the fetch in progress without calling `on_snapshot`."""
 
     def drop(self, member: MemberId, reason: str) -> None:
-        """Ends a link that brought what cannot be; it is dialled again after a while."""
+        """Close the link to a member that sent invalid data. It is redialed after a delay."""
 
 
 class PeerHandler(Protocol):
-    """What the links call back."""
+    """Callbacks from the peer transport."""
 
     def on_message(self, message: Message) -> None:
-        """From the authenticated member that it names."""
+        """Handle a Raft message. Its sender has been authenticated."""
 
     def on_batch(self, sender: MemberId, batch: ForwardedBatch) -> None:
-        """A follower's requests."""
+        """Handle a batch forwarded by a follower."""
 
     def on_touches(self, sender: MemberId, term: int, touches: bytes) -> None:
-        """Sessions that a follower has heard of."""
+        """Handle a follower's report of session activity."""
 
     def on_lease_grant(self, sender: MemberId, grant: LeaseGrant) -> None:
         """Handle the leader's response to this member's touches."""
 
     def on_eligibility(self, sender: MemberId, term: int, ineligible: str) -> None:
-        """Why a follower should not lead, '' when it may."""
+        """Record why a follower should not lead, or '' if it may."""
 
     def on_capacity(self, sender: MemberId, report: Capacity) -> None:
         """Record how much state a follower can hold."""
@@ -197,31 +239,37 @@ class PeerHandler(Protocol):
         """Handle a member's report of its mean fsync time."""
 
     def on_digest(self, sender: MemberId, index: int, zxid: int, digest: int) -> None:
-        """The state of a member at an index."""
+        """Handle a member's state digest at log index `index`."""
 
     def on_reconfig_request(self, sender: MemberId, number: int, body: bytes) -> None:
-        """A change of the membership that a client of another member asks for."""
+        """Handle a reconfig request forwarded by another member."""
 
     def on_reconfig_result(
         self, sender: MemberId, number: int, error: int, config_index: int
     ) -> None:
-        """What became of one that was asked of the leader."""
+        """Handle the leader's result for a forwarded reconfig request."""
 
     def on_link_up(self, member: MemberId) -> None:
-        """A new link, which carries nothing of an earlier one."""
+        """Handle a new link. Nothing queued on an earlier link is carried over."""
 
     def on_link_lost(self, member: MemberId, *, reset: bool) -> None:
-        """`reset`: by the other side, so its process is gone. Otherwise nothing was heard."""
+        """Handle a closed link.
+
+        Args:
+            member: The peer.
+            reset: True if the peer closed the connection, which suggests that its process exited.
+                False if it timed out.
+        """
 
     def on_snapshot(self, meta: SnapshotMeta | None) -> None:
-        """The one that was fetched, verified and durable; None when it was given up."""
+        """Handle the end of a fetch. `meta` describes the verified, durable snapshot, or is None on failure."""
 
 
 class NoLinks:
-    """A node that is alone, and talks to nobody."""
+    """`PeerLinks` for a standalone node. Every message is discarded."""
 
     def set_members(self, members: Mapping[MemberId, Member], level: int) -> None:
-        """There are none."""
+        pass
 
     def is_up(self, member: MemberId) -> bool:
         return False
@@ -233,42 +281,42 @@ class NoLinks:
         return ""
 
     def send(self, message: Message) -> None:
-        """Lost."""
+        pass
 
     def send_batch(self, to: MemberId, batch: ForwardedBatch) -> None:
-        """Lost."""
+        pass
 
     def send_touches(self, to: MemberId, term: int, touches: bytes) -> None:
-        """Lost."""
+        pass
 
     def send_lease_grant(self, to: MemberId, grant: LeaseGrant) -> None:
-        """Lost."""
+        pass
 
     def send_eligibility(self, to: MemberId, term: int, ineligible: str) -> None:
-        """Lost."""
+        pass
 
     def send_capacity(self, to: MemberId, report: Capacity) -> None:
-        """Lost."""
+        pass
 
     def send_disk_latency(self, to: MemberId, fsync_us: int) -> None:
-        """Lost."""
+        pass
 
     def send_digest(self, to: MemberId, index: int, zxid: int, digest: int) -> None:
-        """Lost."""
+        pass
 
     def send_reconfig_request(self, to: MemberId, number: int, body: bytes) -> None:
-        """Lost."""
+        pass
 
     def send_reconfig_result(
         self, to: MemberId, number: int, error: int, config_index: int
     ) -> None:
-        """Lost."""
+        pass
 
     def fetch_snapshot(self, sender: MemberId, covers_index: int) -> None:
-        """Never asked for: nobody offers one."""
+        pass
 
     def cancel_fetch(self) -> None:
-        """Nothing is under way."""
+        pass
 
     def drop(self, member: MemberId, reason: str) -> None:
-        """There is none."""
+        pass

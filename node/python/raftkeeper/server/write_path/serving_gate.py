@@ -1,8 +1,8 @@
-"""When clients are let in, when they are cut off, and when this node's own requests may go out.
+"""Decides when this node accepts clients and submits their writes.
 
-A node serves when its state is as new as the ensemble's was at some moment after its start. It cuts
-everybody off when its state is replaced. Without a leader it lets clients in too, to be served
-read-only or sent on by the engine; nothing of theirs goes out then.
+A node serves once it has applied everything that was committed at some point after it started. It
+disconnects all clients while its state is replaced. Without a leader it also accepts connections,
+which the engine serves read-only or closes, but it submits no writes.
 """
 
 import asyncio
@@ -23,7 +23,7 @@ log = get_logger(__name__)
 
 
 class ServingGate:
-    """Part of a driver, which asks it after each step while `peering.may_serve` is not set."""
+    """Opens and closes the node to clients. The driver calls `begin` after each step until the node has caught up."""
 
     def __init__(
         self,
@@ -41,7 +41,7 @@ class ServingGate:
         schedule: Callable[[], None],
     ) -> None:
         self.serving = asyncio.Event()
-        """Clients may be let in. It may be cleared again, while the state is replaced."""
+        """Set while clients are accepted. Cleared while the state is being replaced."""
         self._engine = engine
         self._core = core
         self._clock = clock
@@ -54,15 +54,15 @@ class ServingGate:
         self._first_entry = first_entry
         self._schedule = schedule
         self._first_entry_term = 0
-        self._barrier_asked = False
+        self._barrier_pending = False
         self.times = Histogram.for_durations()
-        """How long this member needed to catch up with the others, after its start or after it had stopped serving."""
+        """Time taken to catch up after startup or a suspension."""
         self._behind_since_us = self._clock.now_us()
         self.removed = ""
-        """Why this member will never serve again; '' while it belongs to the ensemble."""
+        """Why this member will never serve again, or '' while it belongs to the ensemble."""
 
     def begin(self) -> None:
-        """Lets clients in when this node has caught up. A new ensemble's leader first proposes the bootstrap entry."""
+        """Start serving if this node has caught up. The leader of a new ensemble first proposes the bootstrap entry."""
         core, engine = self._core, self._engine
         if self.removed:
             return
@@ -72,16 +72,16 @@ class ServingGate:
             return
         elif core.role is Role.LEADER and not self._peering.has_others:
             if core.applied_index == core.last_index:
-                self._serve(proven=True)
-        elif not self._barrier_asked and core.leader_id != NO_MEMBER:
-            self._barrier_asked = True
+                self._serve(caught_up=True)
+        elif not self._barrier_pending and core.leader_id != NO_MEMBER:
+            self._barrier_pending = True
             self._barriers.ask(self._on_caught_up)
             self._schedule()
         elif self._peering.leaderless and not self.serving.is_set():
-            self._serve(proven=False)
+            self._serve(caught_up=False)
 
     def waits_for(self) -> str:
-        """Why no client is served, '' when they are."""
+        """Return why the node is not serving, or '' if it is."""
         if self.serving.is_set():
             return ""
         if self.removed:
@@ -89,7 +89,7 @@ class ServingGate:
         if self._installer.diverged:
             return self._installer.diverged
         if self._installer.is_replacing:
-            return "loading a snapshot of another member"
+            return "loading a snapshot from another member"
         applied = self._engine.applied_index
         if not self._applier.is_empty:
             return f"replaying the log: entry {applied}"
@@ -98,25 +98,25 @@ class ServingGate:
         return f"catching up: entry {applied} of {self._core.commit_index}"
 
     def why_no_snapshot(self) -> str:
-        """Why this node's state is not to be kept in a snapshot; '' when it may be."""
+        """Return why no snapshot may be taken now, or '' if one may."""
         if self._installer.is_replacing:
             return "the state is being replaced"
         return self._installer.diverged
 
     def follow_removal(self) -> None:
-        """By each tick. Who was removed hears of no write any more, so it must show nobody its state."""
+        """Stop serving if this member was removed, because its state no longer receives updates."""
         core = self._core
         if self.removed or not core.is_removed:
             return
         self.removed = (
-            f"member {core.config.member_id} was removed from the ensemble: it serves no client. Stop "
-            "it; with an empty data directory it can join anew"
+            f"member {core.config.member_id} was removed from the ensemble and no longer serves "
+            "clients. Stop it, or restart it with an empty data directory to add it again"
         )
         log.warning("ensemble.removed", reason=self.removed, config_index=core.config_index)
         self.suspend(self.removed)
 
     def suspend(self, reason: str) -> None:
-        """No client is served any more, for now."""
+        """Disconnect all clients and stop serving until the node has caught up again."""
         log.warning("node.not_serving", reason=reason)
         self.serving.clear()
         self._behind_since_us = self._clock.now_us()
@@ -132,18 +132,18 @@ class ServingGate:
             core.propose(self._first_entry())
             self._schedule()
 
-    def _on_caught_up(self, passed: bool) -> None:  # noqa: FBT001  a barrier's answer
-        self._barrier_asked = False
+    def _on_caught_up(self, passed: bool) -> None:  # noqa: FBT001  barrier callback
+        self._barrier_pending = False
         ready = self._engine.bootstrapped and self._applier.is_empty
         if passed and ready and not (self._installer.diverged or self.removed):
-            self._serve(proven=True)
+            self._serve(caught_up=True)
 
-    def _serve(self, *, proven: bool) -> None:
-        """Lets clients in. `proven`: their requests may go out too."""
-        if proven:
+    def _serve(self, *, caught_up: bool) -> None:
+        """Accept clients, and also submit their writes if the node has caught up."""
+        if caught_up:
             self._consistency.start()
             if self._installer.diverged:
-                return  # what the others have said of this very index is heard already
+                return  # digests received earlier revealed a mismatch
             self._peering.allow_own_batches(allowed=True)
             if self._peering.has_others:
                 self.times.add(self._clock.now_us() - self._behind_since_us)

@@ -34,7 +34,7 @@ class LogPositions(Protocol):
 
 
 class StorageHealth:
-    """Each public attribute is a reason for an operator to read, or '' if the condition does not hold."""
+    """Conditions of the log. Each is a human-readable reason, or '' if the condition does not hold."""
 
     def __init__(self, settings: EnsembleSettings) -> None:
         self.stalled = ""
@@ -65,7 +65,7 @@ class StorageHealth:
         """Why another member should lead. A disk that is only as slow as the others is not a reason."""
         patience = max(self._hung_samples, limits.DISK_STALL_FACTOR * self._previous_write_samples)
         if self._outrun_samples >= patience:
-            return "its disk does not finish a write"
+            return "a write to its disk is hanging"
         # Where one write takes seconds, members take turns being behind. `DiskLatency` compares such disks.
         return self.behind if patience < self._stall_samples else ""
 

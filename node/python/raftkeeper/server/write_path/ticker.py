@@ -1,7 +1,7 @@
-"""The ticks of a node: short ones for the Raft core, and every quarter of a second the rest.
+"""Periodic work: Raft ticks, and slow ticks four times a second for everything else.
 
-A node that is alone needs the slow ones only. A tick that comes late counts once, so a stall of the
-machine neither starts an election by itself nor expires a session.
+A standalone node needs only slow ticks. Missed ticks are not made up, so a pause of the process
+neither triggers an election nor expires sessions.
 """
 
 from raftkeeper.server import limits
@@ -14,7 +14,7 @@ log = get_logger(__name__)
 
 
 class Ticker:
-    """Gives a driver its ticks, until the driver stops."""
+    """Ticks a driver until it stops."""
 
     def __init__(self, driver: Driver, loop: Loop, clock: Clock) -> None:
         self._driver = driver
@@ -24,7 +24,7 @@ class Ticker:
         self._slow_due_us = 0
 
     def start(self) -> None:
-        """Starts the driver, with a first tick at once."""
+        """Start the driver and run the first tick immediately."""
         self._driver.peering.start()
         self._due_us = self._clock.now_us()
         self._tick()
@@ -37,7 +37,9 @@ class Ticker:
         if late_us > limits.LATE_TICK_S * 1_000_000:
             driver.metrics.late_ticks += 1
             log.warning(
-                "loop.stalled", late_ms=late_us // 1000, effect="sessions get that much longer"
+                "loop.stalled",
+                late_ms=late_us // 1000,
+                effect="session timeouts are extended by the delay",
             )
         delay_s = limits.SLOW_TICK_S if driver.peering.is_alone else driver.settings.tick_s
         self._due_us = now_us + int(delay_s * 1_000_000)
@@ -53,7 +55,7 @@ class Ticker:
         driver.reconfigs.tick()
         driver.leases.tick(now_us)
         driver.advance()
-        # A little early rather than a whole Raft tick late.
+        # Run the slow tick up to half a Raft tick early instead of a whole one late.
         if now_us + driver.settings.tick_s * 500_000 >= self._slow_due_us:
             self._slow_due_us = now_us + int(limits.SLOW_TICK_S * 1_000_000)
             self._on_slow_tick(now_us)
@@ -72,7 +74,8 @@ class Ticker:
             driver.leader_placement.tick(
                 ineligible=ineligible, slow_disk=driver.disk_latency.is_slow
             )
-            # A leader that does not serve yet gains nothing by moving; a follower is not to become one.
+            # Also report a follower that is still catching up as ineligible. A leader in that state
+            # keeps leading.
             driver.peering.send_eligibility(
                 driver.leader_placement.ineligible or driver.serving_gate.waits_for()
             )
@@ -80,10 +83,10 @@ class Ticker:
             driver.consistency.tick()
         driver.memory_alarm.tick(is_current=driver.serving.is_set())
         driver.peering.drop_removed_links()
-        if not driver.peering.levels.tick():  # one change of the membership at a time
+        if not driver.peering.levels.tick():  # one membership change at a time
             driver.peering.client_addresses.tick()
         if driver.draining:
-            # Those whose sockets are still being closed are not gone either.
+            # Count connections that are still closing.
             left = driver.engine.drain(limits.DRAIN_PER_TICK)
             driver.clients_left = max(left, driver.clients.connected)
         driver.count_fsyncs()
