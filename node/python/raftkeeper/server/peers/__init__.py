@@ -1,11 +1,11 @@
-"""Links between members: TCP, TLS, handshakes, messages, snapshots. Knows no Raft, decides nothing.
+"""Connections between members: TCP, TLS, handshakes, messages and snapshots. Contains no Raft logic.
 
-`transport` is what the driver and `app` use. Below it:
+The driver and `app` use `transport`, which is built on:
 
-- `link_table` decides which member has which `link`; a `link` carries the messages of one member.
-- `peer_connection` dials, `listener` accepts, and `authentication` proves on both sides who is a member.
-- `handshake` and `codec` hold what is said, as values and as bytes.
-- `peer_snapshots` sends and fetches snapshots.
+- `link_table`, which keeps at most one `link` per member.
+- `peer_connection`, which dials, `listener`, which accepts, and `authentication`, which authenticates both ends.
+- `handshake` and `codec`, which define and encode the messages.
+- `peer_snapshots`, which sends and fetches snapshots.
 """
 
 from raftkeeper.server.peers.peer_metrics import PeerMetrics, PeerView

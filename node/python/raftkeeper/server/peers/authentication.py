@@ -1,22 +1,19 @@
-"""How two members prove to each other that they are members, on every new connection between them.
+"""Mutual authentication of members on every peer connection.
 
-    dialer: hello     acceptor: challenge     dialer: proof     acceptor: welcome, proof
+    dialer: hello     acceptor: challenge     dialer: proof     acceptor: hello, proof
 
-The proof is a certificate with TLS, and knowledge of a shared secret with `peer.secret_file`. A node that was given one
-of these, or both, asks for it on every connection, whatever that is for. Whether a member with a good proof is the one
-that is wanted is decided by the callers, with the functions of `handshake`.
+A peer authenticates with a TLS certificate, the shared secret in `peer.secret_file`, or both. Every configured method
+is required on every connection. Callers then use `handshake` to check that the peer is the expected member.
 
-A proof of the secret is an HMAC-SHA256, keyed by it, of the role of the end that gives it and of every byte that both
-ends have sent so far: the nonces, the two hellos, and so the purpose of the connection. Therefore a proof is worthless
-on another connection, for another purpose, and when it is sent back. The dialer proves first, because anybody can
-connect to an open port. What follows on the connection is neither encrypted nor authenticated; only TLS does that
-(ADR 11).
+A proof of the secret is an HMAC-SHA256 over the sender's role and every byte exchanged so far, including the nonces and
+the hellos. It therefore cannot be replayed on another connection, used for another purpose or reflected. The dialer
+goes first, because anyone can connect to an open port. Only TLS protects the traffic after the handshake (ADR 11).
 
-With `peer.kerberos_keytab` four more frames follow the hello, before a challenge (`member_tickets.py`):
+With `peer.kerberos_keytab`, four more frames precede the challenge (`member_tickets.py`):
 
     acceptor: its principal     dialer: a ticket for it     acceptor: proof of its key     dialer: a signature
 
-Nothing here may log a secret.
+Secrets must never be logged.
 """
 
 import hashlib
@@ -47,76 +44,80 @@ from raftkeeper.server.sasl.mechanism import LoginRefused
 from raftkeeper.server.tls import PeerTls
 
 LENGTH_MIN: Final = 32
-"""Characters of a secret. Whoever a member dials gets a proof, and could find a short secret by trying them all."""
+"""Minimum length of a secret. Any host that a member dials receives a proof and could brute-force a short secret."""
 COUNT_MAX: Final = 4
-"""Secrets in the file: an old and a new one while the secret is replaced, and two that somebody forgot to remove."""
+"""Maximum number of secrets in the file. Rotation needs two."""
 NEW_BYTES: Final = 32
-"""Random bytes in a secret that is made here."""
+"""Number of random bytes in a generated secret."""
 NONCE_BYTES: Final = 16
 USER_SECRET_FILE: Final = Path(".raftkeeper/peer.secret")
-"""In the home of the user who runs the members. Used on loopback, when neither a secret file nor TLS is configured."""
+"""Default secret file, relative to the home directory. Used on loopback if no other authentication is configured."""
 
 
 class Role(Enum):
-    """The end that gives a proof. It is part of the proof, so that a proof cannot be sent back to its sender."""
+    """The side that sends a proof. Including it in the proof prevents reflection attacks."""
 
     DIALER = b"raftkeeper peer dialer"
     ACCEPTOR = b"raftkeeper peer acceptor"
 
 
 def parse_secrets(text: bytes) -> tuple[bytes, ...]:
-    """One secret a line. Raises ValueError; its text never contains a secret."""
+    """Parse one secret per line. Raise ValueError, without quoting any secret, if the content is invalid."""
     known = tuple(line.strip() for line in text.split(b"\n") if line.strip())
     if not known:
-        raise ValueError("there is no secret in it; `raftkeeper secret create` makes one")
+        raise ValueError("the file contains no secret; create one with `raftkeeper secret create`")
     if len(known) > COUNT_MAX:
-        raise ValueError(f"there are {len(known)} secrets in it, and at most {COUNT_MAX} count")
+        raise ValueError(
+            f"the file contains {len(known)} secrets, but at most {COUNT_MAX} are allowed"
+        )
     if min(map(len, known)) < LENGTH_MIN:
-        raise ValueError(f"a secret in it is shorter than {LENGTH_MIN} characters")
+        raise ValueError(f"a secret is shorter than {LENGTH_MIN} characters")
     return known
 
 
 def make_secret_file(path: Path) -> None:
-    """Makes a file with a new secret that only its owner can read. A crash leaves no half-written one.
+    """Atomically create a file with a new secret that only its owner can read.
 
-    Raises FileExistsError, and other OSErrors.
+    Raises:
+        FileExistsError: The file already exists.
+        OSError: The file cannot be written.
     """
-    unfinished = path.with_name(f".{path.name}.{secrets.token_hex(4)}")
+    temporary = path.with_name(f".{path.name}.{secrets.token_hex(4)}")
     try:
-        unfinished.touch(mode=0o600)
-        with unfinished.open("w", encoding="ascii") as file:
+        temporary.touch(mode=0o600)
+        with temporary.open("w", encoding="ascii") as file:
             file.write(f"{secrets.token_urlsafe(NEW_BYTES)}\n")
             file.flush()
-            os.fsync(file.fileno())  # or a power cut could leave the name and no secret behind it
-        path.hardlink_to(unfinished)
+            os.fsync(file.fileno())  # otherwise a power loss could leave an empty file
+        path.hardlink_to(temporary)
     finally:
-        unfinished.unlink(missing_ok=True)
+        temporary.unlink(missing_ok=True)
 
 
 def ensure_user_secret() -> Path:
-    """The file with the secret of all members that this user runs on this machine. Makes it when it is missing."""
+    """Return the path of the current user's default secret file, creating it if necessary."""
     path = Path("~") / USER_SECRET_FILE
     try:
         path = path.expanduser()
         path.parent.mkdir(mode=0o700, exist_ok=True)
         if not path.exists():
-            with suppress(FileExistsError):  # another member has just made it
+            with suppress(FileExistsError):  # another member created it concurrently
                 make_secret_file(path)
     except (OSError, RuntimeError) as error:
-        # A RuntimeError says that the user has no home, as in some containers.
+        # RuntimeError means that the user has no home directory, as in some containers.
         reason = error.strerror if isinstance(error, OSError) else error
         raise NodeError(
-            f"{path}, the secret of members on one machine, cannot be made: {reason}; make one elsewhere"
-            " with `raftkeeper secret create FILE`, and set peer.secret_file on all members"
+            f"cannot create the default peer secret {path}: {reason}; create one elsewhere with "
+            "`raftkeeper secret create FILE` and set peer.secret_file on all members"
         ) from error
     return path
 
 
 class SecretFile:
-    """The secrets of a file, which is read again when it has changed."""
+    """A file of shared secrets that is reloaded when it changes."""
 
     def __init__(self, path: Path) -> None:
-        """Raises NodeError when it cannot be used."""
+        """Load the file, or raise NodeError if it is unusable."""
         self._path = path
         try:
             self._files = FollowedFiles((path,), self._load, "peer.secret_file")
@@ -124,7 +125,7 @@ class SecretFile:
             raise NodeError(f"peer.secret_file: {describe_unusable(error, (path,))}") from error
 
     def newest(self) -> tuple[bytes, ...]:
-        """The secrets that are in the file now."""
+        """Return the current secrets."""
         return self._files.newest()
 
     def _load(self) -> tuple[bytes, ...]:
@@ -135,139 +136,146 @@ class SecretFile:
 
 
 def encode_challenge() -> bytes:
-    """Asks the dialer for a proof. The random bytes keep it from sending an old one again."""
+    """Build the frame that requests a proof. Its nonce prevents replay."""
     return codec.pack({"challenge": secrets.token_bytes(NONCE_BYTES)})
 
 
 def is_challenge(body: bytes) -> bool:
-    """Whether this frame asks for a proof. Raises CodecError."""
+    """Return whether the frame requests a proof. Raise CodecError if it is malformed."""
     value = codec.unpack(body)
     return isinstance(value, dict) and "challenge" in value
 
 
 class Transcript:
-    """All frames of one handshake so far, and the proofs computed from them. Each end keeps one."""
+    """A running hash of one handshake's frames, from which proofs are computed. Each side keeps its own."""
 
     def __init__(self, known: tuple[bytes, ...]) -> None:
         self._known = known
-        self._said = hashlib.sha256()
+        self._hash = hashlib.sha256()
 
     def add(self, body: bytes) -> bytes:
-        """Adds the next frame, of either end, and returns it unchanged."""
-        self._said.update(len(body).to_bytes(4, "little") + body)
+        """Add a sent or received frame and return it unchanged."""
+        self._hash.update(len(body).to_bytes(4, "little") + body)
         return body
 
     def digest(self) -> bytes:
-        """Of all frames so far."""
-        return self._said.digest()
+        """Return the hash of all frames so far."""
+        return self._hash.digest()
 
     def prove(self, role: Role) -> bytes:
-        """The frame that proves all secrets this end knows. The other end may know only one of them."""
+        """Build a frame with a proof for each known secret. The peer needs to know only one."""
         nonce = secrets.token_bytes(NONCE_BYTES)
         proofs = [self._proof(secret, role, nonce) for secret in self._known]
         return self.add(codec.pack({"nonce": nonce, "proofs": proofs}))
 
     def is_proven(self, body: bytes, role: Role) -> bool:
-        """Whether this frame of the other end, which has this role, proves a secret that is known here.
+        """Return whether the frame from a peer in `role` proves any known secret.
 
-        Raises CodecError when it is not a frame made by `prove`.
+        Raises:
+            CodecError: The frame is not a proof.
         """
         value = codec.unpack(body)
         nonce, proofs = (
             (value.get("nonce"), value.get("proofs")) if isinstance(value, dict) else (None, None)
         )
         if type(nonce) is not bytes or type(proofs) is not tuple or len(proofs) > COUNT_MAX:
-            raise codec.CodecError("something else where a proof should be")
+            raise codec.CodecError("expected a proof frame")
         if not all(type(proof) is bytes for proof in proofs):
-            raise codec.CodecError("a proof that is no bytes")
+            raise codec.CodecError("proof is not a byte string")
         expected = [self._proof(secret, role, nonce) for secret in self._known]
         self.add(body)
         return any(hmac.compare_digest(good, proof) for good in expected for proof in proofs)
 
     def _proof(self, secret: bytes, role: Role, nonce: bytes) -> bytes:
-        message = role.value + self._said.digest() + hashlib.sha256(nonce).digest()
+        message = role.value + self._hash.digest() + hashlib.sha256(nonce).digest()
         return hmac.digest(secret, message, "sha256")
 
 
-SAME_FILE = "put the same peer.secret_file on all members"
-KERBEROS_ON_ALL = "set peer.kerberos_keytab on all members or on none"
+SAME_FILE_HINT = "use the same peer.secret_file on all members"
+KERBEROS_HINT = "set peer.kerberos_keytab on all members or on none"
 
 Sign = Callable[[bytes, bytes], bytes]
-"""(the acceptor's proof, digest of the handshake so far): checks the first, and returns a signature of the second."""
+"""Takes the acceptor's proof and the transcript digest, verifies the proof and returns a signature of the digest."""
 Verify = Callable[[bytes, bytes], None]
-"""(that signature, the same digest)."""
+"""Takes the dialer's signature and the transcript digest, and verifies the signature."""
 
 
 class Tickets(Protocol):
-    """Kerberos of one node. Each step raises LoginRefused for whatever is wrong."""
+    """A node's Kerberos credentials. Every step raises AuthenticationFailed on failure."""
 
     principal: str
 
     async def show(self, principal: str) -> tuple[bytes, Sign]:
-        """A ticket for this member, and the next step."""
+        """Return a ticket for the peer's principal, and the dialer's next step."""
 
     def accept(self, ticket: bytes) -> tuple[bytes, Verify]:
-        """Checks that it is a member's ticket. Returns the proof of the own key, and the next step."""
+        """Verify that the ticket belongs to a member. Return the mutual authentication token and the next step."""
 
 
 @dataclass(slots=True)
 class Credentials:
-    """By what this node proves that it is a member, and what it asks the other end for."""
+    """The authentication methods that this node uses and requires of its peers."""
 
     tls: PeerTls | None = None
     secret_file: SecretFile | None = None
     tickets: Tickets | None = None
 
     def begin_transcript(self) -> Transcript:
-        """For one new connection, with the secrets that are in the file now."""
+        """Start the transcript of a new connection with the current secrets."""
         return Transcript(self.secret_file.newest() if self.secret_file else ())
 
     def judge_name(self, connection: PeerConnection) -> Refusal | None:
-        """Why the other end's certificate is not a member's; None when it is, and without TLS."""
+        """Return a rejection if the peer's certificate does not match peer.tls_names, otherwise None."""
         if self.tls is None or connection.transport is None:
             return None
         tls_object = connection.transport.get_extra_info("ssl_object")
-        wrong = self.tls.wrong_name(tls_object.getpeercert() if tls_object else None)
-        if not wrong:
+        mismatch = self.tls.wrong_name(tls_object.getpeercert() if tls_object else None)
+        if not mismatch:
             return None
-        return Refusal(RefusalCause.NAME, f"{wrong}, which peer.tls_names does not allow")
+        return Refusal(RefusalCause.NAME, f"{mismatch}, which peer.tls_names does not allow")
 
 
 @dataclass(frozen=True, slots=True)
 class AcceptedPeer:
-    """A node that has connected to us, after the handshake."""
+    """An incoming connection after the authentication exchange."""
 
     connection: PeerConnection
     hello: Hello
     refusal: Refusal | None
-    """Why it is not taken for a member; not even its id in `hello` can be trusted then."""
+    """Why authentication failed, or None. If it failed, nothing in `hello` can be trusted."""
     transcript: Transcript
     is_challenged: bool
-    """It was asked for a proof, so it expects one from us."""
+    """Whether the peer was asked for a proof, and therefore expects one in return."""
 
     def welcome(self, hello: Hello) -> None:
-        """Answers with our own hello, and the proof that goes with it."""
+        """Send this node's hello and, if required, its proof."""
         self.connection.say(self.transcript.add(encode_hello(hello)))
         if self.is_challenged:
             self.connection.say(self.transcript.prove(Role.ACCEPTOR))
 
 
 async def accept_handshake(connection: PeerConnection, credentials: Credentials) -> AcceptedPeer:
-    """The handshake at the end that was dialed. Raises ConnectionClosed, CodecError."""
+    """Run the acceptor's side of the handshake.
+
+    Raises:
+        ConnectionClosed: The peer disconnected or timed out.
+        CodecError: The peer sent a malformed frame.
+    """
     transcript = credentials.begin_transcript()
     body = transcript.add(await _receive(connection))
     hello = decode_hello(body)
     if not isinstance(hello, Hello):
-        raise CodecError("something else where a hello should be")
+        raise CodecError("expected a hello frame")
     refusal = credentials.judge_name(connection)
     if refusal is None and credentials.tickets is not None:
-        refusal = await _ask_for_ticket(connection, transcript, credentials.tickets)
+        refusal = await _verify_ticket(connection, transcript, credentials.tickets)
     is_challenged = refusal is None and credentials.secret_file is not None
     if is_challenged:
         connection.say(transcript.add(encode_challenge()))
         if not transcript.is_proven(await _receive(connection), Role.DIALER):
             refusal = Refusal(
-                RefusalCause.SECRET, f"you do not know the ensemble's secret: {SAME_FILE}"
+                RefusalCause.SECRET,
+                f"the dialing node does not know the ensemble's secret: {SAME_FILE_HINT}",
             )
     return AcceptedPeer(connection, hello, refusal, transcript, is_challenged)
 
@@ -275,9 +283,14 @@ async def accept_handshake(connection: PeerConnection, credentials: Credentials)
 async def dial_handshake(
     connection: PeerConnection, hello: Hello, credentials: Credentials
 ) -> tuple[Hello | Refusal, bool]:
-    """The handshake at the end that has dialed. Raises ConnectionClosed, CodecError.
+    """Run the dialer's side of the handshake.
 
-    Returns the other end's hello, or a refusal and whether it is ours.
+    Returns:
+        The peer's hello or a rejection, and whether this side issued the rejection.
+
+    Raises:
+        ConnectionClosed: The peer disconnected or timed out.
+        CodecError: The peer sent a malformed frame.
     """
     if (refusal := credentials.judge_name(connection)) is not None:
         return refusal, True
@@ -286,7 +299,7 @@ async def dial_handshake(
     body = transcript.add(await _receive(connection))
     if credentials.tickets is not None or _field(body, "principal") is not None:
         try:
-            refusal = await _show_ticket(connection, transcript, credentials.tickets, body)
+            refusal = await _present_ticket(connection, transcript, credentials.tickets, body)
         except LoginRefused as error:
             return Refusal(RefusalCause.TICKET, printable(str(error))), True
         if refusal is not None:
@@ -296,28 +309,28 @@ async def dial_handshake(
     if is_challenged:
         connection.say(transcript.prove(Role.DIALER))
         body = transcript.add(await _receive(connection))
-    answer = decode_hello(body)
-    if isinstance(answer, Refusal):
-        return answer, False
+    response = decode_hello(body)
+    if isinstance(response, Refusal):
+        return response, False
     is_proven = is_challenged and transcript.is_proven(await _receive(connection), Role.ACCEPTOR)
     if credentials.secret_file is not None and not is_proven:
         return Refusal(
-            RefusalCause.SECRET, f"it does not know the ensemble's secret: {SAME_FILE}"
+            RefusalCause.SECRET, f"the peer does not know the ensemble's secret: {SAME_FILE_HINT}"
         ), True
-    return answer, False
+    return response, False
 
 
-async def _ask_for_ticket(
+async def _verify_ticket(
     connection: PeerConnection, transcript: Transcript, tickets: Tickets
 ) -> Refusal | None:
-    """Why the dialer is no member by Kerberos; None when it is one."""
+    """Authenticate the dialer with Kerberos. Return a rejection on failure, otherwise None."""
     nonce = secrets.token_bytes(NONCE_BYTES)
     connection.say(transcript.add(codec.pack({"principal": tickets.principal, "nonce": nonce})))
     try:
         proof, verify = tickets.accept(await _receive_token(connection, transcript))
         connection.say(transcript.add(codec.pack({"token": proof})))
-        said = transcript.digest()
-        verify(await _receive_token(connection, transcript), said)
+        digest = transcript.digest()
+        verify(await _receive_token(connection, transcript), digest)
     except LoginRefused as error:
         return Refusal(RefusalCause.TICKET, printable(str(error)))
     return None
@@ -327,19 +340,23 @@ async def _receive_token(connection: PeerConnection, transcript: Transcript) -> 
     body = await connection.receive(link_limits.TICKET_BYTES_MAX, link_limits.HANDSHAKE_TIMEOUT_S)
     token = _field(transcript.add(body), "token")
     if type(token) is not bytes:
-        raise CodecError("something else where a token of Kerberos should be")
+        raise CodecError("expected a Kerberos token")
     return token
 
 
-async def _show_ticket(
+async def _present_ticket(
     connection: PeerConnection, transcript: Transcript, tickets: Tickets | None, body: bytes
 ) -> Refusal | None:
-    """`body` is the acceptor's first frame. Returns its refusal, or None when both ends are members by Kerberos.
+    """Run the dialer's side of the Kerberos exchange, given the acceptor's first frame.
 
-    Raises LoginRefused where this end refuses.
+    Returns:
+        The acceptor's rejection, or None if both sides are authenticated.
+
+    Raises:
+        AuthenticationFailed: This side rejects the acceptor.
     """
     if tickets is None:
-        raise LoginRefused(f"it asks for a ticket: {KERBEROS_ON_ALL}")
+        raise LoginRefused(f"the peer requires Kerberos: {KERBEROS_HINT}")
     principal = _field(body, "principal")
     if type(principal) is str and principal.isprintable():
         ticket, sign = await tickets.show(principal)
@@ -349,9 +366,9 @@ async def _show_ticket(
             signature = sign(proof, transcript.digest())
             connection.say(transcript.add(codec.pack({"token": signature})))
             return None
-    if not is_challenge(body) and isinstance(answer := decode_hello(body), Refusal):
-        return answer
-    raise LoginRefused(f"it does not prove a principal: {KERBEROS_ON_ALL}")
+    if not is_challenge(body) and isinstance(response := decode_hello(body), Refusal):
+        return response
+    raise LoginRefused(f"the peer does not use Kerberos: {KERBEROS_HINT}")
 
 
 def _field(body: bytes, name: str) -> object:

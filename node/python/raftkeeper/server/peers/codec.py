@@ -1,8 +1,8 @@
-"""What members say to each other: messages on their links, and plain values where they speak in turns.
+"""Encoding of peer messages, and of the msgpack values used in handshakes and snapshot transfers.
 
-The engine makes and reads the bytes of messages. It is told here what each of them holds. A Raft message has its
-place in `raft.MESSAGES` as number on the wire. Other messages between nodes, as forwarded batches, touches and
-digests, have numbers of their own, far behind.
+The engine encodes and decodes messages from the field descriptions given here. A Raft message's
+type number is its position in `raft.MESSAGES`. Other messages are numbered from
+`_FIRST_NODE_MESSAGE`.
 """
 
 from collections.abc import Iterator
@@ -19,36 +19,36 @@ _FIRST_NODE_MESSAGE = 64
 
 
 class Touches(NamedTuple):
-    """Sessions the sender has heard of, for the leader of `term`."""
+    """A report of session activity for the leader of `term`."""
 
     term: int
     touches: bytes
 
 
 class Digest(NamedTuple):
-    """The sender's state at `index` has this digest."""
+    """The sender's state digest at log index `index`."""
 
-    index: int  # type: ignore[assignment]  # hides tuple.index(), which nobody asks a digest for
+    index: int  # type: ignore[assignment]  # shadows tuple.index, which is unused
     zxid: int
     digest: int
 
 
 class ReconfigRequest(NamedTuple):
-    """A client of the sender asks for a change of the membership; `body` as it came."""
+    """A client's reconfig request, forwarded to the leader unchanged."""
 
     number: int
-    """The sender's, to be given back with the answer."""
+    """A request ID that the result echoes."""
     body: bytes
 
 
 class ReconfigResult(NamedTuple):
-    """What became of the `ReconfigRequest` of this number."""
+    """The result of the `ReconfigRequest` with the same number."""
 
     number: int
     error: int
-    """The protocol's code without its sign; 0 when it is done."""
+    """The negated ZooKeeper error code, or 0 for success."""
     config_index: int
-    """Of the membership that counts since."""
+    """Index of the leader's current membership."""
 
 
 class Eligibility(NamedTuple):
@@ -101,8 +101,9 @@ NODE_MESSAGES: tuple[type[NodeMessage], ...] = (
     Fragment,
     FragmentAck,
 )
-"""The place of each, and `_FIRST_NODE_MESSAGE`, is its number on the wire: append here, never insert. A word
-that is new needs a new protocol version, because what is not known ends a link.
+"""Non-Raft messages. Their position determines the type number, so only append to this tuple.
+
+A new message needs a new protocol version, because an unknown type closes the link.
 """
 
 FRAME_HEAD_BYTES: Final = len(frame_body(b""))
@@ -113,11 +114,11 @@ _FIELDS = {
     "digest": "mark",
     "entries": "entries",
 }
-"""What fields hold whose type does not tell it. A mark is not counted with, and has all 64 bits."""
+"""Wire types of fields for which the annotation is not enough. A `mark` is an opaque 64-bit value."""
 
 
 def _describe(first: int, kinds: tuple[type, ...]) -> Iterator[tuple[int, type, list[str]]]:
-    """Number and class of each message, and what its fields hold."""
+    """Yield each message's type number, class and field types."""
     for number, kind in enumerate(kinds, first):
         hints = get_type_hints(kind)
         yield number, kind, [_FIELDS.get(field, hints[field].__name__) for field in hints]
@@ -128,21 +129,21 @@ MESSAGE_CODEC: Final = MessageCodec(
     Entry,
     payload_checks={NOOP: None, BATCH: None, CONFIG: Membership.decode},
 )
-"""Entries of other kinds are refused, and those whose payload does not pass its check."""
+"""The message codec. It rejects entries of unknown kinds and entries with invalid payloads."""
 
 
 class CodecError(ValueError):
-    """A body that no member of a known version sends."""
+    """A peer sent a malformed frame."""
 
 
 def pack(value: object) -> bytes:
-    """The bytes of a plain value."""
+    """Encode a value as msgpack."""
     return cast("bytes", msgpack.packb(value))
 
 
 def unpack(body: bytes) -> object:
-    """Any msgpack value, lists as tuples. Raises CodecError."""
+    """Decode a msgpack value, with lists as tuples. Raise CodecError if it is malformed."""
     try:
         return cast("object", msgpack.unpackb(body, use_list=False))
     except (ValueError, TypeError, RecursionError) as error:
-        raise CodecError(f"not msgpack: {error}") from error
+        raise CodecError(f"invalid msgpack: {error}") from error

@@ -1,10 +1,9 @@
-"""The first messages on a connection between members: who each is, and why one is refused.
+"""Handshake messages, and the rules for accepting or rejecting a peer. No I/O.
 
-    dialer: Hello      acceptor: Welcome, or Refusal and the end
+    dialer: Hello      acceptor: Hello, or a Rejection followed by close
 
-Both are msgpack maps, so that a later release may say more; what is not known is passed over. Between the two
-frames each end may have to prove that it is a member (`authentication`). The decisions
-here are plain functions of values. Nothing here touches a socket.
+Both are msgpack maps whose unknown keys are ignored, so later releases can add fields. Authentication happens
+between the two frames (see `authentication`).
 """
 
 from collections.abc import Callable, Mapping
@@ -22,23 +21,23 @@ NO_MEMBER: Final = 0
 
 
 class Purpose(Enum):
-    """What the dialer wants of the connection."""
+    """The purpose of a peer connection."""
 
     MESSAGES = "messages"
     SNAPSHOT = "snapshot"
     DISCOVERY = "discover"
-    """Only asks who is there."""
+    """A query for the peer's identity, after which the connection is closed."""
 
 
 class RefusalCause(Enum):
-    """Why somebody is refused. The values are on the wire and in metrics."""
+    """The reason for rejecting a peer. The values are sent on the wire."""
 
     CLUSTER = "cluster"
     MEMBER = "member"
     INCARNATION = "incarnation"
     PROTOCOL = "protocol"
     NAME = "name"
-    SECRET = "secret"  # noqa: S105  # a word, not a password
+    SECRET = "secret"  # noqa: S105  # not a password
     TICKET = "ticket"
     NOT_READY = "not_ready"
     WAITING = "waiting"
@@ -50,7 +49,7 @@ class RefusalCause(Enum):
 
     @property
     def is_trouble(self) -> bool:
-        """Whether a person should hear of it; the others pass by themselves."""
+        """Whether the cause needs attention. The others are transient and are not logged."""
         return self not in {
             RefusalCause.CROSSED,
             RefusalCause.ADOPTED,
@@ -61,22 +60,22 @@ class RefusalCause(Enum):
 
 @dataclass(frozen=True, slots=True)
 class LocalMember:
-    """Who this process is. A node that waits to be adopted has neither cluster nor member."""
+    """This node's identity. A node that is waiting to be added has no cluster ID or member ID."""
 
     cluster_id: bytes
     member_id: int
     incarnation: bytes
     run: int
-    """Drawn at random by each process: tells a member that was restarted from one that was not."""
+    """A random number chosen at process start, which lets peers detect a restart."""
     address: str
-    """Where others reach it; told because a membership may be too old to know."""
+    """The advertised peer address, for peers whose membership does not include this node yet."""
     software: str
     frame_bytes_max: int
     zone: str = ""
     priority: int = 1
-    """What its configuration says, for the membership that takes it in."""
+    """The configured leader priority, recorded when the node is added."""
     client_address: str = ""
-    """Where clients reach it, host:port."""
+    """The host:port advertised to clients."""
     feature_level: int = FEATURE_LEVEL
 
     @property
@@ -86,7 +85,7 @@ class LocalMember:
 
 @dataclass(frozen=True, slots=True)
 class Hello:
-    """What the dialer says, and the acceptor about itself in its welcome."""
+    """The first message from each side of a connection, which identifies the sender."""
 
     purpose: Purpose
     cluster_id: bytes
@@ -95,7 +94,7 @@ class Hello:
     run: int
     to_member: int
     to_incarnation: bytes
-    """Empty when it is not known."""
+    """The incarnation that the receiver is expected to have, or empty if unknown."""
     protocol_min: int
     protocol_max: int
     feature_level: int
@@ -105,13 +104,13 @@ class Hello:
     zone: str = ""
     priority: int = 1
     level_in_use: int = BASE_LEVEL
-    """In the ensemble of who says it."""
+    """The feature level in use in the sender's ensemble."""
     client_address: str = ""
 
     @classmethod
     def of(
         cls,
-        who: LocalMember,
+        local: LocalMember,
         purpose: Purpose,
         to_member: int = NO_MEMBER,
         to_incarnation: bytes = b"",
@@ -119,28 +118,28 @@ class Hello:
     ) -> "Hello":
         return cls(
             purpose=purpose,
-            cluster_id=who.cluster_id,
-            member_id=who.member_id,
-            incarnation=who.incarnation,
-            run=who.run,
+            cluster_id=local.cluster_id,
+            member_id=local.member_id,
+            incarnation=local.incarnation,
+            run=local.run,
             to_member=to_member,
             to_incarnation=to_incarnation,
             protocol_min=link_limits.PROTOCOL_MIN,
             protocol_max=link_limits.PROTOCOL_MAX,
-            feature_level=who.feature_level,
-            frame_bytes_max=who.frame_bytes_max,
-            address=who.address,
-            software=who.software,
-            zone=who.zone,
-            priority=who.priority,
+            feature_level=local.feature_level,
+            frame_bytes_max=local.frame_bytes_max,
+            address=local.address,
+            software=local.software,
+            zone=local.zone,
+            priority=local.priority,
             level_in_use=level_in_use,
-            client_address=who.client_address,
+            client_address=local.client_address,
         )
 
 
 @dataclass(frozen=True, slots=True)
 class Refusal:
-    """No, and why, in one sentence that says what to do."""
+    """The rejection of a connection, with a human-readable reason."""
 
     cause: RefusalCause
     reason: str
@@ -156,10 +155,10 @@ def encode_refusal(refusal: Refusal) -> bytes:
 
 
 def decode_hello(body: bytes) -> Hello | Refusal:
-    """What came first. Raises CodecError when it is neither."""
+    """Decode a hello or a rejection. Raise CodecError if the frame is neither."""
     value = codec.unpack(body)
     if not isinstance(value, Mapping):
-        raise codec.CodecError("a greeting that is no map")
+        raise codec.CodecError("handshake message is not a map")
     if "refused" in value:
         known = {cause.value: cause for cause in RefusalCause}
         cause = known.get(_field(value, "refused", str), RefusalCause.MALFORMED)
@@ -167,7 +166,7 @@ def decode_hello(body: bytes) -> Hello | Refusal:
     purposes = {purpose.value: purpose for purpose in Purpose}
     purpose = purposes.get(_field(value, "purpose", str))
     if purpose is None:
-        raise codec.CodecError("a greeting of an unknown purpose")
+        raise codec.CodecError("handshake message has an unknown purpose")
     return Hello(
         purpose=purpose,
         cluster_id=_identifier(value, "cluster_id"),
@@ -190,75 +189,82 @@ def decode_hello(body: bytes) -> Hello | Refusal:
 
 
 def printable(text: str) -> str:
-    """A stranger's words as they may stand in our log."""
+    """Truncate and sanitize text from a peer so that it is safe to log."""
     kept = text[: link_limits.REASON_BYTES_MAX]
-    return "".join(letter if letter.isprintable() else "?" for letter in kept)
+    return "".join(character if character.isprintable() else "?" for character in kept)
 
 
 def protocol_of(hello: Hello) -> int | None:
-    """The highest version both speak; None when there is none."""
+    """Return the highest protocol version that both sides support, or None."""
     version = min(hello.protocol_max, link_limits.PROTOCOL_MAX)
     return version if version >= max(hello.protocol_min, link_limits.PROTOCOL_MIN) else None
 
 
 def judge_dialer(
-    hello: Hello, who: LocalMember, expected_incarnation: bytes, level_in_use: int
+    hello: Hello, local: LocalMember, expected_incarnation: bytes, level_in_use: int
 ) -> Refusal | None:
-    """Whether a dialer with business may come in. `expected_incarnation` is empty for a member that
-    is not in our membership: ours may be older than the one by which it is a member.
+    """Check an incoming peer's hello. Return a rejection, or None to accept it.
+
+    `expected_incarnation` is empty if the peer is not in the local membership. Such a peer is
+    accepted, because the local membership may be out of date.
     """
     if protocol_of(hello) is None:
-        return _other_protocol(hello)
-    if (other := judge_level(hello, who.member_id, who.feature_level, level_in_use)) is not None:
+        return _protocol_mismatch(hello)
+    if (
+        other := judge_level(hello, local.member_id, local.feature_level, level_in_use)
+    ) is not None:
         return other
-    if hello.cluster_id != who.cluster_id:
+    if hello.cluster_id != local.cluster_id:
         return Refusal(
             RefusalCause.CLUSTER,
-            f"this is a member of cluster {who.cluster_id.hex()}, not of {hello.cluster_id.hex()};"
-            " correct the address of one of them",
+            f"the dialed node is a member of cluster {local.cluster_id.hex()}, not of "
+            f"{hello.cluster_id.hex()}; check the peer addresses",
         )
-    if hello.to_member != who.member_id:
+    if hello.to_member != local.member_id:
         return Refusal(
             RefusalCause.MEMBER,
-            f"this is member {who.member_id}, not {hello.to_member};"
-            f" correct the address in the membership, or, if member {who.member_id} was removed,"
-            " give its node an empty data folder",
+            f"the dialed node is member {local.member_id}, not {hello.to_member}; correct the "
+            f"address in the membership or, if member {local.member_id} was removed, restart it "
+            "with an empty data directory",
         )
-    if hello.to_incarnation and hello.to_incarnation != who.incarnation:
+    if hello.to_incarnation and hello.to_incarnation != local.incarnation:
         return Refusal(
             RefusalCause.INCARNATION,
-            f"the disk of member {who.member_id} here is another than the membership knows;"
-            " remove the member and add it anew",
+            f"member {local.member_id} has a different data directory than the membership "
+            "records; remove the member and add it again",
         )
-    if hello.member_id in {NO_MEMBER, who.member_id}:
-        return Refusal(RefusalCause.MEMBER, f"you cannot be member {hello.member_id}")
+    if hello.member_id in {NO_MEMBER, local.member_id}:
+        return Refusal(
+            RefusalCause.MEMBER, f"the dialing node has the invalid member ID {hello.member_id}"
+        )
     if expected_incarnation and hello.incarnation != expected_incarnation:
         return Refusal(
             RefusalCause.INCARNATION,
-            f"you have another disk than the member {hello.member_id} that is known here;"
-            " remove that member and let your node be added anew, with an empty directory",
+            f"dialing member {hello.member_id} has a different data directory than the "
+            "membership records; remove the member and add it again with an empty data "
+            "directory",
         )
     return None
 
 
-def judge_acceptor(answer: Hello, hello: Hello) -> Refusal | None:
-    """Whether who answered is whom we have dialed; the acceptor has judged us already."""
-    if protocol_of(answer) is None:
-        return _other_protocol(answer)
+def judge_acceptor(response: Hello, hello: Hello) -> Refusal | None:
+    """Check that the responding peer is the member that was dialed. Return a rejection, or None to accept it."""
+    if protocol_of(response) is None:
+        return _protocol_mismatch(response)
     own = hello.member_id, hello.feature_level, hello.level_in_use
-    if (other := judge_level(answer, *own)) is not None:
+    if (other := judge_level(response, *own)) is not None:
         return other
-    if answer.cluster_id != hello.cluster_id or answer.member_id != hello.to_member:
+    if response.cluster_id != hello.cluster_id or response.member_id != hello.to_member:
         return Refusal(
             RefusalCause.MEMBER,
-            f"member {answer.member_id} of cluster {answer.cluster_id.hex()} answered where"
-            f" member {hello.to_member} should be; correct the address in the membership",
+            f"expected member {hello.to_member}, but reached member {response.member_id} of "
+            f"cluster {response.cluster_id.hex()}; correct the address in the membership",
         )
-    if hello.to_incarnation and answer.incarnation != hello.to_incarnation:
+    if hello.to_incarnation and response.incarnation != hello.to_incarnation:
         return Refusal(
             RefusalCause.INCARNATION,
-            f"the disk of member {answer.member_id} is another than the membership knows;"
-            " remove the member and add it anew",
+            f"member {response.member_id} has a different data directory than the membership "
+            "records; remove the member and add it again",
         )
     return None
 
@@ -266,12 +272,12 @@ def judge_acceptor(answer: Hello, hello: Hello) -> Refusal | None:
 def judge_level(
     other: Hello, member_id: int, feature_level: int, level_in_use: int
 ) -> Refusal | None:
-    """Whether the other's release works beside that of this node, and each speaks what the other uses.
+    """Return a rejection unless both releases are compatible and each supports the other's level in use.
 
-    Both are looked at here, so that it is said on whichever side it comes up first: a node that has just
-    been added knows of no membership yet, and hears from who dials it what is in use.
+    Both directions are checked, because a newly added node has no membership yet and learns the
+    level from its peer.
     """
-    me = f"member {member_id}" if member_id != NO_MEMBER else "the node that waits to be added"
+    me = f"member {member_id}" if member_id != NO_MEMBER else "the node waiting to be added"
     reason = (
         why_too_low(other.feature_level, level_in_use, f"member {other.member_id}")
         or why_too_low(feature_level, other.level_in_use, me)
@@ -281,7 +287,7 @@ def judge_level(
 
 
 def adopts(hello: Hello, incarnation: bytes) -> bool:
-    """Whether a dialer makes the waiting node of this incarnation a member of its cluster."""
+    """Return whether the hello assigns a cluster and member ID to the waiting node with this incarnation."""
     return (
         hello.purpose is Purpose.MESSAGES
         and hello.to_incarnation == incarnation
@@ -293,10 +299,10 @@ def adopts(hello: Hello, incarnation: bytes) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class LinkState:
-    """How we stand with a member that has just dialed us."""
+    """The state of the local link to a member that has just dialed this node."""
 
     greeting: bool = False
-    """We have dialed it too: our hello is out, the answer is not here."""
+    """Whether this node has also dialed the member and is waiting for its hello."""
     linked: bool = False
     dialed_by_us: bool = False
     run: int = 0
@@ -304,10 +310,10 @@ class LinkState:
 
 
 def is_crossed(own_id: int, hello: Hello, link_state: LinkState) -> bool:
-    """Whether this dial has crossed ours and ours stays: of two at a time, that of the higher id.
+    """Return whether an incoming connection lost a race with this node's own dial. The higher member ID wins.
 
-    Who dials had no link when it did. So a link of ours is one that it has lost, unless it is so
-    young that both ends were dialing; and if it runs anew it has lost it in any case.
+    A peer dials only when it has no link. An existing local link is therefore stale, unless it is
+    recent enough that both sides were dialing and the peer has not restarted since.
     """
     if own_id < hello.member_id:
         return False
@@ -320,42 +326,41 @@ def is_crossed(own_id: int, hello: Hello, link_state: LinkState) -> bool:
     )
 
 
-def _other_protocol(hello: Hello) -> Refusal:
+def _protocol_mismatch(hello: Hello) -> Refusal:
     return Refusal(
         RefusalCause.PROTOCOL,
-        f"versions {link_limits.PROTOCOL_MIN} to {link_limits.PROTOCOL_MAX} are spoken here, "
-        f"{hello.protocol_min} to {hello.protocol_max} there;"
-        " update members one release at a time",
+        f"no common protocol version: this node supports {link_limits.PROTOCOL_MIN} to "
+        f"{link_limits.PROTOCOL_MAX} and the peer {hello.protocol_min} to {hello.protocol_max}; "
+        "upgrade members one release at a time",
     )
 
 
 def _field(value: Mapping[object, object], name: str, kind: Callable[..., object]) -> Any:
     field = value.get(name)
     if type(field) is not kind:
-        raise codec.CodecError(f"a greeting without {name}")
+        raise codec.CodecError(f"handshake field {name} is missing or has the wrong type")
     return field
 
 
 def _count(value: Mapping[object, object], name: str) -> int:
     number: int = _field(value, name, int)
     if not 0 <= number < 1 << 64:
-        raise codec.CodecError(f"a greeting whose {name} is out of range")
+        raise codec.CodecError(f"handshake field {name} is out of range")
     return number
 
 
 def _zone(value: Mapping[object, object]) -> str:
-    """A release before this one does not say it; and what a stranger says must fit a membership."""
+    """Return the zone, sanitized and truncated to fit in a membership."""
     zone = _field(value, "zone", str)
     return printable(zone)[:ZONE_CHARACTERS_MAX]
 
 
 def _priority(value: Mapping[object, object]) -> int:
-    """Likewise."""
     return min(_count(value, "priority"), PRIORITY_MAX)
 
 
 def _client_address(value: Mapping[object, object]) -> str:
-    """Empty where it is missing or no address. It becomes a part of a line that all clients read."""
+    """Return the client address, or '' if it is invalid. It ends up in /zookeeper/config."""
     address: str = _field(value, "client_address", str)
     return address if is_address(address) else ""
 
@@ -363,5 +368,5 @@ def _client_address(value: Mapping[object, object]) -> str:
 def _identifier(value: Mapping[object, object], name: str) -> bytes:
     identifier: bytes = _field(value, name, bytes)
     if len(identifier) != len(NO_CLUSTER):
-        raise codec.CodecError(f"a greeting whose {name} has not 16 bytes")
+        raise codec.CodecError(f"handshake field {name} is not 16 bytes long")
     return identifier

@@ -1,12 +1,12 @@
-"""An established connection to one member: messages in, messages out, and bounds in both directions.
+"""An established connection to one member, with bounded buffers in both directions.
 
-`send` and `data_received` only move bytes, so they are in Rust (`node/crates/bindings/src/message_stream.rs`). Raft's messages may
-be dropped. A batch of requests is never dropped: the link ends instead. This file must not decide whether there should
-be a link.
+`send` and `data_received` are implemented in Rust (`node/crates/bindings/src/message_stream.rs`).
+Raft messages may be dropped. A batch is never dropped; the link is closed instead.
 
-`BULK_MESSAGES` are flow-controlled (`send_window`) and stay in order among themselves. All other messages may overtake
-them. To keep small writes out of Python, Rust gets a credit of one fragment's length. The first frame that exceeds the
-credit is sent in fragments, and the first acknowledgement also covers the bytes that were sent on credit.
+`BULK_MESSAGES` are flow-controlled (`send_window`) and stay in order among themselves. All other
+messages may overtake them. To keep small writes out of Python, Rust gets a credit of one fragment's
+length. The first frame that exceeds the credit is sent in fragments, and the first acknowledgement
+also covers the bytes that were sent on credit.
 """
 
 import asyncio
@@ -52,16 +52,16 @@ _NOT_A_RESET = frozenset(
 
 @dataclass(frozen=True, slots=True)
 class Loss:
-    """How a link ended."""
+    """The cause of a link's closure."""
 
     reset: bool
-    """By the other side, at once: its process is gone, or wants it so."""
+    """Whether the peer closed or reset the connection, as opposed to a timeout or a local close."""
     reason: str
 
 
 @dataclass(frozen=True, slots=True)
 class LinkContext:
-    """What all links of a node share."""
+    """State shared by all links of a node."""
 
     own_id: int
     frame_bytes_max: int
@@ -72,9 +72,9 @@ class LinkContext:
 
 
 class Link(MessageStream, asyncio.Protocol):
-    """One connection after its handshake. `transport` takes no other writer."""
+    """A connection after its handshake. Nothing else may write to its transport."""
 
-    # What is in Rust has to be made first.
+    # The Rust base class is initialized in __new__.
     def __new__(
         cls, context: LinkContext, transport: asyncio.Transport, hello: Hello, **_: bool
     ) -> Self:
@@ -113,14 +113,14 @@ class Link(MessageStream, asyncio.Protocol):
         self._granted_bytes = self.credit_bytes = self._window.allowance(self.made_us)
 
     def send_batch(self, batch: ForwardedBatch) -> None:
-        """In order with other batches, or the end of the link."""
+        """Queue a batch in order, or close the link if its queue is full."""
         if self.unsent_bytes >= link_limits.BATCH_QUEUE_BYTES_MAX:
             self._context.metrics.links_reset_full += 1
-            self.end("takes no more batches")
+            self.end("the batch queue is full")
         else:
             self.send(batch, may_drop=False)
 
-    # ---- what `MessageStream` calls --------------------------------------------------------------
+    # ---- callbacks from `MessageStream` ----
 
     def _on_other_message(self, message: Message | NodeMessage) -> None:
         handler = self._context.handler
@@ -149,8 +149,8 @@ class Link(MessageStream, asyncio.Protocol):
                 handler.on_reconfig_result(self.member_id, number, error, config_index)
             case _:
                 self._on_malformed(
-                    f"a message from {message.sender} to {message.to} on the link of"
-                    f" {self.member_id} to {self._context.own_id}"
+                    f"received a message from {message.sender} to {message.to} on the link from "
+                    f"{self.member_id} to {self._context.own_id}"
                 )
 
     def _on_malformed(self, reason: str) -> None:
@@ -160,9 +160,10 @@ class Link(MessageStream, asyncio.Protocol):
     def _on_too_long(self, frame_bytes: int) -> None:
         self._context.metrics.frames_too_long += 1
         self.end(
-            f"a frame of {frame_bytes - FRAME_HEAD_BYTES} bytes is longer than member {self.member_id} takes"
-            f" ({self.hello.frame_bytes_max}); use the same client.frame_bytes_max, storage.batch_bytes_max and"
-            " storage.segment_bytes on all members"
+            f"a frame of {frame_bytes - FRAME_HEAD_BYTES} bytes exceeds the limit of member "
+            f"{self.member_id} ({self.hello.frame_bytes_max}); use the same "
+            "client.frame_bytes_max, storage.batch_bytes_max and storage.segment_bytes on all "
+            "members"
         )
 
     def _enqueue(self, frame: bytes) -> None:
@@ -189,10 +190,10 @@ class Link(MessageStream, asyncio.Protocol):
         """Send up to `length_max` bytes from the queue, and return how many were sent."""
         parts, length = [], 0
         while self._queue and length < length_max:
-            part, room = self._queue.popleft(), length_max - length
-            if len(part) > room:
-                self._queue.appendleft(part[room:])
-            parts.append(part[:room])
+            part, available = self._queue.popleft(), length_max - length
+            if len(part) > available:
+                self._queue.appendleft(part[available:])
+            parts.append(part[:available])
             length += len(parts[-1])
         self.queued_bytes -= length
         self.send(Fragment(b"".join(parts)), may_drop=False)
@@ -228,47 +229,47 @@ class Link(MessageStream, asyncio.Protocol):
         self._context.handler.on_contact(self.member_id)
         self._send_queued()
 
-    # ---- its end ---------------------------------------------------------------------------------
+    # ---- closing ----
 
     @property
     def protocol(self) -> int:
-        """The version that both ends speak."""
+        """The negotiated protocol version."""
         return protocol_of(self.hello) or 0
 
     def end(self, reason: str) -> None:
-        """Ends it at once; `on_lost` follows in a later turn."""
+        """Abort the link with a reason. `on_lost` is called in a later loop iteration."""
         if not self.ended:
             self.ended = True
             self._reason = reason
             self._transport.abort()
 
     def leave(self) -> None:
-        """Ends it after what was sent; `on_lost` follows."""
+        """Flush queued frames and close the link gracefully. `on_lost` is called later."""
         if not self.ended:
             while self._queue:
                 self._send_fragment(link_limits.FRAGMENT_BYTES_MAX)
             self.ended = True
-            self._reason = "not needed any more"
+            self._reason = "no longer needed"
             self._transport.close()
 
     def abort(self) -> None:
-        """Ends it at once, even if it is leaving already."""
+        """Abort the link, even if a graceful close is in progress."""
         self.ended = True
         self._transport.abort()
 
     def eof_received(self) -> None:
-        """The other side ended it; the transport closes."""
+        """Let the transport close when the peer does."""
 
     def connection_lost(self, exc: Exception | None) -> None:
-        """The socket is gone: by us when there is a reason, otherwise by them or the network."""
+        """Report the closure and its cause to the link table."""
         by_us = bool(self._reason)
         self.ended = True
-        reason = self._reason or (str(exc) if exc else "closed by the other side")
+        reason = self._reason or (str(exc) if exc else "closed by the peer")
         self._context.on_lost(self, Loss(not by_us and is_reset(exc), reason))
 
 
 def is_reset(error: BaseException | None) -> bool:
-    """Whether a connection ended because the other side's kernel said so, at once."""
+    """Return whether the peer closed or reset the connection, as opposed to a timeout or routing failure."""
     if error is None:
         return True
     return not (

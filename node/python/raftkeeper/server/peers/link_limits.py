@@ -1,81 +1,81 @@
-"""Every bound of the links between members that is not a setting, each with its reason.
-
-Nothing here is computed at run time.
-"""
+"""Fixed limits and timeouts of peer connections, each with its rationale."""
 
 from typing import Final
 
 PROTOCOL_MIN: Final = 1
 PROTOCOL_MAX: Final = 1
-"""Versions of what members say to each other. A release speaks its own and the one before, so that
-members of N and N+1 work side by side; both ends use the highest that both know."""
+"""Range of supported peer protocol versions. Each release must also support the previous release's version."""
 
-# ---- making a connection ----------------------------------------------------------------------
+# ---- connecting ----
 
 HELLO_BYTES_MAX: Final = 4096
-"""A stranger may make us keep no more than this before it has said who it is; with Kerberos a ticket."""
+"""Maximum size of a handshake frame other than a Kerberos ticket. It bounds what an unauthenticated peer can buffer."""
 
 HANDSHAKES_MAX: Final = 64
-"""Unfinished handshakes at a time. All members of an ensemble fit in, even all at once. When there are more, somebody
-holds connections open, and the oldest one of the address with most of them is closed."""
+"""Maximum number of concurrent handshakes. Beyond it, the oldest one from the busiest address is closed."""
 
 TICKET_BYTES_MAX: Final = 64 * 1024
-"""Of a ticket of Kerberos. Active Directory makes long ones, of up to 48,000 bytes."""
+"""Maximum size of a Kerberos ticket. Active Directory issues tickets of up to 48,000 bytes."""
 
 KDC_TIMEOUT_S: Final = 1.5
-"""For a ticket, within the time of a discovery. One that comes later is kept, and serves the next attempt."""
+"""Timeout for obtaining a ticket, shorter than the discovery timeout. A late ticket is cached for the next attempt."""
 
 HANDSHAKE_TIMEOUT_S: Final = 3.0
-"""From an accepted socket to a checked hello, TLS included: two round trips over any sane network."""
+"""Timeout from accepting a socket to a verified hello, including the TLS handshake."""
 
 CONNECT_TIMEOUT_S: Final = 1.0
-"""A lost SYN is sent again by the kernel after a second; a new attempt with a fresh look at the
-address does the same and more."""
+"""Timeout for a TCP connect.
+
+The kernel would resend a SYN after a second; a new attempt also resolves the name again.
+"""
 
 RESOLVE_TIMEOUT_S: Final = 3.0
-"""A name server that does not answer must not hold an attempt for its own half minute."""
+"""Timeout for DNS resolution, which could otherwise block an attempt for 30 seconds."""
 
 BACKOFF_FIRST_S: Final = 0.02
-"""The first wait after a loss: a process that was restarted is back quickly."""
+"""Initial reconnect delay, short because a restarted process returns quickly."""
 
 BACKOFF_LAST_S: Final = 0.5
-"""The longest wait. After a partition has healed the ensemble is whole this much later at most, and
-two tries a second cost nothing."""
+"""Maximum reconnect delay, which bounds the time to reconnect after a partition heals."""
 
 STABLE_AFTER_S: Final = 1.0
-"""A link that lived shorter has failed, whatever the handshake said: its next try waits longer."""
+"""A link that closes sooner than this counts as a failed attempt for backoff."""
 
 CROSSING_S: Final = HANDSHAKE_TIMEOUT_S + CONNECT_TIMEOUT_S
-"""Two members that dial each other at once do it within one handshake. Who dials later than this
-after our link was made has lost its end of it."""
+"""Window in which two dials count as simultaneous. A peer that dials later has lost its end of the link."""
 
 ACCEPT_BACKLOG: Final = 128
-"""More than members and their snapshot connections can be, even all restarted at once."""
+"""Listen backlog, large enough for all members and snapshot connections to reconnect together."""
 
-# ---- a connection that is there ---------------------------------------------------------------
+# ---- established connections ----
 
 STALL_TIMEOUT_MS: Final = 3_000
-"""Sent bytes that are not acknowledged for so long end the connection (TCP_USER_TIMEOUT). Left alone
-the kernel would wait a quarter of an hour, and double its pauses, so that a healed partition stays
-one; a new connection is tried every half second instead. Longer than any pause of a healthy host."""
+"""Close a connection whose sent data stays unacknowledged this long (TCP_USER_TIMEOUT).
+
+By default the kernel retries for 15 minutes with exponential backoff, which would prolong a healed
+partition.
+"""
 
 KEEPALIVE_IDLE_S: Final = 3
 KEEPALIVE_INTERVAL_S: Final = 1
 KEEPALIVE_PROBES: Final = 3
-"""Followers say nothing to each other for hours; the kernel asks for us whether the other end still
-is there. Between leader and followers Raft's heartbeats do it."""
+"""TCP keepalive settings, which detect dead links between followers. Those links carry no heartbeats."""
 
 MESSAGE_QUEUE_BYTES_MAX: Final = 8 * 1024 * 1024
-"""Unsent bytes at which Raft's messages are dropped; Raft sends again what matters. Twice the window
-of appends in flight to one follower, so that a healthy follower never gets there."""
+"""Unsent bytes above which Raft messages are dropped.
+
+It is twice the append window, so a healthy link never reaches it.
+"""
 
 BATCH_QUEUE_BYTES_MAX: Final = 16 * 1024 * 1024
-"""Unsent bytes at which a link is reset rather than leave out a batch. A follower keeps at most
-4 MiB of batches and one more, which may itself be longer than this limit. The messages' bound comes
-first, so this means a broken network."""
+"""Unsent bytes above which a link is reset instead of dropping a batch.
+
+A follower has at most 4 MiB plus one batch in flight, so reaching this limit indicates a broken
+network.
+"""
 
 FRAME_BYTES_MAX: Final = 16 * 1024 * 1024
-"""The longest frame between members, unless the longest log entry needs more."""
+"""Default peer frame size limit. It is raised if log entries can be larger."""
 
 # ---- flow control of appends, batches and snapshots -------------------------------------------
 
@@ -83,16 +83,16 @@ QUEUE_DELAY_US: Final = 50_000
 """The queueing delay that bulk data may cause on a short path: a fifth of the default election timeout."""
 
 WINDOW_BYTES_MIN: Final = 8 * 1024
-"""Bytes in flight while the bandwidth is unknown: 65 ms at 1 Mbit/s."""
+"""Initial send window, used while the bandwidth is unknown: 65 ms at 1 Mbit/s."""
 
 WINDOW_BYTES_MAX: Final = 4 * 1024 * 1024
-"""The same as Raft's append window and Linux's default maximum send buffer."""
+"""Maximum send window, equal to Raft's append window and Linux's default maximum send buffer."""
 
 WINDOW_FRAGMENTS: Final = 4
 """Fragments per window: enough to keep the path busy while an acknowledgement returns."""
 
 FRAGMENT_BYTES_MAX: Final = 256 * 1024
-"""Large enough to make the cost per fragment negligible on a fast link."""
+"""Maximum fragment size, large enough to make the per-fragment cost negligible on a fast link."""
 
 WINDOW_MEMORY_US: Final = 1_000_000
 """How long a measured bandwidth is trusted, so that short pauses between writes do not shrink the window."""
@@ -103,36 +103,33 @@ ROUND_TRIP_MEMORY_US: Final = 5_000_000
 # ---- snapshots --------------------------------------------------------------------------------
 
 SNAPSHOT_SENDS_MAX: Final = 2
-"""Snapshots sent at a time; each takes disk and network away from appends. A third asker is told
-to come again."""
+"""Maximum number of concurrent snapshot sends, which compete with appends for disk and network."""
 
 SNAPSHOT_ANSWER_TIMEOUT_S: Final = 10.0
-"""The longest silence in a snapshot's connection, whichever side is to speak: a slow disk's worth."""
+"""Idle timeout of a snapshot transfer, long enough for a slow disk on either side."""
 
 SNAPSHOT_TRIES: Final = 8
-"""Connections in a row that brought nothing new before a fetch is given up; the leader's next offer
-begins another."""
+"""Consecutive connections without progress before a fetch is aborted. The leader's next offer starts a new one."""
 
 SNAPSHOT_RETRY_S: Final = 0.5
-"""Between them."""
+"""Delay between connection attempts within a fetch."""
 
 SNAPSHOT_PAUSE_MAX_S: Final = 5.0
-"""The longest pause before the core hears of one more fetch in a row that brought nothing, and takes
-the next offer: a sender can be busy, or without a snapshot, for minutes, and it offers one forty times
-a second."""
+"""Maximum backoff after failed fetches.
 
-# ---- what is kept for people ------------------------------------------------------------------
+A leader offers its snapshot on every heartbeat, even while it cannot send it.
+"""
+
+# ---- other limits ----
 
 CAUSES_KEPT: Final = 256
-"""Refusals that were logged and are not repeated. Beyond it the memory is emptied: a scanner may
-then be logged twice."""
+"""Number of logged rejections remembered to suppress duplicates. The set is cleared when it is full."""
 
 REASON_BYTES_MAX: Final = 300
-"""Of a refusal's sentence: what a stranger says goes into our log."""
+"""Maximum length of peer-supplied text that is logged."""
 
 ACCEPTED_PEERS_MAX: Final = 16
-"""Links of members that our membership does not know, because it is older than theirs, or because
-they were removed and do not know it. More than two whole ensembles of them are no members."""
+"""Maximum number of links from peers that are not in the local membership, such as new or removed members."""
 
 CLOSE_TIMEOUT_S: Final = 1.0
-"""How long the last words to others may take when the node stops."""
+"""Time allowed at shutdown for flushing messages to peers."""

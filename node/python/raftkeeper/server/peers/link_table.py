@@ -1,7 +1,6 @@
-"""The members this node talks to: one link to each at most, made, replaced and missed.
+"""Maintains at most one link to each other member.
 
-Here it is decided which of two connections stays, when the driver is told, and who is dialed. What
-goes over a link is in `link`; sockets are opened in `peer_connection` and `listener`.
+It decides whom to dial, which of two competing connections to keep, and when to notify the driver.
 """
 
 import asyncio
@@ -43,25 +42,25 @@ log = get_logger(__name__)
 
 @dataclass(slots=True)
 class LinkEntry:
-    """One other member, or a guest: somebody of our cluster whom our membership does not know."""
+    """The link state of a member, or of a peer in this cluster that is not in the local membership."""
 
     member: Member
     dialer: Dialer | None = None
-    """None for a guest, and for a member without an address."""
+    """The dialer, or None if the peer is not in the membership or has no address."""
     link: Link | None = None
     greeting: bool = False
-    reset_told: bool = False
+    reset_reported: bool = False
     links: int = 0
     trouble: str = ""
 
 
 class LinkTable:
-    """All of them. Calls the handler from the loop only, never from within a call of the driver."""
+    """The links to all peers. The handler is called only from the event loop, never from within a driver call."""
 
     def __init__(
         self,
         *,
-        who: LocalMember,
+        local: LocalMember,
         handler: PeerHandler,
         credentials: Credentials,
         metrics: PeerMetrics,
@@ -69,7 +68,7 @@ class LinkTable:
         now_us: Callable[[], int],
         uniform: Callable[[float, float], float],
     ) -> None:
-        self._who = who
+        self._local = local
         self._handler = handler
         self._credentials = credentials
         self._metrics = metrics
@@ -79,47 +78,49 @@ class LinkTable:
         self._by_id: dict[int, LinkEntry] = {}
         self._members: Mapping[int, Member] = {}
         self.level_in_use = BASE_LEVEL
-        """As the membership says; who speaks less is refused."""
-        self._gone = asyncio.Event()
+        """The feature level in use. Peers that do not support it are rejected."""
+        self._link_closed = asyncio.Event()
         self.links: dict[int, Link] = {}
-        """Those that are up: what the hot path looks into."""
+        """The established links by member ID, for the hot path."""
         self._context = LinkContext(
-            own_id=who.member_id,
-            frame_bytes_max=who.frame_bytes_max,
+            own_id=local.member_id,
+            frame_bytes_max=local.frame_bytes_max,
             handler=handler,
             metrics=metrics,
             now_us=now_us,
             on_lost=self._on_lost,
         )
 
-    # ---- who they are ----------------------------------------------------------------------------
+    # ---- membership ----
 
     def set_members(self, members: Mapping[int, Member]) -> None:
-        """Everyone to talk to, without us. Others are let go after what was said to them; a guest that
-        turns out to have another disk than the membership names is cut off.
+        """Set the other members to connect to.
+
+        Links to removed members are closed gracefully. A link whose peer has the wrong incarnation
+        is aborted.
         """
         self._members = dict(members)
         for member_id, entry in tuple(self._by_id.items()):
             if member_id not in members:
-                self._dismiss(entry)
+                self._remove_member(entry)
         for member_id, member in members.items():
-            self._invite(member_id, member)
+            self._add_member(member_id, member)
 
     async def stop(self) -> None:
-        """No more links; what was said last is still sent, within a bound."""
+        """Close all links, allowing a short time to flush them."""
         self.set_members({})
         for link in self.links.values():
             link.leave()
         with suppress(TimeoutError):
             async with asyncio.timeout(link_limits.CLOSE_TIMEOUT_S):
                 while self.links:
-                    self._gone.clear()
-                    await self._gone.wait()
+                    self._link_closed.clear()
+                    await self._link_closed.wait()
         for link in tuple(self.links.values()):
             link.abort()
 
     def address_of(self, member_id: int) -> str:
-        """Where a member listens; a guest has told it itself. Empty when that is not known."""
+        """Return a peer's address from the membership or else from its hello, or '' if unknown."""
         member = self._members.get(member_id)
         if member is not None:
             return member.address
@@ -127,12 +128,12 @@ class LinkTable:
         return link.hello.address if link is not None else ""
 
     def incarnation_of(self, member_id: int) -> bytes:
-        """The disk it should have; empty when that is not known."""
+        """Return a member's incarnation according to the membership, or b'' if unknown."""
         member = self._members.get(member_id)
         return member.incarnation if member else b""
 
     def views(self) -> Iterator[PeerView]:
-        """How each is reached, by id."""
+        """Yield the status of each link, ordered by member ID."""
         now_us = self._now_us()
         for member_id, entry in sorted(self._by_id.items()):
             link = entry.link
@@ -153,13 +154,13 @@ class LinkTable:
                 trouble=entry.trouble,
             )
 
-    def _invite(self, member_id: int, member: Member) -> None:
+    def _add_member(self, member_id: int, member: Member) -> None:
         entry = self._by_id.setdefault(member_id, LinkEntry(member))
         moved = entry.member.address != member.address
         entry.member = member
         link = entry.link
         if link is not None and member.incarnation and link.hello.incarnation != member.incarnation:
-            link.end("its disk is another than the membership names")
+            link.end("the peer's incarnation does not match the membership")
         if moved and entry.dialer is not None:
             entry.dialer.stop()
             entry.dialer = None
@@ -172,7 +173,7 @@ class LinkTable:
             if entry.link is not None:
                 entry.dialer.linked()
 
-    def _dismiss(self, entry: LinkEntry) -> None:
+    def _remove_member(self, entry: LinkEntry) -> None:
         if entry.dialer is not None:
             entry.dialer.stop()
             entry.dialer = None
@@ -181,20 +182,20 @@ class LinkTable:
         if entry.link is None:
             self._by_id.pop(entry.member.id, None)
 
-    # ---- making links ----------------------------------------------------------------------------
+    # ---- establishing links ----
 
     def judge(self, hello: Hello) -> Refusal | None:
-        """Whether a link that was dialed by them may be made."""
+        """Check whether an incoming connection may become a link. Return a rejection, or None to accept it."""
         expected = self.incarnation_of(hello.member_id)
-        refusal = judge_dialer(hello, self._who, expected, self.level_in_use)
+        refusal = judge_dialer(hello, self._local, expected, self.level_in_use)
         if refusal is not None:
             return refusal
         entry = self._by_id.get(hello.member_id)
         if entry is None:
-            guests = self._by_id.keys() - self._members.keys()
-            if len(guests) >= link_limits.ACCEPTED_PEERS_MAX:
+            unknown_peers = self._by_id.keys() - self._members.keys()
+            if len(unknown_peers) >= link_limits.ACCEPTED_PEERS_MAX:
                 return Refusal(
-                    RefusalCause.BUSY, "too many members that are not known here; try later"
+                    RefusalCause.BUSY, "too many connections from unknown members; try again later"
                 )
             return None
         link = entry.link
@@ -205,12 +206,15 @@ class LinkTable:
             run=link.hello.run if link else 0,
             age_s=(self._now_us() - link.made_us) / 1e6 if link else 0.0,
         )
-        if is_crossed(self._who.member_id, hello, link_state):
-            return Refusal(RefusalCause.CROSSED, "the connection that was dialed from here is used")
+        if is_crossed(self._local.member_id, hello, link_state):
+            return Refusal(
+                RefusalCause.CROSSED,
+                "both members dialed simultaneously; using the other connection",
+            )
         return None
 
     def establish(self, connection: PeerConnection, hello: Hello, *, dialed_by_us: bool) -> None:
-        """Makes a greeted connection the link to its member; one that was there before is lost."""
+        """Turn a connection into the member's link after the handshake, replacing any existing link."""
         assert connection.transport is not None
         member_id = hello.member_id
         entry = self._by_id.setdefault(member_id, LinkEntry(Member(member_id)))
@@ -219,12 +223,12 @@ class LinkTable:
             entry.link = None
             del self.links[member_id]
             old.end("replaced by a new connection")
-            self._tell_lost(entry, reset=old.hello.run != hello.run)
+            self._report_lost(entry, reset=old.hello.run != hello.run)
         link = Link(self._context, connection.transport, hello, dialed_by_us=dialed_by_us)
         rest = connection.hand_over(link)
         entry.link = self.links[member_id] = link
         entry.links += 1
-        entry.reset_told = False
+        entry.reset_reported = False
         entry.trouble = ""
         if entry.dialer is not None:
             entry.dialer.linked()
@@ -249,66 +253,69 @@ class LinkTable:
         except DialFailed as error:
             self._metrics.connects_failed += 1
             entry.trouble = str(error)
-            if error.refused and not entry.reset_told:
-                self._tell_lost(entry, reset=True)
+            if error.refused and not entry.reset_reported:
+                self._report_lost(entry, reset=True)
             return
-        made = False
+        established = False
         entry.greeting = True
         try:
-            made = await self._greet(entry, member, connection)
+            established = await self._handshake(entry, member, connection)
         except (ConnectionClosed, CodecError) as error:
             self._metrics.connects_failed += 1
             entry.trouble = f"{member.address}: {error}"
         finally:
             entry.greeting = False
-            if not made:
+            if not established:
                 connection.abort()
 
-    async def _greet(self, entry: LinkEntry, member: Member, connection: PeerConnection) -> bool:
-        """Whether the connection has become the link."""
+    async def _handshake(
+        self, entry: LinkEntry, member: Member, connection: PeerConnection
+    ) -> bool:
+        """Run the dialer's handshake, and return whether the connection became the link."""
         to = member.id, member.incarnation
-        hello = Hello.of(self._who, Purpose.MESSAGES, *to, self.level_in_use)
-        answer, by_us = await dial_handshake(connection, hello, self._credentials)
+        hello = Hello.of(self._local, Purpose.MESSAGES, *to, self.level_in_use)
+        response, by_us = await dial_handshake(connection, hello, self._credentials)
         if member.incarnation != entry.member.incarnation:
-            raise ConnectionClosed("the membership names another disk by now")
-        if isinstance(answer, Hello):
-            refusal = judge_acceptor(answer, hello)
+            raise ConnectionClosed("the member's incarnation changed during the handshake")
+        if isinstance(response, Hello):
+            refusal = judge_acceptor(response, hello)
             by_us = True
             if refusal is None:
-                # The cancellation of this attempt comes before, if they were faster.
-                self.establish(connection, answer, dialed_by_us=True)
+                # If the peer's own dial had completed first, this attempt would already have been
+                # canceled.
+                self.establish(connection, response, dialed_by_us=True)
                 return True
         else:
-            refusal = answer
+            refusal = response
         entry.trouble = refusal.reason
         self._refusals.note(_name(member.id, connection), refusal, by_us=by_us)
         return False
 
-    # ---- losing them -----------------------------------------------------------------------------
+    # ---- closed links ----
 
     def _on_lost(self, link: Link, loss: Loss) -> None:
         entry = self._by_id.get(link.member_id)
         if entry is None or entry.link is not link:
-            return  # it was replaced before
+            return  # already replaced
         entry.link = None
         entry.trouble = loss.reason
         del self.links[link.member_id]
-        self._gone.set()
+        self._link_closed.set()
         lived_s = (self._now_us() - link.made_us) / 1e6
         if entry.dialer is not None:
             entry.dialer.lost(lived_s)
         elif link.member_id not in self._members:
             del self._by_id[link.member_id]
         log.info("peer.disconnected", member=link.member_id, reset=loss.reset, reason=loss.reason)
-        self._tell_lost(entry, reset=loss.reset)
+        self._report_lost(entry, reset=loss.reset)
 
-    def _tell_lost(self, entry: LinkEntry, *, reset: bool) -> None:
-        entry.reset_told = entry.reset_told or reset
+    def _report_lost(self, entry: LinkEntry, *, reset: bool) -> None:
+        entry.reset_reported = entry.reset_reported or reset
         self._metrics.links_lost += 1
         self._handler.on_link_lost(entry.member.id, reset=reset)
 
 
 def _name(member_id: int, connection: PeerConnection) -> str:
-    """The same words as the listener's, so that one that gets in clears what was said of it."""
+    """Return the peer's name as the listener formats it, so that a successful link clears its logged rejections."""
     host, _, _ = connection.peer.rpartition(":")
     return f"member {member_id} at {host}"

@@ -1,8 +1,7 @@
-"""The port on which other members come in: sockets are accepted, bounded, and greeted.
+"""The peer port: accepts connections and runs their handshakes.
 
-Everything until the hello is believed happens under one deadline and in a bounded number of tasks; a
-stranger that sends garbage, or nothing, costs no more than that and keeps no member out. What a greeted
-connection is then used for is the business of `answer`.
+Handshakes have a deadline and are limited in number, so an unauthenticated peer that sends garbage
+or nothing cannot lock members out. Authenticated connections are passed to a handler.
 """
 
 import asyncio
@@ -23,44 +22,42 @@ from raftkeeper.server.scheduler import Lane, Scheduler
 
 log = get_logger(__name__)
 
-Answer = Callable[[AcceptedPeer], Refusal | None]
-"""Takes the connection over, or says why not. Called for each guest whose handshake was good."""
+AcceptHandler = Callable[[AcceptedPeer], Refusal | None]
+"""Takes ownership of an authenticated connection, or returns a rejection."""
 
 
 class RefusalLog:
-    """Says each cause once until it is over, so that a member that dials twice a second for a week
-    does not fill the disk.
-    """
+    """Logs each peer's rejection once per cause until it connects, so that retries do not flood the log."""
 
     def __init__(self, metrics: PeerMetrics) -> None:
         self._metrics = metrics
-        self._said: set[tuple[str, RefusalCause]] = set()
+        self._logged: set[tuple[str, RefusalCause]] = set()
 
-    def note(self, who: str, refusal: Refusal, *, by_us: bool) -> None:
-        """Somebody was refused."""
+    def note(self, name: str, refusal: Refusal, *, by_us: bool) -> None:
+        """Count a rejection, and log it unless it is transient or already logged."""
         self._metrics.refusals[refusal.cause.value] += 1
-        key = (who, refusal.cause)
-        if not refusal.cause.is_trouble or key in self._said:
+        key = (name, refusal.cause)
+        if not refusal.cause.is_trouble or key in self._logged:
             return
-        if len(self._said) >= link_limits.CAUSES_KEPT:
-            self._said.clear()
-        self._said.add(key)
+        if len(self._logged) >= link_limits.CAUSES_KEPT:
+            self._logged.clear()
+        self._logged.add(key)
         event = "peer.rejected" if by_us else "peer.rejected_by_peer"
-        log.warning(event, peer=who, cause=refusal.cause.value, reason=refusal.reason)
+        log.warning(event, peer=name, cause=refusal.cause.value, reason=refusal.reason)
 
-    def over(self, who: str) -> None:
-        """They got in: the next refusal is news again."""
-        self._said = {key for key in self._said if key[0] != who}
+    def over(self, name: str) -> None:
+        """Forget a peer's rejections after it has connected."""
+        self._logged = {key for key in self._logged if key[0] != name}
 
 
 class Listener:
-    """Accepts until it is stopped."""
+    """Accepts peer connections until it is stopped."""
 
     def __init__(
         self,
         sock: socket.socket,
         credentials: Credentials,
-        answer: Answer,
+        on_accepted: AcceptHandler,
         metrics: PeerMetrics,
         refusals: RefusalLog,
         *,
@@ -70,17 +67,17 @@ class Listener:
         sock.setblocking(False)
         self._sock = sock
         self._credentials = credentials
-        self._answer = answer
+        self._on_accepted = on_accepted
         self._metrics = metrics
         self._refusals = refusals
         self._scheduler = scheduler
-        self._greetings: dict[asyncio.Task[None], str] = {}
-        """Handshakes under way, the oldest first, with the address of each."""
+        self._handshakes: dict[asyncio.Task[None], str] = {}
+        """Handshakes in progress and their remote addresses, oldest first."""
         self._task = asyncio.get_running_loop().create_task(self._accept())
 
     async def stop(self) -> None:
-        """Accepts nobody any more, and closes the connections that have not finished their handshake."""
-        tasks = {self._task, *self._greetings}
+        """Stop accepting, and close connections whose handshake is incomplete."""
+        tasks = {self._task, *self._handshakes}
         for task in tasks:
             task.cancel()
         await asyncio.wait(tasks, timeout=link_limits.CLOSE_TIMEOUT_S)
@@ -89,48 +86,49 @@ class Listener:
     async def _accept(self) -> None:
         loop = asyncio.get_running_loop()
         while True:
-            sock, place = await accept(self._sock, "peer")
-            if len(self._greetings) >= link_limits.HANDSHAKES_MAX:
-                self._make_room()
-            greet = partial(self._greet, sock)
-            task = loop.create_task(self._scheduler.run(Lane.PEER_HANDSHAKES, place[0], greet))
-            self._greetings[task] = place[0]
-            task.add_done_callback(lambda done: self._greetings.pop(done, None))
-            # A task that is cancelled before its first step cannot close anything itself.
+            sock, address = await accept(self._sock, "peer")
+            if len(self._handshakes) >= link_limits.HANDSHAKES_MAX:
+                self._evict_handshake()
+            handshake = partial(self._handshake, sock)
+            task = loop.create_task(
+                self._scheduler.run(Lane.PEER_HANDSHAKES, address[0], handshake)
+            )
+            self._handshakes[task] = address[0]
+            task.add_done_callback(lambda done: self._handshakes.pop(done, None))
+            # A task that is canceled before its first step cannot close the socket itself.
             task.add_done_callback(partial(_close_if_cancelled, sock))
             # Accepting faster than handshakes advance would evict them before they can finish.
-            await self._scheduler.wait_turn(Lane.PEER_HANDSHAKES, place[0])
+            await self._scheduler.wait_turn(Lane.PEER_HANDSHAKES, address[0])
 
-    def _make_room(self) -> None:
-        """Cancels the oldest handshake of the address that has most of them under way.
+    def _evict_handshake(self) -> None:
+        """Cancel the oldest handshake of the address that has the most in progress.
 
-        A member finishes its handshake within two round trips, so one that takes long, or an address with many of
-        them, is probably no member. Refusing the newest connection instead would let such an address keep all
-        members out.
+        A real member finishes within a few round trips. Rejecting the newest connection instead
+        would let one address lock all members out.
         """
         self._metrics.handshakes_overflowed += 1
-        oldest = choose_eviction(self._greetings)
-        del self._greetings[oldest]
+        oldest = choose_eviction(self._handshakes)
+        del self._handshakes[oldest]
         oldest.cancel()
 
-    async def _greet(self, sock: socket.socket) -> None:
-        # Made here: with TLS uvloop hands back its own protocol and not the one that was asked for.
+    async def _handshake(self, sock: socket.socket) -> None:
+        # Create the protocol here, because with TLS uvloop returns its own wrapper instead.
         connection = PeerConnection()
         try:
             prepare(sock)
             async with asyncio.timeout(link_limits.HANDSHAKE_TIMEOUT_S):
                 await self._open(sock, connection)
-                guest = await accept_handshake(connection, self._credentials)
-            self._judge(guest)
+                peer = await accept_handshake(connection, self._credentials)
+            self._dispatch(peer)
         except (OSError, ssl.SSLError, ConnectionClosed, CodecError) as error:
-            # Anything may knock at an open port; it is counted, and logged for who looks for it.
+            # Stray connections are normal on an open port, so log them only at debug level.
             self._metrics.handshakes_failed += 1
             log.debug("peer.handshake_failed", reason=str(error))
             _abort(connection, sock)
         except asyncio.CancelledError:
             _abort(connection, sock)
             raise
-        except Exception as error:  # the top frame of a task: a bug must not close the port
+        except Exception as error:  # top-level handler: a bug must not close the port
             log.critical("peer.listener_error", exc_info=error)
             _abort(connection, sock)
 
@@ -149,19 +147,21 @@ class Listener:
                 ssl_handshake_timeout=link_limits.HANDSHAKE_TIMEOUT_S,
             )
 
-    def _judge(self, guest: AcceptedPeer) -> None:
-        transport = guest.connection.transport
-        if guest.refusal is None and transport is not None and transport.is_closing():
-            # It closed while this step was queued. A link would never be notified of that.
+    def _dispatch(self, peer: AcceptedPeer) -> None:
+        transport = peer.connection.transport
+        if peer.refusal is None and transport is not None and transport.is_closing():
+            # The peer closed the connection while this step was queued. A link would never be
+            # notified of that.
             raise ConnectionClosed("the connection was closed during the handshake")
-        refusal = guest.refusal or self._answer(guest)
+        refusal = peer.refusal or self._on_accepted(peer)
         if refusal is None:
             return
-        connection = guest.connection
+        connection = peer.connection
         host = connection.peer.rpartition(":")[0]
-        # The member id of a node without a valid proof may be made up. It would open a new line in the log for each id.
-        who = "somebody" if guest.refusal else f"member {guest.hello.member_id}"
-        self._refusals.note(f"{who} at {host}", refusal, by_us=True)
+        # An unauthenticated peer can claim any member ID, which would defeat duplicate suppression
+        # in the log.
+        name = "unauthenticated peer" if peer.refusal else f"member {peer.hello.member_id}"
+        self._refusals.note(f"{name} at {host}", refusal, by_us=True)
         connection.say(encode_refusal(refusal))
         connection.close()
 
@@ -173,4 +173,4 @@ def _close_if_cancelled(sock: socket.socket, task: "asyncio.Task[None]") -> None
 
 def _abort(connection: PeerConnection, sock: socket.socket) -> None:
     connection.abort()
-    sock.close()  # needed only where the loop has not taken the socket over yet
+    sock.close()  # in case the loop does not own the socket yet

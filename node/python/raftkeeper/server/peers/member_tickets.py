@@ -1,11 +1,11 @@
-"""Kerberos between members (GSSAPI, RFC 4121): the dialer shows a ticket for the acceptor, which proves its own key.
+"""Mutual Kerberos authentication between members (GSSAPI, RFC 4121).
 
-Each end takes the other only if its principal is that of a member. At the end the dialer signs all that was said on
-the connection with the key of this exchange. So a ticket that somebody has overheard is worthless. Channel bindings
-would not do: the library also accepts a ticket that has none.
+Each side accepts only the principals of members. The dialer finally signs the handshake transcript
+with the session key, so an intercepted ticket cannot be reused. Channel bindings would not be
+enough, because the library also accepts tickets without them.
 
-`authentication.py` has the frames; the library does all that is cryptography. This file is loaded only where
-`peer.kerberos_keytab` is set.
+`authentication.py` defines the frames. This module is imported only if `peer.kerberos_keytab` is
+set.
 """
 
 import asyncio
@@ -29,19 +29,24 @@ MUTUAL = gssapi.RequirementFlag.mutual_authentication
 
 
 class MemberTickets:
-    """`authentication.Tickets` of one node."""
+    """Implements `authentication.Tickets` with the gssapi package."""
 
     def __init__(self, keytab: Path, principal: str, members: tuple[str, ...]) -> None:
-        """`members`: patterns of the other principals. Raises OSError or LoginRefused when the keytab lacks the key."""
-        keytab.open("rb").close()  # the library would say less
+        """Load the keytab. `members` holds patterns for the other members' principals.
+
+        Raises:
+            OSError: The keytab cannot be read.
+            AuthenticationFailed: The keytab has no key for `principal`.
+        """
+        keytab.open("rb").close()  # gives a clearer error than the library
         self.principal = principal
         self._members = members
-        # The library gets tickets by this keytab, keeps them in memory, and gets new ones when they run out.
+        # The library obtains tickets with this keytab, caches them in memory and renews them.
         self._store = {"client_keytab": str(keytab), "ccache": f"MEMORY:{secrets.token_hex(8)}"}
-        self._one_at_a_time = threading.Lock()
+        self._kdc_lock = threading.Lock()
         self._overdue: Future[tuple[bytes, Sign]] | None = None
-        """The question that the KDC has not answered in time."""
-        with _refusing():
+        """The last KDC request that timed out. No new one is made until it completes."""
+        with _translate_errors():
             self._accepting = gssapi.Credentials(
                 name=_name(principal),
                 usage="accept",
@@ -52,28 +57,29 @@ class MemberTickets:
     async def show(self, principal: str) -> tuple[bytes, Sign]:
         self._check_member(principal)
         if self._overdue is None or self._overdue.done():
-            answer: Future[tuple[bytes, Sign]] = Future()
-            answer.set_running_or_notify_cancel()  # nobody can cancel it from here on
-            # A daemon: a KDC that does not answer must hold up neither the loop nor the end of the process.
-            threading.Thread(target=self._ask_kdc, args=(principal, answer), daemon=True).start()
+            result: Future[tuple[bytes, Sign]] = Future()
+            result.set_running_or_notify_cancel()  # prevents cancellation
+            # A daemon thread, so that an unresponsive KDC blocks neither the event loop nor process
+            # exit.
+            threading.Thread(target=self._ask_kdc, args=(principal, result), daemon=True).start()
             try:
                 return await asyncio.wait_for(
-                    asyncio.wrap_future(answer), link_limits.KDC_TIMEOUT_S
+                    asyncio.wrap_future(result), link_limits.KDC_TIMEOUT_S
                 )
             except TimeoutError:
-                self._overdue = answer
-        raise LoginRefused("the KDC does not answer")
+                self._overdue = result
+        raise LoginRefused("timed out waiting for the KDC")
 
     def accept(self, ticket: bytes) -> tuple[bytes, Verify]:
-        with _refusing():
+        with _translate_errors():
             context = gssapi.SecurityContext(creds=self._accepting, usage="accept")
             proof = _finish(context, ticket)
             self._check_member(str(context.initiator_name))
         return proof, partial(_verify, context)
 
-    def _ask_kdc(self, principal: str, answer: Future[tuple[bytes, Sign]]) -> None:
+    def _ask_kdc(self, principal: str, result: Future[tuple[bytes, Sign]]) -> None:
         try:
-            with self._one_at_a_time, _refusing():
+            with self._kdc_lock, _translate_errors():
                 own = gssapi.Credentials(
                     name=_name(self.principal),
                     usage="initiate",
@@ -83,36 +89,36 @@ class MemberTickets:
                 context = gssapi.SecurityContext(
                     name=_name(principal), creds=own, usage="initiate", mech=KERBEROS, flags=MUTUAL
                 )
-                answer.set_result((context.step(), partial(_sign, context)))
-        except Exception as error:  # noqa: BLE001  the top frame of a thread: whoever waits gets it
-            answer.set_exception(error)
+                result.set_result((context.step(), partial(_sign, context)))
+        except Exception as error:  # noqa: BLE001  passed to the waiting task
+            result.set_exception(error)
 
     def _check_member(self, principal: str) -> None:
         if principal != self.principal and not any(
-            fnmatchcase(principal, one) for one in self._members
+            fnmatchcase(principal, pattern) for pattern in self._members
         ):
             raise LoginRefused(f"{principal} is not in peer.kerberos_members")
 
 
 def _finish(context: gssapi.SecurityContext, token: bytes) -> bytes:
-    """Takes the last token of the other end, and returns the answer to it, if there is one."""
-    with _refusing():
-        answer = context.step(token)
-        # The library may raise what went wrong in the step only now.
+    """Process the peer's final token and return the response token, if any."""
+    with _translate_errors():
+        result = context.step(token)
+        # The library may defer an error from the step until these attributes are read.
         if not context.complete or MUTUAL not in context.actual_flags:
-            raise LoginRefused("the exchange does not prove both ends")
-    return answer or b""
+            raise LoginRefused("mutual authentication did not complete")
+    return result or b""
 
 
-def _sign(context: gssapi.SecurityContext, proof: bytes, said: bytes) -> bytes:
+def _sign(context: gssapi.SecurityContext, proof: bytes, digest: bytes) -> bytes:
     _finish(context, proof)
-    with _refusing():
-        return bytes(context.get_signature(said))
+    with _translate_errors():
+        return bytes(context.get_signature(digest))
 
 
-def _verify(context: gssapi.SecurityContext, signature: bytes, said: bytes) -> None:
-    with _refusing():
-        context.verify_signature(said, signature)
+def _verify(context: gssapi.SecurityContext, signature: bytes, digest: bytes) -> None:
+    with _translate_errors():
+        context.verify_signature(digest, signature)
 
 
 def _name(principal: str) -> gssapi.Name:
@@ -120,7 +126,7 @@ def _name(principal: str) -> gssapi.Name:
 
 
 @contextmanager
-def _refusing() -> Iterator[None]:
+def _translate_errors() -> Iterator[None]:
     try:
         yield
     except (gssapi.exceptions.GSSError, UnicodeError) as error:

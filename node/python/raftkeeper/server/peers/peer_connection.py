@@ -1,8 +1,7 @@
-"""A connection to another member: how it is dialed, and how two members speak on it in turns.
+"""Dialing, and request-response connections between members.
 
-In turns go handshakes, discovery and snapshots. Frames are read when somebody waits for one; meanwhile the other end is
-held back. Every wait has a deadline. Links, which never wait, take such a connection over after the handshake (see
-`link`). Who the other is and whether it is wanted is decided elsewhere.
+Handshakes, discovery and snapshot transfers use `PeerConnection`, which reads only on demand and
+applies a deadline to every wait. After the handshake, a `link` can take over the socket.
 """
 
 import asyncio
@@ -20,11 +19,11 @@ log = get_logger(__name__)
 
 
 class ConnectionClosed(Exception):
-    """The other end is gone, silent for too long, or speaks nonsense. The text says which."""
+    """The peer disconnected, timed out or violated the protocol."""
 
 
 class PeerConnection(asyncio.Protocol):
-    """One socket. `receive` and `send` are for one task at a time."""
+    """A framed connection. Only one task at a time may call `receive` or `send`."""
 
     def __init__(self) -> None:
         self.transport: asyncio.Transport | None = None
@@ -32,120 +31,119 @@ class PeerConnection(asyncio.Protocol):
         self.error: Exception | None = None
         self._reader = FrameReader(link_limits.HELLO_BYTES_MAX)
         self._waiter: asyncio.Future[None] | None = None
-        self._over = False
-        self._held = False
-        self._unwanted = False
+        self._closed = False
+        self._reading_paused = False
+        self._aborted = False
         self._may_write = asyncio.Event()
         self._may_write.set()
 
-    # ---- for the task that speaks ----------------------------------------------------------------
+    # ---- interface for the owning task ----
 
     async def receive(self, bytes_max: int, timeout_s: float) -> bytes:
-        """The next frame's body."""
+        """Return the body of the next frame, or raise ConnectionClosed."""
         self._reader.bytes_max = bytes_max
         try:
             async with asyncio.timeout(timeout_s):
                 while (body := self._reader.next_body()) is None:
-                    if self._over:
-                        raise ConnectionClosed(self._why())
-                    self._hold(hold=False)
+                    if self._closed:
+                        raise ConnectionClosed(self._close_reason())
+                    self._set_paused(paused=False)
                     self._waiter = asyncio.get_running_loop().create_future()
                     await self._waiter
         except TimeoutError:
-            raise ConnectionClosed("no answer in time") from None
+            raise ConnectionClosed("timed out waiting for the peer") from None
         except ValueError as error:
             raise ConnectionClosed(str(error)) from error
         return body
 
     def say(self, body: bytes) -> None:
-        """Sends one frame without waiting."""
+        """Send a frame without waiting for the buffer to drain."""
         if self.transport is not None and not self.transport.is_closing():
             self.transport.write(frame_body(body))
 
     async def send(self, body: bytes, timeout_s: float) -> None:
-        """Sends one frame, and waits until the other end has taken most of what was sent."""
-        if self._over:
-            raise ConnectionClosed(self._why())
+        """Send a frame and wait for the write buffer to drain, or raise ConnectionClosed."""
+        if self._closed:
+            raise ConnectionClosed(self._close_reason())
         self.say(body)
         try:
             async with asyncio.timeout(timeout_s):
                 await self._may_write.wait()
         except TimeoutError:
-            raise ConnectionClosed("takes nothing any more") from None
+            raise ConnectionClosed("timed out writing to the peer") from None
 
     def close(self) -> None:
-        """Closes after what was sent."""
+        """Close the connection after flushing buffered data."""
         if self.transport is not None:
             self.transport.close()
 
     def abort(self) -> None:
-        """Closes at once; when the connection is not open yet, as soon as it is."""
-        self._unwanted = True
+        """Close the connection immediately, or as soon as it opens."""
+        self._aborted = True
         if self.transport is not None:
             self.transport.abort()
 
     def hand_over(self, owner: asyncio.Protocol) -> bytes:
-        """Gives the socket to its next owner, with what was read too far."""
+        """Transfer the socket to another protocol, and return any bytes that were read ahead."""
         assert self.transport is not None
         self.transport.set_protocol(owner)
-        self._hold(hold=False)
+        self._set_paused(paused=False)
         return self._reader.take_rest()
 
-    # ---- for the loop ----------------------------------------------------------------------------
+    # ---- asyncio.Protocol ----
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """The socket is open, TLS included."""
         self.transport = cast("asyncio.Transport", transport)
         peername = transport.get_extra_info("peername")
         if peername:
             self.peer = f"{peername[0].removeprefix('::ffff:')}:{peername[1]}"
-        if self._unwanted:
+        if self._aborted:
             self.transport.abort()
 
     def data_received(self, data: bytes) -> None:
-        """More of it; nobody asked yet means that the other end waits."""
+        """Buffer the data, and pause reading unless a task is waiting for it."""
         self._reader.add(data)
         if self._waiter is None or self._waiter.done():
-            self._hold(hold=True)
+            self._set_paused(paused=True)
         self._wake()
 
     def eof_received(self) -> None:
-        """The other end says no more; the transport closes."""
+        """Let the transport close when the peer does."""
 
     def connection_lost(self, exc: Exception | None) -> None:
-        """The socket is gone; what was read before can still be received."""
-        self._over = True
+        """Wake any waiting task. Frames that are already buffered can still be received."""
+        self._closed = True
         self.error = exc
         self._may_write.set()
         self._wake()
 
     def pause_writing(self) -> None:
-        """Enough is on its way."""
         self._may_write.clear()
 
     def resume_writing(self) -> None:
-        """It went out."""
         self._may_write.set()
 
     def _wake(self) -> None:
         if self._waiter is not None and not self._waiter.done():
             self._waiter.set_result(None)
 
-    def _hold(self, *, hold: bool) -> None:
+    def _set_paused(self, *, paused: bool) -> None:
         transport = self.transport
-        if hold != self._held and transport is not None and not transport.is_closing():
-            self._held = hold
-            if hold:
+        if paused != self._reading_paused and transport is not None and not transport.is_closing():
+            self._reading_paused = paused
+            if paused:
                 transport.pause_reading()
             else:
                 transport.resume_reading()
 
-    def _why(self) -> str:
-        return f"the connection ended: {self.error}" if self.error else "the connection was closed"
+    def _close_reason(self) -> str:
+        return (
+            f"the connection was lost: {self.error}" if self.error else "the connection was closed"
+        )
 
 
 def prepare(sock: socket.socket) -> None:
-    """The options of every socket between members."""
+    """Set the socket options used for all peer connections."""
     sock.setblocking(False)
     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, link_limits.STALL_TIMEOUT_MS)
@@ -156,7 +154,7 @@ def prepare(sock: socket.socket) -> None:
 
 
 class DialFailed(Exception):
-    """No connection. `refused`: nobody listens there, so the process is gone."""
+    """A connection attempt failed. `refused` means that nothing is listening, so the process is down."""
 
     def __init__(self, text: str, *, refused: bool = False) -> None:
         super().__init__(text)
@@ -164,18 +162,18 @@ class DialFailed(Exception):
 
 
 def split_address(address: str) -> tuple[str, int]:
-    """Host and port of `host:port` or `[::1]:port`. Raises ValueError."""
+    """Split `host:port` or `[::1]:port` into host and port, or raise ValueError."""
     host, separator, port = address.rpartition(":")
     host = host.removeprefix("[").removesuffix("]")
     if not separator or not host or not port.isascii() or not port.isdigit():
-        raise ValueError(f"{address!r} is no address; it must be host:port")
+        raise ValueError(f"invalid address {address!r}: expected host:port")
     if not 1 <= int(port) <= 65535:
-        raise ValueError(f"{address!r} has no port between 1 and 65535")
+        raise ValueError(f"invalid address {address!r}: the port must be between 1 and 65535")
     return host, int(port)
 
 
 async def dial(address: str, tls: PeerTls | None, attempt: int = 0) -> PeerConnection:
-    """One connection, TLS included. Of several addresses of a name each attempt takes the next."""
+    """Open a connection, or raise DialFailed. Successive attempts rotate through the name's IP addresses."""
     loop = asyncio.get_running_loop()
     try:
         host, port = split_address(address)
@@ -183,24 +181,22 @@ async def dial(address: str, tls: PeerTls | None, attempt: int = 0) -> PeerConne
         raise DialFailed(str(error)) from error
     try:
         async with asyncio.timeout(link_limits.RESOLVE_TIMEOUT_S):
-            places = await loop.getaddrinfo(host, port, type=socket.SOCK_STREAM)
+            addresses = await loop.getaddrinfo(host, port, type=socket.SOCK_STREAM)
     except (OSError, UnicodeError) as error:  # a timeout is an OSError too
-        raise DialFailed(f"{host} has no address: {str(error) or 'no answer in time'}") from error
-    if not places:
-        raise DialFailed(f"{host} has no address")
-    family, kind, protocol, _, place = places[attempt % len(places)]
+        raise DialFailed(f"cannot resolve {host}: {str(error) or 'timed out'}") from error
+    if not addresses:
+        raise DialFailed(f"cannot resolve {host}")
+    family, kind, protocol, _, sockaddr = addresses[attempt % len(addresses)]
     sock = socket.socket(family, kind, protocol)
     try:
         prepare(sock)
         async with asyncio.timeout(link_limits.CONNECT_TIMEOUT_S):
-            await loop.sock_connect(sock, place)
+            await loop.sock_connect(sock, sockaddr)
         connection = await _open(sock, host, tls)
-    except OSError as error:  # those of TLS are too
+    except OSError as error:  # includes TLS errors
         sock.close()
         refused = error.errno == errno.ECONNREFUSED
-        raise DialFailed(
-            f"{address}: {str(error) or 'no answer in time'}", refused=refused
-        ) from error
+        raise DialFailed(f"{address}: {str(error) or 'timed out'}", refused=refused) from error
     except BaseException:
         sock.close()
         raise
@@ -224,7 +220,7 @@ async def _open(sock: socket.socket, host: str, tls: PeerTls | None) -> PeerConn
 
 
 class Dialer:
-    """Tries to link one member again and again, with growing pauses, while it is needed."""
+    """Redials one member with exponential backoff while it has no link."""
 
     def __init__(
         self,
@@ -241,28 +237,26 @@ class Dialer:
         self._task = asyncio.get_running_loop().create_task(self._run())
 
     def linked(self) -> None:
-        """There is a link, made by this dialer or by the other side."""
+        """Stop dialing, because either side has established a link."""
         self._needed.clear()
         attempt = self._attempt
         if attempt is not None and attempt is not asyncio.current_task():
             attempt.cancel()
 
     def lost(self, lived_s: float) -> None:
-        """There is none any more. One that was short counts as a failed attempt."""
+        """Resume dialing. The backoff is reset only if the link was stable."""
         if lived_s >= link_limits.STABLE_AFTER_S:
             self._tries = 0
         self._needed.set()
 
     def stop(self) -> None:
-        """For good."""
+        """Stop dialing permanently."""
         self._task.cancel()
         if self._attempt is not None and self._attempt is not asyncio.current_task():
             self._attempt.cancel()
 
     def pause_s(self) -> float:
-        """Before the next attempt: doubled each time, and at random up to half of it shorter, so
-        that members that lost each other at once do not try in step.
-        """
+        """Return the delay before the next attempt: exponential backoff with up to 50% jitter."""
         if not self._tries:
             return 0.0
         pause = min(
@@ -287,5 +281,5 @@ class Dialer:
     async def _attempt_once(self, attempt: int) -> None:
         try:
             await self._try(attempt)
-        except Exception as error:  # the top frame of a task: a bug must not end the trying
+        except Exception as error:  # top-level handler; a bug must not stop the retries
             log.critical("peer.dialer_error", exc_info=error)

@@ -1,4 +1,4 @@
-"""What the links count and show: for metrics and the admin views. No behaviour."""
+"""Counters and status of peer connections, for metrics and the admin API."""
 
 from collections import Counter
 from dataclasses import dataclass, field
@@ -6,31 +6,31 @@ from dataclasses import dataclass, field
 
 @dataclass(slots=True)
 class PeerMetrics:
-    """Of the whole node, since its start."""
+    """Peer transport counters since the node started."""
 
     messages_sent: int = 0
     messages_received: int = 0
     messages_unlinked: int = 0
-    """Not sent because there was no link."""
+    """Messages dropped because there was no link."""
     messages_dropped: int = 0
-    """Not sent because the link's queue was full."""
+    """Messages dropped because the link's queue was full."""
     window_waits: int = 0
     """Times that queued appends or batches had to wait for a link's send window."""
     frames_too_long: int = 0
-    """Not sent because the receiver would refuse them."""
+    """Frames not sent because they exceeded the receiver's size limit."""
     links_made: int = 0
     links_lost: int = 0
     links_reset_full: int = 0
-    """Ended by us because a batch found the queue full."""
+    """Links closed locally because the batch queue was full."""
     links_reset_garbage: int = 0
-    """Ended by us because of what came over them."""
+    """Links closed locally because the peer sent invalid data."""
     connects_failed: int = 0
     handshakes_failed: int = 0
-    """Incoming ones that broke off: garbage, silence, TLS."""
+    """Incoming handshakes that failed because of malformed data, a timeout or a TLS error."""
     handshakes_overflowed: int = 0
-    """Closed to make room for others, because too many connections were in the middle of their handshake."""
+    """Incoming handshakes evicted because too many were in progress."""
     refusals: Counter[str] = field(default_factory=Counter)
-    """Handshakes that ended with a no, ours and theirs, by cause."""
+    """Handshakes rejected by either side, by cause."""
     snapshots_sent: int = 0
     snapshot_bytes_sent: int = 0
     snapshots_fetched: int = 0
@@ -40,16 +40,16 @@ class PeerMetrics:
 
 @dataclass(frozen=True, slots=True)
 class PeerView:
-    """How one member is reached, now."""
+    """The current status of the link to one member."""
 
     member_id: int
     address: str
     up: bool
     dialed_by_us: bool
     age_s: float
-    """Of the link."""
+    """Time since the link was established."""
     silent_s: float
-    """Since something came over it."""
+    """Time since data was last received."""
     software: str
     protocol: int
     feature_level: int
@@ -57,6 +57,6 @@ class PeerView:
     sent_bytes: int
     received_bytes: int
     links: int
-    """How many there were."""
+    """Number of links established to this member so far."""
     trouble: str
-    """Why there is no link; empty when there is one."""
+    """Why there is no link, or empty if there is one."""

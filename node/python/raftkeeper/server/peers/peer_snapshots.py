@@ -1,15 +1,14 @@
-"""Snapshots from one member to another, on connections of their own: the end that sends, and the end that fetches.
+"""Snapshot transfer between members over dedicated connections.
 
-    fetcher: request     sender: what it is, or a refusal     fetcher: from which byte on     sender: chunks
+    fetcher: request     sender: metadata, or a rejection     fetcher: start offset     sender: chunks
 
-The sender's file is open while it is sent, so that its retirement does not hurt; disk reads happen in a
-thread; all sends together keep to one rate. A snapshot is sent as it lies on disk: whoever gets it
-checks every sum. The fetcher acknowledges each chunk, so that a `SendWindow` keeps the transfer from filling a queue
-that it shares with heartbeats.
+The sender keeps the file open, so retention can delete it during a transfer. It reads in a worker thread and sends the
+file as it is on disk, under one rate limit for all transfers. The fetcher acknowledges each chunk, so that a
+`SendWindow` keeps the transfer from delaying heartbeats.
 
-A fetch takes as many connections as it needs. What has come stays on disk and is not sent again while it is the same
-snapshot. It gets its name only when every checksum agrees and it is durable (storage sees to that). There is one fetch
-at a time. Its end is told exactly once, and that of a failure after a pause that grows with their number in a row.
+An interrupted fetch resumes from the bytes already on disk. Storage gives the file its final name only once it is
+verified and durable. There is one fetch at a time, and its result is reported exactly once, with backoff after
+repeated failures.
 """
 
 import asyncio
@@ -30,62 +29,62 @@ log = get_logger(__name__)
 
 
 class SnapshotFile(Protocol):
-    """An open snapshot."""
+    """An open snapshot file."""
 
     @property
     def index(self) -> int:
-        """The last entry in it."""
+        """Index of the last log entry that the snapshot covers."""
 
     @property
     def term(self) -> int:
-        """Of that entry."""
+        """Term of the last log entry that the snapshot covers."""
 
     @property
     def size(self) -> int:
-        """Bytes of the file."""
+        """Size of the file in bytes."""
 
     def read(self, offset: int, length: int) -> bytes:
-        """`length` bytes, fewer at the end."""
+        """Read up to `length` bytes at `offset`."""
 
     def close(self) -> None:
-        """Lets it go."""
+        """Close the file."""
 
 
 class IncomingSnapshot(Protocol):
-    """A snapshot that is coming in."""
+    """A partially received snapshot."""
 
     @property
     def offset(self) -> int:
-        """Bytes that are here."""
+        """Number of bytes received so far."""
 
     def add(self, data: bytes) -> None:
-        """The next ones."""
+        """Append the next bytes."""
 
     def finish(self) -> SnapshotMeta:
-        """Checks all of it and gives it its name, durably."""
+        """Verify the snapshot and durably add it to the store."""
 
     def abandon(self) -> None:
-        """Drops it."""
+        """Delete the partial file."""
 
     def close(self) -> None:
-        """Keeps what is here for a later try."""
+        """Close the partial file, keeping it for a later attempt."""
 
 
 class Snapshots(Protocol):
-    """The snapshots on a disk. Its calls are slow."""
+    """The snapshot store. Its methods block on disk I/O."""
 
     def newest(self) -> SnapshotFile | None:
-        """The newest, open; None when there is none."""
+        """Open the latest snapshot, or return None if there is none."""
 
     def quarantine_corrupt(self) -> None:
-        """Reads the newest, and lets another stand in for it if it is damaged."""
+        """Verify the latest snapshot, and fall back to an older one if it is corrupt."""
 
     def receive(self, index: int, term: int, size: int) -> IncomingSnapshot:
-        """A place for one that is to come, with what an earlier try has left of it."""
+        """Start receiving a snapshot, resuming any partial file from an earlier attempt."""
 
 
 class Pacer:
-    """Spreads bytes over time. 0 bytes a second is no bound."""
+    """A rate limiter for bytes. A rate of 0 means unlimited."""
 
     def __init__(self, bytes_per_s: int, now_us: Callable[[], int]) -> None:
         self._bytes_per_s = bytes_per_s
@@ -93,7 +92,7 @@ class Pacer:
         self._free_us = 0
 
     def pause_s(self, length: int) -> float:
-        """How long to wait before these bytes."""
+        """Account for `length` bytes and return how long to wait before sending them."""
         if not self._bytes_per_s:
             return 0.0
         now_us = self._now_us()
@@ -103,7 +102,7 @@ class Pacer:
 
 
 class SnapshotServer:
-    """All sends of a node."""
+    """Sends snapshots to other members."""
 
     def __init__(
         self,
@@ -121,24 +120,24 @@ class SnapshotServer:
         self._pacer = Pacer(bytes_per_s, now_us)
         self._sends: set[asyncio.Task[None]] = set()
         self._sent: dict[int, tuple[int, int]] = {}
-        """Member to (index, term) of the last one that it got whole."""
+        """Index and term of the last snapshot sent completely to each member."""
         self._thread = ThreadPoolExecutor(
             link_limits.SNAPSHOT_SENDS_MAX, thread_name_prefix="snapshot-send"
         )
 
     @property
     def is_busy(self) -> bool:
-        """Whether one more asker is told to come again."""
+        """Whether the limit on concurrent sends has been reached."""
         return len(self._sends) >= link_limits.SNAPSHOT_SENDS_MAX
 
     def serve(self, connection: PeerConnection, member_id: int) -> None:
-        """Answers one asker in the background."""
+        """Serve one snapshot request in the background."""
         task = asyncio.get_running_loop().create_task(self._serve(connection, member_id))
         self._sends.add(task)
         task.add_done_callback(self._sends.discard)
 
     async def stop(self) -> None:
-        """Breaks off what is under way; the askers try again elsewhere or later."""
+        """Abort all transfers in progress."""
         for task in tuple(self._sends):
             task.cancel()
         if self._sends:
@@ -149,11 +148,12 @@ class SnapshotServer:
         loop = asyncio.get_running_loop()
         file: SnapshotFile | None = None
         try:
-            request = await _answer(connection)
+            request = await _receive_map(connection)
             covers_index = _number(request, "covers_index")
             file = await loop.run_in_executor(self._thread, self._snapshots.newest)
             if file is not None and self._sent.pop(member_id, None) == (file.index, file.term):
-                # Whoever asks for the same again could not use what it got.
+                # A repeated request means that the member could not use the file, which may be
+                # corrupt.
                 self._thread.submit(file.close)
                 await loop.run_in_executor(self._thread, self._snapshots.quarantine_corrupt)
                 file = await loop.run_in_executor(self._thread, self._snapshots.newest)
@@ -161,7 +161,7 @@ class SnapshotServer:
                 self._on_missing()
                 refusal = Refusal(
                     RefusalCause.NONE_NEEDED,
-                    f"there is no snapshot here that covers entry {covers_index}",
+                    f"no snapshot covering entry {covers_index} is available yet",
                 )
                 connection.say(encode_refusal(refusal))
                 connection.close()
@@ -173,7 +173,7 @@ class SnapshotServer:
         except asyncio.CancelledError:
             connection.abort()
             raise
-        except Exception as error:  # the top frame of a task: the node goes on
+        except Exception as error:  # top-level handler; a failed send is not fatal
             log.critical("peer.snapshot_server_error", exc_info=error)
             connection.abort()
         finally:
@@ -182,22 +182,24 @@ class SnapshotServer:
 
     async def _send(self, connection: PeerConnection, member_id: int, file: SnapshotFile) -> None:
         loop = asyncio.get_running_loop()
-        what = {"index": file.index, "term": file.term, "size": file.size}
-        connection.say(codec.pack(what))
-        offset = _number(await _answer(connection), "offset")
-        log.info("peer.snapshot_send", member=member_id, offset=offset, **what)
+        header = {"index": file.index, "term": file.term, "size": file.size}
+        connection.say(codec.pack(header))
+        offset = _number(await _receive_map(connection), "offset")
+        log.info("peer.snapshot_send", member=member_id, offset=offset, **header)
         window = SendWindow()
         while offset < file.size or window.in_flight_bytes:
             length = min(window.allowance(self._now_us()), file.size - offset)
             if not length:
-                await _answer(connection)
+                await _receive_map(connection)
                 window.on_acknowledged(self._now_us())
                 continue
             if pause_s := self._pacer.pause_s(length):
                 await asyncio.sleep(pause_s)
             chunk = await loop.run_in_executor(self._thread, file.read, offset, length)
             if len(chunk) != length:
-                raise ConnectionClosed(f"the file ends at byte {offset + len(chunk)}")
+                raise ConnectionClosed(
+                    f"the snapshot file is truncated at byte {offset + len(chunk)}"
+                )
             window.on_sent(length, self._now_us())
             await connection.send(chunk, link_limits.SNAPSHOT_ANSWER_TIMEOUT_S)
             offset += length
@@ -209,41 +211,39 @@ class SnapshotServer:
 
 
 def _number(value: dict[object, object], name: str) -> int:
-    """A field that counts. Raises CodecError."""
+    """Return a non-negative integer field, or raise CodecError."""
     field = value.get(name)
     if type(field) is not int or not 0 <= field < 1 << 63:
-        raise CodecError(f"a snapshot's {name} is missing or out of range")
+        raise CodecError(f"snapshot field {name} is missing or out of range")
     return field
 
 
-async def _answer(connection: PeerConnection) -> dict[object, object]:
-    """What the other end says in its turn, which is a map. Raises CodecError, ConnectionClosed."""
+async def _receive_map(connection: PeerConnection) -> dict[object, object]:
+    """Receive a msgpack map, or raise CodecError or ConnectionClosed."""
     body = await connection.receive(
         link_limits.HELLO_BYTES_MAX, link_limits.SNAPSHOT_ANSWER_TIMEOUT_S
     )
     value = codec.unpack(body)
     if not isinstance(value, dict):
-        raise CodecError("not a map")
+        raise CodecError("snapshot message is not a map")
     return value
 
 
 T = TypeVar("T")
 Connect = Callable[[int, int], Awaitable[PeerConnection]]
-"""A greeted connection for a snapshot: to which member, which attempt it is."""
+"""Opens an authenticated snapshot connection, given the member ID and the attempt number."""
 
 
 class FetchRefused(Exception):
-    """The other member cannot be reached, or sends nothing; another try soon brings nothing."""
+    """Repeated connections to the sender made no progress."""
 
 
 class SnapshotNotYet(Exception):
-    """The other member is busy with others, or takes one first. That passes by itself."""
+    """The sender is busy or has no suitable snapshot yet. This is transient."""
 
 
 def decide_pause_s(failures: int) -> float:
-    """Before the last of so many failures in a row is told. The first is told at once: the next offer
-    may come from another member.
-    """
+    """Return the delay before reporting a failure. The first has none, since another member may offer a snapshot."""
     if failures <= 1:
         return 0.0
     doubled = link_limits.SNAPSHOT_RETRY_S * 2.0 ** min(failures - 2, 16)
@@ -251,7 +251,7 @@ def decide_pause_s(failures: int) -> float:
 
 
 class SnapshotFetcher:
-    """At most one fetch of a node."""
+    """Fetches one snapshot at a time."""
 
     def __init__(
         self,
@@ -265,36 +265,36 @@ class SnapshotFetcher:
         self._on_done = on_done
         self._metrics = metrics
         self._failures = 0
-        """In a row."""
-        self._said = ("", 0)
-        """Why the last one failed, and of which member; not repeated while it is the same."""
+        """Number of consecutive failed fetches."""
+        self._last_failure = ("", 0)
+        """Reason and sender of the last failure, used to suppress duplicate log lines."""
         self._task: asyncio.Task[None] | None = None
         self._thread = ThreadPoolExecutor(1, thread_name_prefix="snapshot-fetch")
 
     def start(self, sender: int, covers_index: int) -> None:
-        """Begins one; one that is under way is dropped without a word."""
+        """Start a fetch, silently canceling any fetch in progress."""
         self.cancel()
         loop = asyncio.get_running_loop()
         self._task = loop.create_task(self._run(sender, covers_index, self._task))
 
     def cancel(self) -> None:
-        """Nothing is told any more. What has come stays for a later fetch."""
+        """Cancel the fetch without reporting a result. The partial file is kept."""
         if self._task is not None:
             self._task.cancel()
 
     async def stop(self) -> None:
-        """For good."""
+        """Cancel any fetch and stop the worker thread."""
         self.cancel()
         if self._task is not None:
             await asyncio.wait({self._task}, timeout=link_limits.CLOSE_TIMEOUT_S)
         self._thread.shutdown(wait=False, cancel_futures=True)
 
     async def _run(
-        self, sender: int, covers_index: int, before: "asyncio.Task[None] | None"
+        self, sender: int, covers_index: int, previous: "asyncio.Task[None] | None"
     ) -> None:
-        if before is not None and not before.done():
-            # Its thread may still be writing the very file that is to be continued.
-            await asyncio.wait({before})
+        if previous is not None and not previous.done():
+            # The previous fetch may still be writing the file that this one resumes.
+            await asyncio.wait({previous})
         if not self._failures:
             log.info("peer.snapshot_fetch", member=sender, covers_index=covers_index)
         meta: SnapshotMeta | None = None
@@ -303,24 +303,24 @@ class SnapshotFetcher:
             self._metrics.snapshots_fetched += 1
             log.info("peer.snapshot_fetched", member=sender, index=meta.index)
         except SnapshotNotYet as error:
-            if self._is_news(str(error), sender):
+            if self._is_new_failure(str(error), sender):
                 log.info("peer.snapshot_unavailable", member=sender, reason=str(error))
         except (FetchRefused, StorageError, OSError) as error:
-            if self._is_news(str(error), sender):
+            if self._is_new_failure(str(error), sender):
                 log.error("peer.snapshot_fetch_aborted", member=sender, reason=str(error))
-        except Exception as error:  # the top frame of a task: the core must hear of its end
+        except Exception as error:  # top-level handler; the core must still be notified
             log.critical("peer.snapshot_fetch_error", exc_info=error)
         if meta is None:
             self._metrics.snapshots_given_up += 1
             self._failures += 1
             await asyncio.sleep(decide_pause_s(self._failures))
         else:
-            self._failures, self._said = 0, ("", 0)
+            self._failures, self._last_failure = 0, ("", 0)
         self._on_done(meta)
 
-    def _is_news(self, reason: str, sender: int) -> bool:
-        before, self._said = self._said, (reason, sender)
-        return before != self._said
+    def _is_new_failure(self, reason: str, sender: int) -> bool:
+        previous, self._last_failure = self._last_failure, (reason, sender)
+        return previous != self._last_failure
 
     async def _fetch(self, sender: int, covers_index: int) -> SnapshotMeta:
         tries = attempt = 0
@@ -337,58 +337,64 @@ class SnapshotFetcher:
                 return await self._receive(connection, covers_index)
             except (DialFailed, ConnectionClosed, CodecError) as error:
                 reason = str(error)
-                say = log.debug if self._failures else log.info
-                say("peer.snapshot_interrupted", member=sender, reason=reason)
+                write_log = log.debug if self._failures else log.info
+                write_log("peer.snapshot_interrupted", member=sender, reason=reason)
             finally:
                 if connection is not None:
                     connection.abort()
             if self._metrics.snapshot_bytes_fetched > bytes_before:
                 tries = 0
-        raise FetchRefused(
-            f"{link_limits.SNAPSHOT_TRIES} connections brought nothing new: {reason}"
-        )
+        raise FetchRefused(f"no progress after {link_limits.SNAPSHOT_TRIES} connections: {reason}")
 
     async def _receive(self, connection: PeerConnection, covers_index: int) -> SnapshotMeta:
         connection.say(codec.pack({"covers_index": covers_index}))
-        what = await _answer(connection)
-        if "refused" in what:
-            if what["refused"] == RefusalCause.NONE_NEEDED.value:
-                raise SnapshotNotYet(str(what.get("reason")))
-            raise ConnectionClosed(str(what.get("reason")))
-        index, term, size = _number(what, "index"), _number(what, "term"), _number(what, "size")
+        header = await _receive_map(connection)
+        if "refused" in header:
+            if header["refused"] == RefusalCause.NONE_NEEDED.value:
+                raise SnapshotNotYet(str(header.get("reason")))
+            raise ConnectionClosed(str(header.get("reason")))
+        index, term, size = (
+            _number(header, "index"),
+            _number(header, "term"),
+            _number(header, "size"),
+        )
         if index < covers_index:
-            raise CodecError(f"a snapshot of entry {index} does not cover {covers_index}")
+            raise CodecError(
+                f"the snapshot ends at entry {index}, but must cover entry {covers_index}"
+            )
         receiving = self._thread.submit(self._snapshots.receive, index, term, size)
         try:
-            receipt = await asyncio.wrap_future(receiving)
+            incoming = await asyncio.wrap_future(receiving)
         except asyncio.CancelledError:
-            # In the same thread, hence when it has been opened, if it is.
+            # Runs on the worker thread, and therefore after the file has been opened.
             self._thread.submit(_close, receiving)
             raise
         finished = False
         try:
-            await self._copy(connection, receipt, size)
-            finished = True  # from here on a failure is one of the content
-            return await self._in_thread(receipt.finish)
+            await self._copy(connection, incoming, size)
+            finished = True  # any later failure is caused by the content
+            return await self._in_thread(incoming.finish)
         except StorageError:
-            # Of whatever is wrong, nothing may be continued with.
-            await self._in_thread(receipt.abandon)
+            # The partial file may be corrupt, so do not resume from it.
+            await self._in_thread(incoming.abandon)
             raise
         finally:
             if not finished:
-                # In the same thread, hence behind a write that is under way when this is cancelled.
-                self._thread.submit(receipt.close)
+                # Runs on the worker thread, and therefore after any write in progress.
+                self._thread.submit(incoming.close)
 
-    async def _copy(self, connection: PeerConnection, receipt: IncomingSnapshot, size: int) -> None:
-        offset = receipt.offset
+    async def _copy(
+        self, connection: PeerConnection, incoming: IncomingSnapshot, size: int
+    ) -> None:
+        offset = incoming.offset
         connection.say(codec.pack({"offset": offset}))
         while offset < size:
             chunk = await connection.receive(
                 link_limits.FRAGMENT_BYTES_MAX, link_limits.SNAPSHOT_ANSWER_TIMEOUT_S
             )
             if not chunk or offset + len(chunk) > size:
-                raise CodecError("more comes than the snapshot is long")
-            await self._in_thread(receipt.add, chunk)
+                raise CodecError("received an empty chunk or more data than the snapshot's size")
+            await self._in_thread(incoming.add, chunk)
             offset += len(chunk)
             connection.say(codec.pack({"received": offset}))
             self._metrics.snapshot_bytes_fetched += len(chunk)

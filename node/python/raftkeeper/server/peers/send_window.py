@@ -27,9 +27,9 @@ class SendWindow:
         self._peak_bytes = 0
         self._peak_us = 0
         self._round_trip_us = 0
-        """The round-trip time without queueing of our own."""
+        """The round-trip time, excluding queueing caused by this sender."""
         self._is_delayed = False
-        """The window was full, and the latest acknowledgement took clearly longer than that."""
+        """Whether the window was full and the latest acknowledgement took clearly longer than the round-trip time."""
         self._epoch = 0
         self._is_draining = False
 

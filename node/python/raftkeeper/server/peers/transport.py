@@ -1,13 +1,11 @@
-"""All that a node says to other members and hears from them: what the driver and `app` see of it.
+"""The peer transport, which implements `write_path.interfaces.PeerLinks`.
 
-Its life: `start` on the bound port; then `wait` while the node belongs to no ensemble, or `serve`
-when it does; `stop`. Before that everybody who comes is told that nothing is ready. It implements
-`write_path.interfaces.PeerLinks`.
+Call `start` with the bound port, then `wait` if the node is not in an ensemble yet, then `serve`,
+and finally `stop`. Peers that connect before `wait` or `serve` are told to retry.
 
-One connection for each pair of members, dialed by whichever is first, and not one for each
-direction: a member whose membership is older than the caller's, or that has just been added, can
-answer without knowing an address; acknowledgements travel with the replies; and a link is there or
-is not, for both at once. Crossing dials cost a rule (`handshake.is_crossed`).
+Each pair of members shares one connection, dialed by either side. A member can therefore reply to a
+peer whose address it does not know yet, and a link is always up or down in both directions.
+`handshake.is_crossed` resolves simultaneous dials.
 """
 
 import asyncio
@@ -81,30 +79,30 @@ log = get_logger(__name__)
 
 @dataclass(frozen=True, slots=True)
 class PeerSettings:
-    """What an operator may set, as `app` hands it over."""
+    """Configuration of the peer transport."""
 
     frame_bytes_max: int = link_limits.FRAME_BYTES_MAX
-    """At least the longest log entry and a MiB; the same on all members."""
+    """Maximum frame size. It must exceed the largest log entry and be the same on all members."""
     snapshot_bytes_per_s: int = 0
-    """Of all snapshots that this node sends; 0 for no bound."""
+    """Total rate limit for outgoing snapshots; 0 for no limit."""
     tls: PeerTlsSettings | None = None
     secret_file: Path | None = None
     tickets: Tickets | None = None
     address: str = ""
-    """Where the others reach this node, host:port."""
+    """The host:port advertised to other members."""
     software: str = ""
-    """Name and version of this release, for people."""
+    """Name and version of this release, for logs and status output."""
     zone: str = ""
     priority: int = 1
-    """Of this node, for the membership that takes it in."""
+    """The configured leader priority, recorded when the node is added."""
     client_address: str = ""
-    """Where clients reach it, host:port."""
+    """The host:port advertised to clients."""
     feature_level: int = FEATURE_LEVEL
 
 
 @dataclass(frozen=True, slots=True)
 class DiscoveredNode:
-    """Who listens at an address. A node that waits has member id 0 and a cluster id of zeros."""
+    """The identity of the node at an address. A node waiting to be added has zero member and cluster IDs."""
 
     cluster_id: bytes
     member_id: int
@@ -117,7 +115,7 @@ class DiscoveredNode:
 
 
 class PeerTransport:
-    """The links of one node. All calls and callbacks on the loop's thread."""
+    """A node's connections to its peers. All calls and callbacks happen on the event loop's thread."""
 
     def __init__(
         self,
@@ -139,7 +137,7 @@ class PeerTransport:
         )
         self._refusals = RefusalLog(self.metrics)
         self._run = secrets.randbits(63)
-        self._who: LocalMember | None = None
+        self._local: LocalMember | None = None
         self._on_adopted: Callable[[bytes, int], None] | None = None
         self._listener: Listener | None = None
         self._link_table: LinkTable | None = None
@@ -147,22 +145,22 @@ class PeerTransport:
         self._fetcher: SnapshotFetcher | None = None
         self._why_no_snapshot: Callable[[], str] = lambda: ""
 
-    # ---- life ------------------------------------------------------------------------------------
+    # ---- lifecycle ----
 
     async def start(self, sock: socket.socket) -> None:
-        """Listens on this bound socket."""
+        """Start listening on a bound socket."""
         self._listener = Listener(
             sock,
             self._credentials,
-            self._answer,
+            self._on_accepted,
             self.metrics,
             self._refusals,
             scheduler=self._scheduler,
         )
 
     def wait(self, incarnation: bytes, on_adopted: Callable[[bytes, int], None]) -> None:
-        """This node belongs to no ensemble; it may be adopted, once, by a member of one."""
-        self._who = self._self(NO_CLUSTER, NO_MEMBER, incarnation)
+        """Wait to be added to an ensemble. `on_adopted` is called once, with the cluster ID and member ID."""
+        self._local = self._local_member(NO_CLUSTER, NO_MEMBER, incarnation)
         self._on_adopted = on_adopted
 
     def serve(
@@ -173,17 +171,21 @@ class PeerTransport:
         on_missing: Callable[[], object] = lambda: None,
         why_no_snapshot: Callable[[], str] = lambda: "",
     ) -> None:
-        """From here on there are links; first to those that `set_members` names.
+        """Start accepting links. `set_members` determines which members are dialed.
 
-        `on_missing` is told when somebody asks for a snapshot that is not there: one should be
-        taken, because whoever asked will ask again. `why_no_snapshot`: why none is to be sent now, ''
-        when they may be.
+        Args:
+            identity: This member's identity.
+            handler: Receives messages and link events.
+            snapshots: The store for sending and receiving snapshots.
+            on_missing: Called when a peer requests a snapshot that does not exist yet. The peer
+                will retry.
+            why_no_snapshot: Returns why no snapshot may be sent now, or '' if one may.
         """
         self._why_no_snapshot = why_no_snapshot
-        who = self._self(identity.cluster_id, identity.member_id, identity.incarnation)
-        self._who, self._on_adopted = who, None
+        local = self._local_member(identity.cluster_id, identity.member_id, identity.incarnation)
+        self._local, self._on_adopted = local, None
         self._link_table = LinkTable(
-            who=who,
+            local=local,
             handler=handler,
             credentials=self._credentials,
             metrics=self.metrics,
@@ -203,7 +205,7 @@ class PeerTransport:
         )
 
     async def stop(self) -> None:
-        """Ends everything; what was said last is still sent, within a bound."""
+        """Close the port and all connections, allowing a short time to flush links."""
         if self._listener is not None:
             await self._listener.stop()
         if self._fetcher is not None:
@@ -213,30 +215,25 @@ class PeerTransport:
         if self._link_table is not None:
             await self._link_table.stop()
 
-    # ---- what the driver calls -------------------------------------------------------------------
+    # ---- PeerLinks, where these methods are documented ----
 
     def set_members(self, members: Mapping[MemberId, Member], level: int) -> None:
-        """Everyone to talk to, without this member; and the feature level in use."""
         if self._link_table is not None:
             self._link_table.level_in_use = level
             self._link_table.set_members(members)
 
     def is_up(self, member: MemberId) -> bool:
-        """Whether there is a link, which always carries both directions."""
         return self._link_table is not None and member in self._link_table.links
 
     def level_of(self, member: MemberId) -> int:
-        """As it said when the link was made; 0 while there is none."""
         link = self._link_table and self._link_table.links.get(member)
         return link.hello.feature_level if link else 0
 
     def client_address_of(self, member: MemberId) -> str:
-        """As it said when the link was made; empty where it did not, or while there is none."""
         link = self._link_table and self._link_table.links.get(member)
         return link.hello.client_address if link else ""
 
     def send(self, message: Message) -> None:
-        """To `message.to`; may be lost."""
         link = self._link_table and self._link_table.links.get(message.to)
         if link:
             link.send(message)
@@ -244,7 +241,6 @@ class PeerTransport:
             self.metrics.messages_unlinked += 1
 
     def send_batch(self, to: MemberId, batch: ForwardedBatch) -> None:
-        """In order, or the link ends."""
         link = self._link_table and self._link_table.links.get(to)
         if link:
             link.send_batch(batch)
@@ -252,43 +248,36 @@ class PeerTransport:
             self.metrics.messages_unlinked += 1
 
     def send_touches(self, to: MemberId, term: int, touches: bytes) -> None:
-        """May be lost."""
         link = self._link_table and self._link_table.links.get(to)
         if link:
             link.send(Touches(term, touches))
 
     def send_lease_grant(self, to: MemberId, grant: LeaseGrant) -> None:
-        """May be lost."""
         link = self._link_table and self._link_table.links.get(to)
         if link:
             link.send(grant)
 
     def send_eligibility(self, to: MemberId, term: int, ineligible: str) -> None:
-        """May be lost."""
         link = self._link_table and self._link_table.links.get(to)
         if link:
             link.send(Eligibility(term, ineligible))
 
     def send_capacity(self, to: MemberId, report: Capacity) -> None:
-        """Report how much state this member can hold to the leader. May be lost."""
         link = self._link_table and self._link_table.links.get(to)
         if link:
             link.send(report)
 
     def send_disk_latency(self, to: MemberId, fsync_us: int) -> None:
-        """Report this member's mean fsync time. May be lost."""
         link = self._link_table and self._link_table.links.get(to)
         if link:
             link.send(DiskReport(fsync_us))
 
     def send_digest(self, to: MemberId, index: int, zxid: int, digest: int) -> None:
-        """May be lost."""
         link = self._link_table and self._link_table.links.get(to)
         if link:
             link.send(Digest(index, zxid, digest))
 
     def send_reconfig_request(self, to: MemberId, number: int, body: bytes) -> None:
-        """May be lost."""
         link = self._link_table and self._link_table.links.get(to)
         if link:
             link.send(ReconfigRequest(number, body))
@@ -296,113 +285,118 @@ class PeerTransport:
     def send_reconfig_result(
         self, to: MemberId, number: int, error: int, config_index: int
     ) -> None:
-        """May be lost."""
         link = self._link_table and self._link_table.links.get(to)
         if link:
             link.send(ReconfigResult(number, error, config_index))
 
     def fetch_snapshot(self, sender: MemberId, covers_index: int) -> None:
-        """In the background; ends with exactly one `on_snapshot`."""
         if self._fetcher is not None:
             self._fetcher.start(sender, covers_index)
 
     def cancel_fetch(self) -> None:
-        """Then none comes."""
         if self._fetcher is not None:
             self._fetcher.cancel()
 
     def drop(self, member: MemberId, reason: str) -> None:
-        """Ends a link that brought what cannot be."""
         link = self._link_table and self._link_table.links.get(member)
         if link:
             self.metrics.links_reset_garbage += 1
             link.end(reason)
 
-    # ---- what people see -------------------------------------------------------------------------
+    # ---- status and discovery ----
 
     def views(self) -> tuple[PeerView, ...]:
-        """How each other member is reached."""
+        """Return the status of the link to each peer."""
         return tuple(self._link_table.views()) if self._link_table is not None else ()
 
     async def discover(self, address: str, timeout_s: float) -> DiscoveredNode | None:
-        """Which node answers at an address, a member or not; None when none does, or one that refuses us."""
-        who = self._who or self._self(NO_CLUSTER, NO_MEMBER, NO_CLUSTER)
+        """Ask the node at an address for its identity.
+
+        Returns:
+            The identity, or None if the node is unreachable within `timeout_s` or authentication
+            fails.
+        """
+        local = self._local or self._local_member(NO_CLUSTER, NO_MEMBER, NO_CLUSTER)
         try:
             async with asyncio.timeout(timeout_s):
-                greeted = await self._greet(address, Hello.of(who, Purpose.DISCOVERY), 0)
+                result = await self._dial_and_handshake(
+                    address, Hello.of(local, Purpose.DISCOVERY), 0
+                )
         except (DialFailed, ConnectionClosed, CodecError, TimeoutError) as error:
             log.debug("peer.discovery_failed", address=address, reason=str(error))
             return None
-        connection, answer, by_us = greeted
+        connection, response, by_us = result
         connection.abort()
-        if isinstance(answer, Refusal):
-            self._refusals.note(address, answer, by_us=by_us)
+        if isinstance(response, Refusal):
+            self._refusals.note(address, response, by_us=by_us)
             return None
         self._refusals.over(address)
         return DiscoveredNode(
-            answer.cluster_id,
-            answer.member_id,
-            answer.incarnation,
-            answer.software,
-            answer.feature_level,
-            answer.zone,
-            answer.priority,
-            answer.client_address,
+            response.cluster_id,
+            response.member_id,
+            response.incarnation,
+            response.software,
+            response.feature_level,
+            response.zone,
+            response.priority,
+            response.client_address,
         )
 
-    # ---- those who come in -----------------------------------------------------------------------
+    # ---- incoming connections ----
 
-    def _answer(self, guest: AcceptedPeer) -> Refusal | None:
-        who, hello = self._who, guest.hello
-        if who is None:
+    def _on_accepted(self, peer: AcceptedPeer) -> Refusal | None:
+        local, hello = self._local, peer.hello
+        if local is None:
             return Refusal(RefusalCause.NOT_READY, "this node is starting")
         if hello.purpose is Purpose.DISCOVERY:
-            guest.welcome(Hello.of(who, Purpose.DISCOVERY))
-            guest.connection.close()
+            peer.welcome(Hello.of(local, Purpose.DISCOVERY))
+            peer.connection.close()
             return None
         link_table, server = self._link_table, self._server
         if link_table is None or server is None:
-            return self._answer_waiting(who, hello)
+            return self._respond_before_serving(local, hello)
         in_use = link_table.level_in_use
-        welcome = Hello.of(who, hello.purpose, hello.member_id, hello.incarnation, in_use)
+        welcome = Hello.of(local, hello.purpose, hello.member_id, hello.incarnation, in_use)
         if hello.purpose is Purpose.SNAPSHOT:
             expected = link_table.incarnation_of(hello.member_id)
-            refusal = judge_dialer(hello, who, expected, in_use)
+            refusal = judge_dialer(hello, local, expected, in_use)
             if refusal is None and server.is_busy:
-                refusal = Refusal(RefusalCause.BUSY, "enough snapshots are being sent; try again")
+                refusal = Refusal(
+                    RefusalCause.BUSY, "too many snapshot transfers in progress; try again later"
+                )
             if refusal is None and (reason := self._why_no_snapshot()):
                 refusal = Refusal(RefusalCause.BUSY, reason)
             if refusal is None:
-                guest.welcome(welcome)
-                server.serve(guest.connection, hello.member_id)
+                peer.welcome(welcome)
+                server.serve(peer.connection, hello.member_id)
             return refusal
         refusal = link_table.judge(hello)
         if refusal is None:
-            guest.welcome(welcome)
-            link_table.establish(guest.connection, hello, dialed_by_us=False)
+            peer.welcome(welcome)
+            link_table.establish(peer.connection, hello, dialed_by_us=False)
         return refusal
 
-    def _answer_waiting(self, who: LocalMember, hello: Hello) -> Refusal:
+    def _respond_before_serving(self, local: LocalMember, hello: Hello) -> Refusal:
         on_adopted = self._on_adopted
         if on_adopted is None:
-            return Refusal(RefusalCause.NOT_READY, "this node becomes a member just now")
-        if not adopts(hello, who.incarnation):
+            return Refusal(RefusalCause.NOT_READY, "this node is joining the ensemble")
+        if not adopts(hello, local.incarnation):
             return Refusal(
                 RefusalCause.WAITING,
-                f"this node waits to be added, as incarnation {who.incarnation.hex()}:"
-                " raftkeeper member add",
+                f"this node (incarnation {local.incarnation.hex()}) is waiting to be added with "
+                "`raftkeeper member add`",
             )
-        other = judge_level(hello, NO_MEMBER, who.feature_level, BASE_LEVEL)
+        other = judge_level(hello, NO_MEMBER, local.feature_level, BASE_LEVEL)
         if other is not None:
             return other
         self._on_adopted = None
         log.info("peer.adopted", cluster=hello.cluster_id.hex(), member=hello.to_member)
         on_adopted(hello.cluster_id, hello.to_member)
-        return Refusal(RefusalCause.ADOPTED, "this node becomes a member now; dial again")
+        return Refusal(RefusalCause.ADOPTED, "this node is joining the ensemble; dial again")
 
-    # ---- those we go to --------------------------------------------------------------------------
+    # ---- outgoing connections ----
 
-    async def _greet(
+    async def _dial_and_handshake(
         self, address: str, hello: Hello, attempt: int
     ) -> tuple[PeerConnection, Hello | Refusal, bool]:
         connection = await dial(address, self._credentials.tls, attempt)
@@ -413,24 +407,24 @@ class PeerTransport:
             raise
 
     async def _connect_for_snapshot(self, member: MemberId, attempt: int) -> PeerConnection:
-        link_table, who = self._link_table, self._who
+        link_table, local = self._link_table, self._local
         assert link_table is not None
-        assert who is not None
+        assert local is not None
         address = link_table.address_of(member)
         if not address:
-            raise DialFailed(f"the address of member {member} is not known")
+            raise DialFailed(f"the address of member {member} is unknown")
         incarnation = link_table.incarnation_of(member)
         in_use = link_table.level_in_use
-        hello = Hello.of(who, Purpose.SNAPSHOT, member, incarnation, in_use)
-        connection, answer, _ = await self._greet(address, hello, attempt)
-        if isinstance(answer, Refusal):
+        hello = Hello.of(local, Purpose.SNAPSHOT, member, incarnation, in_use)
+        connection, response, _ = await self._dial_and_handshake(address, hello, attempt)
+        if isinstance(response, Refusal):
             connection.abort()
-            if answer.cause is RefusalCause.BUSY:
-                raise SnapshotNotYet(answer.reason)
-            raise ConnectionClosed(answer.reason)
+            if response.cause is RefusalCause.BUSY:
+                raise SnapshotNotYet(response.reason)
+            raise ConnectionClosed(response.reason)
         return connection
 
-    def _self(self, cluster_id: bytes, member_id: int, incarnation: bytes) -> LocalMember:
+    def _local_member(self, cluster_id: bytes, member_id: int, incarnation: bytes) -> LocalMember:
         return LocalMember(
             cluster_id=cluster_id,
             member_id=member_id,
