@@ -1,7 +1,7 @@
-//! The two structures behind every shared limit on clients.
+//! Data structures for sharing limited resources fairly between clients.
 //!
-//! `Ranking` finds the largest consumer of a resource that has run out. `FairQueue` orders the consumers that wait
-//! for one. The engine and the I/O threads both use them.
+//! `Ranking` finds the largest consumer of an exhausted resource. `FairQueue` orders the consumers that wait for one.
+//! Both are used by the engine and by the I/O threads.
 
 mod queue;
 mod ranking;

@@ -1,17 +1,17 @@
-//! A queue that is shared equally between flows and preserves the order within each flow.
+//! A queue that serves all flows equally and preserves the order within each flow.
 //!
-//! Each item is tagged with the service that its flow will have received once the item has left, and items leave in
-//! tag order. A flow that was idle starts at the tag of the last item that left, so it passes the backlog of the
-//! others but cannot save up credit. Source: Golestani, self-clocked fair queueing (1994).
+//! Each item is tagged with the total service that its flow will have received once the item is dequeued, and items are
+//! dequeued in tag order. An idle flow starts at the tag of the last dequeued item, so it overtakes the backlog of
+//! other flows but cannot accumulate credit. Source: Golestani, self-clocked fair queueing (1994).
 
 use std::collections::btree_map::{BTreeMap, Entry};
 
-/// Items of type `T` in flows named by `F`. The caller bounds its length.
+/// A queue of items of type `T`, in flows identified by `F`. The caller must bound its length.
 #[derive(Debug)]
 pub struct FairQueue<F, T> {
     /// Keyed by (tag, arrival number).
     items: BTreeMap<(u64, u64), (F, T)>,
-    /// The tag of the newest item of each flow that has items.
+    /// The tag of the newest item of each non-empty flow.
     last_tags: BTreeMap<F, u64>,
     served_tag: u64,
     pushed: u64,

@@ -1,4 +1,4 @@
-//! Finds the largest consumer of a resource: the largest connection of the address that uses most.
+//! Finds the largest consumer of a resource: the largest connection of the address with the highest total.
 //!
 //! Addresses are compared first, so a client gains nothing by spreading its load over many connections.
 
@@ -8,11 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Debug, Default)]
 struct Host {
     total: usize,
-    /// (amount, connection). Of equal amounts, the lowest connection number ranks highest.
+    /// (amount, connection). Ties go to the lowest connection ID.
     members: BTreeSet<(usize, Reverse<u64>)>,
 }
 
-/// Amounts by address `A` and connection number. Every operation takes logarithmic time.
+/// Resource usage by address `A` and connection ID. Every operation takes logarithmic time.
 #[derive(Debug)]
 pub struct Ranking<A> {
     hosts: BTreeMap<A, Host>,
@@ -26,7 +26,7 @@ impl<A> Default for Ranking<A> {
 }
 
 impl<A: Ord + Copy> Ranking<A> {
-    /// Changes the amount of a connection from `before` to `after`. An amount of 0 means absent.
+    /// Changes the usage of a connection from `before` to `after`. A usage of 0 removes the connection.
     pub fn update(&mut self, address: A, conn: u64, before: usize, after: usize) {
         if before == after {
             return;
@@ -46,12 +46,12 @@ impl<A: Ord + Copy> Ranking<A> {
         }
     }
 
-    /// Returns the sum over the connections of an address.
+    /// Returns the total usage of all connections from an address.
     pub fn total_of(&self, address: A) -> usize {
         self.hosts.get(&address).map_or(0, |host| host.total)
     }
 
-    /// Returns the address that uses most, and its total.
+    /// Returns the address with the highest usage, and that usage.
     pub fn largest_address(&self) -> Option<(A, usize)> {
         self.by_total.last().map(|&(total, address)| (address, total))
     }

@@ -1,12 +1,13 @@
-//! Committed entries are applied here, a turn's worth at a time.
+//! Applies committed entries incrementally, and takes and restores snapshots.
 //!
-//! One client can ask for work of half a second: a multi of a megabyte, or the end of a session with 400,000 ephemeral
-//! znodes. Consensus must go on meanwhile, so `apply` stops after `apply_steps_max` and is called again.
+//! A single request can take half a second to apply, for example a 1 MB multi or closing a session with 400,000
+//! ephemeral znodes. Raft must keep running meanwhile, so `apply` yields after `apply_steps_max` steps and is called
+//! again.
 //!
-//! - Between two requests the state is whole, and other clients are served from it.
-//! - In the middle of a request nobody may see the state. Until it is finished, connections that have something to ask
-//!   or to be answered are postponed, and barriers wait. Pings are answered. A turn ends with such a request, so
-//!   that no client waits for two of them.
+//! - Between requests the state is consistent, and other clients are served from it.
+//! - While a request is partially applied, no client may observe the state. Connections with work to do are postponed
+//!   and barriers wait, but pings still get responses. The turn ends when such a request finishes, so that no client
+//!   waits for two of them in a row.
 
 use std::collections::BTreeSet;
 
@@ -28,22 +29,22 @@ use crate::machine::{
 };
 use crate::ops;
 
-/// How far the entry under way is applied. The entry itself comes again with the next call.
+/// The position within a partially applied entry. The caller passes the same entry again on the next call.
 #[derive(Clone, Copy, Debug, Default)]
 struct Progress {
-    /// Batches that are finished.
+    /// The number of batches that are fully applied.
     batches: usize,
-    /// Requests that are finished of the next batch; `None` until that batch is admitted.
+    /// The number of applied requests in the current batch, or `None` until that batch is admitted.
     requests: Option<usize>,
-    /// The result of the next request is decided, and its events are being published.
+    /// Whether the current request has been executed and its events are being published.
     is_publishing: bool,
 }
 
-/// Each applied entry pays for compaction in proportion to its size, so that neither a fast writer nor log replay
+/// Each applied entry triggers compaction work in proportion to its size, so that neither a fast writer nor log replay
 /// can fragment memory faster than it is compacted.
 const ENTRY_BYTES_PER_STEP: usize = 4;
 
-/// One slice of compaction: about a millisecond.
+/// The work limit for one slice of compaction: about a millisecond.
 const COMPACTION_STEPS_MAX: usize = 100_000;
 
 /// The state that `Front::apply` carries from one turn to the next.
@@ -75,10 +76,14 @@ impl Default for ApplyState {
 }
 
 impl Front {
-    /// Applies one committed entry. An empty payload is an entry without requests.
+    /// Applies one committed entry, or as much of it as fits in a turn. An empty payload is a no-op entry.
     ///
-    /// Returns whether the entry is finished. If it is not, call this again with the same entry, and with no other.
-    /// After an error the state must not be used any more: part of the entry may be applied.
+    /// Returns whether the entry is fully applied. If not, the next call must pass the same entry.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the entry is malformed, has an unsupported format or is not the next in the log. The entry may be
+    /// partially applied, so the state must not be used afterwards.
     pub fn apply(&mut self, index: u64, payload: &[u8], now_us: i64) -> Result<bool, FatalError> {
         self.observe(now_us);
         self.begin_turn();
@@ -100,12 +105,12 @@ impl Front {
         Ok(is_finished)
     }
 
-    /// Notes a connection that has something to do once the request under way is finished.
+    /// Defers a connection's work until the request being applied is finished.
     pub(super) fn postpone(&mut self, id: u64) {
         self.applying.postponed.insert(id);
     }
 
-    /// Does what was postponed, unless a request is still under way.
+    /// Resumes the postponed connections, unless a request is still partially applied.
     pub(super) fn resume_postponed(&mut self, now_us: i64) {
         if self.applying.postponed.is_empty() || self.machine.is_unfinished() {
             return;
@@ -124,12 +129,12 @@ impl Front {
         self.resume_stopped();
     }
 
-    /// The last entry that is applied whole.
+    /// Returns the index of the last fully applied entry.
     pub const fn applied_index(&self) -> u64 {
         self.machine.applied_index() - self.applying.progress.is_some() as u64
     }
 
-    /// An entry is applied in part. Its state belongs to no index.
+    /// Returns whether an entry is partially applied, in which case the state corresponds to no log index.
     pub const fn is_entry_in_progress(&self) -> bool {
         self.applying.progress.is_some()
     }
@@ -170,7 +175,7 @@ impl Front {
         Ok(self.machine.begin(index, time_ms)?)
     }
 
-    /// Returns whether the batch is finished, as do the others below for what they apply.
+    /// Continues applying a batch. Returns whether it is finished.
     fn apply_batch(
         &mut self,
         mut batch: Batch<'_>,
@@ -237,7 +242,7 @@ impl Front {
         }
         self.budget.note_writer(request.session, now_us);
         if let Some(previous) = self.sessions.follow(auth, &effects, &self.config) {
-            self.close(previous, Action::Abort, "its session moved to another connection");
+            self.close(previous, Action::Abort, "session moved to another connection");
         }
         let mut outcome = Ok(());
         if ours && request.conn != 0 {
@@ -267,9 +272,9 @@ impl Front {
                 end => return end == Published::Finished,
             };
             let path = effects.path(&event);
-            let reached = self.notify_watchers(event.kind, path, event.acl, effects.zxid);
-            self.machine.meter().charge(STEPS_PER_EVENT_SENT * reached);
-            self.machine.meter().charge_copy(path.len() * reached);
+            let recipients = self.notify_watchers(event.kind, path, event.acl, effects.zxid);
+            self.machine.meter().charge(STEPS_PER_EVENT_SENT * recipients);
+            self.machine.meter().charge_copy(path.len() * recipients);
             if let Some(audit) = self.auth.audit().filter(|_| request.origin == self.config.origin)
             {
                 audit.add_change(request, auth, &event, path);
@@ -278,8 +283,8 @@ impl Front {
         }
     }
 
-    /// Sends an event to every connection that watches this path and may read it. Returns to how many. `acl`: that of
-    /// the znode.
+    /// Sends an event to every connection that watches `path` and has read permission under `acl`. Returns the number
+    /// of events sent.
     pub(super) fn notify_watchers(
         &mut self,
         kind: EventKind,
@@ -309,7 +314,8 @@ impl Front {
         sent
     }
 
-    /// Counts an event for the connections in `reached`. Beyond the limit, closes those that got many of this write.
+    /// Counts the current event against its write's limit. Above the limit, closes the recipients that have received
+    /// many events from this write.
     pub(super) fn limit_fan_out(&mut self, zxid: i64) {
         if !self.watches.count_events(zxid, self.watches.recipients().len()) {
             return;
@@ -319,23 +325,23 @@ impl Front {
             let Some(connection) = self.connections.get_mut(id) else { continue };
             if connection.write_events.add(zxid, 0) >= EVENTS_PER_WATCHER_MIN {
                 self.metrics.connections_shed += 1;
-                self.close(id, Action::Abort, "one write caused too many watch events");
+                self.close(id, Action::Abort, "too many watch events from a single write");
                 self.watches.disconnect(id);
             }
         }
     }
 
-    /// Frees memory for an event of `bytes` to each connection in `reached`, before any copy is made.
+    /// Frees enough memory to send an event of `bytes` to every recipient, before any copy is made.
     pub(super) fn make_space_for_event(&mut self, bytes: usize) {
         if self.watches.recipients().len().saturating_mul(bytes) <= self.admission().free_bytes() {
             return;
         }
-        self.reserve_for_reached(bytes);
+        self.reserve_for_recipients(bytes);
         self.enforce_budget();
-        self.reserve_for_reached(0);
+        self.reserve_for_recipients(0);
     }
 
-    fn reserve_for_reached(&mut self, bytes: usize) {
+    fn reserve_for_recipients(&mut self, bytes: usize) {
         for &id in self.watches.recipients() {
             if let Some(connection) = self.connections.get_mut(id) {
                 connection.charge.reserve(bytes);
@@ -355,22 +361,25 @@ impl Front {
         }
         let Some(pending) = self.connections.dequeue_write(request) else {
             return Err(FatalError(
-                "a write came back that its connection does not wait for".into(),
+                "applied a write that is not at the head of its connection's queue".into(),
             ));
         };
-
         self.metrics.quota_exceeded += u64::from(effects.over_quota);
         match request.op {
             // A rejected handshake would mean "session expired". A closed connection makes the client retry.
             ops::CREATE_SESSION if effects.session_opened.is_none() => {
-                self.close(id, Action::Close, "too many sessions for the ensemble's memory limit");
+                self.close(
+                    id,
+                    Action::Close,
+                    "session limit reached for the ensemble's memory limit",
+                );
             }
             ops::CREATE_SESSION | ops::ATTACH_SESSION => {
                 self.open_session(id, effects, now_us);
                 self.begin_lease(id, pending.start_us);
             }
             _ if effects.moved => {
-                self.close(id, Action::Abort, "its session moved to another connection");
+                self.close(id, Action::Abort, "session moved to another connection");
             }
             _ => {
                 let Some(connection) = self.connections.output(id) else { return Ok(()) };
@@ -383,7 +392,7 @@ impl Front {
         if pending.op == ops::CLOSE_SESSION {
             match self.connections.get_mut(id).filter(|c| !c.suspended.is_empty()) {
                 Some(connection) => {
-                    // It still gets the responses to its earlier reads.
+                    // Keep the connection open until its earlier reads have been sent.
                     connection.state = State::Closing;
                     self.sessions.detach(connection);
                 }
@@ -394,16 +403,15 @@ impl Front {
         Ok(())
     }
 
-    /// The log granted a session, or not: the handshake ends.
+    /// Completes a handshake with the result of its session request.
     fn open_session(&mut self, id: u64, effects: &Effects, now_us: i64) {
         let opened = effects.session_opened.as_ref();
         let granted = opened
             .map(|o| (o.session, o.timeout_ms, o.password))
             .or_else(|| effects.attached.as_ref().map(|a| (a.session, a.timeout_ms, a.password)));
         let Some((session, timeout_ms, password)) = granted else {
-            return self.reject_session(id, "the session ended while it was being attached");
+            return self.reject_session(id, "session expired during the reconnect");
         };
-
         let response = ConnectResponse { timeout_ms, session, password, read_only: false };
         self.connections.accept(id, &response);
         self.sessions.attach(session, id);
@@ -415,7 +423,7 @@ impl Front {
     pub(super) fn end_sessions(&mut self, request: &Request<'_>, effects: &Effects) {
         for &session in &effects.sessions_closed {
             if let Some(conn) = self.sessions.close(session) {
-                self.close(conn, Action::Close, "its session expired");
+                self.close(conn, Action::Close, "session expired");
             }
         }
         if request.op == ops::EXPIRE_SESSIONS {
@@ -423,10 +431,11 @@ impl Front {
         }
     }
 
-    /// Keeps the saved old values within their share of memory. Returns whether writes may proceed in this turn.
+    /// Keeps the old versions saved for suspended reads within their memory limit. Returns whether writes may proceed
+    /// in this turn.
     ///
-    /// When the share is used up, the turn goes to the oldest read instead, so that writes do not starve it. A
-    /// connection that delays writes for too long is closed, so that it does not starve them.
+    /// At the limit, the turn goes to the oldest read instead, so that writes do not starve it. A connection that
+    /// delays writes for too long is closed, so that it does not starve them.
     pub(super) fn limit_history(&mut self) -> bool {
         let has_pruned = self.machine.prune_history();
         if self.machine.history_bytes() <= self.config.memory_bytes_max / HISTORY_SHARE {
@@ -456,13 +465,14 @@ impl Front {
             self.close(
                 id,
                 Action::Abort,
-                "its read delays writes: send smaller reads or raise client.memory_bytes_max",
+                "read delayed writes for too long; send smaller reads or raise client.memory_bytes_max",
             );
         }
         false
     }
 
-    /// This batch is not applied. If it was applied before, its clients were answered then.
+    /// Handles a batch that the state machine skipped. A duplicate needs no action, since its clients already have
+    /// their responses.
     pub(super) fn skip(&mut self, id: BatchId, verdict: Verdict) {
         self.metrics.batches_skipped += 1;
         if !self.proposals.is_current(id, &self.config) {
@@ -470,9 +480,9 @@ impl Front {
         }
         match verdict {
             Verdict::Apply | Verdict::Repeated => {}
-            Verdict::Gap => self.abandon_batches("a batch of writes before its own was lost"),
+            Verdict::Gap => self.abandon_batches("an earlier batch of writes was lost"),
             Verdict::Superseded => {
-                self.abandon_batches("another process writes as the same member of the ensemble");
+                self.abandon_batches("another process is writing with the same member ID");
             }
         }
     }
@@ -496,23 +506,27 @@ impl Front {
         self.machine.store().walk_backlog_bytes() > self.applying.snapshot_backlog_bytes_max
     }
 
-    /// Index, zxid and digest of the state, as they were after the last entry that is applied whole.
+    /// Returns the index, zxid and digest of the state as of the last fully applied entry.
     pub fn digest(&self) -> (u64, i64, u64) {
         let machine = &self.machine;
         let now = || (machine.applied_index(), machine.last_zxid(), machine.digest());
         self.applying.digest_before.unwrap_or_else(now)
     }
 
-    /// Freezes the state; returns its index and zxid.
+    /// Starts a snapshot of the current state, and returns its index and zxid.
+    ///
+    /// # Errors
+    ///
+    /// Fails if an entry is partially applied.
     pub fn snapshot_begin(&mut self) -> Result<(u64, i64), FatalError> {
         if self.is_entry_in_progress() {
-            let why = "an entry is applied in part: the state belongs to no index";
-            return Err(FatalError(why.into()));
+            let reason = "cannot take a snapshot while an entry is partially applied";
+            return Err(FatalError(reason.into()));
         }
         Ok(self.machine.snapshot_begin())
     }
 
-    /// Appends the next piece; nothing at the end.
+    /// Appends the next chunk of the snapshot to `out`. Appends nothing once the snapshot is complete.
     pub fn snapshot_next(&mut self, bytes_max: usize, out: &mut Vec<u8>) {
         self.machine.snapshot_next(bytes_max, out);
     }
@@ -521,35 +535,53 @@ impl Front {
         self.machine.snapshot_abort();
     }
 
-    /// Forgets all state. Connections cannot survive that: their watches would miss what changed.
+    /// Discards all state in preparation for restoring a snapshot. Closes every connection, because its watches would
+    /// miss changes.
     pub fn restore_begin(&mut self) {
         let ids: Vec<u64> = self.connections.iter().map(|connection| connection.id).collect();
         for id in ids {
-            self.close(id, Action::Abort, "the node's state is being replaced");
+            self.close(id, Action::Abort, "node is restoring a snapshot");
         }
         self.sessions.clear();
         (self.applying.progress, self.applying.digest_before) = (None, None);
         self.machine.restore_begin();
     }
 
+    /// Loads the next chunk of a snapshot.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the snapshot is corrupt.
     pub fn restore_chunk(&mut self, data: &[u8]) -> Result<(), FatalError> {
         self.machine.restore_chunk(data).map_err(FatalError::from)
     }
 
-    /// After the last piece: does a part of what `restore_end` would do at once, for about so many znodes. Returns
-    /// whether something is left.
+    /// Does part of the work of `restore_end`, for about `znodes` znodes. Call it after the last chunk. Returns whether
+    /// work remains.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the snapshot is corrupt or incomplete.
     pub fn restore_step(&mut self, znodes: u32) -> Result<bool, FatalError> {
         self.machine.restore_step(znodes).map_err(FatalError::from)
     }
 
-    /// Checks that all is there, and gives every session its full time.
+    /// Finishes a restore and restarts the timeout of every session.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the snapshot is corrupt or incomplete.
     pub fn restore_end(&mut self) -> Result<(), FatalError> {
         self.machine.restore_end()?;
         self.sessions.restore(&self.machine);
         Ok(())
     }
 
-    /// Makes the state the beginning of another cluster. Before any client.
+    /// Turns the state into the initial state of a new cluster. Must be called before any client connects.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the ID or secret has the wrong length, the state is not bootstrapped, or no zxid epoch is left.
     pub fn fork_cluster(
         &mut self,
         cluster_id: &[u8],
@@ -557,7 +589,9 @@ impl Front {
         now_ms: i64,
     ) -> Result<(), FatalError> {
         let (Ok(cluster_id), Ok(secret)) = (cluster_id.try_into(), secret.try_into()) else {
-            return Err(FatalError("a cluster has an id of 16 bytes and a secret of 32".into()));
+            return Err(FatalError(
+                "cluster ID must be 16 bytes and secret must be 32 bytes".into(),
+            ));
         };
         Ok(self.machine.fork_cluster(ClusterIdentity { cluster_id, secret }, now_ms)?)
     }

@@ -6,49 +6,48 @@ use super::auth::digest::DigestAlgorithm;
 use super::auth::superuser::SuperuserToken;
 use super::keyed_hash::KeyedState;
 
-/// What the node was configured with.
+/// The settings of a [`Front`](super::Front).
 #[derive(Clone, Debug)]
-#[allow(clippy::struct_excessive_bools, reason = "each is a switch of its own")]
+#[allow(clippy::struct_excessive_bools, reason = "independent settings")]
 pub struct Config {
-    /// Names this process of this node. It also keys the hashes, so it must be random and no client
-    /// may know it.
+    /// A random ID of this process. It also keys the hash tables, so it must be kept secret from clients.
     pub origin: u64,
-    /// Which member of the ensemble it is.
+    /// This node's member ID.
     pub member: u32,
     pub min_session_timeout_ms: i32,
     pub max_session_timeout_ms: i32,
     pub frame_bytes_max: usize,
     pub batch_bytes_max: usize,
-    /// Requests of one connection that may wait for an answer before it is not read any more.
+    /// The number of outstanding requests on one connection at which its socket is no longer read.
     pub connection_outstanding_max: usize,
-    /// The same for all connections together.
+    /// The limit on outstanding requests across all connections.
     pub outstanding_max: usize,
-    /// Bytes of answers that may be made for one connection at once; with more, it is cut off.
+    /// The limit on buffered output for one connection. A connection that exceeds it is aborted.
     pub unsent_bytes_max: usize,
-    /// Memory that all clients together can make this node hold beside the tree; see `budget.rs`.
+    /// The memory budget for all clients together, excluding the tree. See the `budget` module.
     pub memory_bytes_max: usize,
-    /// The hash of scheme `digest`; `None` switches the scheme off.
+    /// The hash algorithm of the `digest` scheme. `None` disables the scheme.
     pub digest_algorithm: Option<DigestAlgorithm>,
     pub super_digest: String,
     pub superuser_token: Option<SuperuserToken>,
-    /// Schemes of which a client must have an id before it is answered anything; empty for none.
+    /// Clients must authenticate with one of these schemes before they are served. Empty if authentication is optional.
     pub required_schemes: Vec<String>,
-    /// What clients may call this ensemble by scheme `ensemble`; empty where there is no such scheme.
+    /// The names accepted by the `ensemble` auth scheme. Empty to disable the scheme.
     pub ensemble_names: Vec<String>,
     pub skip_acl: bool,
-    /// The driver can carry out logins by SASL.
+    /// Whether the driver supports SASL authentication.
     pub sasl_enabled: bool,
     pub reconfig_enabled: bool,
     pub ttl_enabled: bool,
-    /// How long a container may stay that never had a child; 0 for ever.
+    /// How long to keep a container that has never had a child. 0 keeps it indefinitely.
     pub container_unused_ms: i64,
-    /// The zone this node is in, for clients that prefer their own; empty if it was told none.
+    /// This node's availability zone, for clients that prefer their own. Empty if not configured.
     pub zone: String,
-    /// Every read waits until this node knows what all others wrote before.
+    /// Whether every read waits until this node has applied all previously committed writes.
     pub linearizable_reads: bool,
-    /// Without a leader, clients that ask for it are served for reading.
+    /// Whether clients that opt in may read while this node has no leader.
     pub read_only_mode: bool,
-    /// Steps of work (`machine::work`) after which `apply` returns, so that others have their turn; at least 1.
+    /// The steps of work (see `machine::work`) after which `apply` yields. At least 1.
     pub apply_steps_max: usize,
 }
 

@@ -1,4 +1,4 @@
-//! Calls from the driver that no client causes: ticks, leadership, batches, barriers, leases and settings.
+//! Driver calls that are not triggered by client input: ticks, leadership, batches, barriers, leases and settings.
 
 use std::collections::VecDeque;
 
@@ -15,8 +15,7 @@ use crate::machine::{CONFIG_PATH, Capacity, EventKind};
 use crate::ops;
 
 impl Front {
-    /// Moves the session clock. On a leader, sessions past their deadline go into its next entry, as
-    /// one request.
+    /// Advances the session clock and runs periodic work. The leader also proposes the expiry of timed-out sessions.
     pub fn tick(&mut self, now_us: i64) {
         self.observe(now_us);
         self.sessions.tick(now_us);
@@ -34,7 +33,7 @@ impl Front {
         self.resume_stopped();
         self.machine.prune_history();
         while let Some(id) = self.connections.next_late_handshake(clock_us) {
-            self.close(id, Action::Close, "it never asked for a session");
+            self.close(id, Action::Close, "timed out waiting for the handshake");
         }
         // No session expires while writes are rejected: its client could not have kept it alive through another member
         // either. If the next entry is full, a later tick finds the same sessions again.
@@ -47,8 +46,8 @@ impl Front {
         }
     }
 
-    /// This node begins to decide as the leader, or stops. A new leader knows nothing of what the others heard, so
-    /// every session gets its full time.
+    /// Starts or ends this node's leadership. A new leader does not know when clients were last active on other
+    /// members, so it restarts the timeout of every session.
     pub fn set_leader(&mut self, leading: bool, now_us: i64) {
         self.observe(now_us);
         if leading && !self.proposals.is_leading() {
@@ -83,7 +82,8 @@ impl Front {
         self.proposals.collect(&self.config, &mut self.machine, wall_ms, self.turn.now_us())
     }
 
-    /// Adds the members' capacities to the next entry. Does nothing unless this member leads and can write.
+    /// Adds the members' capacities to the next entry. Does nothing unless this member is the leader and accepts
+    /// writes.
     pub fn propose_capacities(&mut self, capacities: &[Capacity]) {
         if self.proposals.is_leading() && self.proposals.can_decide() {
             self.proposals.decide(ops::SET_CAPACITIES, &Capacity::encode(capacities));
@@ -129,15 +129,15 @@ impl Front {
         self.proposals.has_own_writes(&self.config, &self.machine)
     }
 
-    /// Stops resending the unsettled batches, and closes the connections that wait for a write.
+    /// Stops resending the pending batches, and aborts the connections that wait for a write.
     pub fn discard_batches(&mut self) {
         self.begin_turn();
-        self.abandon_batches("its writes could not be delivered to the leader");
+        self.abandon_batches("writes could not be delivered to the leader");
         self.proposals.drop_completed(&self.config, &self.machine);
         self.resume_stopped();
     }
 
-    /// Begins a new run. Batches of the last one will not be applied, or nobody will be told.
+    /// Starts a new run of batches, and aborts every connection with a write in flight, since its outcome is unknown.
     pub(super) fn abandon_batches(&mut self, reason: &'static str) {
         self.proposals.abandon_run(self.auth.sets_mut());
         let waits = self.connections.iter().filter(|connection| connection.has_writes());
@@ -178,12 +178,13 @@ impl Front {
         self.proposals.next_entry(&self.config, &self.machine, wall_ms, self.turn.now_us())
     }
 
-    /// The payload of `next_entry`, for tools and tests that have neither followers nor a log.
+    /// Returns the payload of `next_entry`. For tools and tests that run without followers or a log.
     pub fn take_entry(&mut self, wall_ms: i64) -> Option<Vec<u8>> {
         self.next_entry(wall_ms, usize::MAX).map(|proposal| proposal.payload)
     }
 
-    /// From now on writes are answered with SYSTEMERROR, gathered ones too; '' allows them again.
+    /// Rejects writes with `SYSTEMERROR`, including those not yet in a numbered batch. An empty `reason` accepts writes
+    /// again.
     pub fn reject_writes(&mut self, reason: &str) {
         self.begin_turn();
         if reason.is_empty() {
@@ -193,7 +194,11 @@ impl Front {
         for (id, count) in self.proposals.reject_writes(reason, self.auth.sets_mut()) {
             match self.connections.get_mut(id) {
                 Some(connection) if connection.state == State::Opening => {
-                    self.close(id, Action::Close, "no sessions while writes are refused");
+                    self.close(
+                        id,
+                        Action::Close,
+                        "cannot open a session while writes are rejected",
+                    );
                 }
                 Some(connection) => connection.reject_last_writes(count),
                 None => {}
@@ -203,17 +208,17 @@ impl Front {
         self.resume_stopped();
     }
 
-    /// `take_barrier` has something.
+    /// Returns whether `take_barrier` would return a token.
     pub const fn wants_barrier(&self) -> bool {
         self.barriers.is_gathering()
     }
 
-    /// One token for everything that was gathered since the last one.
+    /// Returns one token for all requests that have started waiting for a barrier since the last call.
     pub const fn take_barrier(&mut self) -> Option<u64> {
         self.barriers.take()
     }
 
-    /// Everything that was committed when `token` was asked for is at `index` or before it.
+    /// Sets the read index for `token`. Its requests are served once the entry at `index` is applied.
     pub fn complete_barrier(&mut self, token: u64, index: u64) {
         self.begin_turn();
         self.barriers.grant(token, index);
@@ -221,18 +226,17 @@ impl Front {
         self.resume_stopped();
     }
 
-    /// `take_reconfigs` has something.
+    /// Returns whether `take_reconfigs` has any requests.
     pub const fn wants_reconfigs(&self) -> bool {
         self.proposals.has_reconfigs()
     }
 
-    /// (connection, body of the request) of those that came since the last call.
+    /// Returns (connection, request body) for each `reconfig` request since the last call.
     pub fn take_reconfigs(&mut self) -> Vec<(u64, Box<[u8]>)> {
         self.proposals.take_reconfigs()
     }
 
-    /// The data of /zookeeper/config as this node serves it. Whoever watches it, and may read it, hears of
-    /// a change.
+    /// Sets the data of `/zookeeper/config` on this node, and notifies its watchers if it changed.
     pub fn set_config(&mut self, data: &[u8]) {
         if !self.machine.set_config(data) {
             return;
@@ -326,7 +330,7 @@ impl Front {
         self.sessions.read_only(&self.config, self.turn.now_us())
     }
 
-    /// Closes connections whose lease has lapsed, and returns how many connections it examined.
+    /// Closes connections whose lease has expired, and returns how many connections it examined.
     ///
     /// `grace_us` is how long a healthy ensemble may go without a grant.
     pub fn check_leases(&mut self, now_us: i64, grace_us: i64) -> usize {
@@ -354,9 +358,12 @@ impl Front {
         }
     }
 
-    /// Closes the connection and discards its output if its lease has lapsed.
+    /// Closes the connection and discards its output if its lease has expired.
     pub(super) fn enforce_lease(&mut self, id: u64) {
-        if self.connections.get(id).is_some_and(|c| self.sessions.has_lapsed(c, self.turn.now_us()))
+        if self
+            .connections
+            .get(id)
+            .is_some_and(|c| self.sessions.is_lease_expired(c, self.turn.now_us()))
         {
             self.end_lease(id);
         }
@@ -366,7 +373,7 @@ impl Front {
     fn end_lease(&mut self, id: u64) {
         let Some(connection) = self.connections.get_mut(id) else { return };
         connection.out = Vec::new();
-        self.metrics.leases_lapsed += u64::from(connection.state != State::Closed);
+        self.metrics.leases_expired += u64::from(connection.state != State::Closed);
         let reason = self.sessions.end_lease(connection);
         self.close(id, Action::Abort, reason);
     }
@@ -376,7 +383,7 @@ impl Front {
         let Some(connection) = self.connections.get_mut(id) else { return };
         match self.sessions.check_lease(connection, &self.config, self.turn.now_us()) {
             LeaseCheck::Valid => {}
-            LeaseCheck::Lapsed => self.end_lease(id),
+            LeaseCheck::Expired => self.end_lease(id),
             LeaseCheck::ReadOnlyEnded(reason) => self.close(id, Action::Close, reason),
         }
     }
@@ -396,7 +403,7 @@ impl Front {
         self.connections.undrain();
     }
 
-    /// For a node that learns only later which member it is. Has no effect once a batch is numbered.
+    /// Sets the member ID of a node that learns it after startup. Has no effect once a batch has been numbered.
     pub const fn set_member(&mut self, member: u32) {
         if !self.proposals.has_started_run() {
             self.config.member = member;
@@ -414,7 +421,7 @@ impl Front {
         self.proposals.allow_large_writes(bytes_max);
     }
 
-    /// Accepts this token from now on.
+    /// Sets the token with which clients can authenticate as the superuser.
     pub fn set_superuser_token(&mut self, token: SuperuserToken) {
         self.config.superuser_token = Some(token);
     }

@@ -23,15 +23,17 @@ use crate::machine::CONFIG_PATH;
 use crate::ops;
 
 impl Front {
-    /// The first frame: a session is created or attached through the log, or the client is refused.
+    /// Handles the handshake: proposes to create or attach a session, or rejects the client.
     pub(super) fn on_connect_request(&mut self, id: u64, frame: &[u8], now_us: i64) {
         if is_unsupported_protocol(frame) {
-            // The answer names protocol 0. A client that wanted compression connects again without; any other says so.
-            return self.reject_session(id, "asks for ClickHouse's protocol 10, 11 or 12");
+            // The response carries protocol version 0. A client that asked for compression then reconnects without it,
+            // and any other reports the mismatch.
+            return self
+                .reject_session(id, "unsupported ClickHouse protocol version (10, 11 or 12)");
         }
         let Ok(request) = ConnectRequest::decode(frame) else {
             self.metrics.handshakes_rejected += 1;
-            return self.close(id, Action::Close, "the first frame is no ConnectRequest");
+            return self.close(id, Action::Close, "first frame is not a valid ConnectRequest");
         };
         if let Some(reason) = self.rejection_reason(&request) {
             self.metrics.handshakes_rejected += 1;
@@ -53,7 +55,7 @@ impl Front {
             })
         {
             self.metrics.handshakes_rejected += 1;
-            let reason = "its address has too many sessions for the ensemble's memory limit";
+            let reason = "too many sessions from this address for the ensemble's memory limit";
             return self.close(id, Action::Close, reason);
         }
         if request.session == 0 {
@@ -72,7 +74,7 @@ impl Front {
         self.reattach_session(id, &request, now_us);
     }
 
-    /// Serves a client that asks for a read-only server. Returns false for any other client.
+    /// Opens a read-only session if the client accepts one. Returns whether the handshake was handled.
     pub(super) fn serve_read_only(&mut self, id: u64, request: &ConnectRequest<'_>) -> bool {
         if !(self.config.read_only_mode && request.read_only && self.read_only()) {
             return false;
@@ -91,15 +93,16 @@ impl Front {
         true
     }
 
-    /// Decides about a client that had seen a later zxid than this node when it connected. Everything that was
-    /// committed at that moment is applied by now. If the client has still seen more, the data were replaced by older
-    /// ones. What the client saw may be lost, so its session ends.
+    /// Resumes the handshake of a client that had seen a later zxid than this node, now that its barrier has passed.
+    ///
+    /// If the client is still ahead, the ensemble was restored to an older state. Writes that the client saw may be
+    /// lost, so its session is reported as expired.
     pub(super) fn resolve_client_ahead(&mut self, id: u64, frame: &[u8], now_us: i64) {
         let Ok(request) = ConnectRequest::decode(frame) else { return };
         if request.last_zxid_seen > self.machine.last_zxid() {
             self.metrics.clients_ahead += 1;
             return self
-                .reject_session(id, "its client has seen a zxid that was never reached here");
+                .reject_session(id, "client has seen a zxid that the ensemble has not reached");
         }
         self.reattach_session(id, &request, now_us);
     }
@@ -110,8 +113,8 @@ impl Front {
         self.propose_session(id, request.session, ops::ATTACH_SESSION, &body, now_us);
     }
 
-    /// Whether it is a session's own client that asks. This node may not have heard of the session yet:
-    /// the log knows whether it lives.
+    /// Returns whether the password matches the session. Does not check that the session exists: this node may be
+    /// lagging, so the log decides that.
     pub(super) fn is_owner(&self, request: &ConnectRequest<'_>) -> bool {
         let ours = self.machine.password(request.session);
         let old = self.machine.zookeeper_password(request.session, request.last_zxid_seen);
@@ -119,7 +122,7 @@ impl Front {
             || old.is_some_and(|old| passwords_match(old, request.password))
     }
 
-    /// The timeout is negotiated at every connect, for a session taken up again too.
+    /// Returns the negotiated session timeout. It is renegotiated on every reconnect.
     pub(super) fn granted_timeout_ms(&self, request: &ConnectRequest<'_>) -> i32 {
         let Config { min_session_timeout_ms, max_session_timeout_ms, .. } = self.config;
         request.timeout_ms.clamp(min_session_timeout_ms, max_session_timeout_ms)
@@ -133,11 +136,11 @@ impl Front {
             return Some("the node is being drained".into());
         }
         if let Some(reason) = self.proposals.rejection() {
-            return Some(format!("no sessions while writes are refused: {reason}"));
+            return Some(format!("cannot open a session while writes are rejected: {reason}"));
         }
-        // With a leader the node can wait until it has what the client has seen; without one it cannot.
+        // Without a leader, this node cannot catch up with the client.
         (self.read_only() && request.last_zxid_seen > self.machine.last_zxid())
-            .then(|| "the client has seen more than this member, which has no lease".into())
+            .then(|| "client has seen a later zxid than this member, which has no lease".into())
     }
 
     fn propose_session(&mut self, id: u64, session: i64, op: i32, body: &[u8], now_us: i64) {
@@ -149,7 +152,7 @@ impl Front {
         self.proposals.push(self.auth.sets_mut(), header, body);
     }
 
-    /// Tells the client that its session is gone, which makes it ask for a new one.
+    /// Reports the session as expired, which makes the client create a new one, and closes the connection.
     pub(super) fn reject_session(&mut self, id: u64, reason: &'static str) {
         self.connections.write_connect_response(id, &ConnectResponse::EXPIRED);
         self.metrics.handshakes_rejected += 1;
@@ -158,7 +161,7 @@ impl Front {
 
     pub(super) fn on_request(&mut self, id: u64, frame: &[u8], now_us: i64) {
         let Ok((xid, op, body)) = split_header(frame) else {
-            return self.close(id, Action::Close, "a frame without a request header");
+            return self.close(id, Action::Close, "frame is too short for a request header");
         };
         if !matches!(op, ops::AUTH | ops::SASL) && !self.has_required_scheme(id) {
             return self.reject_unauthenticated(id, xid, op, now_us);
@@ -172,13 +175,8 @@ impl Front {
             && frame.len() > self.proposals.request_bytes_max(op, &self.config)
         {
             self.metrics.large_requests_rejected += 1;
-            return self.queue_status(
-                id,
-                xid,
-                op,
-                StatusResponse::error(ErrorCode::BAD_ARGUMENTS),
-                now_us,
-            );
+            let response = StatusResponse::error(ErrorCode::BAD_ARGUMENTS);
+            return self.queue_status(id, xid, op, response, now_us);
         }
         match class_of(op) {
             Class::Local => self.on_local(id, xid, op, body, now_us),
@@ -193,7 +191,8 @@ impl Front {
         }
     }
 
-    /// Answers and closes as ZooKeeper does with `enforce.auth.enabled`. Its clients know this error, and give up.
+    /// Responds and closes the connection as ZooKeeper does with `enforce.auth.enabled`. Its clients treat the error as
+    /// fatal.
     fn reject_unauthenticated(&mut self, id: u64, xid: i32, op: i32, now_us: i64) {
         if let Some(connection) = self.connections.get_mut(id) {
             connection.state = State::Draining;
@@ -202,7 +201,7 @@ impl Front {
         let response = StatusResponse {
             error: ErrorCode::SESSION_CLOSED_REQUIRE_SASL_AUTH,
             without_zxid: true,
-            then_close: Some("it has not authenticated by any of auth.required_schemes"),
+            then_close: Some("client did not authenticate with any of auth.required_schemes"),
         };
         self.queue_status(id, xid, op, response, now_us);
     }
@@ -242,7 +241,7 @@ impl Front {
                 .is_some_and(|c| self.auth.has_required_scheme(c, &self.config))
     }
 
-    /// Puts a request into its connection's queue until the barrier is passed.
+    /// Queues a request behind the next read barrier.
     pub(super) fn wait_for_barrier(
         &mut self,
         id: u64,
@@ -262,7 +261,7 @@ impl Front {
         self.connections.enqueue(id, PendingRequest { xid, op, start_us: now_us, kind });
     }
 
-    /// Only a session that nobody else knows can end here.
+    /// Rejects a write on a read-only connection, unless it closes a session that is local to this node.
     fn on_read_only_write(&mut self, id: u64, xid: i32, op: i32, now_us: i64) {
         let mut response = StatusResponse::error(ErrorCode::NOT_READ_ONLY);
         if let Some(connection) = self.connections.get_mut(id)
@@ -300,7 +299,6 @@ impl Front {
         if op == ops::CLOSE_SESSION {
             connection.state = State::Draining;
         }
-
         connection.write_bytes += body.len();
         connection.scanned_znodes += self.machine.estimate_scan(op, body);
         connection.largest_write_bytes = connection.largest_write_bytes.max(body.len());
@@ -327,7 +325,8 @@ impl Front {
         Some(ErrorCode::NO_AUTH)
     }
 
-    /// An auth packet holds for every request after it; its answer waits for its turn.
+    /// Handles an auth packet. Its identities apply to all later requests immediately, but its response keeps its
+    /// order.
     fn on_auth(&mut self, id: u64, xid: i32, body: &[u8], now_us: i64) {
         if !self.config.ensemble_names.is_empty()
             && let Ok(("ensemble", name)) = decode_auth(body)
@@ -335,7 +334,6 @@ impl Front {
             return self.on_ensemble_name(id, xid, name.unwrap_or_default(), now_us);
         }
         let Some(connection) = self.connections.get_mut(id) else { return };
-
         let mut response = StatusResponse::error(ErrorCode::OK);
         response.without_zxid = true;
         if !self.auth.add_credentials(connection, body, &self.config, self.machine.meter()) {
@@ -347,23 +345,23 @@ impl Front {
         self.queue_status(id, xid, ops::AUTH, response, now_us);
     }
 
-    /// The client says which ensemble it looks for. If it is another one, it gets no answer: one would end its session,
-    /// and it is to try its next address.
+    /// Checks the ensemble name that a client expects. On a mismatch, closes the connection without a response, so that
+    /// the client tries its next address. An error response would end its session.
     fn on_ensemble_name(&mut self, id: u64, xid: i32, name: &[u8], now_us: i64) {
         let names = &self.config.ensemble_names;
         if !name.is_empty() && !names.iter().any(|own| own.as_bytes() == name) {
-            return self.close(id, Action::Close, "it looks for an ensemble of another name");
+            return self.close(id, Action::Close, "client expects a different ensemble name");
         }
         let mut response = StatusResponse::error(ErrorCode::OK);
         response.without_zxid = true;
         self.queue_status(id, xid, ops::AUTH, response, now_us);
     }
 
-    /// Hands the token out. Where nobody can log in, the client gets a null token, as from ZooKeeper, and gives up or
-    /// goes on as nobody. ZooKeeper hangs up on a client whose token cannot be read, too.
+    /// Passes a SASL token to the driver. As in ZooKeeper, the client gets a null token if SASL is disabled, and is
+    /// disconnected if its token is malformed.
     pub(super) fn on_sasl(&mut self, id: u64, xid: i32, body: &[u8], now_us: i64) {
         let Ok(Some(token)) = Reader::new(body).buf() else {
-            return self.close(id, Action::Close, "a request sasl without a token");
+            return self.close(id, Action::Close, "SASL request has no token");
         };
         if token.len() > SASL_TOKEN_BYTES_MAX {
             self.metrics.auth_failed += 1;
@@ -384,7 +382,7 @@ impl Front {
         self.auth.submit_sasl_token(id, token);
     }
 
-    /// Answers the token that this connection sent last.
+    /// Responds to the connection's latest SASL token.
     pub fn send_sasl_response(&mut self, id: u64, step: SaslStep, now_us: i64) {
         let response = self.auth.complete_sasl_step(id, step, &mut self.connections, &self.config);
         self.metrics.auth_failed += u64::from(response.error != ErrorCode::OK);
@@ -392,7 +390,10 @@ impl Front {
         self.complete_driver_request(id, ops::SASL, (ops::SASL, kind), now_us);
     }
 
-    /// Hands the request out, if its sender may write /zookeeper/config.
+    /// Passes a `reconfig` request to the driver, if the client may write `/zookeeper/config`.
+    ///
+    /// Membership changes have their own log entries and bypass the state machine. The connection accepts no further
+    /// requests until `complete_reconfig`.
     pub(super) fn on_reconfig(&mut self, id: u64, xid: i32, body: &[u8], now_us: i64) {
         let Some(connection) = self.connections.get_mut(id) else { return };
         let mut kind = PendingKind::Driver;
@@ -410,7 +411,7 @@ impl Front {
         self.connections.enqueue(id, pending);
     }
 
-    /// How it ended. The answer of a success is /zookeeper/config as this node serves it by now.
+    /// Completes a `reconfig` request. On success, the response is the current content of `/zookeeper/config`.
     pub fn complete_reconfig(&mut self, id: u64, error: i32, now_us: i64) {
         self.audit_reconfig(id, error == ErrorCode::OK.0);
         if error != ErrorCode::OK.0 {
@@ -424,8 +425,7 @@ impl Front {
         self.complete_driver_request(id, ops::RECONFIG, (ops::GET_DATA, kind), now_us);
     }
 
-    /// The driver has carried out what a connection asked for by `op`. It is answered in its turn, as if the client had
-    /// asked for `response`, and the connection takes more again.
+    /// Replaces the queued request `op` that the driver has completed with `response`, and resumes the connection.
     pub(super) fn complete_driver_request(
         &mut self,
         id: u64,
@@ -436,8 +436,8 @@ impl Front {
         self.observe(now_us);
         self.begin_turn();
         let Some(connection) = self.connections.get_mut(id) else { return };
-        let asked = connection.queue.back_mut().filter(|last| last.op == op);
-        let Some(last) = asked.filter(|_| connection.state == State::AwaitingDriver) else {
+        let request = connection.queue.back_mut().filter(|last| last.op == op);
+        let Some(last) = request.filter(|_| connection.state == State::AwaitingDriver) else {
             return;
         };
         (last.op, last.kind) = response;
@@ -459,7 +459,7 @@ impl Front {
         self.respond_in_order(id, PendingRequest { xid, op, start_us: now_us, kind });
     }
 
-    /// Answers now, if nothing is pending before it; else in its turn.
+    /// Responds immediately if the connection's queue is empty, and otherwise queues the response.
     pub(super) fn respond_in_order(&mut self, id: u64, pending: PendingRequest) {
         let Some(connection) = self.connections.get_mut(id) else { return };
         if connection.queue.is_empty() {

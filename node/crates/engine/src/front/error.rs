@@ -6,13 +6,13 @@ use crate::entry::{DecodeError, FORMAT, FORMAT_MAX};
 use crate::jute::Malformed;
 use crate::machine::{ApplyError, Corrupt, ForkError};
 
-/// The log and the state do not fit: the node must stop.
+/// An error after which the node must stop, such as a log entry or snapshot that cannot be applied.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FatalError(pub Cow<'static, str>);
 
 impl From<ApplyError> for FatalError {
-    fn from(why: ApplyError) -> Self {
-        Self(why.to_string().into())
+    fn from(error: ApplyError) -> Self {
+        Self(error.to_string().into())
     }
 }
 
@@ -23,28 +23,28 @@ impl From<Corrupt> for FatalError {
 }
 
 impl From<ForkError> for FatalError {
-    fn from(why: ForkError) -> Self {
-        match why {
-            ForkError::NotBootstrapped => Self("there is no cluster in this state".into()),
-            ForkError::LastEpoch => Self("the highest epoch of zxids is in use".into()),
+    fn from(error: ForkError) -> Self {
+        match error {
+            ForkError::NotBootstrapped => Self("cannot fork a cluster that is not bootstrapped".into()),
+            ForkError::LastEpoch => Self("cannot fork the cluster: no zxid epoch is left".into()),
         }
     }
 }
 
 impl From<Malformed> for FatalError {
     fn from(_: Malformed) -> Self {
-        Self("the payload of the log entry is malformed".into())
+        Self("malformed log entry payload".into())
     }
 }
 
 impl From<DecodeError> for FatalError {
-    fn from(why: DecodeError) -> Self {
-        match why {
+    fn from(error: DecodeError) -> Self {
+        match error {
             DecodeError::Malformed => Malformed.into(),
             DecodeError::Format(format) => Self(
                 format!(
-                    "the log entry has format {format}, and this program reads formats {FORMAT} \
-                     to {FORMAT_MAX}: start the version of RaftKeeper that wrote it"
+                    "log entry has format {format}, but this version supports formats {FORMAT} \
+                     to {FORMAT_MAX}; run the RaftKeeper version that wrote it"
                 )
                 .into(),
             ),

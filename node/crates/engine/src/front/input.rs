@@ -14,7 +14,7 @@ use crate::ops;
 const PING_LENGTH: [u8; 4] = 8_i32.to_be_bytes();
 
 impl Front {
-    /// A client connected; returns the connection's id.
+    /// Registers a new connection from `address`, and returns its ID.
     pub fn connect(&mut self, address: &str, now_us: i64) -> u64 {
         let auth = self.auth.connect(address, &self.config);
         let touched_us = self.sessions.clock_us();
@@ -24,26 +24,24 @@ impl Front {
         let address = self.config.hash_address(address);
         self.budget.connect(id, address);
         self.watches.connect(id, address);
-
         self.metrics.connections_accepted += 1;
         id
     }
 
-    /// The connection's certificate names `subject`, as scheme x509 of the ACLs; `is_super` passes every
-    /// ACL. Call it right after `connect`, once.
+    /// Adds the subject of a verified client certificate as an `x509` identity. With `is_super`, the connection
+    /// bypasses ACL checks. Call it once, right after `connect`.
     pub fn set_certificate(&mut self, id: u64, subject: &str, is_super: bool) {
         let Some(connection) = self.connections.get_mut(id) else { return };
         if !self.auth.add_certificate(connection, subject, is_super, &self.config) {
-            self.close(id, Action::Close, "the subject of its certificate is too long");
+            self.close(id, Action::Close, "client certificate subject is too long");
         }
     }
 
-    /// Takes one socket read. What can be answered is in `take_output` of this connection
-    /// afterwards.
+    /// Processes bytes read from a socket. Any immediate responses are then available from `take_output`.
     ///
-    /// Input that is kept back because its answers are many, or took long, goes on with the next call,
-    /// which may bring no bytes; the driver is told to stop reading, once for every call that keeps
-    /// some back. What is kept back because too much is outstanding goes on when the log has answered.
+    /// If the responses are large or took long to produce, the remaining input is deferred to the next call, which may
+    /// pass no data. Each call that defers input emits one `Action::StopReading`. Input that is blocked by too many
+    /// outstanding requests resumes automatically when those complete.
     pub fn feed(&mut self, id: u64, data: &[u8], now_us: i64) {
         self.feed_shared(id, data, now_us, 1);
     }
@@ -52,7 +50,7 @@ impl Front {
     pub fn feed_shared(&mut self, id: u64, data: &[u8], now_us: i64, sharers: usize) {
         self.observe(now_us);
         self.turn.begin_shared(&self.machine, sharers.max(1));
-        // A feed without bytes counts too: it comes when the client has taken answers.
+        // An empty feed also counts as activity: it means that the client has read its responses.
         self.touch(id);
         self.enforce_lease(id);
         let must_wait = self.machine.is_unfinished();
@@ -67,7 +65,7 @@ impl Front {
             }
             return self.postpone_input(id, data);
         }
-        // What is written now is fetched with this call: it need not be listed as dirty.
+        // The caller fetches this output right after the call, so keep the connection off the dirty list.
         let was_dirty = core::mem::replace(&mut connection.dirty, true);
         if connection.pause != Pause::None {
             self.resume(id, now_us);
@@ -102,7 +100,7 @@ impl Front {
         is_next
     }
 
-    /// Keeps input back until the request is finished that is being applied.
+    /// Buffers input until the partially applied request is finished.
     fn postpone_input(&mut self, id: u64, data: &[u8]) {
         let Some(connection) = self.connections.get_mut(id) else { return };
         connection.buffer_input(data);
@@ -114,7 +112,7 @@ impl Front {
         self.enforce_budget();
     }
 
-    /// Goes on with what was kept back.
+    /// Processes a connection's buffered input.
     pub(super) fn consume_buffered(&mut self, id: u64, now_us: i64) {
         let Some(connection) = self.connections.get_mut(id) else { return };
         if connection.input.is_empty() || connection.input.len() < connection.receiving_bytes {
@@ -126,7 +124,7 @@ impl Front {
         self.consume(id, Cow::Owned(input), now_us);
     }
 
-    /// Handles the frames in `input` until one is incomplete or has to wait, and keeps the rest in `input`.
+    /// Handles the frames in `input` until one is incomplete or has to wait, and buffers the rest.
     fn consume(&mut self, id: u64, input: Cow<'_, [u8]>, now_us: i64) {
         let mut rest = &*input;
         let (wait_reason, receiving_bytes) = loop {
@@ -145,13 +143,14 @@ impl Front {
                 Ok(None) => break (None, 0),
                 Err(BadLength(length)) => {
                     self.metrics.large_requests_rejected += 1;
-                    let reason = format!("a frame of {length} bytes; 0 to {max} are allowed");
+                    let reason =
+                        format!("invalid frame length {length}: must be between 0 and {max} bytes");
                     self.close(id, Action::Close, reason);
                     continue;
                 }
             };
             if let Some(wait_reason) = self.admission().wait_reason(connection, &frame) {
-                // A received frame stays in transfer while it waits. Otherwise ever more would be let in behind it.
+                // Keep counting a waiting frame as in transfer, or ever more frames would be admitted behind it.
                 let bytes = if frame.is_complete() { LENGTH_BYTES + frame.length } else { 0 };
                 break (Some(wait_reason), bytes);
             }
@@ -199,7 +198,7 @@ impl Front {
         }
     }
 
-    /// The socket is gone. Watches go with it; the session stays until its deadline.
+    /// Removes a connection whose socket has closed, along with its watches. Its session remains until it times out.
     pub fn disconnect(&mut self, id: u64) {
         if let Some(connection) = self.connections.get_mut(id) {
             connection.cancel_suspended(&mut self.machine);
@@ -217,12 +216,12 @@ impl Front {
         }
     }
 
-    /// Whether so many requests are outstanding in all that connections with such requests are not read.
+    /// Returns whether the node-wide limit on outstanding requests or batches is reached.
     fn is_full(&self) -> bool {
         self.connections.outstanding() >= self.config.outstanding_max || self.proposals.is_full()
     }
 
-    /// The feed that a paused connection waited for.
+    /// Continues the deferred work of a paused connection.
     pub(super) fn resume(&mut self, id: u64, now_us: i64) {
         let was_suspended = self.connections.get(id).is_some_and(|c| !c.suspended.is_empty());
         if was_suspended && (self.budget.defers_large() || !self.resume_suspended(id, now_us)) {
@@ -242,7 +241,7 @@ impl Front {
         self.connections.resume_reading(id, &self.config, self.is_full());
     }
 
-    /// Does the same for all connections, after something was answered. Goes on with input that they sent before.
+    /// Resumes the stopped connections that are below their limits again, starting with their buffered input.
     pub(super) fn resume_stopped(&mut self) {
         self.proposals.drop_completed(&self.config, &self.machine);
         self.resume_memory_waiters();

@@ -1,7 +1,7 @@
-//! The hash of the front's tables: fast, and keyed so that a client cannot choose collisions.
+//! A fast hash function for the front end's tables, keyed so that clients cannot choose collisions.
 //!
-//! The standard library's random state would read the operating system's random numbers, which the
-//! engine does not do; the key comes from `origin`, which was drawn outside.
+//! The engine is deterministic and never reads OS randomness, so it cannot use `RandomState`. The key is
+//! `Config::origin`, which the caller generates.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, Hasher};

@@ -1,106 +1,104 @@
-//! The bounds of the front that are not configuration, each with the reason for its number.
+//! Fixed limits of the front end, each with the rationale for its value.
 
-/// Ids one connection may gather with auth packets: each travels with every batch that it writes
-/// in.
+/// Maximum number of identities per connection. They are replicated in every batch that contains one of its writes.
 pub const AUTH_IDS_MAX: usize = 64;
-/// Bytes of one auth packet's credentials: names and passwords, not documents.
+/// Maximum size of the credentials in an auth packet, which are only a name and a password.
 pub const AUTH_BYTES_MAX: usize = 4096;
-/// Bytes of one SASL token. Kerberos tickets from Active Directory can reach 65,535 bytes.
+/// Maximum size of a SASL token. Kerberos tickets from Active Directory can reach 65,535 bytes.
 pub const SASL_TOKEN_BYTES_MAX: usize = 64 * 1024;
-/// Bytes of all ids of one connection, the subject of a certificate among them: a hundred usual ones. They
-/// travel with its writes, and `auth` in an ACL stands for all of them, in znode after znode.
+/// Maximum total size of a connection's identities, including a certificate subject: about a hundred typical ones. They
+/// are replicated with its writes, and copied into every ACL that uses the `auth` scheme.
 pub const AUTH_IDS_BYTES_MAX: usize = 4096;
-/// Full batches that may wait for the log. With more, connections that write are not read. Two are needed to keep the
-/// disk busy, and two more absorb a slow fsync.
+/// Maximum number of full batches waiting for the log before writers are no longer read. Two keep the disk busy, and
+/// two more absorb a slow fsync.
 pub const BATCHES_WAITING_MAX: usize = 4;
-/// A client that asks for a write so soon after its last answer does not think in between. A batch waits as long for
-/// it (`BATCH_SPACING_US`).
+/// A client is prompt if it sends its next write within this time of its last response. A batch waits equally long for
+/// prompt clients (`BATCH_SPACING_US`).
 pub const PROMPT_US: i64 = 3_000;
-/// What the session clock moves at most in one tick: the longest interval the driver promises.
-/// A node that stalled must not count its own absence against its sessions.
+/// Maximum advance of the session clock per tick, equal to the driver's longest tick interval. This keeps a stalled
+/// node from counting the stall against its sessions.
 pub const TICK_INTERVAL_MAX_US: i64 = 500_000;
 /// Width of one bucket of the deadline wheel; a session expires at most this late, plus a tick.
 pub const BUCKET_US: i64 = 100_000;
-/// Sessions expired by one tick: the entry stays small enough to apply within a few milliseconds.
+/// Maximum number of sessions expired per tick, so that the entry applies within a few milliseconds.
 pub const EXPIRIES_PER_TICK_MAX: usize = 4096;
-/// Ephemeral znodes of those sessions at which one tick expires no further session: deleting as many takes ten
-/// milliseconds.
+/// A tick stops expiring sessions once they own this many ephemeral znodes, which take about 10 ms to delete.
 pub const EXPIRED_ZNODES_PER_TICK: usize = 10_000;
-/// Containers and TTL nodes put into the log by one call of `collect`, for the same reason.
+/// Maximum number of removals proposed by one call to `collect`, so that the entry applies quickly.
 pub const COLLECT_MAX: usize = 1000;
-/// Containers and TTL nodes that one call of `collect` looks at: about a millisecond or two of work.
+/// Maximum number of containers and TTL znodes scanned by one call to `collect`: 1 to 2 ms of work.
 pub const COLLECT_SCAN_MAX: usize = 10_000;
-/// Reply buffers kept for reuse, and the size above which one is given back to the allocator.
+/// Maximum number of output buffers kept for reuse.
 pub const POOLED_BUFFERS_MAX: usize = 64;
+/// Output buffers larger than this are freed instead of reused.
 pub const POOLED_BUFFER_BYTES_MAX: usize = 64 * 1024;
-/// Bytes of lines for the audit log that wait to be written: a second of the most writes that a node takes.
+/// Maximum size of buffered audit lines: about one second at peak write throughput.
 pub const AUDIT_BYTES_MAX: usize = 8 << 20;
-/// How long a connection may take until it asks for a session, as ZooKeeper's default.
+/// Time allowed for a connection to send its handshake. Matches ZooKeeper's default.
 pub const HANDSHAKE_US_MAX: i64 = 10_000_000;
-/// Bytes of answers that one read of a socket may cause before the rest of its requests is kept
-/// back: a few hundred requests for a megabyte each must not become a few hundred megabytes.
+/// Unsent output at which a connection's remaining requests are deferred. Otherwise one socket read with a few hundred
+/// large reads could allocate hundreds of megabytes.
 pub const OUTPUT_BYTES_MAX: usize = 1 << 20;
-/// Work of one turn, in steps of about ten nanoseconds, before the rest of it waits for the next one:
-/// about a millisecond, in which nobody else is served. A small request with a small answer can ask for
-/// a look at every znode.
+/// Maximum work per turn, in steps of about 10 ns: about 1 ms during which no other client is served. Size limits are
+/// not enough, since a small request with a small response can scan every znode.
 pub const STEPS_MAX: u64 = 100_000;
-/// Bytes of queued reads at which a connection is no longer read. A thousand typical reads take a tenth of it.
+/// Size of queued reads at which a connection is no longer read. A thousand typical reads use a tenth of this.
 pub const QUEUED_BYTES_MAX: usize = 1 << 20;
-/// Stopped connections that are checked again after each disconnect. With more, the next entry or tick checks them:
-/// otherwise a mass disconnect would take quadratic time.
+/// Maximum number of stopped connections rechecked after a disconnect. If there are more, the next entry or tick
+/// rechecks them, so that a mass disconnect does not take quadratic time.
 pub const STOPPED_CHECKED_MAX: usize = 256;
-/// Slots that an empty request queue keeps. A larger allocation is left over from a burst, and is freed.
+/// Maximum capacity retained by an empty request queue. A larger allocation is left over from a burst and is freed.
 pub const IDLE_QUEUE_SLOTS_MAX: usize = 8;
-/// Steps that a read may take even in a turn that is over. Suspending a small read would cost more than finishing it.
+/// Steps that a read may use even after the turn is exhausted. Suspending a small read costs more than finishing it.
 pub const STEPS_MIN: u64 = 500;
-/// Steps of each further turn of a suspended read. Other clients may wait for one at every step of their requests.
+/// Steps per subsequent turn of a suspended read. Kept small because other clients may wait for one such turn at every
+/// stage of their requests.
 pub const SUSPENDED_STEPS_MAX: u64 = STEPS_MAX / 4;
 /// Old values that are saved for suspended reads may use an eighth of `memory_bytes_max`.
 pub const HISTORY_SHARE: usize = 8;
 /// A response is streamed once it exceeds a sixteenth of `memory_bytes_max`. Streaming takes twice the CPU time.
 pub const BUFFERED_SHARE: usize = 16;
-/// Steps for which writes wait for suspended reads when that share is used up: about 0.2 s, which is enough to
-/// list a million znodes.
+/// Steps for which writes wait for suspended reads once `HISTORY_SHARE` is exhausted: about 0.2 s, enough to list a
+/// million znodes.
 pub const OVERDUE_STEPS_MAX: u64 = 20_000_000;
-/// Steps of one turn of applying writes: about four milliseconds. A batch of usual size is applied in one turn.
+/// Steps per turn of applying writes: about 4 ms. A typical batch fits in one turn.
 pub const APPLY_STEPS_MAX: usize = 400_000;
-/// A member that gets no grants keeps a connection for this fraction (1/n) of its session timeout. A client is silent
-/// for a third at most, which leaves it another third to move to a healthy member.
+/// A member that receives no grants keeps a connection for 1/n of its session timeout. A client is idle for at most a
+/// third of the timeout, which leaves another third to move to a healthy member.
 pub const UNRENEWED_PARTS: i64 = 3;
 /// A lease ends this fraction (1/n) of the session timeout early. Half of it covers clocks whose rates differ by 1%
 /// (NTP slews by 0.05%); the rest lets the disconnect reach the client.
 pub const LEASE_MARGIN_PARTS: i64 = 50;
-/// Connections examined by one call of `check_leases`, and connections in one report: about two milliseconds each.
+/// Maximum number of connections examined by one call to `check_leases`: about 2 ms of work.
 pub const LEASE_CHECKS_MAX: usize = 8192;
+/// Maximum number of connections in one activity report: about 2 ms of work.
 pub const REPORT_SESSIONS_MAX: usize = 8192;
-/// Unacknowledged reports at which the oldest counts as lost: six seconds of one report per default tick.
+/// Number of unacknowledged reports at which the oldest is considered lost: six seconds at one report per default tick.
 pub const REPORTS_IN_FLIGHT_MAX: usize = 256;
-/// Connections in all unacknowledged reports (8 MiB). Further ones stay queued until a grant arrives.
+/// Maximum number of connections in all unacknowledged reports (8 MiB). Others stay queued until a grant arrives.
 pub const TOUCHES_IN_FLIGHT_MAX: usize = 1 << 19;
-/// Sessions on their way to this node that are reported at once. Further ones have only the time that is left to
-/// them.
+/// Maximum number of reconnecting sessions in one report. Any others are not extended.
 pub const UNATTACHED_TOUCHES_MAX: usize = 4096;
-/// Bytes of decisions at which a leader decides nothing more until they are in an entry. One more portion of
-/// expiries, or one long path, may come on top.
+/// Size at which the leader stops adding decisions to its next entry. One round of expiries or one long path may exceed
+/// it.
 pub const DECISIONS_BYTES_MAX: usize = 64 * 1024;
-/// Watches of lost connections forgotten in one step, about two milliseconds: one client may have had
-/// a hundred thousand, and nobody is to wait for that.
+/// Maximum number of watches of closed connections removed per sweep: about 2 ms. One client can leave 100,000.
 pub const WATCHES_SWEPT_MAX: usize = 2000;
-/// The same with each new watch. It is two, so that old watches go faster than new ones come, even if a client adds
-/// watches and leaves again and again.
+/// Number of stale watches removed whenever a watch is added. At two, cleanup outpaces a client that repeatedly adds
+/// watches and disconnects.
 pub const WATCHES_SWEPT_PER_ADD: usize = 2;
-/// Watch events that one write may send to all connections of a member: about a second, during which reads wait.
+/// Maximum number of watch events that one write sends on a member: about a second, during which reads wait.
 pub const WRITE_EVENTS_MAX: usize = 8_000_000;
-/// Events of one write that a connection gets even beyond that limit. Locks and elections need only a few.
+/// Events per write that a connection receives even beyond `WRITE_EVENTS_MAX`. Locks and elections need only a few.
 pub const EVENTS_PER_WATCHER_MIN: usize = 100;
-/// Watches, or ephemeral znodes, that one row of a list looks at: some microseconds.
+/// Maximum number of watches or ephemeral znodes examined for one row of a listing: a few microseconds.
 pub const LISTED_PER_ROW: usize = 100;
-/// Bytes of paths at which a row ends earlier: one path may have a megabyte.
+/// Size of paths at which a listing row ends early. A single path can be 1 MB.
 pub const LISTED_BYTES_PER_ROW: usize = 64 * 1024;
-/// Shares of `memory_bytes_max`: 2 is a half of it, 8 an eighth. Watches get the most, as they stay for as long
-/// as their clients, and thousands of clients have a million of them.
+/// Watches may use 1/n of `memory_bytes_max`. They get the largest share because they are long-lived, and thousands of
+/// clients can have a million of them.
 pub const WATCH_SHARE: usize = 2;
-/// For requests that wait for the log.
+/// Requests that wait for the log may use 1/n of `memory_bytes_max`.
 pub const REQUEST_SHARE: usize = 8;
 /// The last eighth of the watch memory is reserved for smaller consumers, so that one leaking client is rejected
 /// before any connection has to be closed.
@@ -113,8 +111,8 @@ pub const SESSION_HOG_PARTS: u64 = 64;
 pub const BUDGET_FRAMES_MIN: usize = 4;
 /// Requests and responses up to this size never wait for memory. Most are far smaller.
 pub const SMALL_BYTES: usize = 4096;
-/// How long no large transfer may advance before backpressure gives way to eviction. Clients that do read
-/// make progress sooner, even after a TCP retransmission.
+/// Time without progress on any large transfer after which backpressure gives way to eviction. Healthy clients make
+/// progress sooner, even after a TCP retransmission.
 pub const MEMORY_PROGRESS_US_MAX: i64 = 1_000_000;
 /// A request waits for memory for at most a quarter of the session timeout. Clients may time out after a third.
 pub const MEMORY_WAIT_PARTS: i64 = 4;
@@ -122,15 +120,15 @@ pub const MEMORY_WAIT_PARTS: i64 = 4;
 pub const STALL_PERIOD_US: i64 = 100_000;
 /// Periods without progress after which a transfer counts as stalled: half a second, more than a TCP retransmission.
 pub const STALLED_PERIODS_MIN: usize = 5;
-/// Periods without progress that count against a connection. Capped so that a few bytes never outrank megabytes.
+/// Maximum number of stalled periods counted against a connection, so that a few bytes never outrank megabytes.
 pub const STALLED_PERIODS_MAX: usize = 64;
-/// How long the log counts as contended after writes of two sessions: covers clients that write every few seconds.
+/// How long the log counts as contended after writes from two sessions. Covers clients that write every few seconds.
 pub const CONTENTION_US: i64 = 10_000_000;
-/// Znodes that the writes of one connection may scan before its next write waits for them: a few milliseconds.
+/// Number of znodes that a connection's in-flight writes may scan before its next write waits: a few milliseconds.
 pub const SCANNED_ZNODES_MAX: u64 = 100_000;
 /// The last eighth of a batch is always filled by fair queuing, so that a late small write still joins it.
 pub const BATCH_RESERVE_PARTS: usize = 8;
-/// Memory of a watched path beside its text: its entry in the list, its link in the index, and allocator overhead.
+/// Memory overhead of a watched path: its table entry, its link in the index, and allocator overhead.
 pub const WATCHED_PATH_BYTES: usize = 120;
-/// Memory of each connection that watches a path.
+/// Memory used per connection that watches a path.
 pub const WATCHER_BYTES: usize = 24;

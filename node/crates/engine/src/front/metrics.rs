@@ -1,12 +1,12 @@
-//! What is counted: per node and per connection. Times are microseconds.
+//! Per-node and per-connection counters. Times are in microseconds.
 
-/// Upper bounds of the latency histograms' buckets; one more bucket is above the last.
+/// Upper bounds of the latency histogram buckets. A final bucket holds all larger values.
 pub const LATENCY_BOUNDS_US: [i64; 18] = [
     50, 100, 250, 500, 1_000, 2_500, 5_000, 10_000, 20_000, 50_000, 100_000, 250_000, 500_000,
     1_000_000, 2_500_000, 5_000_000, 10_000_000, 30_000_000,
 ];
 
-/// Smallest, sum and largest of what was seen.
+/// Summary statistics of a series of values.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Summary {
     pub count: u64,
@@ -25,7 +25,7 @@ impl Summary {
         self.last = value;
     }
 
-    #[allow(clippy::cast_precision_loss)] // a mean for people to read
+    #[allow(clippy::cast_precision_loss, reason = "only used for display")]
     pub fn mean(&self) -> f64 {
         if self.count == 0 { 0.0 } else { self.sum as f64 / self.count as f64 }
     }
@@ -46,7 +46,7 @@ impl Latencies {
     }
 }
 
-/// Counters of the node; the views give them ZooKeeper's names.
+/// Node-wide counters. `Front::metrics` exports them under ZooKeeper's names.
 #[derive(Clone, Debug, Default)]
 pub struct Metrics {
     pub received: u64,
@@ -58,18 +58,18 @@ pub struct Metrics {
     pub connections_dropped: u64,
     pub handshakes_rejected: u64,
     pub large_requests_rejected: u64,
-    /// Clients that had seen more than the whole ensemble knows.
+    /// Clients rejected because they had seen a zxid that the ensemble has not reached.
     pub clients_ahead: u64,
-    /// Connections closed because their lease lapsed.
-    pub leases_lapsed: u64,
-    /// Watches that were refused for want of room.
+    /// Connections closed because their lease expired.
+    pub leases_expired: u64,
+    /// Requests rejected because there was no memory for their watches.
     pub throttled: u64,
-    /// Connections closed because all held too much.
+    /// Connections closed because of memory pressure or too many watch events.
     pub connections_shed: u64,
     /// Times that a connection had to wait for memory.
     pub memory_waits: u64,
     pub auth_failed: u64,
-    /// Writes of this node's clients that a hard limit of a quota was in the way of.
+    /// Writes of this node's clients that were rejected by a hard quota.
     pub quota_exceeded: u64,
     pub sessions_expired: u64,
     pub sessions_revalidated: u64,
@@ -80,17 +80,16 @@ pub struct Metrics {
     pub reads_aborted: u64,
     /// Writes that exceeded the size limit of an atomic write.
     pub writes_too_large: u64,
-    /// Batches of the log that were not applied: most of them were sent twice.
+    /// Batches in the log that were not applied, usually because they were duplicates.
     pub batches_skipped: u64,
-    /// Runs of this node's batches that were given up, with the connections that waited.
+    /// Times that this node abandoned its pending batches and closed the connections waiting for them.
     pub batches_discarded: u64,
-    /// Events sent for each change that somebody watched, by kind: created, deleted, data changed,
-    /// children changed.
+    /// The number of events sent per watched change, by type: created, deleted, data changed, children changed.
     pub events: [Summary; 4],
     pub all: Summary,
     pub reads: Latencies,
     pub writes: Latencies,
-    /// Bytes that are written to a socket at once.
+    /// The sizes of socket writes.
     pub written_bytes: Summary,
 }
 
@@ -108,7 +107,7 @@ pub struct ConnectionMetrics {
 }
 
 impl ConnectionMetrics {
-    /// Forgets everything but when it began.
+    /// Resets everything except the connection time.
     pub fn reset(&mut self) {
         *self = Self { established_us: self.established_us, ..Self::default() };
     }

@@ -37,37 +37,39 @@ mod status;
 mod turn;
 mod watch;
 
-use crate::machine::Machine;
-use apply::ApplyState;
-use auth::Authenticator;
 pub use auth::digest::DigestAlgorithm;
 pub use auth::sasl::SaslStep;
 pub use auth::superuser::SuperuserToken;
-use budget::Budget;
 pub use budget::SocketReport;
-use budget::admission::Admission;
 pub use config::Config;
-use connection::Connections;
 pub use error::FatalError;
+pub use metrics::LATENCY_BOUNDS_US;
+pub use proposal::queue::{BatchError, Proposal};
+pub use status::{ConnectionView, Cursor, Value};
+
+use apply::ApplyState;
+use auth::Authenticator;
+use budget::Budget;
+use budget::admission::Admission;
+use connection::Connections;
 use keyed_hash::KeyedState;
 use limits::{BUDGET_FRAMES_MIN, WATCH_SHARE};
-pub use metrics::LATENCY_BOUNDS_US;
 use metrics::Metrics;
 use proposal::Proposals;
-pub use proposal::queue::{BatchError, Proposal};
 use read::ReadExecutor;
 use read::barriers::Barriers;
 use session::Sessions;
-pub use status::{ConnectionView, Cursor, Value};
 use turn::CurrentTurn;
 use watch::Watches;
 
-/// What the driver is to do with a connection.
+use crate::machine::Machine;
+
+/// An operation that the driver must perform on a connection's socket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// Close it after everything was written.
+    /// Close the socket after flushing its output.
     Close = 1,
-    /// Close it at once.
+    /// Close the socket immediately, discarding unsent output.
     Abort = 2,
     StopReading = 3,
     ResumeReading = 4,
@@ -94,7 +96,7 @@ impl Front {
         config.memory_bytes_max =
             config.memory_bytes_max.max(BUDGET_FRAMES_MIN * config.frame_bytes_max);
         config.unsent_bytes_max = config.unsent_bytes_max.min(config.memory_bytes_max);
-        // The length of an answer has 31 bits.
+        // A frame length is a signed 32-bit integer.
         config.unsent_bytes_max = config.unsent_bytes_max.min(i32::MAX as usize);
         config.apply_steps_max = config.apply_steps_max.max(1);
         let hash = KeyedState::new(config.origin);
@@ -114,7 +116,7 @@ impl Front {
         }
     }
 
-    /// The replicated state, to be read.
+    /// Returns the replicated state machine.
     pub const fn machine(&self) -> &Machine {
         &self.machine
     }

@@ -6,14 +6,14 @@ use crate::jute::{Malformed, Reader};
 use crate::machine::requests_ttl;
 use crate::ops;
 
-/// Who answers an operation that a client asks for.
+/// How a request is served.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Class {
-    /// The log.
+    /// Replicated through the log.
     Write,
-    /// This node, from its state.
+    /// Served from this node's state.
     Local,
-    /// This node, once it knows what all others wrote.
+    /// Served by this node after a read barrier.
     Sync,
     Auth,
     Sasl,
@@ -61,7 +61,7 @@ pub const fn class_of(op: i32) -> Class {
     }
 }
 
-/// What `linearizable_reads` is about: answers that tell what is in the tree.
+/// Returns whether `op` reads the tree, and is therefore subject to `linearizable_reads`.
 pub const fn reads_tree(op: i32) -> bool {
     matches!(
         op,
@@ -80,13 +80,14 @@ pub const fn reads_tree(op: i32) -> bool {
     )
 }
 
-/// What counts as a write in the statistics.
+/// Returns whether `op` goes through the log, including session creation and reattachment.
 pub fn is_write(op: i32) -> bool {
     class_of(op) == Class::Write || matches!(op, ops::CREATE_SESSION | ops::ATTACH_SESSION)
 }
 
-/// The code that a request, or something in a multi, is to end with because of this node's configuration.
-/// The other nodes may be configured otherwise, so the log gets the outcome instead of the request.
+/// Returns the error for a request that uses a feature disabled on this node.
+///
+/// Other members may be configured differently, so the error is replicated instead of the request.
 pub fn disabled(config: &Config, op: i32, body: &[u8]) -> Option<ErrorCode> {
     if op == ops::RECONFIG && !config.reconfig_enabled {
         return Some(ErrorCode::RECONFIG_DISABLED);

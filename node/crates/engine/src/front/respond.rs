@@ -18,7 +18,7 @@ use crate::machine::Turn;
 use crate::ops;
 
 impl Front {
-    /// Everything to be written to one connection; give the buffer back with `recycle`.
+    /// Takes the pending output of a connection. Pass the buffer to `recycle` after use.
     pub fn take_output(&mut self, id: u64) -> Vec<u8> {
         self.enforce_lease(id);
         self.enforce_budget();
@@ -35,10 +35,10 @@ impl Front {
         out
     }
 
-    /// The next connection that has something to be written, and what.
+    /// Takes the pending output of the next connection that has any.
     pub fn take_reply(&mut self) -> Option<(u64, Vec<u8>)> {
         while let Some(id) = self.connections.next_dirty() {
-            // What was dirty may have been fetched by a `feed` in between.
+            // The output may already have been taken after a `feed`.
             let out = self.take_output(id);
             if !out.is_empty() {
                 return Some((id, out));
@@ -52,24 +52,25 @@ impl Front {
         self.connections.recycle(buffer);
     }
 
-    /// `take_replies` has something.
+    /// Returns whether `take_reply` may have output.
     pub fn wants_replies(&self) -> bool {
         self.connections.has_dirty()
     }
 
-    /// `take_actions` has something.
+    /// Returns whether `take_actions` has any actions.
     pub fn wants_actions(&self) -> bool {
         self.connections.has_actions()
     }
 
-    /// Takes the actions that are due, in order. Replies must be written first.
+    /// Takes the pending actions, in order. The caller must write pending output before performing them.
     pub fn take_actions(&mut self) -> Vec<(u64, Action, Cow<'static, str>)> {
         self.connections.take_actions()
     }
 
-    /// Answers what waited, up to the next write, a barrier that is not passed, or a change of the membership. It
-    /// stops earlier when the answers are many, or took long to make, but only if no write waits behind them: what
-    /// stands before a write has to be answered before that write is applied.
+    /// Serves queued requests up to the next write, pending barrier or driver request.
+    ///
+    /// Stops early if the responses are large or the turn is exhausted, unless a write is queued: requests ahead of a
+    /// write must be served before that write is applied.
     pub(super) fn serve_queued(&mut self, id: u64, now_us: i64) {
         if self.machine.is_unfinished() {
             return self.postpone(id);
@@ -80,7 +81,7 @@ impl Front {
     fn serve_queued_now(&mut self, id: u64, now_us: i64) {
         let mut may_pause = None;
         loop {
-            let worked = self.turn.is_exhausted(&self.machine);
+            let must_yield = self.turn.is_exhausted(&self.machine);
             let lacks_memory = self.admission().next_response_lacks_memory(id);
             let Some(connection) = self.connections.get(id) else { return };
             if connection.pause == Pause::Responses {
@@ -99,8 +100,8 @@ impl Front {
                 Some(_) => {}
             }
             let bytes = || connection.queue.front().map_or(0, PendingRequest::response_bytes);
-            let worked = worked || self.admission().must_defer(bytes);
-            if (worked || is_output_full(connection) || !connection.suspended.is_empty())
+            let must_yield = must_yield || self.admission().must_defer(bytes);
+            if (must_yield || is_output_full(connection) || !connection.suspended.is_empty())
                 && *may_pause.get_or_insert_with(|| !connection.has_writes())
             {
                 return self.connections.pause(id, Pause::Responses);
@@ -114,7 +115,7 @@ impl Front {
         }
     }
 
-    /// Answers what a connection asked before the write that is about to be applied.
+    /// Serves the requests queued ahead of a write that is about to be applied.
     pub(super) fn serve_before_write(&mut self, id: u64, now_us: i64) {
         while let Some(connection) = self.connections.get_mut(id) {
             if connection
@@ -130,7 +131,7 @@ impl Front {
         }
     }
 
-    /// Runs what waits for barriers that are passed by now.
+    /// Serves the requests whose barriers have passed.
     pub(super) fn run_passed(&mut self, now_us: i64) {
         if self.barriers.has_waiting() && !self.machine.is_unfinished() {
             self.barriers.settle(self.applied_index());
@@ -140,7 +141,7 @@ impl Front {
         }
     }
 
-    /// Answers a request that waited and whose turn it is.
+    /// Serves a request that has reached the head of its queue.
     pub(super) fn serve(&mut self, id: u64, pending: &PendingRequest, now_us: i64) {
         match &pending.kind {
             PendingKind::Write | PendingKind::Driver => return,
@@ -154,7 +155,7 @@ impl Front {
             PendingKind::Token(token) => {
                 self.connections.write_sasl_response(id, pending.xid, token);
                 if token.error != ErrorCode::OK {
-                    self.close(id, Action::Close, "its login failed");
+                    self.close(id, Action::Close, "SASL authentication failed");
                 }
             }
             PendingKind::StatusResponse(response) => self.write_status(id, pending.xid, *response),
@@ -162,7 +163,7 @@ impl Front {
         self.record_response(id, pending.xid, pending.op, now_us - pending.start_us, now_us);
     }
 
-    /// Writes a reply that is a header only.
+    /// Writes a header-only response.
     pub(super) fn write_status(&mut self, id: u64, xid: i32, response: StatusResponse) {
         let zxid = if response.without_zxid { 0 } else { self.machine.last_zxid() };
         if let Some(connection) = self.connections.open_output(id) {
@@ -246,7 +247,8 @@ impl Front {
             connection.suspended.restore(index, read);
         }
         if is_streamed && let Err(ErrorCode(code)) = outcome {
-            let reason = format!("error {code} occurred after a part of the response was sent");
+            let reason =
+                format!("read failed with error {code} after part of the response was sent");
             self.close(id, Action::Abort, reason);
         }
         self.enforce_budget();
@@ -275,8 +277,12 @@ impl Front {
         if self.connections.get(id).is_some_and(|c| c.out.len() > self.config.unsent_bytes_max) {
             self.close(id, Action::Abort, UNSENT_LIMIT_EXCEEDED);
         } else if error == ErrorCode::THROTTLED_OP && is_set_watches(header.op) {
-            // Clients do not look at the answer to this request, and would wait for events that never come.
-            self.close(id, Action::Abort, "no room for its watches: client.memory_bytes_max");
+            // Clients ignore the response to setWatches, and would wait for events that never come.
+            self.close(
+                id,
+                Action::Abort,
+                "not enough memory to restore watches: raise client.memory_bytes_max",
+            );
         }
         self.record_response(id, header.xid, header.op, now_us - header.start_us, now_us);
     }
@@ -292,7 +298,7 @@ impl Front {
     ) {
         let Some(connection) = self.connections.get_mut(id) else { return };
         let Connection { metrics: own, .. } = connection;
-        // The thread that answers may have read the clock before the one that took the request.
+        // The responding thread may have read the clock before the receiving thread did.
         let latency_us = latency_us.max(0);
         own.sent += 1;
         own.last_op = op;
@@ -321,7 +327,7 @@ impl Front {
         }
     }
 
-    /// Charges what an I/O thread holds for a connection. May close connections.
+    /// Charges the buffers that an I/O thread holds for a connection. May close connections.
     ///
     /// Reports must arrive in order. Call `resume_memory_waiters` after the last one.
     pub fn report_socket(&mut self, id: u64, report: SocketReport, now_us: i64) {
@@ -360,7 +366,7 @@ impl Front {
         self.budget.measure_changed(&mut self.connections, self.auth.sets(), self.turn.now_us());
     }
 
-    /// A connection has got every answer. It is closed if it was asked to go.
+    /// Closes a connection in state `Closing` whose responses are all written.
     pub(super) fn close_if_drained(&mut self, id: u64) {
         let Some(connection) = self.connections.get(id) else { return };
         if connection.state == State::Closing && connection.suspended.is_empty() {
@@ -373,7 +379,7 @@ impl Front {
         }
     }
 
-    /// Orders the end of a connection. Nothing is written to it after this.
+    /// Asks the driver to close a connection, and stops producing output for it.
     pub(super) fn close(&mut self, id: u64, action: Action, reason: impl Into<Cow<'static, str>>) {
         let Some(connection) = self.connections.get_mut(id) else { return };
         connection.cancel_suspended(&mut self.machine);

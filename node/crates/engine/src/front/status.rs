@@ -11,8 +11,8 @@ use super::read::clickhouse::features;
 use crate::machine::Capacity;
 use crate::ops;
 
-/// By kind of event: changes that were watched, events sent for them in all, and the fewest and the most
-/// for one.
+/// The metric names by event type. Each has the number of watched changes, and the total, minimum and maximum number of
+/// events per change.
 const WATCHES_FIRED: [&str; 4] = [
     "node_created_watch_count",
     "node_deleted_watch_count",
@@ -20,7 +20,7 @@ const WATCHES_FIRED: [&str; 4] = [
     "node_children_watch_count",
 ];
 
-/// A statistic.
+/// The value of a metric.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Value {
     Count(i64),
@@ -28,7 +28,7 @@ pub enum Value {
     Histogram(Vec<i64>),
 }
 
-/// Where the next row of a list begins: at which session, connection or path, and at which of its entries.
+/// The position of the next row in a listing: a session, connection or path, and an offset within its entries.
 #[derive(Clone, Copy, Debug)]
 pub struct Cursor {
     key: i64,
@@ -39,7 +39,7 @@ impl Cursor {
     pub const START: Self = Self { key: i64::MIN, entry: 0 };
     const END: Self = Self { key: i64::MAX, entry: 0 };
 
-    /// Goes on with the entry `rest` of `key`, or with what follows `key`.
+    /// Returns the cursor for entry `rest` of `key`, or for the next key if `rest` is `None`.
     fn after(key: i64, rest: Option<u32>) -> Self {
         match (rest, key.checked_add(1)) {
             (Some(entry), _) => Self { key, entry },
@@ -48,13 +48,13 @@ impl Cursor {
         }
     }
 
-    /// The slot of a connection, or the number of a path.
+    /// Returns the key as a connection slot or path number.
     fn number(self) -> u32 {
         u32::try_from(self.key.max(0)).unwrap_or(u32::MAX)
     }
 }
 
-/// One connection, for `cons` and the like.
+/// The statistics of one connection, as shown by `cons`.
 #[derive(Clone, Debug)]
 pub struct ConnectionView {
     pub address: Box<str>,
@@ -77,8 +77,7 @@ pub struct ConnectionView {
 }
 
 impl Front {
-    /// Gauges and counters, by ZooKeeper's names where it has them; latencies in milliseconds
-    /// there.
+    /// Returns all gauges and counters. Metrics that ZooKeeper also has use its names and its millisecond latencies.
     pub fn metrics(&self) -> Vec<(&'static str, Value)> {
         let mut out = self.gauges();
         let all = &self.metrics;
@@ -94,7 +93,7 @@ impl Front {
             ("connection_revalidate_count", all.sessions_revalidated),
             ("large_requests_rejected", all.large_requests_rejected),
             ("clients_ahead_count", all.clients_ahead),
-            ("session_leases_expired", all.leases_lapsed),
+            ("session_leases_expired", all.leases_expired),
             ("throttled_ops", all.throttled),
             ("connections_shed", all.connections_shed),
             ("client_memory_waits", all.memory_waits),
@@ -167,7 +166,7 @@ impl Front {
         }
     }
 
-    /// (connections, paths, watches) of the data table.
+    /// Returns the number of (connections, paths, watches) in the data watch table, as shown by `wchs`.
     pub fn watch_counts(&self) -> (usize, usize, usize) {
         self.watches.data_counts()
     }
@@ -182,7 +181,7 @@ impl Front {
         (self.machine.state_bytes(), self.machine.memory_bytes())
     }
 
-    /// Returns the size of the budget in bytes.
+    /// Returns the size of the client memory budget.
     pub const fn memory_bytes_max(&self) -> usize {
         self.config.memory_bytes_max
     }
@@ -197,18 +196,19 @@ impl Front {
         self.admission().fair_share_bytes()
     }
 
-    /// Each feature by ClickHouse's name, and whether clients may ask for it now.
+    /// Returns the name of each ClickHouse Keeper feature and whether it is enabled.
     pub fn clickhouse_features(&self) -> Vec<(&'static str, bool)> {
         features(&self.config).collect()
     }
 
+    /// Returns the next connection, or `None` at the end of the listing.
     pub fn next_connection(&self, cursor: &mut Cursor) -> Option<ConnectionView> {
         let connection = self.connections.next(cursor.number())?;
         *cursor = Cursor::after(slot_of(connection), None);
         Some(view(connection))
     }
 
-    /// (session, timeout in ms, ms until it expires)
+    /// Returns the next (session, timeout in ms, ms until expiry), or `None` at the end of the listing.
     pub fn next_session(&self, cursor: &mut Cursor) -> Option<(i64, i32, i64)> {
         let (session, view) = self.machine.next_session(cursor.key)?;
         *cursor = Cursor::after(session, None);
@@ -216,16 +216,16 @@ impl Front {
         Some((session, view.timeout_ms, left_us / 1000))
     }
 
-    /// (session, some of its ephemeral paths); sessions without any are left out.
+    /// Returns the next session that has ephemeral znodes, with a bounded number of their paths.
     pub fn next_ephemerals(&self, cursor: &mut Cursor) -> Option<(i64, Vec<String>)> {
         let from = (cursor.key, cursor.entry);
-        let most = (LISTED_PER_ROW, LISTED_BYTES_PER_ROW);
-        let (session, paths, rest) = self.machine.next_ephemerals(from, most)?;
+        let limits = (LISTED_PER_ROW, LISTED_BYTES_PER_ROW);
+        let (session, paths, rest) = self.machine.next_ephemerals(from, limits)?;
         *cursor = Cursor::after(session, rest);
         Some((session, paths))
     }
 
-    /// (session, some of the paths it watches) of the data table. The paths may be none.
+    /// Returns the next session with a bounded number of the paths that it has data watches on, possibly none.
     pub fn next_watches(&self, cursor: &mut Cursor) -> Option<(i64, Vec<&str>)> {
         let connection = self.connections.next(cursor.number())?;
         let slot = slot_of(connection);
@@ -235,7 +235,7 @@ impl Front {
         Some((connection.session, paths))
     }
 
-    /// (path, the sessions that watch it) of the data table. The sessions may be none.
+    /// Returns the next path with the sessions that have data watches on it, possibly none.
     pub fn next_watched_path(&self, cursor: &mut Cursor) -> Option<(&str, Vec<i64>)> {
         let number = cursor.number();
         let (path, conns) = self.watches.at(number)?;
@@ -279,7 +279,7 @@ fn view(connection: &Connection) -> ConnectionView {
     }
 }
 
-/// What `cons` prints for the last operation.
+/// Returns the abbreviation that `cons` prints for the last operation.
 fn short_name(own: &ConnectionMetrics) -> &'static str {
     match own.last_op {
         _ if own.sent == 0 => "NA",

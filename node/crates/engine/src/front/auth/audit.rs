@@ -1,8 +1,10 @@
-//! The audit log: a line for each write of this node's clients, in ZooKeeper's format.
+//! The audit log: one line for each write of this node's clients, in ZooKeeper's format.
 //!
-//! A line is made when the write is applied, and of the entry alone: its list of ids has the client's address. So it is
-//! written even if the client has left meanwhile. An entry that is replayed after a start is nobody's own any more, and
-//! gets no second line. What the end of a session deletes is told by the node that ordered the end.
+//! A line is built from the log entry alone when the write is applied, so it is written even if the client has
+//! disconnected. Entries replayed after a restart belong to an earlier process and are not logged again. Deletions of
+//! ephemeral znodes are logged by the node that proposed the end of their session.
+
+use core::fmt::Write as _;
 
 use super::Authenticator;
 use crate::auth::AuthId;
@@ -13,12 +15,11 @@ use crate::front::limits::AUDIT_BYTES_MAX;
 use crate::jute::Reader;
 use crate::machine::{CONFIG_PATH, Create, Effects, Event, EventKind, SetAcl, read_header};
 use crate::ops;
-use core::fmt::Write as _;
 
-/// Steps of work that one line takes (`machine::work`).
+/// The steps of work charged for one audit line (see `machine::work`).
 pub const STEPS_PER_LINE: usize = 30;
 
-/// The names of the create modes, by their numbers.
+/// The names of the create modes, indexed by mode number.
 const MODES: [&str; 7] = [
     "persistent",
     "ephemeral",
@@ -32,20 +33,20 @@ const MODES: [&str; 7] = [
 /// Permissions in the order in which ZooKeeper writes them.
 const PERMISSIONS: [(i32, char); 5] = [(4, 'c'), (8, 'd'), (1, 'r'), (2, 'w'), (16, 'a')];
 
-/// Lines that wait to be taken.
+/// Audit lines that the driver has not taken yet.
 #[derive(Default)]
 pub struct Audit {
-    /// What the next lines begin with.
+    /// The timestamp that prefixes new lines.
     time: Box<str>,
-    /// Whom the deletions are told of that no client asked for.
+    /// The user recorded for deletions that no client requested.
     user: Box<str>,
     lines: String,
-    /// Lines for which there was no room.
+    /// The number of lines dropped because the buffer was full.
     dropped: u64,
 }
 
 impl Audit {
-    /// One change that a request has made.
+    /// Logs one change to a znode.
     pub fn add_change(
         &mut self,
         request: &Request<'_>,
@@ -54,7 +55,7 @@ impl Audit {
         path: &str,
     ) {
         let (operation, mode) = match (event.kind, request.op) {
-            // Outlived znodes are deleted without a line, as in ZooKeeper.
+            // As in ZooKeeper, removals of expired containers and TTL znodes are not logged.
             (EventKind::ChildrenChanged, _) | (_, ops::COLLECT) => return,
             (_, ops::CLOSE_SESSION | ops::EXPIRE_SESSIONS) => {
                 let operation = "ephemeralZNodeDeletionOnSessionCloseOrExpire";
@@ -69,7 +70,7 @@ impl Audit {
         self.put(request.session, auth, &fields, true);
     }
 
-    /// What is no change of a znode that watches hear of: a request that failed, an ACL that was set, or an import.
+    /// Logs the outcomes that fire no watch event: a failed request, a setACL or an import.
     pub fn add_outcome(&mut self, request: &Request<'_>, auth: &[AuthId], effects: &Effects) {
         let succeeded = effects.error == ErrorCode::OK && !is_failed_multi(request.op, effects);
         if succeeded && !matches!(request.op, ops::SET_ACL | ops::IMPORT) {
@@ -104,7 +105,7 @@ impl Audit {
         self.put(request.session, auth, &fields, succeeded);
     }
 
-    /// One line. Without ids it is this node itself that did it. Fields without a value are left out.
+    /// Appends one line, omitting empty fields. An empty `auth` attributes the operation to this node.
     fn put(&mut self, session: i64, auth: &[AuthId], fields: &[(&str, &str)], succeeded: bool) {
         let Self { time, user, lines, dropped } = self;
         if lines.len() >= AUDIT_BYTES_MAX {
@@ -131,7 +132,7 @@ impl Audit {
     }
 }
 
-/// What separates fields and lines is left out of values: a client may name a path that it must not.
+/// Appends a field. Separators are stripped from the value, because a rejected path can contain any character.
 fn put_field(line: &mut String, name: &str, value: &str) {
     if !value.is_empty() {
         line.push('\t');
@@ -141,7 +142,7 @@ fn put_field(line: &mut String, name: &str, value: &str) {
     }
 }
 
-/// A multi that failed is a success whose results are errors.
+/// Returns whether a multi failed. Its response header reports success, so the results have to be inspected.
 fn is_failed_multi(op: i32, effects: &Effects) -> bool {
     matches!(op, ops::MULTI | ops::MULTI_WITHOUT_TTL)
         && read_header(&mut Reader::new(&effects.body)) == Ok(Some(ops::ERROR))
@@ -151,7 +152,7 @@ fn mode_name(mode: i64) -> &'static str {
     usize::try_from(mode).ok().and_then(|mode| MODES.get(mode)).copied().unwrap_or_default()
 }
 
-/// Who it is, without the hash of a password. The id that passes every ACL is nobody's name.
+/// Returns the user name of an identity, without any password hash. The superuser identity has no name.
 fn user_of(identity: &AuthId) -> &str {
     match &*identity.scheme {
         "super" => "",
@@ -160,8 +161,7 @@ fn user_of(identity: &AuthId) -> &str {
     }
 }
 
-/// As in ZooKeeper, with nothing between two entries; but `x` stands for the hash of a password, as for a client that
-/// may not see it.
+/// Formats an ACL as ZooKeeper does, with no separator between entries. Password hashes are masked with `x`.
 fn acl_text(set: &SetAcl<'_>) -> String {
     let mut out = String::new();
     for entry in set.acl.entries() {
@@ -175,19 +175,19 @@ fn acl_text(set: &SetAcl<'_>) -> String {
     out
 }
 impl Authenticator {
-    /// Makes lines from now on, with this time. `user`: the one that this process runs as.
+    /// Enables the audit log and sets the timestamp of the following lines. `user` is the user of this process.
     pub fn set_audit_time(&mut self, time: &str, user: &str) {
         let audit = self.audit.get_or_insert_default();
         audit.time = time.into();
         audit.user = user.into();
     }
 
-    /// The lines since the last call, each with its line feed.
+    /// Returns the lines since the last call, each ending in a newline.
     pub fn take_audit_lines(&mut self) -> String {
         self.audit.as_mut().map(|audit| core::mem::take(&mut audit.lines)).unwrap_or_default()
     }
 
-    /// The membership has entries of its own in the log, so its changes are told when they are answered.
+    /// Logs a `reconfig` request. It bypasses the state machine, so it is logged when the response is sent.
     pub fn audit_reconfig(&mut self, connection: &Connection, succeeded: bool) {
         let Some(audit) = &mut self.audit else {
             return;

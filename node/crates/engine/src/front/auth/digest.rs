@@ -1,7 +1,7 @@
-//! Scheme `digest`: how a user and a password become the id that ACLs hold.
+//! The `digest` scheme: derives the ID stored in ACLs from a user name and password.
 //!
-//! The id holds a hash of both, and ZooKeeper's `digestAlg` chooses the algorithm. An ACL that was made with one
-//! algorithm refuses its owner where another one is used, so all members must be configured with the same.
+//! The ID contains a hash whose algorithm corresponds to ZooKeeper's `digestAlg`. An ACL created with one algorithm
+//! denies its owner under another, so all members must use the same one.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -9,7 +9,7 @@ use sha1::Sha1;
 use sha2::{Digest, Sha224, Sha256, Sha384, Sha512};
 use sha3::{Sha3_224, Sha3_256, Sha3_384, Sha3_512};
 
-/// A hash that ZooKeeper can be configured with.
+/// A hash algorithm that ZooKeeper's `digestAlg` accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DigestAlgorithm {
     Sha1,
@@ -24,7 +24,7 @@ pub enum DigestAlgorithm {
 }
 
 impl DigestAlgorithm {
-    /// Finds the algorithm by its name in Java, which `digestAlg` has too.
+    /// Looks up an algorithm by its Java name, as used in `digestAlg`.
     pub fn from_name(name: &str) -> Option<Self> {
         Some(match name {
             "SHA1" => Self::Sha1,
@@ -40,7 +40,7 @@ impl DigestAlgorithm {
         })
     }
 
-    /// `user:BASE64(HASH(user:password))` of `user:password`.
+    /// Returns `user:BASE64(HASH(user:password))` for the credentials `user:password`.
     pub fn id_of(self, credentials: &str) -> String {
         let user = credentials.split(':').next().unwrap_or_default();
         let hash = match self {
@@ -66,9 +66,9 @@ fn hash<Algorithm: Digest>(credentials: &str) -> String {
 mod tests {
     use super::*;
 
-    /// Each is what ZooKeeper 3.9.4 prints for `super:test` with this `digestAlg`.
+    /// The expected values are ZooKeeper 3.9.4's output for `super:test` with each `digestAlg`.
     #[test]
-    fn ids_are_those_of_zookeeper() {
+    fn digest_ids_match_zookeeper() {
         let expected = [
             ("SHA1", "D/InIHSb7yEEbrWz8b9l71RjZJU="),
             ("SHA-224", "opwh3FU/0WUpM+8JAOS98bsQFC+823kv438mIg=="),

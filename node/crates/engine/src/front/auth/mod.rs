@@ -6,15 +6,16 @@ pub mod sasl;
 pub mod sets;
 pub mod superuser;
 
+use audit::Audit;
+use sasl::SaslExchanges;
+use sets::{AuthSetId, AuthSets, authenticate, decode_auth, is_within_size_limit, super_id};
+
 use super::config::Config;
 use super::connection::Connection;
 use super::keyed_hash::KeyedState;
 use crate::auth::AuthId;
 use crate::machine::STEPS_PER_PATH;
 use crate::meter::Meter;
-use audit::Audit;
-use sasl::SaslExchanges;
-use sets::{AuthSetId, AuthSets, authenticate, decode_auth, is_within_size_limit, super_id};
 use superuser::{TOKEN_SCHEME, with_token};
 
 /// The identities of all connections, their SASL exchanges, and the audit log of their writes.
@@ -115,7 +116,7 @@ impl Authenticator {
     }
 }
 
-/// The ids a connection has for itself: without the one that `skip_acl` puts at the end.
+/// Returns a connection's identities without the superuser identity that `skip_acl` appends.
 pub fn own_ids(ids: &[AuthId], skip_acl: bool) -> &[AuthId] {
     if skip_acl { &ids[..ids.len().saturating_sub(1)] } else { ids }
 }

@@ -1,8 +1,8 @@
-//! Logins by SASL: a client sends tokens, and the driver answers each, until it knows who the client is.
+//! SASL authentication: passes tokens between clients and the driver, which implements the mechanisms.
 //!
-//! What a token means is not known here. A token is handed out, and its connection takes nothing more until it is
-//! answered. So whatever the client asks after its login is asked as the one who has logged in. From then on that id
-//! travels with its requests, as every other id does, and all members judge them alike.
+//! Tokens are opaque here. A connection accepts no further requests while the driver processes its token, so every
+//! request after a successful exchange runs with the new identity. That identity is replicated with each write, like
+//! any other, so all members make the same ACL decisions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,12 +16,13 @@ use crate::front::limits::AUTH_IDS_MAX;
 
 const SCHEME: &str = "sasl";
 
-/// What the driver makes of a token.
+/// The result of the driver's evaluation of a client token.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SaslStep {
-    /// The client is to answer this token.
+    /// The exchange continues, and the client must respond to this token.
     Challenge(Box<[u8]>),
-    /// The client is `name`, and gets the last token if there is one. `is_super` passes every ACL.
+    /// The client has authenticated as `name`, and receives the final `token` if there is one. With `is_super` it
+    /// bypasses ACL checks.
     Done {
         name: String,
         is_super: bool,
@@ -34,7 +35,7 @@ pub enum SaslStep {
 /// connection frees it.
 #[derive(Debug, Default)]
 pub struct SaslExchanges {
-    /// By connection, with the token that the driver has not taken yet.
+    /// The open exchanges by connection, each with the token that the driver has not taken yet.
     open: BTreeMap<u64, Option<Box<[u8]>>>,
     /// Connections that have sent a token or closed since the last `take_sasl_events`.
     changed: BTreeSet<u64>,

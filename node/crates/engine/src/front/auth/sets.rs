@@ -1,7 +1,7 @@
-//! Who the connections are: shared lists of ids, and what an auth packet adds to one.
+//! Interned lists of client identities, and the handling of auth packets.
 //!
-//! Most connections of one host have the same list, and a batch carries each list once; so lists
-//! are interned, and a connection holds a number.
+//! Connections from one host usually have the same list, and a batch carries each list only once. So lists are
+//! interned, and a connection stores only a handle.
 
 use super::digest::DigestAlgorithm;
 use crate::auth::AuthId;
@@ -9,11 +9,11 @@ use crate::front::keyed_hash::{KeyedMap, KeyedState};
 use crate::front::limits::{AUTH_BYTES_MAX, AUTH_IDS_BYTES_MAX, AUTH_IDS_MAX};
 use crate::jute::{Malformed, Reader, Writer, patch_i32};
 
-/// An interned list of ids.
+/// A handle to an interned list of identities.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AuthSetId(u32);
 
-/// The list of requests that no client made: nobody.
+/// The empty list, used for requests that do not come from a client.
 pub const NO_IDENTITIES: AuthSetId = AuthSetId(0);
 
 #[derive(Debug)]
@@ -26,7 +26,7 @@ struct AuthSet {
     index: u16,
 }
 
-/// All lists in use.
+/// The reference-counted lists that are in use.
 #[derive(Debug)]
 pub struct AuthSets {
     sets: Vec<AuthSet>,
@@ -36,15 +36,15 @@ pub struct AuthSets {
 
 impl AuthSets {
     pub fn new(hash: KeyedState) -> Self {
-        let nobody = AuthSet { ids: Vec::new(), bytes: 0, references: 1, epoch: 0, index: 0 };
-        Self { sets: vec![nobody], free: Vec::new(), by_ids: KeyedMap::with_hasher(hash) }
+        let empty = AuthSet { ids: Vec::new(), bytes: 0, references: 1, epoch: 0, index: 0 };
+        Self { sets: vec![empty], free: Vec::new(), by_ids: KeyedMap::with_hasher(hash) }
     }
 
     pub fn ids(&self, set: AuthSetId) -> &[AuthId] {
         &self.sets[set.0 as usize].ids
     }
 
-    /// The number of this list; it must be released once for every time it was acquired.
+    /// Interns a list and returns a handle. Each call must be matched by a call to `release`.
     pub fn acquire(&mut self, ids: Vec<AuthId>) -> AuthSetId {
         if let Some(&number) = self.by_ids.get(&ids) {
             self.sets[number as usize].references += 1;
@@ -87,7 +87,7 @@ impl AuthSets {
         }
     }
 
-    /// The index of this list in the batch of this epoch, if that batch has the list.
+    /// Returns the index of a list in the batch `epoch`, or `None` if that batch does not contain it.
     pub fn index_in(&self, set: AuthSetId, epoch: u64) -> Option<u16> {
         let entry = &self.sets[set.0 as usize];
         (entry.epoch == epoch).then_some(entry.index)
@@ -100,15 +100,15 @@ impl AuthSets {
     }
 }
 
-/// The id that passes every ACL check.
+/// Returns the superuser identity, which bypasses ACL checks.
 pub fn super_id() -> AuthId {
     AuthId { scheme: "super".into(), id: "".into() }
 }
 
-/// The ids after an auth packet, or `None` when it fails. The packet is `type i32, scheme str, auth
-/// buf`. Without an algorithm there is no scheme `digest`.
+/// Returns `ids` plus the identities that an auth packet proves, or `None` if authentication fails.
 ///
-/// Like ZooKeeper, scheme `ip` succeeds and adds nothing: the peer's address is an id already.
+/// The packet is `type i32, scheme str, auth buf`. Without an `algorithm`, the `digest` scheme is disabled. As in
+/// ZooKeeper, the `ip` scheme succeeds but adds nothing, because the peer's address is already an identity.
 pub fn authenticate(
     ids: &[AuthId],
     packet: &[u8],
@@ -132,12 +132,12 @@ pub fn authenticate(
     (after.len() <= AUTH_IDS_MAX && is_within_size_limit(&after)).then_some(after)
 }
 
-/// Whether a connection may have all of these ids.
+/// Returns whether the total size of `ids` is within the limit for one connection.
 pub fn is_within_size_limit(ids: &[AuthId]) -> bool {
     ids.iter().map(|id| id.scheme.len() + id.id.len()).sum::<usize>() <= AUTH_IDS_BYTES_MAX
 }
 
-/// Returns the scheme and the credentials. `None` stands for null credentials, and not for empty ones.
+/// Decodes an auth packet into its scheme and credentials. Null credentials are `None`, unlike empty ones.
 pub fn decode_auth(packet: &[u8]) -> Result<(&str, Option<&[u8]>), Malformed> {
     let mut reader = Reader::new(packet);
     let _type = reader.i32()?;
@@ -150,7 +150,7 @@ fn add(ids: &mut Vec<AuthId>, id: AuthId) {
     }
 }
 
-/// The body of a whoAmI reply: scheme and user of each id, without secrets.
+/// Writes the body of a whoAmI response: the scheme and user of each identity, without password hashes.
 pub fn put_who_am_i(ids: &[AuthId], out: &mut Vec<u8>) {
     let count_at = out.len();
     out.put_i32(0);
@@ -182,9 +182,8 @@ mod tests {
         AuthId { scheme: "ip".into(), id: "10.0.0.1".into() }
     }
 
-    /// A digest id is added once; the super digest adds the super id before it.
     #[test]
-    fn digest_adds_ids() {
+    fn digest_adds_identity_once_and_super_digest_adds_superuser() {
         let once =
             authenticate(&[ip()], &packet("digest", BOB.as_bytes()), SHA1, "").unwrap_or_default();
         assert_eq!(once.len(), 2);
@@ -200,9 +199,8 @@ mod tests {
         assert_eq!(authenticate(&[], &packet("digest", BOB.as_bytes()), None, ""), None, "off");
     }
 
-    /// An address cannot be claimed, and what is not known fails.
     #[test]
-    fn other_schemes_add_nothing() {
+    fn ip_scheme_adds_nothing_and_invalid_packets_fail() {
         let ids = [ip()];
         assert_eq!(authenticate(&ids, &packet("ip", b"10.9.9.9"), SHA1, ""), Some(ids.to_vec()));
         for scheme in ["world", "auth", "super", "x509", "sasl", ""] {
@@ -220,9 +218,8 @@ mod tests {
         );
     }
 
-    /// Ids are bounded all together; one that is there already is no more.
     #[test]
-    fn ids_of_a_connection_are_bounded_together() {
+    fn total_identity_size_is_limited_and_duplicates_do_not_count() {
         let long = |user: char| {
             let credentials = format!("{}:p", user.to_string().repeat(1_500));
             packet("digest", credentials.as_bytes())
@@ -234,9 +231,8 @@ mod tests {
         assert_eq!(authenticate(&two, &long('b'), SHA1, ""), Some(two));
     }
 
-    /// Equal lists are one; a list that nobody holds gives its number back.
     #[test]
-    fn lists_are_shared_and_freed() {
+    fn equal_lists_share_a_handle_until_released() {
         let mut sets = AuthSets::new(KeyedState::new(1));
         let first = sets.acquire(vec![ip()]);
         assert_eq!(sets.acquire(vec![ip()]), first);
@@ -246,9 +242,8 @@ mod tests {
         assert_eq!(sets.acquire(vec![super_id()]), first);
     }
 
-    /// A hash is no part of the answer to who am I.
     #[test]
-    fn who_am_i_hides_the_hash() {
+    fn who_am_i_omits_password_hash() {
         let mut out = Vec::new();
         let digest = AuthId { scheme: "digest".into(), id: "bob:hash=".into() };
         let address = AuthId { scheme: "ip".into(), id: "::1".into() };

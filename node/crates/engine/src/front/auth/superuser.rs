@@ -1,4 +1,4 @@
-//! Who may import znodes, and what a tool needs to know before it does (ADR 19).
+//! Superuser authentication for znode imports, and the `IMPORT_STATUS` request that import tools send first (ADR 19).
 
 use super::own_ids;
 use super::sets::super_id;
@@ -20,7 +20,7 @@ impl ReadContext<'_> {
 /// The scheme by which a client presents the node's superuser token.
 pub const TOKEN_SCHEME: &str = "token";
 
-/// A secret that makes a client of this node a superuser, and the file in which the node has stored it.
+/// A secret that grants superuser rights on this node, and the path of the file that stores it.
 #[derive(Clone)]
 pub struct SuperuserToken {
     pub secret: [u8; 16],
@@ -33,7 +33,7 @@ impl core::fmt::Debug for SuperuserToken {
     }
 }
 
-/// Returns the ids of a connection after it presented a token, or `None` if the token is wrong.
+/// Returns `own` plus the superuser identity, or `None` if the token is wrong.
 pub fn with_token(config: &Config, own: &[AuthId], given: &[u8]) -> Option<Vec<AuthId>> {
     config.superuser_token.as_ref().filter(|token| passwords_match(token.secret, given))?;
     let mut ids = own.to_vec();
@@ -41,7 +41,7 @@ pub fn with_token(config: &Config, own: &[AuthId], given: &[u8]) -> Option<Vec<A
     Some(ids)
 }
 
-/// `skip_acl` lets every client pass ACLs, but does not make it a superuser.
+/// Returns whether `ids` include the superuser. `skip_acl` bypasses ACL checks but does not grant this.
 pub fn is_superuser(config: &Config, ids: &[AuthId]) -> bool {
     own_ids(ids, config.skip_acl).contains(&super_id())
 }

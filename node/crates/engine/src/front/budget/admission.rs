@@ -1,14 +1,14 @@
-//! Decides whether the next request of a connection is accepted now or waits. Every request passes `wait_reason`.
+//! Admission control: decides whether a connection's next request is accepted now or has to wait.
 //!
-//! Waiting is backpressure: the request stays in the input and the socket is not read. Small requests of connections
-//! with little outstanding do not wait for other clients.
+//! Waiting is backpressure: the request stays in the input buffer and the socket is not read. Small requests on
+//! connections with little outstanding work never wait for other clients.
 //!
-//! Waiting for memory helps only while the clients that hold it make progress. So the memory of stalled clients
-//! counts as free, and all waiters are accepted if no large transfer advances for `MEMORY_PROGRESS_US_MAX`. In both
-//! cases `budget.rs` then closes the largest consumers.
+//! Waiting for memory helps only while the clients that hold it make progress. So the memory of stalled clients counts
+//! as free, and all waiters are admitted if no large transfer advances for `MEMORY_PROGRESS_US_MAX`. In both cases the
+//! budget then evicts the largest consumers.
 //!
-//! A few requests above `frame_bytes_max` can use up the memory for transfers, and free it only by running. So once
-//! received, they go first and wait only for responses, not for each other.
+//! A few requests above `frame_bytes_max` can exhaust the memory for transfers, and only executing them frees it. So
+//! once received, they take priority and wait only for responses, not for each other.
 
 use super::Budget;
 use crate::front::config::Config;
@@ -29,7 +29,7 @@ use crate::machine::Machine;
 pub enum WaitReason {
     /// Earlier requests have to complete.
     Log,
-    /// The client has to read its responses, or other connections have their turn.
+    /// The client has to read its responses, or this turn's work limit is reached.
     Feed,
     /// Transfers of other connections have to free memory.
     Memory,
@@ -73,12 +73,12 @@ impl Admission<'_> {
         if connection.queue.is_empty() && !is_write {
             return false;
         }
-        // Half as much again is reserved for connections with little outstanding.
+        // An extra 50% is reserved for connections with little outstanding work.
         let share = self.config.memory_bytes_max / REQUEST_SHARE;
         let is_small = connection.outstanding_bytes() + frame.length <= SMALL_BYTES;
         self.requests_bytes() >= share + if is_small { share / 2 } else { 0 }
             || is_busy(connection, self.config)
-            // In the queue it would use up the share that all writes need.
+            // Queuing an oversized read would use up the memory that writes need.
             || (!is_write && self.is_oversized(frame))
             || (is_write && self.must_delay_write(connection))
     }
@@ -87,7 +87,7 @@ impl Admission<'_> {
         // Earlier reads must not see this write. Once it is in the log, making them wait for the client costs memory.
         let reads = connection.queued_response_bytes;
         let has_large_reads = reads > SMALL_BYTES && reads > self.fair_share_bytes();
-        // The log is first in, first out: whatever is in flight is ahead of every other client's next write.
+        // The log is FIFO, so every write in flight delays the next write of all other clients.
         let is_contended = self.turn.now_us() < self.budget.contended_until_us;
         has_large_reads
             || connection.scanned_znodes >= SCANNED_ZNODES_MAX
@@ -111,7 +111,7 @@ impl Admission<'_> {
         }
     }
 
-    /// Returns whether a response of this size has to wait for its connection's next feed.
+    /// Returns whether a response of the given size must wait until its connection is fed again.
     pub fn must_defer(&self, bytes: impl FnOnce() -> usize) -> bool {
         self.budget.defers_large && bytes() > SMALL_BYTES
     }
@@ -166,7 +166,7 @@ impl Admission<'_> {
     /// Returns the bytes that are not part of any connection's `Usage`.
     fn shared_bytes(&self) -> usize {
         let bytes = self.watches.bytes() + self.machine.history_bytes() + self.proposals.bytes();
-        // Each has its own limit, and evictions do not free it. An overshoot must not close every connection.
+        // These have their own limits and evictions do not free them, so an overshoot must not close every connection.
         bytes.min(self.config.memory_bytes_max / 4 * 3)
     }
 

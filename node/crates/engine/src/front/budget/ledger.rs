@@ -1,7 +1,7 @@
-//! Records what each connection uses of one resource, and ranks the connections only when asked.
+//! Tracks each connection's usage of one resource, and ranks the connections lazily.
 //!
-//! Amounts change with every request, but the largest consumer is needed only when the resource has run out. So `set`
-//! takes constant time, and a query first brings the ranking up to date.
+//! Usage changes with every request, but the largest consumer is needed only when the resource is exhausted. So `set`
+//! takes constant time, and queries update the ranking first.
 
 use crate::fairness::Ranking;
 
@@ -10,7 +10,7 @@ struct Account {
     conn: u64,
     address: u64,
     amount: usize,
-    /// The amount that the ranking has.
+    /// The amount currently recorded in the ranking.
     ranked: usize,
     is_stale: bool,
 }
@@ -19,7 +19,7 @@ struct Account {
 #[derive(Debug, Default)]
 pub struct Ledger {
     accounts: Vec<Account>,
-    /// Slots whose amount has changed since the last query, each once.
+    /// Slots whose amount has changed since the last query, without duplicates.
     stale: Vec<u32>,
     ranking: Ranking<u64>,
 }

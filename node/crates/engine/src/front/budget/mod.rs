@@ -1,26 +1,29 @@
-//! Bounds the memory that all connections together hold (`client.memory_bytes_max`).
+//! Limits the total memory used by client connections (`client.memory_bytes_max`).
 //!
-//! **Charging.** Operations do not report what they allocate, because a new one could forget to. Instead
-//! `Connections::get_mut` marks the connection, and `settle` measures the marked ones after every request, response
-//! and watch event. The budget is therefore exceeded by one response at most.
+//! **Accounting.** Operations do not report their allocations, because a new one could forget to. Instead
+//! `Connections::get_mut` marks the connection, and `Front::enforce_budget` measures the marked connections after every
+//! request, response and watch event. The budget is therefore exceeded by at most one response.
 //!
 //! **Backpressure comes first** (`admission.rs`): large requests and responses wait while memory is short.
 //!
-//! **Then the largest consumer pays.** While the budget is exceeded, the largest connection of the address that holds
-//! most is closed. Size alone would pick a client that is reading one large response before many that read nothing. So
-//! bytes that wait for the client count once more for every 100 ms in which it has made no progress.
+//! **Eviction comes second.** While the budget is exceeded, the largest connection of the address with the highest
+//! usage is closed. Size alone would pick a client that is reading one large response over many that read nothing, so
+//! bytes that wait for a client are counted once more for every 100 ms without progress.
 //!
 //! | memory | limit | at the limit |
 //! |---|---|---|
-//! | watches | 1/2 | the largest consumers get no more, and are closed if others need the memory (`watches.rs`) |
-//! | requests that wait for the log | 1/8 | only connections with little outstanding are read |
-//! | unsent responses and partial requests | as much as is still free | large ones wait |
+//! | watches | 1/2 | the largest consumers get no more, and are closed if others need the memory (`watch`) |
+//! | requests that wait for the log | 1/8 | only connections with little outstanding work are read |
+//! | unsent responses and partial requests | the remaining free memory | large ones wait |
 //! | all of these, blocked input, identities, TLS buffers | the budget | the largest consumer is closed |
 
 pub mod admission;
 pub mod ledger;
 
 use std::collections::VecDeque;
+
+use admission::holds_oversized;
+use ledger::Ledger;
 
 use super::auth::sets::AuthSets;
 use super::config::Config;
@@ -29,23 +32,20 @@ use super::limits::{
     CONTENTION_US, MEMORY_WAIT_PARTS, SMALL_BYTES, STALL_PERIOD_US, STALLED_PERIODS_MAX,
     STALLED_PERIODS_MIN,
 };
-use admission::holds_oversized;
-use ledger::Ledger;
 
-pub const EVICTED: &str =
-    "client memory is exhausted and this is the largest consumer: client.memory_bytes_max";
+pub const EVICTED: &str = "evicted as the largest consumer: client.memory_bytes_max is exhausted";
 
 pub const EVICTED_FOR_WATCHES: &str =
-    "watch memory is exhausted and this is the largest consumer: client.memory_bytes_max";
+    "evicted as the largest consumer of watch memory: raise client.memory_bytes_max";
 
-/// Bytes held for one connection, or for all.
+/// Memory usage in bytes, of one connection or of all connections.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Usage {
     /// Responses and events that the client has not received.
     pub responses: usize,
     /// The request that is being received, at its declared length, until it is accepted.
     pub partial: usize,
-    /// Input and queued reads that are held back.
+    /// Input and queued reads that are blocked by backpressure.
     pub blocked: usize,
     /// Queued requests that wait for the log or the driver.
     pub queued: usize,
@@ -75,7 +75,7 @@ impl Usage {
     }
 }
 
-/// What an I/O thread reports about the socket of a connection.
+/// An I/O thread's report on the buffers of one socket.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SocketReport {
     /// Bytes passed to `charge_in_transit` that have reached the thread since its last report.
@@ -84,11 +84,11 @@ pub struct SocketReport {
     pub unsent_bytes: usize,
     /// Bytes of TLS state and receive buffers.
     pub tls_bytes: usize,
-    /// The client has received something since the last report.
+    /// Whether the client has received any data since the last report.
     pub has_progressed: bool,
 }
 
-/// The budget's record of one connection.
+/// The memory charged to one connection.
 #[derive(Debug, Default)]
 pub struct Charge {
     usage: Usage,
@@ -103,7 +103,7 @@ pub struct Charge {
     in_transit_bytes: usize,
     unsent_bytes: usize,
     tls_bytes: usize,
-    /// The socket is being closed immediately, which frees everything.
+    /// Whether the socket is being aborted, which frees all of its memory.
     is_released: bool,
 }
 
@@ -153,20 +153,21 @@ pub struct Budget {
 }
 
 impl Connection {
-    /// Returns the bytes of responses and events that were produced and not sent, wherever they are.
+    /// Returns the size of the responses and events that are not sent yet, including those held by an I/O thread.
     pub const fn unsent_bytes(&self) -> usize {
         self.out.len() + self.charge.in_transit_bytes + self.charge.unsent_bytes
     }
 
-    /// Measures the connection. Every buffer that a client can make grow belongs here.
+    /// Measures the connection's memory. Every buffer that a client can grow must be counted here.
     fn usage(&self, auth_sets: &AuthSets) -> Usage {
         if self.charge.is_released {
             return Usage::default();
         }
         let input = self.input.capacity().max(self.receiving_bytes);
         let slots = if self.queue.is_empty() { 0 } else { self.queue.capacity() };
-        let asked = if self.state == State::AwaitingDriver { self.last_request_bytes } else { 0 };
-        let queued = slots * size_of::<PendingRequest>() + self.queued_bytes + asked;
+        let driver_copy =
+            if self.state == State::AwaitingDriver { self.last_request_bytes } else { 0 };
+        let queued = slots * size_of::<PendingRequest>() + self.queued_bytes + driver_copy;
         // Reads that wait for a client must not use up the share that every write needs.
         let parked =
             if self.pause == Pause::Responses || self.waits_for_memory { queued } else { 0 };
@@ -235,7 +236,7 @@ impl Budget {
             if freed > 0 || has_progressed {
                 charge.stalled_periods = 0;
             }
-            // Every transfer moves at first, until the kernel's buffers are full. Later progress is real.
+            // Every transfer advances until the kernel's buffers are full, so only later progress counts.
             let is_moving = has_progressed && charge.transfer_periods >= STALLED_PERIODS_MIN;
             if (freed > SMALL_BYTES || is_moving) && !charge.is_released {
                 self.progress_us = now_us;
@@ -250,7 +251,7 @@ impl Budget {
         }
     }
 
-    /// Counts the time since the last tick against every connection whose client has something to read or to send.
+    /// Adds the time since the last tick to the stall time of every connection that is waiting for its client.
     pub fn age_transfers(
         &mut self,
         connections: &mut Connections,
@@ -275,8 +276,8 @@ impl Budget {
         }
     }
 
-    /// Accepts no request of this connection until memory is available or its deadline has passed. Returns false if
-    /// it was already waiting.
+    /// Blocks a connection's requests until memory is available or its deadline passes. Returns false if it was already
+    /// waiting.
     pub fn wait_for_memory(
         &mut self,
         connection: &mut Connection,

@@ -1,18 +1,19 @@
-//! When a connection is read and when not: bounds on what waits, and who goes on when.
+//! Flow control: decides when to stop and resume reading from a connection.
 //!
-//! Requests that wait for the log go on when their outcome is there. A connection is *paused* if its answers are
-//! many, or took long to make. The driver is asked once to feed it again, and does so as soon as there is room for
-//! answers. In both cases the client waits for this node, so it does not count as silent.
+//! A connection with too many outstanding requests resumes when enough of them complete. A connection is *paused* if
+//! its responses are large or took long to produce. The driver is then asked once to feed it again, and does so as soon
+//! as the socket can take more output. In both cases the client is waiting for this node, so it does not count as idle.
+//!
+//! Functions take `full` to mean that the node-wide limit on outstanding requests is reached.
 
-use super::find_mut;
-use super::{Actions, Connection, Connections, Pause, State};
+use super::{Actions, Connection, Connections, Pause, State, find_mut};
 use crate::front::Action;
 use crate::front::config::Config;
 use crate::front::limits::{OUTPUT_BYTES_MAX, QUEUED_BYTES_MAX, SMALL_BYTES};
 
 impl Connections {
-    /// Pauses this connection until its next feed. The driver is asked for that feed only once, because it feeds once
-    /// for each time that it is asked.
+    /// Pauses a connection until its next feed. Requests that feed only once, because the driver feeds once per
+    /// request.
     pub fn pause(&mut self, id: u64, pause: Pause) {
         let Some(connection) = find_mut(&mut self.slots, &mut self.changed, id) else { return };
         if pause == Pause::Responses {
@@ -42,20 +43,20 @@ impl Connections {
         self.actions.push((id, Action::StopReading, "".into()));
     }
 
-    /// Tells the driver to stop reading a connection that reached a bound.
+    /// Asks the driver to stop reading from a connection if it has reached a limit.
     pub fn stop_when_full(&mut self, id: u64, config: &Config, full: bool) {
         let Some(connection) = self.get(id) else { return };
         if connection.state == State::Closed || connection.stopped {
             return;
         }
         // Connections without outstanding requests are read, as in ZooKeeper: a ping must not wait for a slow disk.
-        let has_part = full && connection.outstanding() > 0;
-        if has_part || is_busy(connection, config) || has_backlog(connection) {
+        let adds_to_overload = full && connection.outstanding() > 0;
+        if adds_to_overload || is_busy(connection, config) || has_backlog(connection) {
             self.stop(id);
         }
     }
 
-    /// Lets a connection be read again if it was stopped and has room now.
+    /// Resumes reading from a stopped connection if it is below its limits again.
     pub fn resume_reading(&mut self, id: u64, config: &Config, full: bool) {
         let Some(connection) = find_mut(&mut self.slots, &mut self.changed, id) else { return };
         if connection.stopped && can_resume_reading(connection, config, full) {
@@ -100,7 +101,7 @@ fn release(connection: &mut Connection, actions: &mut Actions) {
     }
 }
 
-/// Whether its client must take answers before more are made.
+/// Returns whether the client must read some responses before more are produced.
 pub const fn is_output_full(connection: &Connection) -> bool {
     connection.unsent_bytes() >= OUTPUT_BYTES_MAX
 }
@@ -110,7 +111,7 @@ pub fn is_busy(connection: &Connection, config: &Config) -> bool {
         || connection.queued_bytes >= QUEUED_BYTES_MAX
 }
 
-/// Half of the bound must be free again. Otherwise the connection would be stopped and read again all the time.
+/// Returns whether a connection is back to half of its limits. The hysteresis avoids stopping and resuming constantly.
 pub fn can_resume_input(connection: &Connection, config: &Config, full: bool) -> bool {
     connection.pause == Pause::None
         && connection.queue.len() <= config.connection_outstanding_max / 2
@@ -124,7 +125,7 @@ fn can_resume_reading(connection: &Connection, config: &Config, full: bool) -> b
 
 /// Returns whether reading more would only add to input that has to wait.
 const fn has_backlog(connection: &Connection) -> bool {
-    // Clients send a few requests right behind their handshake. Reading on lets the node notice if they disconnect.
+    // Clients send a few requests right after the handshake. Keep reading so that a disconnect is noticed.
     let is_starting = matches!(connection.state, State::Opening | State::AwaitingDriver);
     connection.is_blocked && !(is_starting && connection.input.len() <= SMALL_BYTES)
 }

@@ -1,10 +1,10 @@
 //! Finds the frames (`i32 length`, payload) in the byte stream of a connection, without copying them.
 
 pub const LENGTH_BYTES: usize = 4;
-/// The xid and the operation code.
+/// The size of the xid and the opcode.
 const REQUEST_HEADER_BYTES: usize = 8;
 
-/// A length that no frame may have; the connection cannot go on, since the stream is out of step.
+/// An invalid frame length. The connection must be closed, because frame boundaries are lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BadLength(pub i32);
 
@@ -43,9 +43,8 @@ impl<'a> Frame<'a> {
 mod tests {
     use super::*;
 
-    /// The limit itself passes, one byte more and any negative length do not.
     #[test]
-    fn length_outside_the_limit_is_refused() {
+    fn rejects_negative_or_oversized_length() {
         let frame = Frame { length: 2, payload: &[1, 1] };
         assert_eq!(Frame::peek(&[0, 0, 0, 2, 1, 1, 9], 2), Ok(Some(frame)));
         assert_eq!(Frame::peek(&[0; 4], 2), Ok(Some(Frame { length: 0, payload: &[] })));

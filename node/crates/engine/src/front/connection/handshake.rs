@@ -1,26 +1,25 @@
-//! The first exchange of a connection: `ConnectRequest` in, `ConnectResponse` out.
+//! The handshake messages: `ConnectRequest` and `ConnectResponse`.
 
 use crate::jute::{Malformed, Reader, Writer, patch_i32};
 
-/// Bytes of a session password.
+/// The length of a session password.
 pub const PASSWORD_BYTES: usize = 16;
 const PROTOCOL_VERSION: i32 = 0;
 
-/// The protocols that ClickHouse's clients speak if they are told to: compressed, with request numbers of 64 bits,
-/// and with traces. None is spoken here.
+/// ClickHouse's optional protocol versions, which add compression, 64-bit xids and tracing. None is supported.
 const CLICKHOUSE_PROTOCOLS: core::ops::RangeInclusive<i32> = 10..=12;
 
-/// What a client asks for when it connects.
+/// The first message from a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ConnectRequest<'a> {
     pub last_zxid_seen: i64,
     pub timeout_ms: i32,
-    /// 0 asks for a new session.
+    /// The session to resume, or 0 for a new session.
     pub session: i64,
     pub password: &'a [u8],
-    /// The client sent the readOnly field (3.4 and later), so it expects one back.
+    /// Whether the request has the readOnly field (ZooKeeper 3.4 and later), in which case the response must too.
     pub has_read_only: bool,
-    /// It is content with a server that can only be read.
+    /// Whether the client accepts a read-only server.
     pub read_only: bool,
 }
 
@@ -38,19 +37,19 @@ impl<'a> ConnectRequest<'a> {
     }
 }
 
-/// Whether a client asks for a protocol that is not spoken here. The rest of such a frame cannot be relied on: its
-/// length leaves out the fields that these protocols add.
+/// Returns whether a handshake requests an unsupported protocol version. Such a frame cannot be decoded, because its
+/// length excludes the fields that those versions add.
 pub fn is_unsupported_protocol(frame: &[u8]) -> bool {
     Reader::new(frame).i32().is_ok_and(|version| CLICKHOUSE_PROTOCOLS.contains(&version))
 }
 
-/// What the server grants; a timeout of 0 says that the session is gone.
+/// The server's response to a handshake. A timeout of 0 means that the session has expired.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ConnectResponse {
     pub timeout_ms: i32,
     pub session: i64,
     pub password: [u8; PASSWORD_BYTES],
-    /// This node can only be read.
+    /// Whether this node is in read-only mode.
     pub read_only: bool,
 }
 
@@ -73,7 +72,7 @@ impl ConnectResponse {
     }
 }
 
-/// Compares in a time that does not depend on where the first difference is.
+/// Compares two passwords in constant time.
 pub fn passwords_match(expected: [u8; PASSWORD_BYTES], given: &[u8]) -> bool {
     given.len() == PASSWORD_BYTES
         && expected.iter().zip(given).fold(0, |difference, (a, b)| difference | (a ^ b)) == 0
@@ -96,9 +95,8 @@ mod tests {
         out
     }
 
-    /// Both forms decode alike, and the longer one is remembered for the reply.
     #[test]
-    fn both_lengths_decode() {
+    fn decodes_request_with_and_without_read_only_field() {
         let (short, long) = (request(false), request(true));
         assert_eq!((short.len(), long.len()), (44, 45));
         let expected = ConnectRequest {
@@ -114,18 +112,16 @@ mod tests {
         assert_eq!(ConnectRequest::decode(&long), Ok(with_field));
     }
 
-    /// A request cut off anywhere before its password's end is malformed.
     #[test]
-    fn cut_request_is_malformed() {
+    fn truncated_request_is_malformed() {
         let whole = request(false);
         for length in 0..whole.len() {
             assert_eq!(ConnectRequest::decode(&whole[..length]), Err(Malformed));
         }
     }
 
-    /// The reply has 36 or 37 bytes after its length.
     #[test]
-    fn reply_length_follows_the_request() {
+    fn response_has_read_only_field_only_if_request_did() {
         for (has_read_only, length) in [(false, 36), (true, 37)] {
             let mut out = Vec::new();
             ConnectResponse::EXPIRED.encode(has_read_only, &mut out);
@@ -137,9 +133,8 @@ mod tests {
         assert_eq!(out.last(), Some(&1));
     }
 
-    /// Only the very password agrees.
     #[test]
-    fn password_must_agree_whole() {
+    fn only_identical_password_matches() {
         assert!(passwords_match([3; 16], &[3; 16]));
         assert!(!passwords_match([3; 16], &[3; 15]));
         assert!(!passwords_match([3; 16], &[0; 16]));

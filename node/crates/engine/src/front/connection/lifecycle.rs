@@ -3,9 +3,8 @@
 use std::borrow::Cow;
 use std::collections::VecDeque;
 
-use super::find_mut;
 use super::handshake::ConnectResponse;
-use super::{Connections, State};
+use super::{Connections, State, find_mut};
 use crate::front::Action;
 
 impl Connections {
@@ -62,27 +61,25 @@ impl Connections {
     /// and the number of connections that remain open after that.
     pub fn drain(&mut self, count: usize) -> (Vec<u64>, usize) {
         self.draining = true;
-        let (mut idle, mut more, mut left) = (Vec::new(), count, 0);
+        let (mut idle, mut quota, mut remaining) = (Vec::new(), count, 0);
         for connection in self.iter_mut() {
-            left += usize::from(connection.state != State::Closed);
-            // A connection whose session is being opened stays until that is done. Otherwise the session would be
-            // lost.
-            let may_go = matches!(connection.state, State::Handshake | State::Open);
-            if more == 0 || !may_go {
+            remaining += usize::from(connection.state != State::Closed);
+            // Let a connection finish opening its session first, or that session would be lost.
+            let can_drain = matches!(connection.state, State::Handshake | State::Open);
+            if quota == 0 || !can_drain {
                 continue;
             }
-            more -= 1;
+            quota -= 1;
             if connection.queue.is_empty() && connection.suspended.is_empty() {
                 idle.push(connection.id);
             } else {
                 connection.state = State::Closing;
             }
         }
-        left -= idle.len();
-        (idle, left)
+        remaining -= idle.len();
+        (idle, remaining)
     }
 
-    /// Takes clients again.
     pub const fn undrain(&mut self) {
         self.draining = false;
     }

@@ -1,7 +1,7 @@
-//! The client connections of this node: one slot each, and what waits in it.
+//! The client connections of this node, with their request queues, output buffers and flow control.
 //!
-//! An id is `generation << 32 | slot`: a slot is used again, an id never. So a reply that comes late from the log
-//! finds nobody, and not another client.
+//! A connection ID is `generation << 32 | slot`. Slots are reused but IDs are not, so a late result from the log cannot
+//! be delivered to a different client.
 
 pub mod flow;
 pub mod framing;
@@ -24,37 +24,37 @@ use crate::entry::Request;
 use crate::error::ErrorCode;
 use crate::ops;
 
-/// How far a connection has come.
+/// The lifecycle state of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum State {
-    /// Its first frame has to be a `ConnectRequest`.
+    /// Waiting for the `ConnectRequest`.
     Handshake,
-    /// The log is asked for its session; what it sends meanwhile is held.
+    /// Waiting for the log to create or attach the session. Input is buffered meanwhile.
     Opening,
     Open,
-    /// Open, and takes nothing more until the driver has answered: a change of the membership, or a step of a login.
+    /// Waiting for the driver to complete a `reconfig` or a SASL step. Input is buffered meanwhile.
     AwaitingDriver,
-    /// Nothing more is taken from it; what it asked before is still answered.
+    /// Further input is discarded, but queued requests still get responses.
     Draining,
-    /// Like `Draining`, and then it is closed.
+    /// Like `Draining`, and the connection is closed after the last response.
     Closing,
-    /// Its end was ordered: nothing more is written to it.
+    /// The driver has been asked to close the socket. No more output is produced.
     Closed,
 }
 
-/// What is kept back of a connection until its next feed. The driver feeds it as soon as there is room for answers,
-/// and without bytes if nothing has come.
+/// The work that is deferred until a connection's next feed. The driver feeds it as soon as the socket can take more
+/// output, with no data if none has arrived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pause {
     None,
-    /// Input is kept back.
+    /// Buffered input is deferred.
     Input,
-    /// Requests in the queue, and the input behind them. None of them waits for the log, so they are not counted as
-    /// outstanding. No write is among them, because what stands before a write is never kept back.
+    /// Queued requests and buffered input are deferred. These requests do not wait for the log, so they do not count as
+    /// outstanding. None is a write, because requests ahead of a write are never deferred.
     Responses,
 }
 
-/// One request of a connection that cannot be answered yet; the queue holds them as they came.
+/// A request in a connection's queue, waiting for its response.
 #[derive(Debug)]
 pub struct PendingRequest {
     pub xid: i32,
@@ -84,7 +84,7 @@ impl PendingRequest {
     }
 }
 
-/// A request that this node answers itself.
+/// A request that this node serves without the log.
 #[derive(Debug)]
 pub struct LocalRequest {
     pub body: Box<[u8]>,
@@ -94,36 +94,36 @@ pub struct LocalRequest {
 
 #[derive(Debug)]
 pub enum PendingKind {
-    /// A write that is on its way through the log.
+    /// A write that has not been applied yet.
     Write,
-    /// A request that this node answers itself once the barrier of this token is passed, too.
+    /// A local request that also waits for the barrier with this token.
     Barrier(u64, LocalRequest),
-    /// What the driver carries out: a change of the membership, or a step of a login. The last one in its queue.
+    /// A `reconfig` or a SASL step that the driver is processing. Always last in its queue.
     Driver,
-    /// A request that this node answers itself, once everything before it is answered.
+    /// A local request that waits only for the requests ahead of it.
     Local(LocalRequest),
-    /// The answer to a step of a login.
+    /// A SASL response that is ready to send.
     Token(SaslResponse),
-    /// An answer that is certain already.
+    /// A header-only response that is ready to send.
     StatusResponse(StatusResponse),
 }
 
-/// The reply to a step of a login.
+/// The response to one step of a SASL exchange.
 #[derive(Clone, Debug)]
 pub struct SaslResponse {
-    /// Clients read it even if there is an error.
+    /// The server's token. Clients decode this field even if there is an error.
     pub token: Option<Box<[u8]>>,
-    /// The login has failed, and the connection is closed after this.
+    /// If not `OK`, authentication has failed and the connection is closed after this response.
     pub error: ErrorCode,
 }
 
-/// A reply that consists of a header only.
+/// A response that has only a header.
 #[derive(Clone, Copy, Debug)]
 pub struct StatusResponse {
     pub error: ErrorCode,
-    /// Auth packets are answered with zxid 0, as in ZooKeeper.
+    /// Whether to send zxid 0, as ZooKeeper does for auth packets.
     pub without_zxid: bool,
-    /// Why the connection is to be closed after it, if it is.
+    /// If set, the connection is closed after this response, with this reason.
     pub then_close: Option<&'static str>,
 }
 
@@ -133,37 +133,37 @@ impl StatusResponse {
     }
 }
 
-/// One client.
+/// The state of one client connection.
 #[derive(Debug)]
-#[allow(clippy::struct_excessive_bools, reason = "each is known by itself, at another time")]
+#[allow(clippy::struct_excessive_bools, reason = "independent flags")]
 pub struct Connection {
     pub id: u64,
     pub address: Box<str>,
     pub state: State,
     /// Input that is not handled yet: a partial frame, or frames that have to wait.
     pub input: Vec<u8>,
-    /// `input` waits for this node, and not for more bytes.
+    /// Whether `input` is blocked by this node, as opposed to waiting for more bytes.
     pub is_blocked: bool,
     /// The full size of the first frame in `input` if it is complete or being received, otherwise 0.
     pub receiving_bytes: usize,
-    /// It is in the queue of connections that wait for memory.
+    /// Whether the connection is in the budget's queue of memory waiters.
     pub waits_for_memory: bool,
-    /// What is to be written to the socket.
+    /// Output that has not been handed to the driver yet.
     pub out: Vec<u8>,
-    /// It is in the list of connections that have something to be written.
+    /// Whether the connection is in `Connections::dirty`.
     pub dirty: bool,
-    /// The driver was told to stop reading.
+    /// Whether the driver has been asked to stop reading.
     pub stopped: bool,
     pub pause: Pause,
     /// Unfinished reads. `out` follows their responses, and the connection is paused while there are any.
     pub suspended: Suspended,
-    /// The client knows the readOnly field of the handshake.
+    /// Whether the client's handshake had the readOnly field.
     pub has_read_only: bool,
-    /// It is a client of ClickHouse; see `clickhouse`.
+    /// Whether the client has identified itself as ClickHouse. See `read::clickhouse`.
     pub is_clickhouse_client: bool,
-    /// For `PromptClients`: the round in which it was answered, until it asks again.
+    /// The `PromptClients` round of the last write response, or 0 once the client has sent another write.
     pub response_round: u32,
-    /// It is served without a leader: it may not write, and no deadline of a session holds for it.
+    /// Whether the connection is served in read-only mode, where it cannot write and needs no lease.
     pub read_only: bool,
     pub session: i64,
     pub timeout_ms: i32,
@@ -173,7 +173,7 @@ pub struct Connection {
     pub queue: VecDeque<PendingRequest>,
     /// The estimated size of the responses to the queued reads.
     pub queued_response_bytes: usize,
-    /// How many bytes those requests have.
+    /// The total size of the bodies of the queued reads.
     pub queued_bytes: usize,
     /// Bytes of the writes in flight, and of the largest write since the queue was last empty.
     pub write_bytes: usize,
@@ -184,23 +184,21 @@ pub struct Connection {
     pub last_request_bytes: usize,
     pub write_events: EventCount,
     pub charge: Charge,
-    /// It is in `Connections::changed`.
+    /// Whether the connection is in `Connections::changed`.
     is_changed: bool,
-    /// When there was a sign of life of its client, by the session clock.
+    /// The time of the client's last activity, on the session clock.
     pub touched_us: i64,
     pub lease: SessionLease,
     pub metrics: ConnectionMetrics,
 }
 
 impl Connection {
-    /// Puts a request behind those that wait.
     fn push(&mut self, pending: PendingRequest) {
         self.queued_response_bytes += pending.response_bytes();
         self.queued_bytes += pending.bytes();
         self.queue.push_back(pending);
     }
 
-    /// Takes the request whose turn it is.
     fn pop(&mut self) -> Option<PendingRequest> {
         let pending = self.queue.pop_front()?;
         self.queued_response_bytes =
@@ -219,7 +217,7 @@ impl Connection {
         self.timeout_ms as i64 * 1000
     }
 
-    /// Appends input to `input`. The buffer grows with the bytes that arrive, and not beyond the frame being received.
+    /// Buffers received bytes. The buffer grows as bytes arrive, but not beyond the size of the current frame.
     pub fn buffer_input(&mut self, data: &[u8]) {
         let needed = self.input.len() + data.len();
         if needed > self.input.capacity() {
@@ -229,7 +227,7 @@ impl Connection {
         self.input.extend_from_slice(data);
     }
 
-    /// Returns the bytes of its requests that have no response yet.
+    /// Returns the total size of the requests that have no response yet.
     pub fn outstanding_bytes(&self) -> usize {
         self.write_bytes + self.queued_bytes + self.queue.len() * size_of::<PendingRequest>()
     }
@@ -245,7 +243,7 @@ impl Connection {
             let mut response = StatusResponse::error(ErrorCode::SYSTEM_ERROR);
             if pending.op == ops::CLOSE_SESSION {
                 // The connection accepts no more input, so it must not stay open.
-                response.then_close = Some("its session could not be closed");
+                response.then_close = Some("closeSession failed because writes are rejected");
             }
             pending.kind = PendingKind::StatusResponse(response);
         }
@@ -258,7 +256,7 @@ impl Connection {
         self
     }
 
-    /// How many requests of it count as outstanding.
+    /// Returns the number of requests that count toward the node-wide limit.
     pub fn outstanding(&self) -> usize {
         if self.pause == Pause::Responses { 0 } else { self.queue.len() }
     }
@@ -272,7 +270,7 @@ struct Slot {
     connection: Option<Box<Connection>>,
 }
 
-/// All connections.
+/// The table of all client connections.
 #[derive(Default)]
 pub struct Connections {
     slots: Vec<Slot>,
@@ -409,7 +407,7 @@ impl Connections {
         self.get(id)?;
         let number = id as u32;
         let slot = &mut self.slots[number as usize];
-        // A slot whose generations are used up stays empty: no id may come twice.
+        // Retire a slot whose generation counter is exhausted, so that no ID is reused.
         if slot.generation < u32::MAX {
             self.free.push(number);
         }
@@ -420,7 +418,7 @@ impl Connections {
         self.slots.len() - self.free.len()
     }
 
-    /// The first one in this slot or a later one.
+    /// Returns the first connection at or after `slot`.
     pub fn next(&self, slot: u32) -> Option<&Connection> {
         self.slots.get(slot as usize..)?.iter().find_map(|slot| slot.connection.as_deref())
     }
@@ -450,9 +448,8 @@ mod tests {
     use super::*;
     use crate::front::auth::sets::NO_IDENTITIES;
 
-    /// A slot is used again, its id is not.
     #[test]
-    fn id_never_comes_twice() {
+    fn slot_is_reused_with_a_new_id() {
         let mut connections = Connections::default();
         let first = connections.insert("a", NO_IDENTITIES, 0).id;
         assert!(connections.remove(first).is_some());

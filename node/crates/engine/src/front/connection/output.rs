@@ -1,25 +1,24 @@
-//! How replies and events are written into the buffers of their connections, and handed out.
+//! Encodes responses and watch events into the output buffers of connections.
 
-use super::find_mut;
 use super::handshake::ConnectResponse;
-use super::{Connection, Connections, SaslResponse, State};
+use super::{Connection, Connections, SaslResponse, State, find_mut};
 use crate::error::ErrorCode;
 use crate::front::limits::{POOLED_BUFFER_BYTES_MAX, POOLED_BUFFERS_MAX};
 use crate::jute::{Writer, patch_i32};
 
-/// Bytes of a reply in front of its body: length, xid, zxid, err.
+/// The size of a response before its body: length, xid, zxid and error code.
 pub const REPLY_HEADER_BYTES: usize = 4 + 4 + 8 + 4;
 pub const ERROR_AT: usize = 4 + 4 + 8;
-/// Bytes of an event in front of its path: the header, kind, state and path length.
+/// The size of a watch event before its path: header, type, state and path length.
 pub const EVENT_HEADER_BYTES: usize = REPLY_HEADER_BYTES + 4 + 4 + 4;
 const EVENT_XID: i32 = -1;
-/// The one state that a server tells: connected.
+/// The only keeper state that a server sends in watch events.
 const SYNC_CONNECTED: i32 = 3;
 
-/// Why a connection is cut off that asks for more than it may have unsent.
-pub const UNSENT_LIMIT_EXCEEDED: &str = "asks for more at once than client.unsent_bytes_max";
+/// The reason for aborting a connection whose buffered output exceeds its limit.
+pub const UNSENT_LIMIT_EXCEEDED: &str = "unsent responses exceed client.unsent_bytes_max";
 
-/// Writes a header with room for its length; returns where it began.
+/// Writes a response header with a placeholder for the length, and returns its offset.
 pub fn begin_reply(out: &mut Vec<u8>, xid: i32, zxid: i64) -> usize {
     let at = out.len();
     let mut header = [0; REPLY_HEADER_BYTES];
@@ -29,7 +28,7 @@ pub fn begin_reply(out: &mut Vec<u8>, xid: i32, zxid: i64) -> usize {
     at
 }
 
-/// Fills in the length; an error takes back whatever body was written.
+/// Fills in the length of the response at offset `at`. On an error, also discards the body.
 pub fn end_reply(out: &mut Vec<u8>, at: usize, error: ErrorCode) {
     if error != ErrorCode::OK {
         out.truncate(at + REPLY_HEADER_BYTES);
@@ -99,7 +98,7 @@ impl Connections {
         None
     }
 
-    /// A reply buffer whose bytes were passed on.
+    /// Returns an output buffer to the pool.
     pub fn recycle(&mut self, mut buffer: Vec<u8>) {
         let capacity = buffer.capacity();
         if capacity > 0

@@ -1,7 +1,7 @@
-//! Writes on their way to the log are gathered in batches of bounded size.
+//! Collects client writes into batches of bounded size.
 //!
-//! Writes go straight into the next batch while it has space. The rest wait in a fair queue with one flow for each
-//! connection, so a client that sends one write passes the backlog of clients that pipeline thousands.
+//! Writes go straight into the next batch while it has space. The rest wait in a fair queue with one flow per
+//! connection, so a client that sends one write overtakes the backlog of clients that pipeline thousands.
 
 use super::prompt_clients::PromptClients;
 use crate::auth::AuthId;
@@ -10,7 +10,7 @@ use crate::fairness::FairQueue;
 use crate::front::auth::sets::{AuthSetId, AuthSets};
 use crate::front::limits::{BATCH_RESERVE_PARTS, BATCHES_WAITING_MAX};
 
-/// What a write is, besides its body.
+/// The metadata of a write request.
 #[derive(Clone, Copy, Debug)]
 pub struct WriteHeader {
     pub conn: u64,
@@ -32,18 +32,18 @@ impl QueuedWrite {
     }
 }
 
-/// The gathered writes. Those of one connection stay in order.
+/// Writes that are not in a numbered batch yet. The writes of each connection stay in order.
 #[derive(Debug)]
 pub struct Batches {
-    /// Writes behind `filling`. Each holds a reference to its auth list.
+    /// Writes that did not fit into `filling`. Each holds a reference to its auth list.
     backlog: FairQueue<u64, QueuedWrite>,
     filling: BatchBuilder,
-    /// Names the batch being filled, for the auth lists that are in it; 0 is none.
+    /// Identifies the batch being filled, so that each auth list can cache its index in it. Never 0.
     epoch: u64,
     bytes_max: usize,
     backlog_bytes: usize,
     pub clients: PromptClients,
-    /// Each auth list says so: see `AuthId::sasl_marker`.
+    /// Whether to add the marker identity `AuthId::sasl_marker` to each auth list.
     sasl_marker: bool,
 }
 
@@ -111,22 +111,22 @@ impl Batches {
         self.backlog.is_empty() && self.filling.is_empty()
     }
 
-    /// Whether the log must take some before more is gathered.
+    /// Returns whether the log must take some batches before more writes are accepted.
     pub const fn is_full(&self) -> bool {
         self.bytes() >= BATCHES_WAITING_MAX * self.bytes_max
     }
 
-    /// Whether the next batch will not grow: it is full, or nearly all who were answered have joined it.
+    /// Returns whether the next batch is not worth delaying: it is full, or nearly all prompt clients have joined it.
     pub fn is_complete(&self) -> bool {
         self.has_full_batch() || self.clients.have_returned()
     }
 
-    /// Bytes of everything that is gathered.
+    /// Returns the total size of the collected writes.
     pub const fn bytes(&self) -> usize {
         self.backlog_bytes + self.filling.bytes()
     }
 
-    /// Bytes that `finish` will append.
+    /// Returns the number of bytes that `finish` will append.
     pub const fn next_bytes(&self) -> usize {
         self.filling.finished_bytes()
     }
@@ -138,7 +138,7 @@ impl Batches {
         self.filling.finish(id, out);
     }
 
-    /// Drops everything that was gathered, and names the connection of each write.
+    /// Discards all collected writes, calling `each` with the connection ID of every one.
     pub fn discard(&mut self, sets: &mut AuthSets, mut each: impl FnMut(u64)) {
         core::mem::take(&mut self.filling).conns().for_each(&mut each);
         self.epoch += 1;
@@ -185,9 +185,8 @@ mod tests {
         (batch.auth_lists.len(), requests)
     }
 
-    /// A list of ids is in each batch once, whoever uses it.
     #[test]
-    fn auth_list_travels_once_per_batch() {
+    fn batch_contains_each_auth_list_once() {
         let mut sets = AuthSets::new(KeyedState::new(1));
         let other = sets.acquire(vec![AuthId { scheme: "ip".into(), id: "::1".into() }]);
         let mut batches = Batches::new(10_000, false);
@@ -202,9 +201,8 @@ mod tests {
         }
     }
 
-    /// It would only keep its clients waiting: whoever comes later joins the next one.
     #[test]
-    fn full_batch_waits_for_nobody() {
+    fn full_batch_does_not_wait_for_prompt_clients() {
         let mut sets = AuthSets::new(KeyedState::new(1));
         let mut batches = Batches::new(1000, false);
         for response_round in &mut [0; 10] {
@@ -216,7 +214,6 @@ mod tests {
         assert!(batches.is_complete());
     }
 
-    /// Entries keep the order of the writes and stop growing once they reach the size.
     #[test]
     fn batches_are_bounded_and_ordered() {
         let mut sets = AuthSets::new(KeyedState::new(1));

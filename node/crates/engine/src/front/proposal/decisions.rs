@@ -8,7 +8,7 @@ use crate::jute::Writer;
 use crate::machine::Machine;
 use crate::ops;
 
-/// The first entry of a new cluster.
+/// Returns the payload of the first entry of a new cluster.
 pub fn bootstrap_entry(
     origin: u64,
     cluster_id: &[u8],
@@ -29,18 +29,17 @@ pub fn bootstrap_entry(
 }
 
 impl Proposals {
-    /// Puts a decision of the leader into its next entry. It is in no numbered batch, so a former leader never sends
-    /// it again.
+    /// Adds a request to the leader's next entry. It is not part of a numbered batch, so a former leader never resends
+    /// it.
     pub fn decide(&mut self, op: i32, body: &[u8]) {
-        // No client has asked for it, so the one list of ids is empty.
+        // Decisions have no client, so they share one empty auth list.
         if self.decisions.is_empty() {
             self.decisions.add_auth(&[], None);
         }
         self.decisions.push(0, 0, 0, op, 0, body);
     }
 
-    /// Puts some removable containers and outlived TTL nodes into the leader's next entry. Returns whether the
-    /// round through all of them is unfinished, so that this is to be called again soon.
+    /// Proposes the removal of some empty containers and expired TTL znodes. Returns whether the scan is unfinished.
     pub fn collect(
         &mut self,
         config: &Config,

@@ -1,9 +1,9 @@
-//! Batches of writes on their way to the leader: they are numbered, and given up when one is lost.
+//! Numbers this node's batches and tracks them until they are applied.
 //!
-//! A batch is kept until it is settled, and the driver sends it again to every new leader. `machine/applied_batches.rs`
-//! explains why it is applied once. So a batch is lost only if it cannot be delivered, or if another process has taken
-//! the place of this member. Then every connection that waits for a write is closed. Otherwise a client would wait
-//! for ever, or a later write of it would be carried out without the earlier one.
+//! The driver resends every pending batch to each new leader, and `machine/applied_batches.rs` explains why it is still
+//! applied only once. A batch is therefore lost only if it cannot be delivered, or if another process has taken over
+//! this member ID. In that case every connection with a write in flight is closed. Otherwise its client would wait
+//! indefinitely, or a later write would be applied without the earlier one.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -14,23 +14,23 @@ use crate::front::auth::sets::AuthSets;
 use crate::front::config::Config;
 use crate::machine::Machine;
 
-/// How far this process has numbered its batches.
+/// The sequence numbers of this process's batches. A run is a gapless sequence, and a new run starts after a loss.
 #[derive(Debug, Default)]
 pub struct Numbering {
-    /// 0 until the first batch of a run is numbered.
+    /// The current run, or 0 until its first batch is numbered.
     run: u32,
     /// Batches numbered in this run.
     sequence: u64,
-    /// Batches of earlier runs of this process: they are applied or given up.
+    /// The number of batches in earlier runs of this process, all of them applied or abandoned.
     before: u64,
-    /// The latest run that this process began. The log may not show it yet.
+    /// The latest run that this process has started. It may not be in the log yet.
     latest_run: u32,
 }
 
 /// Encoded requests of this node's clients.
 pub type BatchBytes = Arc<[u8]>;
 
-/// Batches of this node that are neither applied nor given up, with their numbers, oldest first.
+/// This node's batches that are neither applied nor abandoned, with their numbers, oldest first.
 #[derive(Debug, Default)]
 pub struct PendingBatches {
     batches: VecDeque<(u64, BatchBytes)>,
@@ -43,8 +43,7 @@ impl Proposals {
         self.numbering.run != 0
     }
 
-    /// The oldest gathered writes of this node's clients as a batch, and its number: 1, 2, 3 …, never
-    /// the same twice. There is none while so many bytes are unsettled. Then this node soon stops reading its clients.
+    /// Numbers and returns the next batch, unless at least `pending_bytes_max` bytes are already in flight.
     pub fn next_batch(
         &mut self,
         pending_bytes_max: usize,
@@ -62,11 +61,10 @@ impl Proposals {
         let taken = (self.numbering.before + self.numbering.sequence, BatchBytes::from(batch));
         self.pending.bytes += taken.1.len();
         self.pending.batches.push_back(taken.clone());
-
         Some(taken)
     }
 
-    /// What each new leader is to be sent again, in this order.
+    /// Returns the batches to resend to a new leader, oldest first.
     pub fn pending_batches(
         &mut self,
         config: &Config,
@@ -76,23 +74,23 @@ impl Proposals {
         &self.pending.batches
     }
 
-    /// Whether writes of this node's clients are gathered or under way.
+    /// Returns whether any write of this node's clients is queued or in flight.
     pub fn has_own_writes(&mut self, config: &Config, machine: &Machine) -> bool {
         !(self.batches.is_empty() && self.pending_batches(config, machine).is_empty())
     }
 
     pub fn drop_completed(&mut self, config: &Config, machine: &Machine) {
-        let settled = self.last_completed_batch(config, machine);
+        let completed = self.last_completed_batch(config, machine);
         let Self { pending: PendingBatches { batches, bytes }, .. } = self;
         while let Some((number, batch)) = batches.front()
-            && *number <= settled
+            && *number <= completed
         {
             *bytes -= batch.len();
             batches.pop_front();
         }
     }
 
-    /// Batches up to this number are applied or given up.
+    /// Returns the number of the last batch that was applied or abandoned.
     pub fn last_completed_batch(&self, config: &Config, machine: &Machine) -> u64 {
         let known = machine.progress(config.member);
         let is_own = (known.run, known.origin) == (self.numbering.run, config.origin);
@@ -102,8 +100,8 @@ impl Proposals {
     fn finish_own(&mut self, out: &mut Vec<u8>, config: &Config, machine: &Machine) {
         let numbering = &mut self.numbering;
         if numbering.run == 0 {
-            // Higher than every run of this member that this node knows of. If there was a still higher one, the
-            // batches of this run are superseded, and the node begins another.
+            // Exceed every known run of this member. If an even higher one exists, this run's batches are skipped as
+            // superseded, and the node starts another run.
             let known = machine.progress(config.member);
             numbering.run = known.run.max(numbering.latest_run).saturating_add(1);
             numbering.latest_run = numbering.run;
@@ -119,7 +117,7 @@ impl Proposals {
         (id.member, id.run, id.origin) == (config.member, self.numbering.run, config.origin)
     }
 
-    /// Abandons the unsettled batches. The next batch begins a new run.
+    /// Abandons the pending batches. The next batch begins a new run.
     pub fn abandon_run(&mut self, sets: &mut AuthSets) {
         self.numbering.before += self.numbering.sequence;
         (self.numbering.run, self.numbering.sequence) = (0, 0);

@@ -14,6 +14,11 @@ pub mod queue;
 
 use std::collections::BTreeMap;
 
+use batch::{Batches, WriteHeader};
+use entry_time::EntryTime;
+use forwarding::{Numbering, PendingBatches};
+use queue::ProposalQueue;
+
 use super::auth::sets::AuthSets;
 use super::config::Config;
 use super::connection::Connection;
@@ -21,10 +26,6 @@ use super::opcode::is_write;
 use crate::entry::{BatchBuilder, Rules};
 use crate::machine::Machine;
 use crate::ops;
-use batch::{Batches, WriteHeader};
-use entry_time::EntryTime;
-use forwarding::{Numbering, PendingBatches};
-use queue::ProposalQueue;
 
 /// The writes that this node has accepted and not applied yet.
 pub struct Proposals {
@@ -104,7 +105,7 @@ impl Proposals {
         self.leading
     }
 
-    /// Starts or ends leadership. Every member, including the new leader, resubmits its unsettled batches.
+    /// Starts or ends leadership. Every member, including the new leader, resubmits its pending batches.
     pub fn set_leader(&mut self, leading: bool, config: &Config, machine: &Machine) {
         if !leading {
             // The next leader makes its own decisions.
@@ -137,7 +138,7 @@ impl Proposals {
     pub fn request_bytes_max(&self, op: i32, config: &Config) -> usize {
         match op {
             ops::MULTI_READ => config.clickhouse_frame_bytes_max(),
-            // The value that it writes must stay readable.
+            // The written value must still fit into a read response.
             _ if is_write(op) && op != ops::RECONFIG => {
                 self.large_write_bytes_max.min(config.unsent_bytes_max / 2)
             }

@@ -1,32 +1,31 @@
-//! Who will join the batch that is being filled?
+//! Predicts which clients will join the batch that is being filled.
 //!
-//! A batch costs the members of an ensemble nearly the same whether one write is in it or a hundred. Many
-//! clients ask again at once when they are answered. If a batch leaves with the first of them, the others need
-//! a batch of their own, and this goes on: thirty clients of three nodes came with ten writes in each entry of
-//! the log.
+//! A batch costs nearly the same whether it holds one write or a hundred. Many clients send their next write as soon as
+//! they get a response. If a batch is sent with the first of those writes, the others need another batch, and the
+//! pattern persists: in one measurement, 30 clients on three nodes averaged only ten writes per entry.
 //!
-//! The simple way is to hold each batch back for some time. But other clients think between two requests. There
-//! is nobody to wait for then, and each write would only take longer.
+//! Delaying every batch by a fixed time would fix that, but would only add latency for clients that pause between
+//! requests.
 //!
-//! So the engine looks at how soon clients come back. Where most of them are *prompt*, a batch is *whole* when
-//! nearly all have come back who were answered since the last one left. The driver lets it leave then, or when
-//! it has waited long enough (`server/write_path/batchers.py`).
+//! So the engine measures how soon clients follow up. If most are *prompt*, a batch is *complete* once nearly all
+//! clients that got a response since the previous batch have written again. The driver sends it then, or after a
+//! timeout (`server/write_path/batchers.py`).
 
 use crate::front::limits::PROMPT_US;
 
-/// What one write counts in the share of prompt ones: the last hundred decide.
+/// Each write has a weight of 2^-n in the moving average, so roughly the last hundred writes count.
 const WEIGHT_BITS: u32 = 6;
 const ALL: i32 = 1 << 16;
 
 #[derive(Debug)]
 pub struct PromptClients {
-    /// Changes with each batch that leaves. Never 0.
+    /// Incremented for each batch. Never 0.
     round: u32,
-    /// Connections whose writes were answered in this round.
+    /// The number of connections that got a write response in this round.
     responded: usize,
-    /// How many of them have asked for another write since.
+    /// The number of those connections that have sent another write since.
     returned: usize,
-    /// How many writes came promptly of late, of `ALL`.
+    /// The moving average of the fraction of prompt writes, scaled to `ALL`.
     prompt: i32,
 }
 
@@ -35,7 +34,7 @@ impl PromptClients {
         Self { round: 1, responded: 0, returned: 0, prompt: 0 }
     }
 
-    /// A connection is answered a write. `response_round` is the connection's own, and 0 at first.
+    /// Records a write response. `response_round` is per-connection state that starts at 0.
     pub const fn note_response(&mut self, response_round: &mut u32) {
         if *response_round != self.round {
             *response_round = self.round;
@@ -43,8 +42,9 @@ impl PromptClients {
         }
     }
 
-    /// A connection asks for a write, so long after its last answer, which had taken `latency_us`. Where answers take
-    /// long, processors are busy: then clients that do not think come back later, too.
+    /// Records a write sent `pause_us` after the connection's last response, which took `latency_us`.
+    ///
+    /// High latency means that CPUs are busy, which also delays prompt clients, so the threshold grows with it.
     pub const fn note_write(&mut self, response_round: &mut u32, pause_us: i64, latency_us: i64) {
         let prompt = if pause_us <= PROMPT_US || pause_us <= latency_us { ALL } else { 0 };
         self.prompt += (prompt - self.prompt) >> WEIGHT_BITS;
@@ -59,12 +59,12 @@ impl PromptClients {
         (self.responded, self.returned) = (0, 0);
     }
 
-    /// Three of four writes come promptly.
+    /// Returns whether more than three quarters of recent writes were prompt.
     pub const fn are_prompt(&self) -> bool {
         self.prompt > ALL / 4 * 3
     }
 
-    /// Seven of eight have come back. The last ones may be doing something else.
+    /// Returns whether at least 7/8 of this round's clients have written again. The rest may be doing something else.
     pub const fn have_returned(&self) -> bool {
         self.returned * 8 >= self.responded * 7
     }
@@ -74,7 +74,7 @@ impl PromptClients {
 mod tests {
     use super::*;
 
-    /// So many clients are answered, and come back after so long, some rounds long.
+    /// Simulates `rounds` rounds in which `count` clients write again `pause_us` after each response.
     fn after(rounds: usize, count: usize, pause_us: i64) -> (PromptClients, Vec<u32>) {
         let mut clients = PromptClients::new();
         let mut connections = vec![0; count];
@@ -91,21 +91,21 @@ mod tests {
     }
 
     #[test]
-    fn batch_is_whole_when_nearly_all_have_come_back() {
+    fn batch_is_complete_when_seven_eighths_have_written_again() {
         let (mut clients, mut connections) = after(20, 16, 100);
         assert!(clients.are_prompt() && clients.have_returned());
         for connection in &mut connections {
             clients.note_response(connection);
-            clients.note_response(connection); // two writes under way count once
+            clients.note_response(connection); // two responses to one connection count once
         }
-        for (came, connection) in connections.iter_mut().enumerate() {
-            assert_eq!(clients.have_returned(), came >= 14, "{came}");
+        for (returned, connection) in connections.iter_mut().enumerate() {
+            assert_eq!(clients.have_returned(), returned >= 14, "{returned}");
             clients.note_write(connection, 100, 0);
         }
     }
 
     #[test]
-    fn others_do_not_stand_for_those_who_were_answered() {
+    fn only_clients_with_a_response_in_this_round_count_as_returned() {
         let (mut clients, mut connections) = after(20, 2, 100);
         clients.note_response(&mut connections[0]);
         clients.note_write(&mut connections[1], 100, 0);
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn clients_that_think_are_not_prompt() {
+    fn clients_that_pause_between_writes_are_not_prompt() {
         assert!(!after(0, 1, 0).0.are_prompt());
         assert!(!after(200, 4, PROMPT_US + 1).0.are_prompt());
         let (mut clients, mut connections) = after(200, 4, PROMPT_US);

@@ -1,8 +1,8 @@
-//! On a leader: the batches that wait for the next entry, its own and those that followers have forwarded.
+//! The leader's queue of batches for the next entry, both its own and those forwarded by followers.
 //!
-//! Members share the entries equally, by bytes, and the batches of each member stay in order.
-//! The queue is bounded by what each member may keep unsettled. The batcher
-//! decides when an entry leaves (`server/write_path/batchers.py`); this file tells it whether anybody is missing.
+//! Members get equal shares of each entry by size, and the batches of each member stay in order. The queue is bounded
+//! by each member's limit on pending batches. The batcher (`server/write_path/batchers.py`) decides when to propose an
+//! entry, and this module reports whether more batches are expected.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use crate::fairness::FairQueue;
 use crate::front::config::Config;
 use crate::machine::Machine;
 
-/// Why a follower's batch is not taken. No sound member sends such a batch, so its link should end.
+/// The reason why a follower's batch was rejected. A healthy member never causes this, so its link should be closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BatchError {
     Malformed,
@@ -32,16 +32,16 @@ pub struct Proposal {
 struct Queued {
     member: u32,
     bytes: BatchBytes,
-    /// Its clients ask again at once when they are answered.
+    /// Whether the batch comes from prompt clients (see `prompt_clients.rs`).
     is_prompt: bool,
 }
 
 #[derive(Debug, Default)]
 pub struct ProposalQueue {
     batches: FairQueue<u32, Queued>,
-    /// The number that comes next over each follower's link.
+    /// The next batch number expected from each follower.
     expected: BTreeMap<u32, u64>,
-    /// Members with prompt clients in the last entry, of whom no further batch is here.
+    /// Members that had prompt clients in the last entry and have not sent another batch yet.
     awaited: Vec<u32>,
     /// Whether the last entry had prompt clients.
     was_prompt: bool,
@@ -54,7 +54,7 @@ impl ProposalQueue {
         self.batches.push(queued.member, queued.bytes.len(), queued);
     }
 
-    /// What fits into one entry; one batch at least, if there is any.
+    /// Dequeues as many batches as fit into `bytes_max`, but at least one.
     fn take(&mut self, bytes_max: usize) -> Vec<Queued> {
         let (mut taken, mut bytes) = (Vec::new(), 0);
         while let Some(next) = self.batches.peek()
@@ -64,17 +64,17 @@ impl ProposalQueue {
             taken.extend(self.batches.pop());
         }
         self.awaited.clear();
-        self.awaited.extend(taken.iter().filter(|one| one.is_prompt).map(|one| one.member));
+        self.awaited.extend(taken.iter().filter(|batch| batch.is_prompt).map(|batch| batch.member));
         self.was_prompt = !self.awaited.is_empty();
         if !self.batches.is_empty() {
-            self.awaited.clear(); // entries are full: there is no room for more
+            self.awaited.clear(); // entries are already full, so waiting gains nothing
         }
         taken
     }
 }
 
 impl Proposals {
-    /// Takes a follower's batch. One that has come over this link before is passed over.
+    /// Queues a follower's batch, ignoring duplicates from the same link.
     pub fn queue_batch(
         &mut self,
         member: u32,
@@ -87,7 +87,7 @@ impl Proposals {
         if number != *expected {
             return if number < *expected { Ok(()) } else { Err(BatchError::Gap) };
         }
-        // Sequence 0 marks what a leader has decided: no follower may send that.
+        // Sequence 0 is reserved for the leader's decisions.
         if !Batch::check(bytes).is_ok_and(|id| id.sequence != 0) {
             return Err(BatchError::Malformed);
         }
@@ -97,7 +97,7 @@ impl Proposals {
         Ok(())
     }
 
-    /// The link to a follower is gone. Over the next one it begins again with its first unsettled batch.
+    /// Discards a follower's queued batches after its link has closed.
     pub fn discard_queued_batches(&mut self, member: u32) {
         let queue = &mut self.queue;
         queue.expected.remove(&member);
@@ -128,7 +128,8 @@ impl Proposals {
         let payload = self.build_entry(&batches, config, machine, wall_ms, now_us)?;
         self.queue.deferred_decisions = !self.decisions.is_empty();
         let members = taken.iter().map(|queued| queued.member);
-        Some(Proposal { payload, followers: members.filter(|&one| one != config.member).collect() })
+        let followers = members.filter(|&member| member != config.member).collect();
+        Some(Proposal { payload, followers })
     }
 
     pub fn build_entry(
@@ -141,7 +142,7 @@ impl Proposals {
     ) -> Option<Vec<u8>> {
         let bytes = batches.iter().map(|batch| batch.len()).sum::<usize>()
             + self.decisions.finished_bytes();
-        // An entry has a longest size. Decisions that do not fit can wait for the next one.
+        // Entries have a size limit. Decisions that do not fit wait for the next entry.
         let fits = batches.is_empty() || bytes <= config.batch_bytes_max;
         let decides = fits && !self.decisions.is_empty();
         if batches.is_empty() && !decides {
@@ -158,19 +159,20 @@ impl Proposals {
         Some(entry)
     }
 
-    /// There is something for the log: for `next_entry` on a leader, for `next_batch` on a follower.
+    /// Returns whether there is anything to propose or forward.
     pub fn wants_batch(&self) -> bool {
         !(self.batches.is_empty() && self.decisions.is_empty() && self.queue.batches.is_empty())
     }
 
-    /// There is something for the log, and its clients ask again at once when they are answered.
+    /// Like `wants_batch`, but only if the writers are prompt clients.
     pub fn wants_prompt_batch(&self) -> bool {
         let clients = &self.batches.clients;
         self.wants_batch()
             && if self.leading { self.queue.was_prompt } else { clients.are_prompt() }
     }
 
-    /// There is something for the log, and no prompt client is missing in it. A leader also misses those of followers.
+    /// Like `wants_batch`, but only if no prompt client is still expected. The leader also waits for followers'
+    /// clients.
     pub fn wants_complete_batch(&self, config: &Config) -> bool {
         let own_have_returned = !self.batches.is_empty() && self.batches.is_complete();
         let is_back = |&member: &u32| member == config.member && own_have_returned;

@@ -1,28 +1,29 @@
-//! Requests that must see everything written before they came: sync, and reads if so configured.
+//! Read barriers for requests that must see all earlier writes: `sync`, and reads with `linearizable_reads`.
 //!
-//! Requests that come close together share one barrier. The driver takes the barrier as one token, and asks the Raft
-//! core up to which index entries are committed. Once that index is applied here, the requests run, each in the turn
-//! of its connection. A request runs earlier if a later write of its connection is about to be applied. That write
-//! was proposed after the request came, so what is applied before it is all that the request must see.
+//! Requests that arrive close together share one barrier. The driver takes its token and asks Raft for a read index.
+//! Once that index is applied, the requests are served in their connection's order.
+//!
+//! A request is served early if a later write of its connection is about to be applied. That write was proposed after
+//! the request arrived, so everything the request must see has been applied.
 
 use std::collections::VecDeque;
 
-/// Tokens and who waits for them. As many at most as there are outstanding requests.
+/// The barriers in progress and their waiters. Bounded by the number of outstanding requests.
 #[derive(Debug, Default)]
 pub struct Barriers {
-    /// Tokens taken so far; what is gathered now gets the next one.
+    /// The last token that the driver took. New requests wait for the next one.
     taken: u64,
     has_gathered: bool,
-    /// Requests of this token and of those before may run.
+    /// Requests with this token or an earlier one may be served.
     passed: u64,
-    /// (token, index) that wait for the index to be applied.
+    /// (token, read index) of barriers that wait for their index to be applied.
     granted: VecDeque<(u64, u64)>,
-    /// (token, connection) to look at when the token is passed.
+    /// (token, connection) of the connections to resume when the barrier passes.
     waiting: VecDeque<(u64, u64)>,
 }
 
 impl Barriers {
-    /// A request of this connection joins the barrier that is being gathered. Returns the token of that barrier.
+    /// Adds a connection to the next barrier, and returns that barrier's token.
     pub fn join(&mut self, conn: u64) -> u64 {
         self.has_gathered = true;
         let token = self.taken + 1;
@@ -45,7 +46,7 @@ impl Barriers {
         Some(self.taken)
     }
 
-    /// A grant also serves earlier tokens: when they were asked for, no more was committed than now.
+    /// Sets the read index of `token`. It also covers earlier tokens, because the commit index never decreases.
     pub fn grant(&mut self, token: u64, index: u64) {
         let newest = self.granted.back().map_or(self.passed, |(token, _)| *token);
         if token > newest && token <= self.taken {
@@ -89,9 +90,8 @@ mod tests {
         core::iter::from_fn(|| barriers.next_passed()).collect()
     }
 
-    /// One token stands for all that came since the last, and a connection is woken once for it.
     #[test]
-    fn one_token_for_what_was_gathered() {
+    fn concurrent_requests_share_a_token_and_wake_each_connection_once() {
         let mut barriers = Barriers::default();
         assert_eq!(barriers.take(), None);
         assert_eq!([7, 7, 8].map(|conn| barriers.join(conn)), [1, 1, 1]);
@@ -103,9 +103,8 @@ mod tests {
         assert!(barriers.has_passed(1) && !barriers.has_passed(2) && barriers.has_waiting());
     }
 
-    /// A later grant answers for an earlier token that was lost; nothing passes twice or unasked.
     #[test]
-    fn later_grant_answers_for_earlier_tokens() {
+    fn later_grant_covers_earlier_tokens() {
         let mut barriers = Barriers::default();
         for conn in 1..=3 {
             barriers.join(conn);
@@ -113,11 +112,11 @@ mod tests {
         }
         barriers.grant(2, 9);
         barriers.grant(1, 4);
-        assert_eq!(passed(&mut barriers, 8), [], "the later one, asked first, decides");
+        assert_eq!(passed(&mut barriers, 8), [], "a late grant for an earlier token is ignored");
         barriers.grant(3, 8);
         assert_eq!(passed(&mut barriers, 8), [1, 2, 3]);
         barriers.grant(3, 1);
         barriers.grant(4, 1);
-        assert!(barriers.granted.is_empty(), "neither what has passed nor what nobody asked for");
+        assert!(barriers.granted.is_empty(), "grants for passed or unknown tokens are ignored");
     }
 }

@@ -1,12 +1,12 @@
-//! What clients of ClickHouse need of a node beyond what ZooKeeper's do.
+//! ClickHouse Keeper's extensions to the ZooKeeper protocol.
 //!
 //! A connection counts as a ClickHouse client once it reads `/keeper/feature_flags` or `/keeper/api_version`, or sends
 //! an operation that only ClickHouse Keeper has. Its multiReads then use ClickHouse's format: an error has no body, and
 //! watches are set. It may also exceed `frame_bytes_max`, because ClickHouse Keeper has no such limit and ClickHouse
 //! does not split its batches (docs/reference/clickhouse.md).
 //!
-//! The znodes below `/keeper` are not in the tree. No list of the root names them, and whoever creates znodes of the
-//! same names still reads these: what they say has to be true of this node.
+//! The znodes under `/keeper` are virtual. They do not appear among the children of the root, and they shadow real
+//! znodes with the same paths, because they must describe this node accurately.
 
 use super::ReadContext;
 use crate::front::config::Config;
@@ -22,10 +22,10 @@ const API_VERSION: &str = "api_version";
 const MAX_REQUEST_SIZE: &str = "max_request_size";
 const ZONE: &str = "availability_zone";
 
-/// Filtered lists and multiRead: all that clients know that look at this instead of the flags.
+/// API version 2 means filtered lists and multiRead. Older clients read this instead of the feature flags.
 const VERSION: &[u8] = b"2";
 
-/// What clients may ask for, by ClickHouse's numbers, and its name there.
+/// ClickHouse's feature flags, in the order of their bit numbers.
 const FLAGS: [(&str, Availability); 15] = [
     ("filtered_list", Availability::Always),
     ("multi_read", Availability::Always),
@@ -44,15 +44,15 @@ const FLAGS: [(&str, Availability); 15] = [
     ("create_container", Availability::Always),
 ];
 
-/// What a feature depends on.
+/// The condition under which a feature is enabled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Availability {
     Always,
-    /// The configuration may switch it off.
+    /// Enabled if `Config::ttl_enabled` is set.
     Ttl,
 }
 
-/// Each feature by its name, and whether clients may ask for it now.
+/// Returns the name of each feature and whether it is enabled.
 pub fn features(config: &Config) -> impl Iterator<Item = (&'static str, bool)> {
     let ttl = config.ttl_enabled;
     FLAGS.iter().map(move |&(name, when)| {
@@ -64,7 +64,7 @@ pub fn features(config: &Config) -> impl Iterator<Item = (&'static str, bool)> {
     })
 }
 
-/// The first flag is the highest bit of the first byte.
+/// Encodes the feature flags as a bit set. The first flag is the highest bit of the first byte.
 fn flag_bytes(config: &Config) -> Vec<u8> {
     let mut bytes = vec![0; FLAGS.len().div_ceil(8)];
     for (number, (_, is_served)) in features(config).enumerate() {
@@ -113,7 +113,7 @@ impl Config {
 }
 
 impl ReadContext<'_> {
-    /// Answers a read of one of the znodes that are not in the tree. Returns false for any other.
+    /// Serves a read of a virtual `/keeper` znode. Returns false if the path is not one.
     pub fn read_keeper_znode(&mut self, request: ReadRequest<'_>) -> bool {
         let Some(below) = request.path.strip_prefix(ROOT) else { return false };
         let (data, children) = match below.strip_prefix('/') {
@@ -121,7 +121,7 @@ impl ReadContext<'_> {
                 Some(data) => (data, Vec::new()),
                 None => return false,
             },
-            // One of a client's own is shown instead.
+            // A real `/keeper` znode takes precedence over the virtual one.
             None if below.is_empty()
                 && self.machine.store().at(self.viewer.version).lookup(ROOT).is_none() =>
             {

@@ -1,10 +1,12 @@
-//! What this node answers itself: reads of its state, and everything about its watches.
+//! Requests that this node serves without the log: reads and watch operations.
 
 pub mod barriers;
 pub mod clickhouse;
 pub mod streaming;
 pub mod suspended;
 pub mod task;
+
+use task::Task;
 
 use super::auth::own_ids;
 use super::auth::sets::put_who_am_i;
@@ -18,12 +20,11 @@ use crate::jute::{Reader, Writer};
 use crate::machine::{Machine, ReadRequest, Turn, Viewer};
 use crate::ops;
 use crate::store::Version;
-use task::Task;
 
 /// Steps of work for decoding a request header and writing a response header.
 const REQUEST_STEPS: usize = 10;
 
-/// Identifies a request, and when it arrived.
+/// The xid, opcode and arrival time of a request.
 #[derive(Clone, Copy, Debug)]
 pub struct Header {
     pub xid: i32,
@@ -31,7 +32,7 @@ pub struct Header {
     pub start_us: i64,
 }
 
-/// What a local operation may look at and change.
+/// The state that a local request can access.
 pub struct ReadContext<'a> {
     pub machine: &'a Machine,
     pub watches: &'a mut Watches,
@@ -75,7 +76,6 @@ impl ReadExecutor<'_> {
     /// Runs part of a local request. Fails with `THROTTLED_OP` if it could not set a watch.
     fn with_context(
         &mut self,
-
         version: Option<Version>,
         turn: Turn,
         out: &mut Vec<u8>,
@@ -101,7 +101,7 @@ impl ReadExecutor<'_> {
 }
 
 impl ReadContext<'_> {
-    /// Starts a request. Work that its length does not bound is left in `task`.
+    /// Starts a request. Any work that is not bounded by the request's size is left in `task`.
     fn begin(&mut self, op: i32, body: &mut Reader<'_>, task: &mut Task) -> Result<(), ErrorCode> {
         self.machine.meter().charge(REQUEST_STEPS);
         self.machine.meter().charge_copy(body.rest().len());
@@ -130,7 +130,7 @@ impl ReadContext<'_> {
         }
     }
 
-    /// checkWatches and removeWatches: path, type of watch.
+    /// Serves checkWatches and removeWatches, whose body is a path and a watcher type.
     fn check_or_remove_watches(&mut self, op: i32, body: &mut Reader<'_>) -> Result<(), ErrorCode> {
         let path = body.string()?;
         let kinds = match body.i32()? {
@@ -149,7 +149,7 @@ impl ReadContext<'_> {
         if found { Ok(()) } else { Err(ErrorCode::NO_WATCHER) }
     }
 
-    /// addWatch needs neither the znode nor a permission; Java's client expects an error code back.
+    /// Serves addWatch. The znode need not exist or be readable. The Java client expects an error code in the body.
     fn add_watch(&mut self, body: &mut Reader<'_>) -> Result<(), ErrorCode> {
         let path = body.string()?;
         let kind = match body.i32()? {

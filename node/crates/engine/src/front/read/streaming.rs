@@ -18,7 +18,7 @@ use crate::jute::patch_i32;
 /// How the response of a suspended read reaches the client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Delivery {
-    /// It is sent when it is complete.
+    /// The response is sent once it is complete.
     Buffered,
     /// The first pass. The response holds its header and the revisable bytes.
     Measuring { discarded_bytes: usize },
@@ -61,7 +61,6 @@ impl ReadExecutor<'_> {
     /// Counts and discards the final bytes, and starts the second pass when the first is finished.
     fn measure(
         &mut self,
-
         read: &mut SuspendedRead,
         final_bytes: usize,
         discarded_before: usize,

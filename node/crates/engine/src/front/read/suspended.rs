@@ -78,7 +78,7 @@ impl SuspendedRead {
         self.delivery
     }
 
-    /// The spare capacity of a large buffer is not resident, so lengths are counted.
+    /// Returns the memory used. Counts lengths, because the spare capacity of a large buffer is not resident.
     fn bytes(&self) -> usize {
         size_of::<Self>()
             + self.body.len()
@@ -109,7 +109,7 @@ impl Suspended {
         self.reads.front().map(|first| first.before.len())
     }
 
-    /// Returns the index of the read that pins `version`, unless writes have already waited `steps_max` for these reads.
+    /// Returns the index of the read that pins `version`, unless writes have already waited `steps_max` for it.
     pub fn find_pinning(&self, version: Version, steps_max: u64) -> Option<usize> {
         self.reads
             .iter()

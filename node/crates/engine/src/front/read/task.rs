@@ -30,9 +30,9 @@ pub struct Task {
     since: i64,
     /// Events for the watches whose znodes have changed since then.
     events: Vec<u8>,
-    /// A multiRead uses ClickHouse's format.
+    /// Whether a multiRead uses ClickHouse's format.
     is_clickhouse: bool,
-    /// The result is being produced for the second time (`streaming.rs`). The first pass has recorded the watches.
+    /// Whether this is the second pass of a streamed response. The first pass has already recorded the watches.
     is_repeated: bool,
 }
 
@@ -68,7 +68,7 @@ enum Watch {
 }
 
 impl Watch {
-    /// Returns the watch that a read leaves. Only `exists` leaves one on a missing znode.
+    /// Returns the watch that a read sets. Only `exists` sets one on a missing znode.
     const fn after(query: Query, error: Option<ErrorCode>) -> Option<Self> {
         match (query, error) {
             (Query::Exists, Some(ErrorCode::NO_NODE)) => Some(Self::Absent),
@@ -123,8 +123,8 @@ impl Task {
         &self.events
     }
 
-    /// Completes the response that starts at `at`, and adds the events. These follow the response of a read, because
-    /// a client registers its watches only when it receives that.
+    /// Completes the response at offset `at`, and adds the events for missed changes. They follow the response of a
+    /// read, because a client registers its watches only when it receives the response.
     pub fn finish(&self, op: i32, error: ErrorCode, out: &mut Vec<u8>, at: usize) {
         end_reply(out, at, error);
         if !self.events.is_empty() {
@@ -139,7 +139,7 @@ pub const fn is_set_watches(op: i32) -> bool {
 }
 
 impl ReadContext<'_> {
-    /// Starts a single read, and leaves in `task` what does not fit into this turn.
+    /// Starts a single read. Work that does not fit into this turn is left in `task`.
     pub fn begin_single(
         &mut self,
         request: ReadRequest<'_>,
@@ -315,8 +315,8 @@ impl ReadContext<'_> {
         self.machine.resume_read(read, self.viewer, self.turn, self.out)
     }
 
-    /// Sets a watch, or reports the change that it missed. A znode that the client may not read is watched without an
-    /// event, which would reveal more than a read does.
+    /// Sets a watch, or reports the change that it missed. If the client may not read the znode, sets the watch without
+    /// an event, which would leak information.
     fn catch_up(&mut self, path: &str, watch: Watch, task: &mut Task) {
         self.machine.meter().charge(2 * STEPS_PER_PATH);
         let missed = match (watch, self.machine.readable_zxids(path, self.viewer.auth)) {
@@ -330,7 +330,7 @@ impl ReadContext<'_> {
     }
 }
 
-/// Returns a path that was decoded before.
+/// Returns the already validated path at `offset` in a request body.
 fn path_at(body: &[u8], offset: u32) -> &str {
     Reader::new(body.get(offset as usize..).unwrap_or_default()).string().unwrap_or_default()
 }

@@ -1,8 +1,8 @@
-//! Reserves the last sessions under the ensemble's limit for addresses that have few.
+//! Counts sessions by client address, so that the last free sessions can be reserved for addresses that have few.
 //!
 //! A session outlives its connection, so connection limits do not stop a client that reconnects in a loop from using up
-//! all sessions. The address comes from the log entry, because the connection may be gone when that is applied. The
-//! counts are not replicated and restart with a restore: they only decide whether a request enters the log.
+//! all sessions. The address is taken from the log entry, because the connection may be gone by the time it is applied.
+//! The counts are not replicated and are reset by a restore: they only decide whether a request is proposed.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use crate::auth::AuthId;
 use crate::front::config::Config;
 use crate::machine::Effects;
 
-/// Addresses are stored as hashes.
+/// The creator of each session and the session count of each creator, by address hash.
 #[derive(Debug, Default)]
 pub struct SessionCreators {
     addresses: BTreeMap<i64, u64>,

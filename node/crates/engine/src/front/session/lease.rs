@@ -25,9 +25,9 @@ use crate::front::limits::{LEASE_MARGIN_PARTS, UNRENEWED_PARTS};
 /// The lease state that all connections of this member share.
 #[derive(Debug, Default)]
 pub struct MemberLease {
-    /// False for the only member of an ensemble: it closes a connection in the step that applies its expiry.
+    /// Whether leases are enforced. A single member needs none: it closes a connection when it applies the expiry.
     pub(super) required: bool,
-    /// The member cannot apply committed entries, and serves no session.
+    /// Whether serving is suspended because the member cannot apply committed entries.
     suspended: bool,
     /// When the latest grant arrived.
     renewed_us: i64,
@@ -45,7 +45,7 @@ pub struct SessionLease {
     /// The latest activity from which every leader counts the session's timeout. `None` until the session is open, and
     /// for read-only clients.
     pub acknowledged_us: Option<i64>,
-    /// The connection is queued for the next report.
+    /// Whether the connection is queued for the next activity report.
     pub unreported: bool,
     /// The connection's key in `MemberLease::checks`.
     check_us: i64,
@@ -83,7 +83,7 @@ impl MemberLease {
 pub enum LeaseCheck {
     Valid,
     /// The connection must be aborted.
-    Lapsed,
+    Expired,
     /// The connection is read-only and must be closed, for this reason.
     ReadOnlyEnded(&'static str),
 }
@@ -129,7 +129,7 @@ impl Sessions {
         self.lease.checks.pop_first().map(|(_, id)| id)
     }
 
-    pub fn has_lapsed(&self, connection: &Connection, now_us: i64) -> bool {
+    pub fn is_lease_expired(&self, connection: &Connection, now_us: i64) -> bool {
         self.lease.deadline_us(connection).is_some_and(|deadline_us| deadline_us <= now_us)
     }
 
@@ -170,7 +170,7 @@ impl Sessions {
             deadline_us = self.lease.availability_deadline_us(connection.timeout_ms);
         }
         if deadline_us <= now_us {
-            return LeaseCheck::Lapsed;
+            return LeaseCheck::Expired;
         }
         self.lease.schedule_check(connection, deadline_us);
         LeaseCheck::Valid
@@ -180,7 +180,7 @@ impl Sessions {
         self.lease.availability_deadline_us(config.min_session_timeout_ms)
     }
 
-    /// Makes every connection due for a check. Only for rare changes of the member's state.
+    /// Makes every connection due for a check. This takes linear time, so it is only for rare state changes.
     fn check_all_leases(&mut self, connections: &mut Connections) {
         let due_now = |connection: &mut Connection| {
             connection.lease.check_us = i64::MIN;
@@ -201,13 +201,13 @@ impl Sessions {
         }
         let left_us = connection.touched_us + connection.timeout_us() - self.clock_us();
         if left_us <= 0 {
-            return LeaseCheck::ReadOnlyEnded("its read-only session timed out");
+            return LeaseCheck::ReadOnlyEnded("read-only session timed out");
         }
         self.lease.schedule_check(connection, now_us + left_us);
         LeaseCheck::Valid
     }
 
-    /// Detaches a connection whose lease has lapsed, and returns the reason for closing it.
+    /// Detaches a connection whose lease has expired, and returns the reason for closing it.
     pub fn end_lease(&mut self, connection: &Connection) -> &'static str {
         // This disconnect is not client activity, so it must not extend the session.
         self.tracker.detach(connection.session, connection.id, connection.touched_us);

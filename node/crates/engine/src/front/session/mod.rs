@@ -7,6 +7,11 @@ pub mod lease;
 pub mod touches;
 pub mod tracker;
 
+use creators::SessionCreators;
+use lease::MemberLease;
+use touches::Touches;
+use tracker::SessionTracker;
+
 use super::config::Config;
 use super::connection::{Connection, Connections};
 use super::keyed_hash::KeyedState;
@@ -14,10 +19,6 @@ use super::limits::{SESSION_HOG_PARTS, SESSION_RESERVE_PARTS};
 use crate::auth::AuthId;
 use crate::jute::{Writer, patch_i32};
 use crate::machine::{Effects, Machine};
-use creators::SessionCreators;
-use lease::MemberLease;
-use touches::Touches;
-use tracker::SessionTracker;
 
 /// The node-local state of all sessions.
 #[derive(Debug)]
@@ -173,7 +174,7 @@ impl Sessions {
     }
 }
 
-/// A session is local if no other node knows it.
+/// Returns whether `session` is a read-only session that exists only on this node.
 pub const fn is_local(session: i64) -> bool {
     session < 0
 }

@@ -1,12 +1,12 @@
-//! Reports of client activity to the leader, and the leader's grants, which renew leases (`lease.rs`).
+//! Activity reports to the leader, and the leader's grants, which renew leases (`lease.rs`).
 //!
 //! ```text
 //! report = number u64, (session i64, age u32 in ms, timeout i32 in ms)*
 //! grant  = number u64, (rejected session i64)*
 //! ```
 //!
-//! Ages are relative, so the clocks of members need not agree. The time that a report takes makes a session live
-//! longer, and never shorter. The leader reports its own sessions to itself in the same way.
+//! Ages are relative, so members' clocks need not agree. Transit time can only extend a session, never shorten it. The
+//! leader reports its own sessions to itself in the same way.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -23,13 +23,13 @@ use crate::machine::Machine;
 #[derive(Debug, Default)]
 pub struct Touches {
     reports_taken: u64,
-    /// Connections that were active since they were last reported, each once.
+    /// Connections with activity since their last report, without duplicates.
     unreported: VecDeque<u64>,
-    /// When the first of them will have used up half of its lease.
+    /// The earliest time at which an unreported connection has used half of its lease.
     urgent_us: Option<i64>,
-    /// (session, time of its activity) for clients that are reconnecting, or have just left.
+    /// (session, time of activity) for clients that are reconnecting or have just disconnected.
     unattached: Vec<(i64, i64)>,
-    /// Oldest first.
+    /// Unacknowledged reports, oldest first.
     in_flight: VecDeque<Report>,
     /// On the leader: sessions whose expiry it has decided but not applied, with their owner at that time.
     pub(super) expiring: BTreeMap<i64, (u64, u64)>,
@@ -177,7 +177,7 @@ impl Sessions {
 
     /// Returns whether this leader will keep the session for `timeout_ms` after its reported activity.
     fn may_renew(&self, session: i64, timeout_ms: i32, machine: &Machine) -> bool {
-        // A follower may apply a new session first. Its timeout starts here only later.
+        // A follower may apply a new session before the leader does. Its timeout then starts even later, which is safe.
         machine.session(session).map_or(session >= machine.next_session_id(), |view| {
             timeout_ms <= view.timeout_ms
                 && self.touches.expiring.get(&session) != Some(&view.owner)

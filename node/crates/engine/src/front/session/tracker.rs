@@ -1,10 +1,10 @@
-//! Which sessions of the ensemble have run out of time.
+//! Tracks session deadlines in a timer wheel.
 //!
-//! The session clock moves by one interval at most from one tick to the next. So a node that stood still does not
-//! end sessions because of its own absence.
+//! The session clock advances by at most one tick interval per tick, so a node that was stalled does not expire
+//! sessions because of the stall.
 //!
-//! Sessions whose deadlines are close together share a bucket. A sign of life only notes the time. When a bucket is
-//! due, a session that was heard of meanwhile moves to the bucket of its new deadline.
+//! Sessions with nearby deadlines share a bucket. Activity only records a timestamp. When a bucket is due, sessions
+//! that were active in the meantime move to the bucket of their new deadline.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ use crate::front::limits::{
 #[derive(Clone, Copy, Debug)]
 struct Entry {
     lifetime_us: i64,
-    /// When it was last heard of; while it has a connection here, the connection knows better.
+    /// The time of the last known activity. A local connection may have a more recent one.
     touched_us: i64,
     conn: Option<u64>,
     bucket: i64,
@@ -39,7 +39,7 @@ pub struct SessionTracker {
     now_us: i64,
     /// The monotonic clock and the session clock at the last tick.
     last_tick_us: Option<(i64, i64)>,
-    /// Every session counts as heard of at this time.
+    /// The time at which all timeouts were last restarted.
     extended_us: i64,
     sessions: KeyedMap<i64, Entry>,
     wheel: BTreeMap<i64, Vec<i64>>,
@@ -56,7 +56,7 @@ impl SessionTracker {
         }
     }
 
-    /// The session time: microseconds of ticks so far.
+    /// Returns the time on the session clock.
     pub const fn now_us(&self) -> i64 {
         self.now_us
     }
@@ -65,13 +65,13 @@ impl SessionTracker {
         self.sessions.len()
     }
 
-    /// Starts or restarts a session's time; it has no connection here yet.
+    /// Starts the timeout of a session that has no local connection yet.
     pub fn open(&mut self, session: i64, timeout_ms: i32) {
         self.reopen(session, timeout_ms, false);
     }
 
-    /// Restarts a session's time with a new timeout. If it `is_leased_elsewhere`, a shorter timeout does not cut that
-    /// lease short.
+    /// Restarts a session with a new timeout. With `is_leased_elsewhere`, a shorter timeout does not cut that lease
+    /// short.
     pub fn reopen(&mut self, session: i64, timeout_ms: i32, is_leased_elsewhere: bool) {
         let former_lifetime_us = self.sessions.get(&session).map_or(0, |entry| {
             entry.former_lifetime_us.max(if is_leased_elsewhere { entry.lifetime_us } else { 0 })
@@ -90,7 +90,7 @@ impl SessionTracker {
         self.wheel.entry(bucket).or_default().push(session);
     }
 
-    /// Starts the time of a session from a snapshot. A former connection may hold a lease for `former_timeout_ms`.
+    /// Starts the timeout of a session from a snapshot. A former connection may hold a lease for `former_timeout_ms`.
     pub fn restore(&mut self, session: i64, timeout_ms: i32, former_timeout_ms: i32) {
         self.open(session, timeout_ms);
         if let Some(entry) = self.sessions.get_mut(&session) {
@@ -99,7 +99,7 @@ impl SessionTracker {
     }
 
     pub fn close(&mut self, session: i64) {
-        // Its place in the wheel is skipped when it is due: looking for it now would cost a scan.
+        // The stale wheel entry is skipped when it is due. Removing it now would require a scan.
         self.sessions.remove(&session);
     }
 
@@ -108,33 +108,33 @@ impl SessionTracker {
         self.wheel.clear();
     }
 
-    /// Its client was heard of, and has no connection with it yet.
+    /// Records activity of a session that has no local connection yet.
     pub fn touch(&mut self, session: i64) {
         if let Some(entry) = self.sessions.get_mut(&session) {
             entry.touched_us = self.now_us;
         }
     }
 
-    /// Another node heard of it this long ago.
+    /// Records activity that another member saw `age_us` ago.
     pub fn record_remote_touch(&mut self, session: i64, age_us: i64) {
         if let Some(entry) = self.sessions.get_mut(&session) {
             entry.touched_us = entry.touched_us.max(self.now_us.saturating_sub(age_us));
         }
     }
 
-    /// Gives every session its full time from now.
+    /// Restarts the timeout of every session.
     pub const fn extend_all(&mut self) {
         self.extended_us = self.now_us;
     }
 
-    /// The session has a connection here, which knows from now on when it was heard of.
+    /// Binds a session to a local connection, which tracks its activity from now on.
     pub fn attach(&mut self, session: i64, conn: u64) {
         if let Some(entry) = self.sessions.get_mut(&session) {
             entry.conn = Some(conn);
         }
     }
 
-    /// The connection of this session is gone: its time counts from now.
+    /// Unbinds a session from its connection. Its timeout counts from now.
     pub fn disconnect(&mut self, session: i64, conn: u64) {
         self.detach(session, conn, self.now_us);
     }
@@ -147,12 +147,12 @@ impl SessionTracker {
         }
     }
 
-    /// The connection that has this session here.
+    /// Returns the local connection of a session.
     pub fn conn(&self, session: i64) -> Option<u64> {
         self.sessions.get(&session)?.conn
     }
 
-    /// Moves the clock to `now_us` of the monotonic clock outside, by one interval at most.
+    /// Advances the session clock at a tick, by at most one tick interval. `now_us` is the monotonic clock.
     pub fn advance(&mut self, now_us: i64) {
         // Not based on `self.now_us`: an I/O thread may have observed a later time, which would then count twice.
         let session_us = self.session_time_us(now_us);
@@ -160,7 +160,8 @@ impl SessionTracker {
         self.now_us = self.now_us.max(session_us);
     }
 
-    /// Moves the clock between ticks. Activity stamped with the last tick's time would expire up to a tick early.
+    /// Advances the session clock between ticks. Otherwise activity would get a stale timestamp and expire up to a tick
+    /// early.
     pub fn observe(&mut self, now_us: i64) {
         self.now_us = self.now_us.max(self.session_time_us(now_us));
     }
@@ -171,11 +172,10 @@ impl SessionTracker {
         })
     }
 
-    /// Gathers sessions whose time is up, until their ephemeral znodes are as many as may be deleted at once.
-    /// `touched` tells when a connection was last heard of, `znodes` how many ephemeral znodes a session has.
+    /// Appends timed-out sessions to `out`, up to the per-tick limits on sessions and ephemeral znodes.
     ///
-    /// An expired session stays, with a new deadline: should its expiry get lost on the way to the
-    /// log, it is found again. `close` ends it, when the log has it.
+    /// `touched` returns a connection's last activity, and `znodes` the number of a session's ephemeral znodes. A
+    /// timed-out session is tracked with a new deadline until `close`, so it is found again if its expiry is lost.
     pub fn expired(
         &mut self,
         touched: impl Fn(u64) -> Option<i64>,
@@ -190,7 +190,7 @@ impl SessionTracker {
             let (key, mut sessions) = bucket.remove_entry();
             for at in 0..sessions.len() {
                 if out.len() == EXPIRIES_PER_TICK_MAX || deleted >= EXPIRED_ZNODES_PER_TICK {
-                    // A new leader may have found them all due at once.
+                    // After a leader change, all sessions can be due in the same tick.
                     self.wheel.insert(key, sessions.split_off(at));
                     return;
                 }
@@ -213,7 +213,7 @@ impl SessionTracker {
         }
     }
 
-    /// Microseconds until a session expires if nothing is heard of it.
+    /// Returns the time until a session expires if its client stays idle.
     pub fn left_us(&self, session: i64, touched: impl Fn(u64) -> Option<i64>) -> Option<i64> {
         let entry = self.sessions.get(&session)?;
         let by_conn_us = entry.conn.and_then(touched).unwrap_or(self.extended_us);
@@ -230,7 +230,7 @@ const fn bucket_of(time_us: i64) -> i64 {
 mod tests {
     use super::*;
 
-    /// Sessions from this id on have six thousand ephemeral znodes.
+    /// Sessions with this ID or higher own 6,000 ephemeral znodes.
     const HEAVY: i64 = 1 << 40;
 
     fn clock() -> SessionTracker {
@@ -246,9 +246,8 @@ mod tests {
         out
     }
 
-    /// Without a word a session expires after its timeout, at most a bucket late, and not before.
     #[test]
-    fn silent_session_expires() {
+    fn idle_session_expires_within_one_bucket_of_its_timeout() {
         let mut clock = clock();
         clock.open(7, 1000);
         let mut expired_at = None;
@@ -266,29 +265,27 @@ mod tests {
         assert_eq!((clock.len(), clock.wheel.len()), (0, 0));
     }
 
-    /// A stall of the node moves the clock by one interval only.
     #[test]
-    fn stall_expires_nobody() {
+    fn node_stall_does_not_expire_sessions() {
         let mut clock = clock();
         clock.open(7, 1000);
         assert_eq!(tick(&mut clock, 3_600_000_000, None), []);
         assert_eq!(clock.now_us(), TICK_INTERVAL_MAX_US);
-        assert_eq!(tick(&mut clock, 5, None), [], "a clock that goes back moves nothing");
+        assert_eq!(tick(&mut clock, 5, None), [], "a backward clock jump is ignored");
         assert_eq!(clock.now_us(), TICK_INTERVAL_MAX_US);
     }
 
-    /// What its connection heard counts; after the disconnect, the time runs from there.
     #[test]
-    fn connection_keeps_session_until_it_goes() {
+    fn timeout_counts_from_disconnect() {
         let mut clock = clock();
         clock.open(7, 1000);
         clock.attach(7, 1);
         for step in 1..=30 {
-            let record_remote_touch = Some(step * 100_000);
-            assert_eq!(tick(&mut clock, 1_000_000 + step * 100_000, record_remote_touch), []);
+            let touched_us = Some(step * 100_000);
+            assert_eq!(tick(&mut clock, 1_000_000 + step * 100_000, touched_us), []);
         }
         clock.disconnect(7, 2);
-        assert_eq!(clock.conn(7), Some(1), "another connection's end is none of its business");
+        assert_eq!(clock.conn(7), Some(1), "disconnecting another connection has no effect");
         clock.disconnect(7, 1);
         assert_eq!(clock.left_us(7, |_| None), Some(1_000_000));
         assert_eq!(tick(&mut clock, 4_500_000, None), []);
@@ -296,9 +293,8 @@ mod tests {
         assert_eq!(tick(&mut clock, 5_100_000, None), [7]);
     }
 
-    /// An expiry that got lost before the log is asked for again.
     #[test]
-    fn lost_expiry_is_repeated() {
+    fn lost_expiry_is_retried() {
         let mut clock = clock();
         clock.open(7, 400);
         assert_eq!(tick(&mut clock, 1_500_000, None), [7]);
@@ -306,9 +302,8 @@ mod tests {
         assert_eq!(tick(&mut clock, 2_100_000, None), [7]);
     }
 
-    /// What another node heard prolongs a session, and never shortens it.
     #[test]
-    fn hearsay_prolongs() {
+    fn remote_activity_extends_but_never_shortens_a_session() {
         let mut clock = clock();
         clock.open(7, 1000);
         clock.advance(1_400_000);
@@ -320,9 +315,8 @@ mod tests {
         assert_eq!(clock.len(), 1);
     }
 
-    /// A grant gives everybody the full time, with a connection here or without.
     #[test]
-    fn grant_gives_everybody_the_full_time() {
+    fn extend_all_restarts_every_timeout() {
         let mut clock = clock();
         clock.open(7, 1000);
         clock.open(8, 2000);
@@ -337,21 +331,19 @@ mod tests {
         assert_eq!(tick(&mut clock, 3_100_000, Some(0)), [7]);
     }
 
-    /// Sessions with many znodes come a few at a time, and one with more than may be comes alone.
     #[test]
-    fn expiries_are_bounded_by_what_they_delete() {
+    fn expiries_per_tick_are_limited_by_ephemeral_count() {
         let mut clock = clock();
         for session in HEAVY..HEAVY + 5 {
             clock.open(session, 100);
         }
         clock.advance(1_500_000);
-        let portions = [(); 4].map(|()| tick(&mut clock, 2_000_000, None).len());
-        assert_eq!(portions, [2, 2, 1, 0]);
+        let per_tick = [(); 4].map(|()| tick(&mut clock, 2_000_000, None).len());
+        assert_eq!(per_tick, [2, 2, 1, 0]);
     }
 
-    /// Many at once come in bounded portions.
     #[test]
-    fn expiries_are_bounded() {
+    fn expiries_per_tick_are_limited_by_session_count() {
         let mut clock = clock();
         for session in 0..2 * EXPIRIES_PER_TICK_MAX as i64 {
             clock.open(session, 100 + (session % 2) as i32 * 100);
@@ -361,6 +353,9 @@ mod tests {
         assert_eq!(all.len(), EXPIRIES_PER_TICK_MAX);
         all.extend(tick(&mut clock, 2_000_000, None));
         all.sort_unstable();
-        assert!(all.into_iter().eq(0..2 * EXPIRIES_PER_TICK_MAX as i64), "each once");
+        assert!(
+            all.into_iter().eq(0..2 * EXPIRIES_PER_TICK_MAX as i64),
+            "each session expires once"
+        );
     }
 }

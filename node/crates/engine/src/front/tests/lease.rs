@@ -132,7 +132,7 @@ fn stopped_process_sends_neither_events_nor_responses_afterwards() {
     pair.0[1].feed(writer.conn, &create(1, "/a", b""));
     pair.0[1].now_us += 10_000_000;
     assert_eq!(pair.commit()[1], BTreeMap::new());
-    assert_eq!(pair.0[1].front.metrics.leases_lapsed, 2);
+    assert_eq!(pair.0[1].front.metrics.leases_expired, 2);
 }
 
 #[test]

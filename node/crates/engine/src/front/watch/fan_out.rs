@@ -1,8 +1,8 @@
-//! Bounds the watch events that one write sends.
+//! Sends watch events, and limits how many one write may send.
 //!
-//! Reads wait while a write is in progress, and its events multiply: 300 recursive watchers of a subtree with 100,000
-//! znodes get 30 million when it is removed, which takes seconds. The write cannot be rejected, because watches are
-//! local to a member. So the connections that cause the work pay for it: they are closed, and their clients reconnect.
+//! Reads wait while a write is in progress, and its events multiply: deleting a subtree of 100,000 znodes with 300
+//! recursive watchers sends 30 million events, which takes seconds. The write cannot be rejected, because watches are
+//! local to a member. So the connections that cause the work are closed, and their clients reconnect.
 
 use super::Watches;
 use crate::front::connection::Connections;

@@ -99,7 +99,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_insertion_changes_a_few_links_at_any_size() {
+    fn insertion_relinks_a_bounded_number_of_entries() {
         let mut index = WatchIndex::new();
         for number in 0..1100_u32 {
             let before = index.links.clone();
@@ -114,7 +114,7 @@ mod tests {
         #![proptest_config(ProptestConfig { failure_persistence: None, ..Default::default() })]
 
         #[test]
-        fn the_index_agrees_with_a_map(steps in prop::collection::vec((0_u32..60, 0_u32..90), 0..200)) {
+        fn index_matches_btree_map_model(steps in prop::collection::vec((0_u32..60, 0_u32..90), 0..200)) {
             let (mut index, mut model) = (WatchIndex::new(), BTreeMap::new());
             for (number, hash) in steps {
                 if model.remove(&number).is_some() {

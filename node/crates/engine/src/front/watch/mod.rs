@@ -1,14 +1,16 @@
-//! Who watches what on this node: standard, persistent and recursive watches.
+//! The watches of this node's connections: one-shot, persistent and recursive.
 //!
-//! One entry per watched path holds its watchers, sorted by connection, each with the kinds it has. ZooKeeper keeps
-//! two tables (data and child); here the kinds are bits of one, so that a deletion, which fires in both, finds each
-//! connection once.
+//! Each watched path has a list of watchers, sorted by connection. ZooKeeper keeps separate data and child tables. Here
+//! the kinds are bits in one table, so that a deletion, which fires both, finds each connection only once.
 
 pub mod fan_out;
 pub mod index;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::BuildHasher;
+
+use fan_out::EventCount;
+use index::WatchIndex;
 
 use super::budget::ledger::Ledger;
 use super::keyed_hash::{KeyedMap, KeyedState};
@@ -18,22 +20,20 @@ use super::limits::{
 };
 use crate::machine::EventKind;
 use crate::meter::Meter;
-use fan_out::EventCount;
-use index::WatchIndex;
 
-/// A standard watch left by exists or getData; gone once fired.
+/// A one-shot watch set by exists or getData.
 pub const DATA: u8 = 1;
-/// A standard watch left by getChildren; gone once fired.
+/// A one-shot watch set by getChildren.
 pub const CHILD: u8 = 2;
-/// Stays; fires for the path itself, as both standard kinds do.
+/// A persistent watch, which fires for both data and child changes of its path.
 pub const PERSISTENT: u8 = 4;
-/// Stays; fires for the path and every descendant, but never for lists of children.
+/// A persistent recursive watch, which fires for its path and all descendants, but never with child events.
 pub const RECURSIVE: u8 = 8;
-/// The kinds that ZooKeeper keeps in its data table: its dumps show these.
+/// The kinds that ZooKeeper keeps in its data table, which is what `wchs`, `wchc` and `wchp` show.
 pub const DATA_TABLE: u8 = DATA | PERSISTENT | RECURSIVE;
 const CHILD_TABLE: u8 = CHILD | PERSISTENT;
 
-/// (kinds that an event fires at the path itself, kinds that are gone then)
+/// Returns the kinds that an event fires on its own path, and the kinds that it consumes.
 const fn kinds_of(event: EventKind) -> (u8, u8) {
     match event {
         EventKind::Created | EventKind::DataChanged => (DATA_TABLE, DATA),
@@ -51,18 +51,18 @@ struct Watcher {
 #[derive(Debug)]
 struct WatchedPath {
     path: Box<str>,
-    /// Sorted by connection: adding and finding stay cheap where thousands watch one path.
+    /// Sorted by connection, so that lookups stay cheap when thousands watch one path.
     watchers: Vec<Watcher>,
-    /// How many of them are in the data table.
+    /// The number of watchers with a kind in `DATA_TABLE`.
     in_data_table: u32,
 }
 
-/// What one connection watches.
+/// The watches of one connection.
 #[derive(Debug, Default)]
-struct Watching {
-    /// Numbers of paths, in order, so that a listing can go on where it stopped.
+struct ConnectionWatches {
+    /// Path numbers, sorted so that a listing can resume.
     paths: BTreeSet<u32>,
-    /// At how many of them it is in the data table.
+    /// The number of paths with a kind in `DATA_TABLE`.
     in_data_table: u32,
     /// The memory of its watches, as if it shared no path with other connections.
     bytes: usize,
@@ -75,23 +75,24 @@ pub struct Watches {
     free: Vec<u32>,
     hash: KeyedState,
     by_path: WatchIndex,
-    by_conn: KeyedMap<u64, Watching>,
-    /// Lost connections, with the paths they still have to be forgotten at.
+    by_conn: KeyedMap<u64, ConnectionWatches>,
+    /// Closed connections, each with the paths whose watches have not been removed yet.
     disconnected: Vec<(u64, BTreeSet<u32>)>,
     /// The number of recursive watches by path length. Hashing every ancestor of a deep path would take quadratic time.
     recursive_lengths: BTreeMap<usize, usize>,
     data_table_count: usize,
     child_table_count: usize,
-    /// Connections, and paths, that are in the data table at all.
+    /// The number of connections that have a watch in the data table.
     data_conns: usize,
+    // The number of paths that have a watch in the data table.
     data_paths: usize,
     /// Memory of paths and watchers.
     bytes: usize,
     bytes_max: usize,
-    /// Watches that there was no room for.
+    /// The number of watches rejected for lack of memory.
     rejected: u64,
     ledger: Ledger,
-    /// Connections that lost their watches to smaller consumers. `Front::enforce_budget` closes them, so their clients know.
+    /// Connections that lost their watches to smaller consumers. They must be closed so that their clients notice.
     evicted: Vec<u64>,
     /// The connections that the event being published is sent to.
     recipients: Vec<u64>,
@@ -137,7 +138,7 @@ impl Watches {
         self.evicted.pop()
     }
 
-    /// Adds kinds to what `conn` watches at `path`, or counts it as refused when there is no room for that.
+    /// Adds watches of `kinds` on `path` for `conn`. If there is no memory, increments `rejected` instead.
     pub fn add(&mut self, conn: u64, path: &str, kinds: u8) {
         if !self.disconnected.is_empty() {
             self.sweep_some(WATCHES_SWEPT_PER_ADD);
@@ -172,8 +173,8 @@ impl Watches {
         self.count(conn, number, before, after);
     }
 
-    /// Finds `more` bytes for `conn` in the reserve, or takes them from the largest consumers. Returns false if `conn`
-    /// would be one of those itself.
+    /// Frees `more` bytes for `conn` from the reserve or by evicting the largest consumers. Returns false if `conn` is
+    /// itself among the largest.
     fn make_space(&mut self, conn: u64, more: usize, unreserved: usize) -> bool {
         let own = self.by_conn.get(&conn).map_or(0, |watching| watching.bytes);
         self.ledger.set(conn, own + more);
@@ -200,12 +201,12 @@ impl Watches {
         has_space
     }
 
-    /// The kinds that `conn` watches at `path`.
+    /// Returns the kinds of watches that `conn` has on `path`.
     pub fn kinds(&self, conn: u64, path: &str) -> u8 {
         self.find(path).map_or(0, |number| kinds_in(&self.paths[number as usize].watchers, conn))
     }
 
-    /// Takes kinds away from what `conn` watches at `path`. Returns false if it had none of them.
+    /// Removes the watches of `kinds` that `conn` has on `path`. Returns false if it had none.
     pub fn remove(&mut self, conn: u64, path: &str, kinds: u8) -> bool {
         let had = self.kinds(conn, path) & kinds != 0;
         if let Some(number) = self.find(path).filter(|_| had) {
@@ -214,29 +215,29 @@ impl Watches {
         had
     }
 
-    /// Gathers the connections that an event reaches, each once, and drops the watches it uses up. A
-    /// connection that may not hear of it keeps its watch: a missing watch would tell it of the event.
+    /// Collects the distinct recipients of an event, and removes the one-shot watches that it fires. A connection
+    /// without read permission keeps its watch, because removing it would reveal the event.
     ///
-    /// Returns the work of the search, which neither the length of the path nor the number of recipients bounds.
+    /// Returns the work of the search, which is not bounded by the path length or the number of recipients.
     pub fn fire(
         &mut self,
         event: EventKind,
         path: &str,
         may_read: impl Fn(u64) -> bool,
-        reached: &mut Vec<u64>,
+        recipients: &mut Vec<u64>,
     ) -> Meter {
         let work = Meter::default();
-        reached.clear();
+        recipients.clear();
         if self.by_path.is_empty() {
             return work;
         }
         let (fired, consumed) = kinds_of(event);
         if let Some(number) = self.find(path) {
             work.charge(self.paths[number as usize].watchers.len());
-            self.fire_at(number, (fired, consumed), &may_read, reached);
+            self.fire_at(number, (fired, consumed), &may_read, recipients);
         }
         if !self.recursive_lengths.is_empty() && event != EventKind::ChildrenChanged {
-            self.fire_at_ancestors(path, &may_read, reached, &work);
+            self.fire_at_ancestors(path, &may_read, recipients, &work);
         }
         work
     }
@@ -246,14 +247,14 @@ impl Watches {
         number: u32,
         (fired, consumed): (u8, u8),
         may_read: &impl Fn(u64) -> bool,
-        reached: &mut Vec<u64>,
+        recipients: &mut Vec<u64>,
     ) {
         let mut watchers = core::mem::take(&mut self.paths[number as usize].watchers);
         watchers.retain_mut(|watcher| {
             if watcher.kinds & fired == 0 || !may_read(watcher.conn) {
                 return true;
             }
-            reached.push(watcher.conn);
+            recipients.push(watcher.conn);
             let before = watcher.kinds;
             watcher.kinds &= !consumed;
             self.count(watcher.conn, number, before, watcher.kinds);
@@ -271,10 +272,10 @@ impl Watches {
         &self,
         path: &str,
         may_read: &impl Fn(u64) -> bool,
-        reached: &mut Vec<u64>,
+        recipients: &mut Vec<u64>,
         work: &Meter,
     ) {
-        let own = reached.len();
+        let own = recipients.len();
         let mut rest = path;
         while let Some(at) = rest.rfind('/') {
             if rest == "/" {
@@ -291,17 +292,17 @@ impl Watches {
                 work.charge(2 * watchers.len());
                 let recursive = watchers.iter().filter(|watcher| watcher.kinds & RECURSIVE != 0);
                 let conns = recursive.map(|watcher| watcher.conn);
-                reached.extend(conns.filter(|&conn| may_read(conn)));
+                recipients.extend(conns.filter(|&conn| may_read(conn)));
             }
         }
-        if reached.len() > own {
-            reached.sort_unstable();
-            reached.dedup();
+        if recipients.len() > own {
+            recipients.sort_unstable();
+            recipients.dedup();
         }
     }
 
-    /// Forgets what `conn` watched: up to a bound now, the rest by `sweep`. Until then an event may
-    /// still name the connection, whose id nobody else ever has.
+    /// Removes a bounded number of a connection's watches, and leaves the rest to `sweep`. Until then `fire` may still
+    /// return its ID, which is harmless because IDs are never reused.
     pub fn disconnect(&mut self, conn: u64) {
         self.ledger.set(conn, 0);
         if let Some(watching) = self.by_conn.remove(&conn) {
@@ -311,7 +312,7 @@ impl Watches {
         }
     }
 
-    /// Goes on forgetting the watches of lost connections.
+    /// Removes more watches of closed connections.
     pub fn sweep(&mut self) {
         self.sweep_some(WATCHES_SWEPT_MAX);
     }
@@ -398,8 +399,7 @@ impl Watches {
         self.free.push(number);
     }
 
-    /// Keeps the counts when one connection's kinds at one path change; with none left, the path goes from
-    /// what the connection watches.
+    /// Updates the counters after a connection's kinds on a path changed, and unlinks the path if none are left.
     fn count(&mut self, conn: u64, number: u32, before: u8, after: u8) {
         let data = |kinds: u8| (kinds & DATA_TABLE).count_ones() as usize;
         let child = |kinds: u8| (kinds & CHILD_TABLE).count_ones() as usize;
@@ -418,7 +418,7 @@ impl Watches {
         let (was, is) = (u32::from(data(before) > 0), u32::from(data(after) > 0));
         let path = &mut self.paths[number as usize];
         recount(&mut path.in_data_table, &mut self.data_paths, was, is);
-        // One that is leaving is not there any more.
+        // A closed connection has already been removed from `by_conn`.
         let Some(watching) = self.by_conn.get_mut(&conn) else { return };
         recount(&mut watching.in_data_table, &mut self.data_conns, was, is);
         if after == 0 {
@@ -431,23 +431,23 @@ impl Watches {
         }
     }
 
-    /// Memory of all of them.
+    /// Returns the memory used by all watches.
     pub const fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Watches in all, counted as ZooKeeper counts its two tables.
+    /// Returns the number of watches, counted as the sum of ZooKeeper's two tables.
     pub const fn watch_count(&self) -> usize {
         self.data_table_count + self.child_table_count
     }
 
-    /// (connections, paths, watches) of the data table, as `wchs` shows them.
+    /// Returns the number of (connections, paths, watches) in the data table.
     pub const fn data_counts(&self) -> (usize, usize, usize) {
         (self.data_conns, self.data_paths, self.data_table_count)
     }
 
-    /// Looks at up to `count` paths that `conn` watches, from a number on, or fewer that are long: those in
-    /// the data table, and the number to go on from, if there are more.
+    /// Scans up to `count` of a connection's watched paths, starting at path number `from`. Returns those with data
+    /// watches, and the number to resume from if there are more. Long paths end the scan early.
     pub fn paths_of_connection(
         &self,
         conn: u64,
@@ -469,7 +469,7 @@ impl Watches {
         (names, None)
     }
 
-    /// The path of this number, and who is in its data table; `None` behind the last.
+    /// Returns the path with this number and its data watchers, or `None` past the last path.
     pub fn at(&self, number: u32) -> Option<(&str, impl Iterator<Item = u64>)> {
         let path = self.paths.get(number as usize)?;
         let watchers = path.watchers.iter().filter(|watcher| watcher.kinds & DATA_TABLE != 0);
@@ -477,7 +477,7 @@ impl Watches {
     }
 }
 
-/// Frees the slots of watchers that are gone, which are no longer charged.
+/// Frees spare capacity, since it is not charged to any connection.
 fn shrink(watchers: &mut Vec<Watcher>) {
     if watchers.capacity() > 4 * watchers.len() {
         watchers.shrink_to_fit();
@@ -488,13 +488,13 @@ const fn watch_bytes(path: &str) -> usize {
     path.len() + WATCHED_PATH_BYTES + WATCHER_BYTES
 }
 
-/// The kinds that a connection has among the watchers of a path.
+/// Returns the kinds of watches that `conn` has in `watchers`.
 fn kinds_in(watchers: &[Watcher], conn: u64) -> u8 {
     let found = watchers.binary_search_by_key(&conn, |watcher| watcher.conn);
     found.map_or(0, |at| watchers[at].kinds)
 }
 
-/// Changes `own` by one. `all` counts the numbers that are not zero.
+/// Adjusts the counter `own` by `is - was`, and updates `all`, the number of nonzero counters.
 fn recount(own: &mut u32, all: &mut usize, was: u32, is: u32) {
     let before = *own;
     *own = before + is - was;

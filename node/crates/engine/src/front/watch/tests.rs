@@ -1,8 +1,8 @@
-//! What each kind of watch fires for, and what is left afterwards.
-
-use super::*;
+//! Tests for which events each kind of watch fires on, and for the bookkeeping afterwards.
 
 use proptest::prelude::*;
+
+use super::*;
 
 fn watches() -> Watches {
     Watches::new(KeyedState::new(42), usize::MAX)
@@ -14,7 +14,6 @@ fn fired(watches: &mut Watches, event: EventKind, path: &str) -> Vec<u64> {
     reached
 }
 
-/// A data watch fires for the node's creation, change and end, each once, and not for its children.
 #[test]
 fn data_watch_is_one_shot() {
     for event in [EventKind::Created, EventKind::DataChanged, EventKind::Deleted] {
@@ -28,9 +27,8 @@ fn data_watch_is_one_shot() {
     }
 }
 
-/// A child watch fires for the list and for the node's end.
 #[test]
-fn child_watch_fires_for_list_and_end() {
+fn child_watch_fires_on_child_change_and_deletion() {
     let mut watches = watches();
     watches.add(1, "/a", CHILD);
     assert_eq!(fired(&mut watches, EventKind::DataChanged, "/a"), []);
@@ -40,8 +38,6 @@ fn child_watch_fires_for_list_and_end() {
     assert_eq!(fired(&mut watches, EventKind::Deleted, "/a"), []);
 }
 
-/// A deletion reaches a connection once, though it watches data and children; both watches are
-/// gone.
 #[test]
 fn deletion_fires_once_for_both_kinds() {
     let mut watches = watches();
@@ -52,9 +48,8 @@ fn deletion_fires_once_for_both_kinds() {
     assert_eq!(watches.kinds(1, "/a"), PERSISTENT);
 }
 
-/// A persistent watch stays, and fires for data and for the list, at its path only.
 #[test]
-fn persistent_watch_stays() {
+fn persistent_watch_fires_repeatedly_on_its_own_path_only() {
     let mut watches = watches();
     watches.add(1, "/a", PERSISTENT);
     for _ in 0..2 {
@@ -71,7 +66,6 @@ fn persistent_watch_stays() {
     assert_eq!(watches.watch_count(), 2);
 }
 
-/// A recursive watch fires for the path and all below, never for lists, and once per event.
 #[test]
 fn recursive_watch_covers_descendants() {
     let mut watches = watches();
@@ -87,9 +81,8 @@ fn recursive_watch_covers_descendants() {
     assert_eq!(fired(&mut watches, EventKind::DataChanged, "/"), []);
 }
 
-/// Removing takes the named kinds only, and says whether there were any.
 #[test]
-fn removal_takes_the_named_kinds() {
+fn remove_affects_only_the_given_kinds() {
     let mut watches = watches();
     watches.add(1, "/a", DATA | CHILD);
     assert!(!watches.remove(2, "/a", DATA));
@@ -101,9 +94,8 @@ fn removal_takes_the_named_kinds() {
     assert_eq!(watches.watch_count(), 0);
 }
 
-/// A connection that goes takes all its watches, and nobody else's, with it.
 #[test]
-fn disconnect_forgets_everything() {
+fn disconnect_removes_only_that_connections_watches() {
     let mut watches = watches();
     for conn in 1..=3 {
         watches.add(conn, "/a", DATA | RECURSIVE);
@@ -119,10 +111,8 @@ fn disconnect_forgets_everything() {
     assert_eq!(watches.free.len(), watches.paths.len());
 }
 
-/// A connection with very many watches is forgotten in steps, and is told of nothing meanwhile that
-/// leads to anybody else.
 #[test]
-fn many_watches_are_forgotten_in_steps() {
+fn large_watch_set_is_removed_incrementally() {
     let mut watches = watches();
     let many = 2 * WATCHES_SWEPT_MAX + 1;
     for number in 0..many {
@@ -146,10 +136,9 @@ fn many_watches_are_forgotten_in_steps() {
     assert_eq!((watches.watch_count(), watches.by_path.is_empty()), (0, true));
 }
 
-/// Whoever comes back again and again with many watches, and faster than any tick, leaves no more behind
-/// than once.
+/// The client reconnects and sets its watches faster than ticks could sweep them.
 #[test]
-fn watches_of_lost_connections_do_not_pile_up() {
+fn watches_of_closed_connections_do_not_accumulate() {
     let mut watches = watches();
     let many = 10 * WATCHES_SWEPT_MAX;
     for conn in 1..=8 {
@@ -162,9 +151,8 @@ fn watches_of_lost_connections_do_not_pile_up() {
     assert!(watches.paths.len() <= 2 * many);
 }
 
-/// The dumps show the data table only, counted per connection and path.
 #[test]
-fn dumps_show_the_data_table() {
+fn listings_show_only_the_data_table() {
     let mut watches = watches();
     watches.add(1, "/b", DATA);
     watches.add(1, "/a", RECURSIVE);
@@ -179,9 +167,8 @@ fn dumps_show_the_data_table() {
     assert_eq!(by_path, [("/b", vec![1, 2]), ("/a", vec![1])]);
 }
 
-/// Each step of a listing looks at a bounded number of watches, of all kinds, and none is missed.
 #[test]
-fn listing_goes_on_where_it_stopped() {
+fn listing_resumes_from_its_cursor() {
     let mut watches = watches();
     for number in 0..10 {
         watches.add(1, &format!("/{number}"), if number % 2 == 0 { DATA } else { CHILD });
@@ -199,9 +186,8 @@ fn listing_goes_on_where_it_stopped() {
 proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..Default::default() })]
 
-    /// The counts that are kept up to date are the same as when everything is counted anew.
     #[test]
-    fn counts_are_those_of_counting(steps in prop::collection::vec((0..5, 1_u64..4, 0..4, 1_u8..16), 0..60)) {
+    fn incremental_counts_match_a_full_recount(steps in prop::collection::vec((0..5, 1_u64..4, 0..4, 1_u8..16), 0..60)) {
         let mut watches = watches();
         for (kind, conn, path, kinds) in steps {
             let path = format!("/{path}");
