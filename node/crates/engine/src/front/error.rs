@@ -25,7 +25,9 @@ impl From<Corrupt> for FatalError {
 impl From<ForkError> for FatalError {
     fn from(error: ForkError) -> Self {
         match error {
-            ForkError::NotBootstrapped => Self("cannot fork a cluster that is not bootstrapped".into()),
+            ForkError::NotBootstrapped => {
+                Self("cannot fork a cluster that is not bootstrapped".into())
+            }
             ForkError::LastEpoch => Self("cannot fork the cluster: no zxid epoch is left".into()),
         }
     }
