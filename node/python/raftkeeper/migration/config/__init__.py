@@ -1,7 +1,4 @@
-"""Configurations of ZooKeeper, ClickHouse Keeper and RaftKeeper 2.x (C++) become TOML for this one.
-
-Here it is found out of which product a file is.
-"""
+"""Translate ZooKeeper, ClickHouse Keeper and RaftKeeper 2.x (C++) configuration files to RaftKeeper's TOML."""
 
 import re
 from collections.abc import Mapping
@@ -24,29 +21,31 @@ def translate_config(file: Path, environment: Mapping[str, str]) -> str:
         ConfigError: The file is unreadable, is in an unsupported format, or cannot be translated.
     """
     try:
-        start = file.read_text(encoding="utf-8-sig", errors="replace")
+        text = file.read_text(encoding="utf-8-sig", errors="replace")
     except OSError as error:
         raise ConfigError([f"cannot read {file}: {error.strerror}"]) from error
-    if start.lstrip().startswith("<"):
+    if text.lstrip().startswith("<"):
         return _translate_xml(file, environment)
-    if _YAML.search(start):
-        said = "this is YAML of ClickHouse Keeper, which is not read: write it as XML, which means the same"
-        raise ConfigError([f"{file}: {said}"])
-    if _ZOOKEEPER.search(start) and not re.search(r"^\s*\[\w+\]", start, re.MULTILINE):
-        return translate_zookeeper(file, start).finish()
+    if _YAML.search(text):
+        problem = "ClickHouse Keeper's YAML format is not supported; convert the file to XML"
+        raise ConfigError([f"{file}: {problem}"])
+    if _ZOOKEEPER.search(text) and not re.search(r"^\s*\[\w+\]", text, re.MULTILINE):
+        return translate_zookeeper(file, text).finish()
     expected = "expected a ZooKeeper zoo.cfg, or the XML of ClickHouse Keeper or RaftKeeper 2.x"
     raise ConfigError([f"{file}: unrecognized format; {expected}"])
 
 
 def _translate_xml(file: Path, environment: Mapping[str, str]) -> str:
-    not_followed: list[str] = []
-    root, values = read_keeper_xml(file, environment, not_followed)
+    unresolved: list[str] = []
+    root, values = read_keeper_xml(file, environment, unresolved)
     if any(name.startswith("keeper_server.") for name in values):
         translation = translate_clickhouse(file, values)
     elif root == "raftkeeper" and any(name.startswith("keeper.") for name in values):
         translation = translate_raftkeeper(file, values)
     else:
-        said = "has neither <keeper_server> (ClickHouse Keeper) nor <raftkeeper><keeper> (RaftKeeper 2.x)"
-        raise ConfigError([f"{file}: {said}"])
-    translation.tasks = not_followed + translation.tasks
+        problem = (
+            "expected <keeper_server> (ClickHouse Keeper) or <raftkeeper><keeper> (RaftKeeper 2.x)"
+        )
+        raise ConfigError([f"{file}: {problem}"])
+    translation.tasks = unresolved + translation.tasks
     return translation.finish()

@@ -1,4 +1,4 @@
-"""keeper_config.xml, or the configuration of a ClickHouse server with <keeper_server> in it, as TOML."""
+"""Translate keeper_config.xml, or a ClickHouse server configuration with a <keeper_server> section."""
 
 from pathlib import Path, PurePosixPath
 
@@ -18,8 +18,11 @@ KEEPER = "keeper_server"
 SETTINGS = f"{KEEPER}.coordination_settings"
 
 FRAME_BYTES_MAX = 16 * MIB
-"""ClickHouse Keeper has no bound unless told one, and ClickHouse writes thousands of parts in one multi. Four of the
-longest requests must fit into a segment of the log, so more would cost disk space."""
+"""The request size limit to use when ClickHouse Keeper had none.
+
+ClickHouse writes thousands of parts in one multi, but a log segment must hold four maximum-size
+requests, so a higher limit would cost disk space.
+"""
 
 FRAME_LIMIT = f"requests are now limited to {FRAME_BYTES_MAX // MIB} MiB: raise client.frame_bytes_max if needed"
 
@@ -33,7 +36,7 @@ LEVELS = {
     "debug": "debug",
     "trace": "debug",
 }
-"""Of their loggers, and ours."""
+"""ClickHouse log levels, mapped to the closest RaftKeeper level."""
 
 CLIENT_AUTH = {"none": "none", "relaxed": "want", "strict": "need", "once": "need"}
 
@@ -44,18 +47,22 @@ NO_EQUIVALENT = {
 """Reasons for rejecting a security setting, by the start of its name."""
 
 SERVER_SECTIONS = (KEEPER, "logger", "listen_", "openSSL", "prometheus", "max_connections")
-"""What of a ClickHouse server's configuration is the keeper's too."""
+"""Prefixes of the ClickHouse server settings that also apply to its embedded Keeper."""
 
 
 def translate_clickhouse(file: Path, values: dict[str, str]) -> Translation:
-    """What the file says, in our words."""
-    translation = Translation(f"{file}, a configuration of ClickHouse Keeper")
-    ours = {name: value for name, value in values.items() if name.startswith(SERVER_SECTIONS)}
-    if len(ours) < len(values):
-        others = sorted({name.partition(".")[0].partition("[")[0] for name in values.keys() - ours})
-        said = f"belongs to ClickHouse itself and stays there: {', '.join(others)}"
-        translation.changes.append(said)
-    reader = SettingReader(str(file), ours)
+    """Translate the flattened values of a ClickHouse Keeper configuration."""
+    translation = Translation(f"{file}, a ClickHouse Keeper configuration")
+    keeper_values = {
+        name: value for name, value in values.items() if name.startswith(SERVER_SECTIONS)
+    }
+    if len(keeper_values) < len(values):
+        others = sorted(
+            {name.partition(".")[0].partition("[")[0] for name in values.keys() - keeper_values}
+        )
+        note = f"ignored ClickHouse server settings: {', '.join(others)}"
+        translation.changes.append(note)
+    reader = SettingReader(str(file), keeper_values)
     _put_clients(translation, reader)
     _put_sessions(translation, reader)
     _put_storage(translation, reader)
@@ -69,34 +76,34 @@ def translate_clickhouse(file: Path, values: dict[str, str]) -> Translation:
 
 
 def put_log_level(translation: Translation, reader: SettingReader) -> None:
-    """The nearest of ours."""
+    """Translate `logger.level` to the closest RaftKeeper log level."""
     level = reader.text("logger.level")
     if level:
         translation.put("log.level", LEVELS.get(level, "info"), f"logger.level = {level}")
 
 
-def put_known(translation: Translation, reader: SettingReader, places: dict[str, str]) -> None:
-    """Whole numbers that mean the same in both."""
-    for name, place in places.items():
+def put_integers(translation: Translation, reader: SettingReader, settings: dict[str, str]) -> None:
+    """Copy integer settings that have the same meaning. `settings` maps source names to RaftKeeper names."""
+    for name, setting in settings.items():
         if name in reader:
-            translation.put(place, reader.number(name, 0), name.rpartition(".")[2])
+            translation.put(setting, reader.number(name, 0), name.rpartition(".")[2])
 
 
 def _put_clients(translation: Translation, reader: SettingReader) -> None:
     hosts = [reader.text(name) for name in reader.names() if name.startswith("listen_host")]
     everywhere = [host for host in hosts if host in ALL_ADDRESSES]
     host = (sorted(everywhere, key=len) or hosts or ["127.0.0.1"])[0]
-    translation.put("client.listen", host, "listen_host" if hosts else "there is no listen_host")
+    translation.put("client.listen", host, "listen_host" if hosts else "listen_host is not set")
     others = [other for other in hosts if other != host]
     if others and not everywhere:
-        translation.changes.append(f"listen_host: one address is used, {host}, and not {others}")
+        translation.changes.append(f"listen_host: only {host} is used; ignored {others}")
     plain, secure = (
         (name, reader.number(f"{KEEPER}.{name}", 0)) for name in ("tcp_port", "tcp_port_secure")
     )
     translation.put_ports(plain, secure)
-    put_known(translation, reader, {"max_connections": "client.connections_max"})
+    put_integers(translation, reader, {"max_connections": "client.connections_max"})
     size = reader.number(f"{SETTINGS}.max_request_size", 0)
-    origin = "max_request_size" if size else "ClickHouse Keeper has no bound by default"
+    origin = "max_request_size" if size else "ClickHouse Keeper has no limit by default"
     translation.put("client.frame_bytes_max", size or FRAME_BYTES_MAX, origin)
     if not size:
         translation.changes.append(FRAME_LIMIT)
@@ -106,11 +113,11 @@ def _put_clients(translation: Translation, reader: SettingReader) -> None:
 
 
 def _put_sessions(translation: Translation, reader: SettingReader) -> None:
-    for name, place, default in (
+    for name, setting, default in (
         ("min_session_timeout_ms", "session.min_timeout_ms", 10_000),
         ("session_timeout_ms", "session.max_timeout_ms", 100_000),
     ):
-        translation.put(place, reader.number(f"{SETTINGS}.{name}", default), name)
+        translation.put(setting, reader.number(f"{SETTINGS}.{name}", default), name)
     digest = reader.text(f"{KEEPER}.superdigest")
     if digest:
         translation.put("auth.super_digest", digest, "superdigest")
@@ -123,13 +130,13 @@ def _put_storage(translation: Translation, reader: SettingReader) -> None:
     names = [
         f"{KEEPER}.{name}" for name in ("storage_path", "log_storage_path", "snapshot_storage_path")
     ]
-    whole, log, snapshots = (reader.text(name).rstrip("/") for name in names)
-    folder = PurePosixPath(whole or "/var/lib/clickhouse/coordination")
-    if not whole and (log or snapshots):
-        folder = PurePosixPath(log or snapshots).parent
-    said = f"the service's folder; the old data are in {folder}"
-    translation.put("storage.data_dir", DATA_DIR, said)
-    put_known(
+    base, log, snapshots = (reader.text(name).rstrip("/") for name in names)
+    directory = PurePosixPath(base or "/var/lib/clickhouse/coordination")
+    if not base and (log or snapshots):
+        directory = PurePosixPath(log or snapshots).parent
+    note = f"the systemd service's state directory; the old data is in {directory}"
+    translation.put("storage.data_dir", DATA_DIR, note)
+    put_integers(
         translation,
         reader,
         {
@@ -146,10 +153,10 @@ def _put_monitoring(translation: Translation, reader: SettingReader) -> None:
     put_log_level(translation, reader)
     port = reader.number("prometheus.port", 0) or reader.number(f"{KEEPER}.http_control.port", 0)
     if port:
-        translation.put("http.port", port, "the port of metrics, or else of http_control")
+        translation.put("http.port", port, "prometheus.port or http_control.port")
         translation.put("http.listen", translation.get("client.listen"), "listen_host")
     default = [word for word in FOUR_LETTER_WORDS if word not in {"dump", "wchc", "wchp"}]
-    words, origin = default, "ClickHouse Keeper answers these unless told otherwise"
+    words, origin = default, "ClickHouse Keeper's default commands"
     for name in ("four_letter_word_white_list", "four_letter_word_allow_list"):  # the last one wins
         if f"{KEEPER}.{name}" in reader:
             words, origin = reader.text(f"{KEEPER}.{name}").replace(",", " ").split(), name
@@ -173,14 +180,16 @@ def _put_tls(translation: Translation, reader: SettingReader, *, is_peer_secure:
             continue
         translation.put(f"{section}.tls_certificate", certificate, "certificateFile")
         translation.put(f"{section}.tls_key", key, "privateKeyFile")
-        asks = CLIENT_AUTH.get(mode, "need") if ca or mode not in {"relaxed", "none"} else "none"
+        client_auth = (
+            CLIENT_AUTH.get(mode, "need") if ca or mode not in {"relaxed", "none"} else "none"
+        )
         if section == "client":
-            translation.put("client.tls_client_auth", asks, f"verificationMode {mode}")
-        if ca or section == "peer" or asks != "none":
+            translation.put("client.tls_client_auth", client_auth, f"verificationMode {mode}")
+        if ca or section == "peer" or client_auth != "none":
             translation.put(f"{section}.tls_ca", ca or missing, "caConfig")
             if not ca:
-                said = f"put the CA that signed the certificates of each {section} into {missing}"
-                translation.tasks.append(said)
+                note = f"copy the CA certificate for {section} connections to {missing}"
+                translation.tasks.append(note)
 
 
 def _check_security(translation: Translation, reader: SettingReader) -> None:
@@ -223,7 +232,7 @@ def _put_members(translation: Translation, reader: SettingReader) -> None:
     put_members(translation, members, own_number, "raft_configuration")
 
 
-# ---- what has no counterpart, and what that changes for who had set it
+# ---- settings without an equivalent, and the resulting behavior
 
 
 def _under(prefix: str, names: str) -> str:
@@ -238,7 +247,7 @@ UNUSED: UnusedTable = (
             "shutdown_timeout startup_timeout sleep_before_leader_change_ms "
             "configuration_change_tries_count stale_log_gap fresh_log_gap",
         ),
-        "not needed; a node waits as long as there is progress",
+        "not needed; operations do not time out while they make progress",
     ),
     (
         _under(
@@ -246,8 +255,8 @@ UNUSED: UnusedTable = (
             "heart_beat_interval_ms election_timeout_* leadership_expiry_ms raft_limits_*",
         ),
         (
-            "ensemble.tick_ms and ensemble.election_ticks say how soon a silent leader is missed: in "
-            "less than half a second; make them longer between distant places"
+            "ensemble.tick_ms and ensemble.election_ticks set the election timeout, which "
+            "defaults to less than half a second; increase it for high-latency networks"
         ),
     ),
     (
@@ -257,49 +266,50 @@ UNUSED: UnusedTable = (
             "log_file_overallocate_size compress_logs compress_snapshots_with_zstd_format "
             "write_snapshot_version snapshot_transfer_chunk_size disk_move_*",
         ),
-        "the log is kept from the oldest snapshot on, in segments of storage.segment_bytes",
+        "the log is retained back to the oldest snapshot, in segments of storage.segment_bytes",
     ),
     (
         _under(f"{SETTINGS}.", "force_sync"),
-        "every write is on the disk before it is answered; this cannot be switched off",
+        "every write is synced to disk before it is acknowledged; this cannot be disabled",
     ),
     (_under(f"{SETTINGS}.", "auto_forwarding"), "every member forwards writes to the leader"),
-    (_under(f"{SETTINGS}.", "raft_logs_level"), "there is one level, log.level"),
-    (_under(f"{SETTINGS}.", "use_xid_64"), "clients must not set it either"),
+    (_under(f"{SETTINGS}.", "raft_logs_level"), "log.level applies to all components"),
+    (_under(f"{SETTINGS}.", "use_xid_64"), "not supported; disable it in clients too"),
     (
         (
             f"{SETTINGS}.* keeper_server.max_memory_usage_soft_limit* "
             "keeper_server.digest_enabled* keeper_server.use_rocksdb"
         ),
-        "belongs to how ClickHouse Keeper is built; nothing changes for clients",
+        "specific to ClickHouse Keeper's implementation; does not affect clients",
     ),
     (
         "keeper_server.raft_configuration.*",
-        "not needed; a new member is added with `raftkeeper member add`",
+        "not needed; add members with `raftkeeper member add`",
     ),
     (
         "keeper_server.hostname_checks_enabled keeper_server.enable_ipv6 keeper_server.host",
-        "client.listen and peer.listen say it",
+        "use client.listen and peer.listen instead",
     ),
     (
         "keeper_server.feature_flags.*",
-        "nothing is switched: a client finds in /keeper/feature_flags what there is",
+        "features are not configurable; /keeper/feature_flags lists the supported ones",
     ),
     (
         "keeper_server.http_control.*",
-        "whether a node is ready is told at /health/ready of http.port",
+        "the readiness probe is /health/ready on http.port",
     ),
     (
         "keeper_server.*disk* keeper_server.*path storage_configuration.* s3.*",
-        "log and snapshots are in storage.data_dir, on a local disk; `raftkeeper backup` writes to S3",
+        "the log and snapshots are stored locally in storage.data_dir; use `raftkeeper backup "
+        "create` for object storage",
     ),
     ("logger.*", "logs go to standard error; see [log]"),
     ("prometheus.*", "all metrics are at /metrics"),
     (
         "openSSL.*",
-        "TLS 1.2 and 1.3 with the ciphers that are safe today; there is nothing to choose",
+        "not configurable; TLS 1.2 and 1.3 are enabled with modern cipher suites",
     ),
-    ("listen_* interserver_listen_host", "client.listen and peer.listen say it"),
+    ("listen_* interserver_listen_host", "use client.listen and peer.listen instead"),
 )
 
-UNKNOWN = "is no setting of ClickHouse Keeper that is known here, and is not used"
+UNKNOWN = "unknown ClickHouse Keeper setting; ignored"

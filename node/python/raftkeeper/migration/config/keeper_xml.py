@@ -1,9 +1,9 @@
-"""The XML configurations of ClickHouse Keeper and of RaftKeeper 2.x (C++) as names and values.
+"""Read the XML configuration of ClickHouse Keeper or RaftKeeper 2.x (C++) into a flat mapping.
 
-Both servers read them by the same rules. As they do, this merges the files of conf.d and <name>.d beside the file, with
-the attributes `replace` and `remove`, and follows `incl`, `from_env` and <include>. What it cannot follow is said:
-znodes, YAML, encrypted values.
-Entities and document types are refused: no server needs them, and they can make a small file huge.
+Like both servers, the reader merges the files in conf.d and <name>.d, honors the `replace` and
+`remove` attributes, and resolves `incl`, `from_env` and <include>. It reports what it cannot
+resolve: values stored in znodes, YAML files and encrypted values. Document type declarations are
+rejected, to prevent entity expansion attacks.
 """
 
 import copy
@@ -17,10 +17,10 @@ from raftkeeper.server.settings.section import MIB
 from raftkeeper.server.settings.sources import ConfigError
 
 FILE_BYTES_MAX = 4 * MIB
-"""Far longer than any configuration; a wrong file is not read into memory."""
+"""The maximum file size, which avoids loading a large file that was passed by mistake."""
 
 INCLUDES_MAX = 100
-"""Included parts may include others, also themselves. Keepers have a few."""
+"""The maximum number of substitutions, which stops circular includes."""
 
 SUBSTITUTIONS = ("incl", "from_zk", "from_env")
 MERGE_ATTRIBUTES = {"replace", "remove", "optional", "merge", *SUBSTITUTIONS}
@@ -33,41 +33,45 @@ INCLUDE_DEFAULT = Path("/etc/metrika.xml")
 
 
 def parse_xml(text: str | bytes, name: str) -> Element:
-    """The root. ConfigError with the place of a mistake."""
+    """Parse XML and return its root element, or raise ConfigError with the position of the error."""
     guard = expat.ParserCreate()
-    guard.StartDoctypeDeclHandler = _refuse_doctype
-    parser = XMLParser()  # noqa: S314  the guard has refused what makes XML dangerous
+    guard.StartDoctypeDeclHandler = _reject_doctype
+    parser = XMLParser()  # noqa: S314  the guard rejects document types first
     try:
         guard.Parse(text, True)
         parser.feed(text)
         return parser.close()
     except (ParseError, expat.ExpatError, ValueError) as error:
-        raise ConfigError([f"{name}: this is not XML that can be read: {error}"]) from error
+        raise ConfigError([f"{name}: invalid XML: {error}"]) from error
 
 
 def read_keeper_xml(
-    file: Path, environment: Mapping[str, str], not_followed: list[str]
+    file: Path, environment: Mapping[str, str], unresolved: list[str]
 ) -> tuple[str, dict[str, str]]:
-    """The root's name, and every value by its path: `keeper_server.tcp_port`, `listen_host[1]` for the second one."""
+    """Return the root element's name and all values, keyed by dotted path.
+
+    Repeated elements get an index, as in `listen_host[1]`. Notes about content that could not be
+    read are appended to `unresolved`.
+    """
     root = parse_xml(_read(file), str(file))
-    for folder in sorted({file.with_suffix(".d"), file.with_name("conf.d")}):
-        for part in sorted(folder.glob("*")):
+    for directory in sorted({file.with_suffix(".d"), file.with_name("conf.d")}):
+        for part in sorted(directory.glob("*")):
             if part.suffix in {".xml", ".conf"}:
                 _merge(root, parse_xml(_read(part), str(part)))
             elif part.suffix in {".yaml", ".yml"}:
-                not_followed.append(_check_yaml(part))
+                unresolved.append(_check_yaml(part))
     values: dict[str, str] = {}
     try:
-        _Includes(file, root, environment, not_followed).follow(root)
+        _Includes(file, root, environment, unresolved).resolve(root)
         _flatten(root, "", values)
     except RecursionError:
-        raise ConfigError([f"{file}: its elements are nested too deeply"]) from None
+        raise ConfigError([f"{file}: elements are nested too deeply"]) from None
     return root.tag, values
 
 
 def _check_yaml(file: Path) -> str:
-    """Return a note that the file is not read. Raise ConfigError if it has a security setting of the keeper."""
-    problem = f"{file}: YAML is not read; write it as XML and run this again"
+    """Return a note that a YAML file is ignored, or raise ConfigError if it contains a Keeper security setting."""
+    problem = f"{file}: YAML is not supported; convert the file to XML and run the command again"
     keys = re.findall(r"(\w+)[\"']?\s*:", re.sub("#.*", "", _read(file).decode(errors="replace")))
     found = next(filter(SECURITY_NAME.fullmatch, keys), None)
     if found and {"keeper_server", "openSSL"}.intersection(keys):
@@ -75,8 +79,8 @@ def _check_yaml(file: Path) -> str:
     return problem
 
 
-def _refuse_doctype(*_: object) -> None:
-    raise ValueError("it has a document type (<!DOCTYPE …>), which is refused; delete it")
+def _reject_doctype(*_: object) -> None:
+    raise ValueError("document type declarations are not allowed; remove <!DOCTYPE …>")
 
 
 def _read(file: Path) -> bytes:
@@ -84,20 +88,20 @@ def _read(file: Path) -> bytes:
         with file.open("rb") as opened:
             data = opened.read(FILE_BYTES_MAX + 1)
     except OSError as error:
-        raise ConfigError([f"{file}: cannot be read: {error.strerror}"]) from error
+        raise ConfigError([f"{file}: cannot read the file: {error.strerror}"]) from error
     if len(data) > FILE_BYTES_MAX:
-        raise ConfigError([f"{file}: is longer than {FILE_BYTES_MAX} bytes"])
+        raise ConfigError([f"{file}: the file exceeds the limit of {FILE_BYTES_MAX} bytes"])
     return data
 
 
 def _identity(element: Element) -> tuple[str, tuple[tuple[str, str], ...]]:
-    """Two elements are the same one when their names and own attributes are."""
+    """Return the key that identifies an element when merging: its tag and its non-merge attributes."""
     own = sorted((key, value) for key, value in element.items() if key not in MERGE_ATTRIBUTES)
     return element.tag, tuple(own)
 
 
 def _merge(into: Element, part: Element) -> None:
-    """Each element of a part meets at most one of the same identity."""
+    """Merge the children of `part` into `into`. Each child overrides at most one element with the same identity."""
     free = list(into)
     for element in part:
         same = next((other for other in free if _identity(other) == _identity(element)), None)
@@ -124,34 +128,35 @@ def _flatten(element: Element, path: str, values: dict[str, str]) -> None:
         name = f"{path}{child.tag}" + (f"[{number}]" if number else "")
         if len(child):
             _flatten(child, f"{name}.", values)
-        elif child.text and child.text.strip():  # an empty element is the same as none
+        elif child.text and child.text.strip():  # an empty element counts as unset
             values[name] = child.text.strip()
-        elif child.tag.startswith("four_letter_word"):  # except for a list that allows nothing
+        # but an empty whitelist disables all commands
+        elif child.tag.startswith("four_letter_word"):
             values[name] = ""
 
 
 class _Includes:
-    """Puts in place of each substitution what it stands for."""
+    """Resolves `incl`, `from_env` and <include> substitutions in place."""
 
     def __init__(
-        self, file: Path, root: Element, environment: Mapping[str, str], not_followed: list[str]
+        self, file: Path, root: Element, environment: Mapping[str, str], unresolved: list[str]
     ) -> None:
         self._environment = environment
-        self._not_followed = not_followed
-        self._left = INCLUDES_MAX
+        self._unresolved = unresolved
+        self._remaining = INCLUDES_MAX
         self._library: Element | None = None
         source = root.find("include_from")
         if source is not None:
-            self.follow(source)
+            self.resolve(source)
         named = (source.text or "").strip() if source is not None else ""
         library = file.parent / named if named else INCLUDE_DEFAULT
         if library.is_file():
             self._library = parse_xml(_read(library), str(library))
         elif named:
-            not_followed.append(f"include_from: {library} is not there")
+            unresolved.append(f"include_from: {library} does not exist")
 
-    def follow(self, element: Element) -> None:
-        """The element's own substitution, then those of its children."""
+    def resolve(self, element: Element) -> None:
+        """Resolve the substitutions of an element and its descendants."""
         kind = next((kind for kind in SUBSTITUTIONS if kind in element.attrib), None)
         if kind:
             found = self._find(kind, element.attrib.pop(kind), element.tag)
@@ -161,36 +166,38 @@ class _Includes:
                     element.text = ""
                 element.text = (element.text or "") + (found.text or "")
                 element.extend(copy.deepcopy(list(found)))
-                self.follow(element)
+                self.resolve(element)
                 return
         if "encrypted_by" in element.attrib:
-            self._note_unread(element.tag, f"{element.tag}: its value is encrypted, and not read")
+            self._note_unread(element.tag, f"{element.tag}: encrypted values are not supported")
             element.text = ""
         for child in list(element):
-            self.follow(child)
-            if child.tag == "include":  # its content stands where it stood
-                place = list(element).index(child)
-                element[place : place + 1] = list(child)
+            self.resolve(child)
+            if child.tag == "include":  # replace the element with its children
+                position = list(element).index(child)
+                element[position : position + 1] = list(child)
 
     def _note_unread(self, tag: str, problem: str) -> None:
         if SECURITY_NAME.fullmatch(tag):
             raise ConfigError([f"cannot translate the security setting {problem}"])
-        self._not_followed.append(problem)
+        self._unresolved.append(problem)
 
     def _find(self, kind: str, name: str, tag: str) -> Element | None:
-        self._left -= 1
-        if self._left < 0:
-            raise ConfigError([f"more than {INCLUDES_MAX} parts include each other, at <{tag}>"])
+        self._remaining -= 1
+        if self._remaining < 0:
+            raise ConfigError(
+                [f"more than {INCLUDES_MAX} substitutions at <{tag}>; check for circular includes"]
+            )
         found = None
         if kind == "incl" and self._library is not None:
             found = self._library.find(name)
         elif kind == "from_env" and name in self._environment:
             found = parse_xml(f"<value>{self._environment[name]}</value>", f"variable {name}")
         if found is None:
-            why = {
-                "incl": "is not in the file that include_from names",
-                "from_env": "is no variable here; set it as the server has it",
-                "from_zk": "is a znode, and not read; write its content into the file",
+            reasons = {
+                "incl": "was not found in the include_from file",
+                "from_env": "is not set in the environment; set it to the server's value",
+                "from_zk": "is a znode, which cannot be read; copy its content into the file",
             }
-            self._note_unread(tag, f'<{tag} {kind}="{name}">: {name} {why[kind]}')
+            self._note_unread(tag, f'<{tag} {kind}="{name}">: {name} {reasons[kind]}')
         return found

@@ -1,4 +1,4 @@
-"""The ensemble of a foreign configuration: which members there are, and which of them this node is."""
+"""Translate the member list of a source configuration into the [ensemble] and [peer] sections."""
 
 import socket
 from collections.abc import Sequence
@@ -12,15 +12,15 @@ TOKEN_FILE = "/etc/raftkeeper/token"  # noqa: S105  a path
 ID_MAX = 255
 
 ALL_ADDRESSES = frozenset({"::", "0.0.0.0"})
-"""Where to listen for everybody: of both versions of IP, or of version 4."""
+"""The wildcard listen addresses for IPv6 and IPv4."""
 
 
 class Member(NamedTuple):
-    """One of the foreign list."""
+    """A member of the source ensemble."""
 
     number: int
     host: str
-    """Without the brackets of an IPv6 address."""
+    """The host name or address, without IPv6 brackets."""
     port: int
     votes: bool = True
 
@@ -43,47 +43,49 @@ def put_members(
     """
     if len(members) < 2:
         return
-    numbers = _new_numbers(translation, members)
-    members = [_named(translation, member) for member in members]
+    numbers = _assign_ids(translation, members)
+    members = [_replace_wildcard_host(translation, member) for member in members]
     own = next((member for member in members if member.number == own_number), None)
     if own is None:
         own = members[0]
         translation.tasks.append(
-            f"ensemble.member and peer.port are those of {own.address}: say which member this node is"
+            f"could not determine this node's member ID, so {own.address} is assumed: check "
+            "ensemble.member and peer.port"
         )
     _put_peer(translation, members, own, origin, authenticates=authenticates)
     if not own.votes:
         translation.put("peer.address", own.address, origin)
-        translation.put("ensemble.join", True, f"{origin}: this member has no vote")
+        translation.put("ensemble.join", True, f"{origin}: this member does not vote")
         translation.tasks.append(
-            f"this member had no vote: add it with `raftkeeper member add`, as {own.address}"
+            f"this member does not vote: add it with `raftkeeper member add {own.address}`"
         )
         return
     voters = [member for member in members if member.votes]
     listed = [f"{numbers[member.number]}={member.address}" for member in voters]
     translation.put("ensemble.members", listed, origin)
     translation.put("ensemble.member", numbers[own.number], "this node")
-    said = "the data come by `raftkeeper data convert`; with true, empty folders become an ensemble without them"
-    translation.put("ensemble.bootstrap", False, said)
+    note = "the data comes from `raftkeeper data convert`; with true, empty nodes would form an empty ensemble"
+    translation.put("ensemble.bootstrap", False, note)
     for member in members:
         if not member.votes:
-            said = "has no vote: start it with its own file, and add it when the others serve"
-            translation.changes.append(f"{member.address} {said}")
+            note = "does not vote: translate its own file, and add it once the ensemble is running"
+            translation.changes.append(f"{member.address} {note}")
 
 
-def everywhere(members: Sequence[Member]) -> str:
-    """Where to listen for all who reach a node: over version 6 of IP, too, if that is how members are named."""
+def wildcard_address(members: Sequence[Member]) -> str:
+    """Return the wildcard listen address: `::` if any member has an IPv6 address, otherwise `0.0.0.0`."""
     return "::" if any(":" in member.host for member in members) else "0.0.0.0"
 
 
-def _named(translation: Translation, member: Member) -> Member:
-    """The other members would look for `0.0.0.0` on their own machines."""
+def _replace_wildcard_host(translation: Translation, member: Member) -> Member:
+    """Replace a wildcard host, which other members cannot connect to, with this machine's host name."""
     if member.host not in ALL_ADDRESSES:
         return member
     name = socket.gethostname()
     translation.tasks.append(
-        f"the address of member {member.number} was {member.host}, where others cannot reach it; ensemble.members has "
-        f"the name of this machine, {name}: see that the list is the same on all members"
+        f"member {member.number} had the wildcard address {member.host}, which was replaced "
+        f"with this machine's name, {name}: check that ensemble.members is identical on all "
+        "members"
     )
     return member._replace(host=name)
 
@@ -97,27 +99,26 @@ def _put_peer(
     authenticates: bool,
 ) -> None:
     is_local = all(is_loopback(member.host) for member in members)
-    listen = "127.0.0.1" if is_local else everywhere(members)
+    listen = "127.0.0.1" if is_local else wildcard_address(members)
     translation.put("peer.listen", listen, origin)
     translation.put("peer.port", own.port, origin)
-    translation.put(
-        "admin.token_file", TOKEN_FILE, "enables the admin port, used by `raftkeeper member`"
-    )
+    translation.put("admin.token_file", TOKEN_FILE, "enables the admin API")
     files = [TOKEN_FILE]
     if (authenticates or not is_local) and not translation.get("peer.tls_ca"):
-        translation.put("peer.secret_file", SECRET_FILE, "members prove by it that they are such")
+        translation.put("peer.secret_file", SECRET_FILE, "authenticates members to each other")
         files.append(SECRET_FILE)
     translation.tasks.extend(
-        f"make {file} with `raftkeeper secret create`, and copy it to all members" for file in files
+        f"create {file} with `raftkeeper secret create`, and copy it to all members"
+        for file in files
     )
 
 
-def _new_numbers(translation: Translation, members: Sequence[Member]) -> dict[int, int]:
-    """The old ones if all are allowed. Otherwise they are counted, with the same result on every node."""
+def _assign_ids(translation: Translation, members: Sequence[Member]) -> dict[int, int]:
+    """Map source IDs to new IDs. If any is out of range, all are renumbered in order, identically on every node."""
     old = sorted(member.number for member in members)
     if old[0] >= 1 and old[-1] <= ID_MAX:
         return {number: number for number in old}
-    new = {number: place for place, number in enumerate(old, start=1)}
-    said = ", ".join(f"{before} is {after}" for before, after in new.items())
-    translation.changes.append(f"ids of members are 1 to {ID_MAX} here: {said}")
+    new = {number: position for position, number in enumerate(old, start=1)}
+    note = ", ".join(f"{before} becomes {after}" for before, after in new.items())
+    translation.changes.append(f"member IDs must be between 1 and {ID_MAX}: {note}")
     return new

@@ -1,6 +1,7 @@
-"""config.xml of RaftKeeper 2.x (C++) as TOML, with a table of what has no counterpart.
+"""Translate the config.xml of RaftKeeper 2.x (C++).
 
-Its defaults are written where ours are narrower: sessions of up to an hour, all addresses, commands that act.
+Its defaults are written explicitly where ours are stricter: session timeouts, the listen address
+and four-letter commands.
 """
 
 from pathlib import Path, PurePosixPath
@@ -8,7 +9,7 @@ from pathlib import Path, PurePosixPath
 from raftkeeper.migration.config.clickhouse import (
     FRAME_BYTES_MAX,
     FRAME_LIMIT,
-    put_known,
+    put_integers,
     put_log_level,
 )
 from raftkeeper.migration.config.members import Member, put_members
@@ -22,14 +23,14 @@ from raftkeeper.migration.config.translation import (
 SETTINGS = "keeper.raft_settings"
 
 WORDS = "conf cons crst envi ruok srst srvr stat wchs dirs mntr isro lgif rqld ydld uptm csnp"
-"""Four-letter words that it answers unless told otherwise, except for those about its memory allocator."""
+"""The four-letter commands that RaftKeeper 2.x enables by default, excluding those for its memory allocator."""
 
 UNUSED: UnusedTable = (
     (
         f"{SETTINGS}.heart_beat_interval_ms {SETTINGS}.election_timeout_*",
         (
-            "ensemble.tick_ms and ensemble.election_ticks say how soon a silent leader is missed: in "
-            "less than half a second; make them longer between distant places"
+            "ensemble.tick_ms and ensemble.election_ticks set the election timeout, which "
+            "defaults to less than half a second; increase it for high-latency networks"
         ),
     ),
     (
@@ -39,51 +40,54 @@ UNUSED: UnusedTable = (
             f"{SETTINGS}.shutdown_timeout {SETTINGS}.fresh_log_gap "
             f"{SETTINGS}.configuration_change_tries_count"
         ),
-        "not needed; a node waits as long as there is progress",
+        "not needed; operations do not time out while they make progress",
     ),
     (
         f"{SETTINGS}.log_fsync_mode {SETTINGS}.log_fsync_interval",
         (
-            "every write is on the disks of a majority before it is answered, as with fsync_parallel; "
-            "this cannot be switched off"
+            "every write is synced to disk on a majority before it is acknowledged, as with "
+            "fsync_parallel; this cannot be disabled"
         ),
     ),
     (
         f"{SETTINGS}.reserved_log_items {SETTINGS}.max_log_segment_file_size",
-        "the log is kept from the oldest snapshot on, in segments of storage.segment_bytes",
+        "the log is retained back to the oldest snapshot, in segments of storage.segment_bytes",
     ),
     (f"{SETTINGS}.async_snapshot", "clients are always served while a snapshot is written"),
-    (f"{SETTINGS}.raft_logs_level", "there is one level, log.level"),
+    (f"{SETTINGS}.raft_logs_level", "log.level applies to all components"),
     (
         (
             f"{SETTINGS}.nuraft_thread_size {SETTINGS}.max_batch_size keeper.parallel "
             "keeper.socket_option_no_delay max_thread_pool_size listen_try"
         ),
-        "belongs to how it was built; nothing changes for clients",
+        "specific to the implementation of RaftKeeper 2.x; does not affect clients",
     ),
     (
         "keeper.snapshot_create_interval",
-        "snapshots are taken by the length of the log, not by time",
+        "snapshots are triggered by log size, not by time",
     ),
-    ("keeper.forwarding_port keeper.cluster.*forwarding_port", "peer.port serves this as well"),
+    (
+        "keeper.forwarding_port keeper.cluster.*forwarding_port",
+        "writes are forwarded over peer.port",
+    ),
     ("keeper.host", "did not restrict the client port; set client.listen to do that"),
     (
         "keeper.super_digest",
         "had no effect, because RaftKeeper 2.x reads superdigest; see auth.super_digest",
     ),
-    ("keeper.internal_port", "the list of members has the port of each"),
-    ("keeper.cluster.*start_as_follower", "not needed; elections find the leader"),
-    ("core_dump.* max_open_files", "is a limit of the service: `ulimit`, or systemd's Limit…"),
-    ("timezone", "times in logs are UTC"),
+    ("keeper.internal_port", "each member's port is in ensemble.members"),
+    ("keeper.cluster.*start_as_follower", "not needed; any voter can be elected"),
+    ("core_dump.* max_open_files", "set this with `ulimit` or in the systemd unit"),
+    ("timezone", "log timestamps are in UTC"),
     ("logger.*", "logs go to standard error; see [log]"),
 )
 
-UNKNOWN = "is no setting of RaftKeeper 2.x that is known here, and is not used"
+UNKNOWN = "unknown RaftKeeper 2.x setting; ignored"
 
 
 def translate_raftkeeper(file: Path, values: dict[str, str]) -> Translation:
-    """What the file says, in our words."""
-    translation = Translation(f"{file}, a configuration of RaftKeeper 2.x (C++)")
+    """Translate the flattened values of a RaftKeeper 2.x configuration."""
+    translation = Translation(f"{file}, a RaftKeeper 2.x (C++) configuration")
     reader = SettingReader(str(file), values)
     translation.put("client.listen", "0.0.0.0", "RaftKeeper 2.x always listens on all interfaces")
     translation.put(
@@ -91,11 +95,11 @@ def translate_raftkeeper(file: Path, values: dict[str, str]) -> Translation:
     )
     translation.changes.append(FRAME_LIMIT)
     translation.put("client.port", reader.number("keeper.port", 8101), "port")
-    for name, place, default in (
+    for name, target, default in (
         ("min_session_timeout_ms", "session.min_timeout_ms", 1_000),
         ("max_session_timeout_ms", "session.max_timeout_ms", 3_600_000),
     ):
-        translation.put(place, reader.number(f"{SETTINGS}.{name}", default), name)
+        translation.put(target, reader.number(f"{SETTINGS}.{name}", default), name)
     _put_storage(translation, reader)
     put_log_level(translation, reader)
     _put_commands(translation, reader)
@@ -109,15 +113,17 @@ def translate_raftkeeper(file: Path, values: dict[str, str]) -> Translation:
 def _put_storage(translation: Translation, reader: SettingReader) -> None:
     log = PurePosixPath(reader.text("keeper.log_dir", "./data/log"))
     snapshots = PurePosixPath(reader.text("keeper.snapshot_dir", "./data/snapshot"))
-    place = f"{DATA_DIR}/node"  # the old data are often directly in the service's folder
-    translation.put("storage.data_dir", place, f"in the service's folder, not log_dir = {log}")
+    target = f"{DATA_DIR}/node"  # the old data is often directly in the state directory
+    translation.put(
+        "storage.data_dir", target, f"in the systemd service's state directory, not log_dir = {log}"
+    )
     if snapshots.parent != log.parent:
-        translation.changes.append(f"snapshot_dir = {snapshots}: snapshots are in {place} too")
+        translation.changes.append(f"snapshot_dir = {snapshots}: snapshots are in {target} too")
     known = {
         f"{SETTINGS}.snapshot_distance": "snapshot.every_entries",
         f"{SETTINGS}.max_stored_snapshots": "snapshot.retain",
     }
-    put_known(translation, reader, known)
+    put_integers(translation, reader, known)
     name = "keeper.create_snapshot_on_exit"
     if name in reader:
         translation.put("snapshot.on_exit", reader.flag(name, default=True), name)

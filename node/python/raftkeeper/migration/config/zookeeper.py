@@ -1,11 +1,12 @@
-"""zoo.cfg as TOML: what has a counterpart. What has none is in `zookeeper_unused`.
+"""Translate ZooKeeper's zoo.cfg.
 
-`zookeeper_effective` decides which settings count.
+`zookeeper_effective` determines which settings were in effect, and `zookeeper_unused` lists those
+without an equivalent.
 """
 
 from pathlib import Path
 
-from raftkeeper.migration.config.members import ALL_ADDRESSES, everywhere, put_members
+from raftkeeper.migration.config.members import ALL_ADDRESSES, put_members, wildcard_address
 from raftkeeper.migration.config.translation import DATA_DIR, SettingReader, Translation
 from raftkeeper.migration.config.zookeeper_effective import read_effective_settings
 from raftkeeper.migration.config.zookeeper_members import (
@@ -23,9 +24,9 @@ from raftkeeper.migration.config.zookeeper_security import (
 from raftkeeper.migration.config.zookeeper_unused import UNKNOWN, UNUSED
 
 TICK_MS = 3000
-"""ZooKeeper's, where zoo.cfg has no tickTime."""
+"""ZooKeeper's default tickTime."""
 
-EVERYWHERE = "ZooKeeper listens on all addresses unless told otherwise"
+WILDCARD_ORIGIN = "ZooKeeper listens on all addresses by default"
 
 DIGEST = "DigestAuthenticationProvider"
 
@@ -35,15 +36,15 @@ PROPERTIES_ELSEWHERE = (
 )
 
 AUDIT_FILE = "/var/log/raftkeeper/zookeeper_audit.log"
-"""In the log directory of the service in `examples`, whose working directory is read-only."""
+"""The audit log's path, in the log directory of examples/raftkeeper.service."""
 
 WORDS = "conf cons crst dirs dump envi isro mntr ruok srst srvr stat wchc wchp wchs".split()
 """The four-letter commands that both servers have. ZooKeeper's `*` must not enable those that move leadership."""
 
 
 def translate_zookeeper(file: Path, text: str) -> Translation:
-    """What zoo.cfg says, in our words."""
-    translation = Translation(f"{file}, a configuration of ZooKeeper")
+    """Translate the text of a zoo.cfg, together with the Java properties that are set next to it."""
+    translation = Translation(f"{file}, a ZooKeeper configuration")
     reader = SettingReader(str(file), read_effective_settings(file, text, translation))
     translation.tasks.append(PROPERTIES_ELSEWHERE)
     data_dir = Path(reader.text("dataDir"))
@@ -51,7 +52,7 @@ def translate_zookeeper(file: Path, text: str) -> Translation:
     own_number = read_own_number(data_dir)
     own = next((line for line in servers if line.member.number == own_number), None)
     own = own or next(iter(servers), None)  # as put_members does without a myid
-    listen = everywhere([line.member for line in servers])
+    listen = wildcard_address([line.member for line in servers])
     _put_client_ports(translation, reader, own, listen)
     _put_client_limits(translation, reader)
     _put_commands(translation, reader)
@@ -79,9 +80,12 @@ def _put_client_ports(
     secure_listen = reader.text("secureClientPortAddress")
     if own and own.client_port:
         plain, listen = own.client_port, own.client_host or listen
-    origin = "clientPortAddress" if listen else EVERYWHERE
+    origin = "clientPortAddress" if listen else WILDCARD_ORIGIN
     if secure and not plain:
-        listen, origin = secure_listen, "secureClientPortAddress" if secure_listen else EVERYWHERE
+        listen, origin = (
+            secure_listen,
+            "secureClientPortAddress" if secure_listen else WILDCARD_ORIGIN,
+        )
     listen = listen or default
     translation.put("client.listen", listen, origin)
     if secure and (secure_listen or default) != listen:
@@ -98,12 +102,14 @@ def _put_client_ports(
     translation.put_ports(("clientPort", plain), ("secureClientPort", secure))
     if secure:
         _put_tls(translation, reader, "client", "ssl")
-        asked = reader.text("ssl.clientAuth", "need").lower()
-        translation.put("client.tls_client_auth", asked, "ssl.clientAuth, which is need by default")
+        client_auth = reader.text("ssl.clientAuth", "need").lower()
+        translation.put(
+            "client.tls_client_auth", client_auth, "ssl.clientAuth, which is need by default"
+        )
 
 
 def _put_tls(translation: Translation, reader: SettingReader, section: str, prefix: str) -> None:
-    """Keystores become PEM files beside them."""
+    """Translate a keystore and truststore to PEM paths, and add a task for each file that must be converted."""
     check_tls(translation, reader, prefix)
     for store, key in (("keyStore", "tls_certificate"), ("trustStore", "tls_ca")):
         name = f"{prefix}.{store}.location"
@@ -115,9 +121,9 @@ def _put_tls(translation: Translation, reader: SettingReader, section: str, pref
         if not location:
             pem = f"/etc/raftkeeper/{section}-{key.removeprefix('tls_')}.pem"
         translation.put(f"{section}.{key}", pem, name)
-        made_of = f"from {location}" if location else f"as {name} is not set"
+        source_hint = f"from {location}" if location else f"({name} is not set)"
         translation.tasks.append(
-            f"make {pem} {made_of}; docs/migrating/from-zookeeper.md, Certificates, has the commands"
+            f"create {pem} {source_hint}; see docs/migrating/from-zookeeper.md#certificates"
         )
 
 
@@ -125,23 +131,23 @@ def _put_client_limits(translation: Translation, reader: SettingReader) -> None:
     tick = reader.number("tickTime", TICK_MS)
     shortest = reader.number("minSessionTimeout", -1)
     longest = reader.number("maxSessionTimeout", -1)
-    for place, given, default, name, ticks in (
+    for setting, given, default, name, ticks in (
         ("session.min_timeout_ms", shortest, 2 * tick, "minSessionTimeout", 2),
         ("session.max_timeout_ms", longest, 20 * tick, "maxSessionTimeout", 20),
     ):
         origin = f"{ticks} times tickTime" if given == -1 else name
-        translation.put(place, default if given == -1 else given, origin)
+        translation.put(setting, default if given == -1 else given, origin)
     numbers = {
         "maxClientCnxns": "client.connections_per_address_max",
         "maxCnxns": "client.connections_max",
         "globalOutstandingLimit": "client.outstanding_max",
         "jute.maxbuffer": "client.frame_bytes_max",
     }
-    for name, place in numbers.items():
+    for name, setting in numbers.items():
         if name in reader:
             value = reader.number(name, 0)
             is_unbounded = name == "maxCnxns" and value <= 0
-            translation.put(place, 1_000_000 if is_unbounded else value, name)
+            translation.put(setting, 1_000_000 if is_unbounded else value, name)
 
 
 def _put_commands(translation: Translation, reader: SettingReader) -> None:
@@ -153,9 +159,7 @@ def _put_commands(translation: Translation, reader: SettingReader) -> None:
         list(dict.fromkeys(words + implied)), f"{name}; ZooKeeper always allows srvr"
     )
     if unknown := [word for word in listed if word not in {*WORDS, "*"}]:
-        translation.changes.append(
-            f"{name}: there is no {', '.join(unknown)} that both servers support"
-        )
+        translation.changes.append(f"{name}: unsupported commands: {', '.join(unknown)}")
     if "mntr" not in words:
         translation.tasks.append(
             "add mntr to four_letter.whitelist if you want to use `raftkeeper status`. ZooKeeper before 3.5.3 allowed "
@@ -164,8 +168,8 @@ def _put_commands(translation: Translation, reader: SettingReader) -> None:
 
 
 def _put_storage(translation: Translation, reader: SettingReader, data_dir: Path) -> None:
-    said = f"the service's folder, not dataDir = {data_dir}"
-    translation.put("storage.data_dir", DATA_DIR, said)
+    note = f"the systemd service's state directory, not dataDir = {data_dir}"
+    translation.put("storage.data_dir", DATA_DIR, note)
     log_dir = reader.text("dataLogDir")
     if log_dir and Path(log_dir) != data_dir:
         translation.tasks.append(
@@ -173,8 +177,8 @@ def _put_storage(translation: Translation, reader: SettingReader, data_dir: Path
             f"volume at {DATA_DIR}/log. Pass --log-dir {log_dir} to `raftkeeper data convert`"
         )
     if "snapCount" in reader:
-        said = "snapCount; an entry has one write or more"
-        translation.put("snapshot.every_entries", reader.number("snapCount", 0), said)
+        note = "snapCount; an entry contains one or more writes"
+        translation.put("snapshot.every_entries", reader.number("snapCount", 0), note)
     kibibytes = reader.number("snapSizeLimitInKb", 0)
     if kibibytes > 0:
         translation.put("snapshot.every_log_bytes", kibibytes * 1024, "snapSizeLimitInKb")
@@ -183,8 +187,8 @@ def _put_storage(translation: Translation, reader: SettingReader, data_dir: Path
         translation.put("snapshot.retain", max(3, retain), "autopurge.snapRetainCount")
     if reader.number("autopurge.purgeInterval", 0) <= 0:
         translation.changes.append(
-            "autopurge.purgeInterval is not set: ZooKeeper kept all snapshots and logs; here old ones "
-            "are always removed, except for the last snapshot.retain"
+            "autopurge.purgeInterval is not set, so ZooKeeper kept all snapshots and logs; "
+            "RaftKeeper keeps only the last snapshot.retain snapshots"
         )
 
 
@@ -209,12 +213,12 @@ def _put_http(translation: Translation, reader: SettingReader) -> None:
             translation, reader, {"admin.forceHttps": NO_HTTPS, "admin.needClientAuth": NO_HTTPS}
         )
     origin = "admin.serverPort" if has_admin else "metricsProvider.httpPort"
-    translation.put("http.listen", admin_host if has_admin else metrics_host, EVERYWHERE)
+    translation.put("http.listen", admin_host if has_admin else metrics_host, WILDCARD_ORIGIN)
     translation.put("http.port", admin_port if has_admin else metrics_port, origin)
     if has_admin and has_metrics:
         translation.tasks.append(
-            f"Prometheus finds the metrics at port {admin_port}, no longer at {metrics_port}; "
-            "their names are in docs/operating/monitoring.md"
+            f"scrape metrics on port {admin_port} instead of {metrics_port}; see "
+            "docs/operating/monitoring.md"
         )
 
 
@@ -228,13 +232,13 @@ def _put_auth(translation: Translation, reader: SettingReader) -> None:
         reader.text(f"{DIGEST}.superDigest")  # no client could use it
     elif algorithm:
         translation.put("auth.digest_algorithm", algorithm, f"{DIGEST}.digestAlg")
-    for name, place in (
+    for name, setting in (
         (f"{DIGEST}.superDigest", "auth.super_digest"),
         ("X509AuthenticationProvider.superUser", "auth.super_subject"),
     ):
         value = reader.text(name)
         if value:
-            translation.put(place, value, name)
+            translation.put(setting, value, name)
     names = [name.strip() for name in reader.text("ensembleAuthName").split(",") if name.strip()]
     if names and "Ensemble" in providers:
         translation.put("auth.ensemble_names", names, "ensembleAuthName")
@@ -247,7 +251,7 @@ def _put_auth(translation: Translation, reader: SettingReader) -> None:
 
 
 def _put_required_schemes(translation: Translation, reader: SettingReader) -> list[str]:
-    """Set and return the schemes of which a client must use one."""
+    """Translate the required authentication schemes, and return them."""
     origin = "enforce.auth.schemes"
     schemes = reader.text(origin).replace(",", " ").split()
     is_enforced = reader.flag("enforce.auth.enabled", default=False)
@@ -274,19 +278,19 @@ def _put_features(translation: Translation, reader: SettingReader) -> None:
         )
     has_ttl = reader.flag("extendedTypesEnabled", default=False)
     translation.put("features.ttl_nodes", has_ttl, "extendedTypesEnabled")
-    for name, place in (
+    for name, setting in (
         ("readonlymode.enabled", "client.read_only_mode"),
         ("reconfigEnabled", "features.reconfig"),
         ("enforceQuota", "features.enforce_quotas"),
     ):
         if name in reader:
-            translation.put(place, reader.flag(name, default=False), name)
-    for name, place in (
+            translation.put(setting, reader.flag(name, default=False), name)
+    for name, setting in (
         ("znode.container.checkIntervalMs", "features.container_check_interval_ms"),
         ("znode.container.maxNeverUsedIntervalMs", "features.container_unused_ms"),
     ):
         if name in reader:
-            translation.put(place, reader.number(name, 0), name)
+            translation.put(setting, reader.number(name, 0), name)
 
 
 def _put_peer_tls(

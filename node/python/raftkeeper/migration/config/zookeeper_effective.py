@@ -1,7 +1,8 @@
-"""Determines which settings a ZooKeeper server actually used, and with which values.
+"""Determine which settings a ZooKeeper server actually used, and with which values.
 
-ZooKeeper parses some keys of zoo.cfg itself, and turns every other key into the Java property `zookeeper.KEY`. It
-silently ignores a setting in the wrong place, and each boolean has its own spelling.
+ZooKeeper parses some keys of zoo.cfg itself, and turns every other key into the Java property
+`zookeeper.KEY`. It silently ignores a setting in the wrong place, and each boolean has its own
+spelling.
 """
 
 import re
@@ -15,13 +16,13 @@ from raftkeeper.migration.config.zookeeper_environment import Environment
 PREFIX = "zookeeper."
 
 ENVIRONMENT_FILES = ("zookeeper-env.sh", "java.env")
-"""In the order in which ZooKeeper's start script reads them."""
+"""The environment scripts, in the order in which ZooKeeper's start script reads them."""
 
 FILE_ONLY = (
     "dataDir dataLogDir clientPort* secureClientPort* tickTime maxClientCnxns m??SessionTimeout dynamicConfigFile "
     "autopurge.* reconfigEnabled sslQuorum portUnification server.* metricsProvider.* quorum.auth.*"
 )
-"""Read from zoo.cfg, never from a Java property."""
+"""Settings that ZooKeeper reads only from zoo.cfg, never from a Java property."""
 
 PROPERTY_ONLY = (
     "jute.maxbuffer readonlymode.enabled znode.container.* "
@@ -45,7 +46,7 @@ INTEGERS = (
     "jute.maxbuffer maxCnxns globalOutstandingLimit snapCount snapSizeLimitInKb admin.serverPort "
     "znode.container.*"
 )
-"""Read with Integer.getInteger or Long.getLong, which use the default for a value such as `4M`."""
+"""Settings parsed with Integer.getInteger or Long.getLong, which fall back to the default for a value such as `4M`."""
 
 _INTEGER = re.compile(r"([+-]?)(?:(?:0[xX]|#)([0-9a-fA-F]+)|(0[0-7]*)|([1-9][0-9]*))")
 

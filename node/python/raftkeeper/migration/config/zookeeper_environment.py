@@ -9,13 +9,13 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 
 SERVER_VARIABLES = ("JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS", "SERVER_JVMFLAGS", "JVMFLAGS")
-"""In the order in which the JVM receives them. The last value of a property wins."""
+"""The variables that hold JVM flags, in the order in which the JVM receives them. The last value of a property wins."""
 
 _UNKNOWN = "\0"
-"""Stands for text that only running the script would reveal."""
+"""A placeholder for text that cannot be determined without running the script."""
 
 VALUE_CHARACTERS_MAX = 1 << 20
-"""A longer variable counts as unknown: each line of a script can double its length."""
+"""The length above which a variable is treated as unknown, because each line of a script can double it."""
 
 _DOUBLE_QUOTED = r'"(?:\\.|\$\([^)]*\)|[^"\\])*+"'
 _EXPANSION = r"\$\{[^}]*\}|\$\([^)]*\)|`[^`]*`|\$\w+"
@@ -34,7 +34,7 @@ _NESTING |= dict.fromkeys(("fi", "esac", "done", "}"), -1)
 
 @dataclass(slots=True)
 class Environment:
-    """The state of the shell after some scripts."""
+    """The shell state after evaluating one or more scripts."""
 
     variables: dict[str, str]
     mentioned: set[str] = field(default_factory=set)

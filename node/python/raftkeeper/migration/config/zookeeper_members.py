@@ -1,6 +1,7 @@
-"""The lines server.N of ZooKeeper, in zoo.cfg or in the file that dynamicConfigFile names.
+"""Parse ZooKeeper's server.N lines, from zoo.cfg or the dynamicConfigFile.
 
-server.N=host:port:port[:participant|observer][;[host:]port], with more addresses of the same server behind |
+The syntax is `server.N=host:port:port[:participant|observer][;[host:]port]`. A `|` separates
+multiple addresses of one server.
 """
 
 import re
@@ -17,25 +18,27 @@ _CLIENT = re.compile(r"(?:(\[[^\]]+\]|[^:\[\]]+):)?(\d+)")
 
 
 class ServerLine(NamedTuple):
-    """One member, and where its clients connect if the line says so."""
+    """A parsed server.N line: the member and its optional client address."""
 
     member: Member
     client_host: str
     client_port: int
 
 
-def read_members(reader: SettingReader, translation: Translation, folder: Path) -> list[ServerLine]:
-    """All of them, by id."""
+def read_members(
+    reader: SettingReader, translation: Translation, directory: Path
+) -> list[ServerLine]:
+    """Return all members, sorted by ID."""
     servers = {name: reader.text(name) for name in reader.names() if name.startswith("server.")}
     dynamic = reader.text("dynamicConfigFile")
     if dynamic:
-        servers |= _read_dynamic(folder / dynamic, translation)
+        servers |= _read_dynamic(directory / dynamic, translation)
     lines = [_parse_server(reader, translation, name, value) for name, value in servers.items()]
     return sorted(lines, key=lambda line: line.member.number)
 
 
 def read_own_number(data_dir: Path) -> int | None:
-    """What the file myid says; None when it is not on this machine."""
+    """Return the ID in the myid file, or None if the file is missing or invalid."""
     try:
         return int((data_dir / "myid").read_text(encoding="utf-8").split()[0])
     except (OSError, ValueError, IndexError):
@@ -47,8 +50,8 @@ def _read_dynamic(file: Path, translation: Translation) -> dict[str, str]:
         found = parse_properties(file.read_text(encoding="latin-1"))
     except OSError as error:
         translation.tasks.append(
-            f"the list of members is in {file}, which cannot be read ({error.strerror}): run this "
-            "where it is, or write [ensemble] and [peer] yourself"
+            f"cannot read the member list in {file} ({error.strerror}): run the command on the "
+            "ZooKeeper host, or write [ensemble] and [peer] manually"
         )
         return {}
     for name, value in found.items():
@@ -65,9 +68,11 @@ def _parse_server(
     server, number = _SERVER.fullmatch(first), name.removeprefix("server.")
     own_client = _CLIENT.fullmatch(client)
     if not server or not number.isdecimal() or (client and not own_client):
-        raise ConfigError([f"{reader.file}: {name} = {value}: must look like zk1:2888:3888;2181"])
+        raise ConfigError(
+            [f"{reader.file}: {name} = {value}: expected a value such as zk1:2888:3888;2181"]
+        )
     if others:
-        translation.changes.append(f"{name}: one address is used, {first}, and not {others}")
+        translation.changes.append(f"{name}: only {first} is used; ignored {others}")
     host = server[1].strip("[]")
     is_observer = (server[4] or "").lower() == "observer"
     return ServerLine(

@@ -1,4 +1,4 @@
-"""Logins by SASL: what a zoo.cfg and the JAAS file of a ZooKeeper say about them, in our words."""
+"""Translate the SASL settings in zoo.cfg and ZooKeeper's JAAS file."""
 
 import re
 from pathlib import Path
@@ -8,7 +8,7 @@ from raftkeeper.migration.config.zookeeper_security import reject_if_set
 
 USERS_FILE = "/etc/raftkeeper/users"
 KEYTAB = "/etc/raftkeeper/zookeeper.keytab"
-"""Where the JAAS file does not say it."""
+"""The keytab path to use if the JAAS file does not specify one."""
 
 KERBEROS_MODULE = "Krb5LoginModule"
 SUPER_PROPERTY = "SASLAuthenticationProvider.superPassword"
@@ -42,12 +42,12 @@ def put_sasl(translation: Translation, reader: SettingReader, *, is_enabled: boo
         )
         return
     _put_mechanism(translation, jaas, server)
-    for name, place in (
+    for name, setting in (
         ("kerberos.removeHostFromPrincipal", "auth.kerberos_remove_host"),
         ("kerberos.removeRealmFromPrincipal", "auth.kerberos_remove_realm"),
     ):
         if name in reader:
-            translation.put(place, reader.flag(name, default=False), name)
+            translation.put(setting, reader.flag(name, default=False), name)
     rules = reader.text("security.auth_to_local")
     if rules:
         translation.put("auth.kerberos_name_rules", rules, "security.auth_to_local")
@@ -95,7 +95,8 @@ def _put_mechanism(translation: Translation, jaas: str, server: str) -> None:
     if _uses_passwords(server):
         translation.put("auth.sasl_users_file", USERS_FILE, origin)
         translation.tasks.append(
-            f"make {USERS_FILE}: a line `user:password` for each `user_…` in section Server of {jaas}"
+            f"create {USERS_FILE} with a `user:password` line for each `user_…` option in the "
+            f"Server section of {jaas}"
         )
         return
     if server and KERBEROS_MODULE not in server:
@@ -107,7 +108,7 @@ def _put_mechanism(translation: Translation, jaas: str, server: str) -> None:
     translation.put("auth.kerberos_keytab", keytab[1] if keytab else KEYTAB, origin)
     if not server:
         translation.tasks.append(
-            f"put the keytab of zookeeper/HOST@REALM at {KEYTAB}; where clients log in with passwords, set "
-            "auth.sasl_users_file instead"
+            f"copy the keytab of zookeeper/HOST@REALM to {KEYTAB}, or set auth.sasl_users_file "
+            "instead if clients authenticate with passwords"
         )
-    translation.tasks.append("install the node with Kerberos: pip install 'raftkeeper[kerberos]'")
+    translation.tasks.append("install the node with the Kerberos extra, raftkeeper[kerberos]")

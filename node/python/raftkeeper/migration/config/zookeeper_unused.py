@@ -1,6 +1,6 @@
-"""Settings of ZooKeeper 3.9 that have no counterpart, and what that changes for who had set them.
+"""ZooKeeper 3.9 settings that have no equivalent, with an explanation of the resulting behavior.
 
-The names are those of zoo.cfg; a Java property is the same with `zookeeper.` in front.
+Names are spelled as in zoo.cfg. The corresponding Java properties have the prefix `zookeeper.`.
 """
 
 from raftkeeper.migration.config.translation import UnusedTable
@@ -13,19 +13,19 @@ UNUSED: UnusedTable = (
             "leader.maxTimeToWaitForEpoch cnxTimeout quorumCnxnTimeoutMs fastleader.*"
         ),
         (
-            "not needed; a member may take as long as it needs to catch up, and ensemble.tick_ms and "
-            "ensemble.election_ticks say how soon a silent leader is missed"
+            "not needed; catching up has no time limit, and ensemble.tick_ms and "
+            "ensemble.election_ticks set the election timeout"
         ),
     ),
     (
         "electionAlg electionPortBindRetry",
-        "not needed; elections are Raft's, on the port for members",
+        "not needed; elections use Raft on the peer port",
     ),
-    ("group.* weight.*", "every member has one vote, and a majority of members decides"),
-    ("oraclePath", "there is no oracle; two members need each other, so have three"),
-    ("standaloneEnabled", "not needed; a node that is alone can get more members at any time"),
-    ("peerType", "not needed; the list of members says who has a vote"),
-    ("leaderServes", "the leader serves clients like every member"),
+    ("group.* weight.*", "weighted quorums are not supported; every voter has one vote"),
+    ("oraclePath", "not supported; use three members to tolerate a failure"),
+    ("standaloneEnabled", "not needed; members can be added to a standalone node at any time"),
+    ("peerType", "not needed; the membership records each member's role"),
+    ("leaderServes", "the leader always serves clients"),
     (
         (
             "observerMasterPort observer.* follower.* syncEnabled learner.* leader.* "
@@ -33,37 +33,43 @@ UNUSED: UnusedTable = (
             "maxConcurrentDiffSyncs"
         ),
         (
-            "not needed; members without a vote get the log from the leader, within "
+            "not needed; learners replicate from the leader, throttled by "
             "peer.catch_up_bytes_per_s and peer.snapshot_bytes_per_s"
         ),
     ),
-    ("quorumListenOnAllIPs", "peer.listen says it"),
+    ("quorumListenOnAllIPs", "use peer.listen instead"),
     (
         "multiAddress.*",
-        "a member has one address; give it a name or address that survives a network",
+        "not supported; each member has one address",
     ),
-    ("tcpKeepAlive clientTcpKeepAlive", "not needed; silent connections are noticed and closed"),
+    (
+        "tcpKeepAlive clientTcpKeepAlive",
+        "not needed; unresponsive connections are closed automatically",
+    ),
     # Log and snapshots
     (
         "preAllocSize txnLogSizeLimitInKb",
-        "the log is in segments of storage.segment_bytes, which are allocated beforehand",
+        "log segments are preallocated with the size storage.segment_bytes",
     ),
-    ("forceSync", "every write is on the disk before it is answered; this cannot be switched off"),
+    (
+        "forceSync",
+        "every write is synced to disk before it is acknowledged; this cannot be disabled",
+    ),
     (
         "flushDelay maxWriteQueuePollTime maxBatchSize commitLogCount",
-        "not needed; writes that wait together share one fsync",
+        "not needed; concurrent writes are batched into one fsync automatically",
     ),
-    ("fsync.warningthresholdms", "slow fsyncs are in the metrics"),
+    ("fsync.warningthresholdms", "monitor the log_fsync_seconds metric instead"),
     ("snapshot.compression.method", "snapshots are always compressed"),
     (
         "snapshot.trust.empty datadir.autocreate db.autocreate serializeLastProcessedZxid.enabled",
-        "not needed; a node knows whether its folder is new, whole or damaged",
+        "not needed; a node detects whether its data directory is empty, valid or corrupt",
     ),
-    ("digest.enabled", "not needed; members compare their trees all the time"),
+    ("digest.enabled", "not needed; members always compare state digests"),
     # Clients
     (
         "localSessions*",
-        "all sessions are known to all members, so a client may go to another one",
+        "all sessions are global, so clients can move between members",
     ),
     (
         (
@@ -72,77 +78,80 @@ UNUSED: UnusedTable = (
             "watchManagerName watcherClean* maxInProcessingDeadWatchers bitHashCacheSize "
             "jute.maxbuffer.extrasize enableEagerACLCheck request_throttler.* messageTracker.*"
         ),
-        "belongs to how ZooKeeper is built; nothing changes for clients",
+        "specific to ZooKeeper's implementation; does not affect clients",
     ),
     (
         "connection* connection_throttle_*",
-        "new connections are not slowed down; client.connections_max bounds them",
+        "new connections are not throttled; client.connections_max limits their number",
     ),
     (
         (
             "requestThrottle* request_throttle_* requestStale* request_stale_* throttledOpWaitTime "
             "throttled_op_wait_time largeRequest*"
         ),
-        "requests are held back by client.outstanding_max and client.memory_bytes_max",
+        "client.outstanding_max and client.memory_bytes_max apply backpressure instead",
     ),
-    ("znode.container.maxPerMinute", "no bound; containers are deleted in small batches"),
-    ("emulate353TTLNodes", "TTL nodes that ZooKeeper 3.5.3 made are not read as such"),
-    # Who may do what
+    ("znode.container.maxPerMinute", "no rate limit; containers are deleted in small batches"),
+    ("emulate353TTLNodes", "TTL znodes created by ZooKeeper 3.5.3 are not recognized"),
+    # Authentication and authorization
     (
         "requireClientAuthScheme",
         "ZooKeeper ignored this and admitted anonymous clients; auth.required_schemes rejects them",
     ),
-    ("allowSaslFailedClients", "a client whose login by SASL fails is always refused"),
+    ("allowSaslFailedClients", "a client that fails SASL authentication is always disconnected"),
     (
         "superUser* kerberos.* security.auth_to_local sasl.* java.security.*",
-        "is of no use without authProvider.N = org.apache.zookeeper.server.auth.SASLAuthenticationProvider",
+        "had no effect without authProvider.N = org.apache.zookeeper.server.auth.SASLAuthenticationProvider",
     ),
-    ("IPAuthenticationProvider.*", "not needed; an address is that of the connection"),
+    (
+        "IPAuthenticationProvider.*",
+        "not supported; the ip scheme always uses the connection's address",
+    ),
     (
         "quorum.auth.* quorum.cnxn.threads.size",
-        "for Kerberos between members set peer.kerberos_keytab; peer.secret_file takes the place of a password",
+        "set peer.kerberos_keytab for Kerberos between members, or peer.secret_file instead of a password",
     ),
-    ("audit.impl.class", "the audit log is the file log.audit_file"),
+    ("audit.impl.class", "the audit log is always written to log.audit_file"),
     # TLS
     ("ssl.*password* ssl.*.type", "certificates and keys are PEM files without a password"),
     (
         "ssl.crl ssl.ocsp ssl.quorum.crl ssl.quorum.ocsp",
-        "revoked certificates are accepted until they expire; have them live for a short time",
+        "revoked certificates are accepted until they expire; use short-lived certificates",
     ),
     (
         (
             "ssl.*protocol ssl.*enabledProtocols ssl.*ciphersuites ssl.*context.supplier.class "
             "ssl.sslProvider ssl.authProvider ssl.*handshakeDetectionTimeoutMillis fips-mode"
         ),
-        "TLS 1.2 and 1.3 with the ciphers that are safe today; there is nothing to choose",
+        "not configurable; TLS 1.2 and 1.3 are enabled with modern cipher suites",
     ),
     (
         "ssl.*ostnameVerification ssl.*allowReverseDnsLookup",
-        "names in clients' certificates are not compared with their addresses",
+        "client certificates are not matched against client addresses",
     ),
     (
         "sslQuorumReloadCertFiles client.certReload",
-        "not needed; files of certificates are read again when they change",
+        "not needed; certificates are reloaded automatically",
     ),
     (
         "client.portUnification portUnification",
-        "a port speaks either TLS or not: client.port and client.tls_port",
+        "plaintext and TLS use separate ports: client.port and client.tls_port",
     ),
-    ("ssl.quorum.clientAuth", "members always show each other their certificates"),
-    ("ssl.*", "is of no use without secureClientPort, or sslQuorum between members"),
-    # For people
+    ("ssl.quorum.clientAuth", "peer TLS is always mutual"),
+    ("ssl.*", "had no effect without secureClientPort or sslQuorum"),
+    # Administration and monitoring
     (
         "admin.rateLimiterIntervalInMS admin.snapshot.enabled admin.restore.enabled",
-        "use `raftkeeper snapshot` and `raftkeeper backup`, which require the admin token",
+        "use `raftkeeper snapshot` and `raftkeeper backup` instead",
     ),
     (
         "admin.needClientAuth admin.forceHttps admin.portUnification",
-        "http.port is plain HTTP without a password; keep it inside your network",
+        "http.port has no TLS or authentication; do not expose it to untrusted networks",
     ),
     ("admin.idleTimeout admin.commandURL", "commands are at /commands"),
-    ("metricsProvider.*", "metrics are at /metrics of http.port"),
-    ("jvm.pause.* com.sun.* java.* sun.* log4j* logback* root.logger", "belongs to Java"),
+    ("metricsProvider.*", "metrics are at /metrics on http.port"),
+    ("jvm.pause.* com.sun.* java.* sun.* log4j* logback* root.logger", "specific to the JVM"),
     ("log.dir log.file console.threshold", "logs go to standard error; see [log]"),
 )
 
-UNKNOWN = "is no setting that ZooKeeper 3.9 describes, and is not used here"
+UNKNOWN = "unknown to ZooKeeper 3.9; ignored"

@@ -1,4 +1,4 @@
-"""Claims about the XML of ClickHouse Keeper and of RaftKeeper 2.x (C++) as configurations of ours."""
+"""Tests for translating the XML configurations of ClickHouse Keeper and RaftKeeper 2.x (C++)."""
 
 from pathlib import Path
 
@@ -57,27 +57,31 @@ def file(tmp_path: Path) -> Path:
     return tmp_path / "keeper_config.xml"
 
 
-def test_clickhouse_keeper_of_three(file: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    """With its longer requests and the commands that it answers by default."""
-    file.write_text(CLICKHOUSE)
-    ours = translate(file, capsys)
-    assert (ours["client.port"], ours["client.listen"]) == (9181, "::")
-    assert ours["ensemble.members"] == ["1=keeper1:9234", "2=keeper2:9235", "3=keeper3:9234"]
-    assert (ours["ensemble.member"], ours["ensemble.priority"], ours["peer.port"]) == (2, 3, 9235)
-    assert (ours["session.min_timeout_ms"], ours["session.max_timeout_ms"]) == (10000, 30000)
-    assert ours["storage.data_dir"] == "/var/lib/raftkeeper"
-    assert ours["ensemble.bootstrap"] is False, "empty folders would become an empty ensemble"
-    assert ours["client.frame_bytes_max"] == 16 << 20
-    assert (ours["snapshot.every_entries"], ours["log.level"]) == (50000, "debug")
-    assert "rqld" in ours.text
-    assert "force_sync = false: every write is on the disk" in ours.comment
-    assert "is no setting" not in ours.text
-
-
-def test_clickhouse_server_with_keeper_inside_keeps_its_own_part(
+def test_translates_clickhouse_keeper_ensemble(
     file: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """TLS on both sides comes from openSSL; what is about tables stays with ClickHouse."""
+    file.write_text(CLICKHOUSE)
+    result = translate(file, capsys)
+    assert (result["client.port"], result["client.listen"]) == (9181, "::")
+    assert result["ensemble.members"] == ["1=keeper1:9234", "2=keeper2:9235", "3=keeper3:9234"]
+    assert (result["ensemble.member"], result["ensemble.priority"], result["peer.port"]) == (
+        2,
+        3,
+        9235,
+    )
+    assert (result["session.min_timeout_ms"], result["session.max_timeout_ms"]) == (10000, 30000)
+    assert result["storage.data_dir"] == "/var/lib/raftkeeper"
+    assert result["ensemble.bootstrap"] is False, "empty nodes would bootstrap an empty ensemble"
+    assert result["client.frame_bytes_max"] == 16 << 20
+    assert (result["snapshot.every_entries"], result["log.level"]) == (50000, "debug")
+    assert "rqld" in result.text
+    assert "force_sync = false: every write is synced to disk" in result.comment
+    assert "unknown ClickHouse Keeper setting" not in result.text
+
+
+def test_embedded_keeper_ignores_clickhouse_server_settings(
+    file: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     file.write_text(
         "<yandex><profiles><readonly>1</readonly></profiles><tcp_port>9000</tcp_port><keeper_server>"
         "<tcp_port_secure>9281</tcp_port_secure><server_id>1</server_id>"
@@ -89,18 +93,17 @@ def test_clickhouse_server_with_keeper_inside_keeps_its_own_part(
         "<openSSL><server><certificateFile>/c.crt</certificateFile><privateKeyFile>/c.key</privateKeyFile>"
         "<caConfig>/ca.pem</caConfig><verificationMode>strict</verificationMode></server></openSSL></yandex>"
     )
-    ours = translate(file, capsys)
-    assert (ours["client.plaintext"], ours["client.tls_port"]) == (False, 9281)
-    assert (ours["client.tls_client_auth"], ours["peer.tls_ca"]) == ("need", "/ca.pem")
-    assert ours["http.port"] == 9182
-    assert "peer.secret_file" not in ours.values
-    assert "stays there: profiles, tcp_port" in ours.comment
+    result = translate(file, capsys)
+    assert (result["client.plaintext"], result["client.tls_port"]) == (False, 9281)
+    assert (result["client.tls_client_auth"], result["peer.tls_ca"]) == ("need", "/ca.pem")
+    assert result["http.port"] == 9182
+    assert "peer.secret_file" not in result.values
+    assert "ignored ClickHouse server settings: profiles, tcp_port" in result.comment
 
 
-def test_parts_and_includes_are_followed_as_the_server_does(
+def test_merges_overrides_and_resolves_includes(
     file: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Files beside it, a library of parts and the environment; the rest is named."""
     monkeypatch.setenv("KEEPER_ID", "3")
     file.write_text(
         CLICKHOUSE.replace("<server_id>2</server_id>", '<server_id from_env="KEEPER_ID"/>')
@@ -112,51 +115,60 @@ def test_parts_and_includes_are_followed_as_the_server_does(
     file.with_name("parts.xml").write_text(
         "<clickhouse><ports><tcp_port>9190</tcp_port></ports></clickhouse>"
     )
-    folder = file.with_name("keeper_config.d")
-    folder.mkdir()
-    (folder / "a.xml").write_text(
+    directory = file.with_name("keeper_config.d")
+    directory.mkdir()
+    (directory / "a.xml").write_text(
         '<clickhouse><max_connections remove="1"/><keeper_server><coordination_settings replace="1">'
         "<quorum_reads>1</quorum_reads></coordination_settings></keeper_server></clickhouse>"
     )
-    (folder / "b.yaml").write_text("keeper_server: {}\n")
-    ours = translate(file, capsys)
-    assert (ours["ensemble.member"], ours["client.port"]) == (3, 9190)
-    assert (ours["client.linearizable_reads"], ours["session.max_timeout_ms"]) == (True, 100_000)
-    assert "client.connections_max" not in ours.values
-    assert "/path is a znode, and not read" in ours.comment
-    assert "b.yaml: YAML is not read" in ours.comment
+    (directory / "b.yaml").write_text("keeper_server: {}\n")
+    result = translate(file, capsys)
+    assert (result["ensemble.member"], result["client.port"]) == (3, 9190)
+    assert (result["client.linearizable_reads"], result["session.max_timeout_ms"]) == (
+        True,
+        100_000,
+    )
+    assert "client.connections_max" not in result.values
+    assert "/path is a znode, which cannot be read" in result.comment
+    assert "b.yaml: YAML is not supported" in result.comment
 
 
-def test_raftkeeper_keeps_sessions_of_an_hour(
+def test_raftkeeper_2_defaults_are_preserved(
     file: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """Its defaults are written down where ours are narrower."""
     file.write_text(RAFTKEEPER.format(more="<forwarding_port>8102</forwarding_port>"))
-    ours = translate(file, capsys)
-    assert (ours["session.min_timeout_ms"], ours["session.max_timeout_ms"]) == (1000, 3_600_000)
-    assert ours["ensemble.members"] == ["1=host1:8103", "2=host2:8103", "3=host3:8203"]
-    assert (ours["ensemble.member"], ours["peer.port"], ours["client.port"]) == (3, 8203, 8101)
-    assert ours["storage.data_dir"] == "/var/lib/raftkeeper/node"
-    assert "csnp" in ours.text
-    assert "log_fsync_mode = fsync: every write is on the disks" in ours.comment
-    assert "is no setting" not in ours.text
+    result = translate(file, capsys)
+    assert (result["session.min_timeout_ms"], result["session.max_timeout_ms"]) == (1000, 3_600_000)
+    assert result["ensemble.members"] == ["1=host1:8103", "2=host2:8103", "3=host3:8203"]
+    assert (result["ensemble.member"], result["peer.port"], result["client.port"]) == (
+        3,
+        8203,
+        8101,
+    )
+    assert result["storage.data_dir"] == "/var/lib/raftkeeper/node"
+    assert "csnp" in result.text
+    assert "log_fsync_mode = fsync: every write is synced to disk" in result.comment
+    assert "unknown RaftKeeper 2.x setting" not in result.text
 
 
-def test_super_digest_that_raftkeeper_ignored_is_told(
+def test_ineffective_super_digest_is_reported(
     file: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """The name in its sample file is not the one that its code reads."""
+    """The sample configuration of RaftKeeper 2.x uses `super_digest`, but its code reads `superdigest`."""
     digest = "super:xQJmxLMiHGwaqBvst5y6rkB6HQs="
     file.write_text(RAFTKEEPER.format(more=f"<super_digest>{digest}</super_digest>"))
-    ours = translate(file, capsys)
-    assert "auth.super_digest" not in ours.values
-    assert "super_digest = …: had no effect" in ours.comment
+    result = translate(file, capsys)
+    assert "auth.super_digest" not in result.values
+    assert "super_digest = …: had no effect" in result.comment
 
 
 @pytest.mark.parametrize(
-    ("text", "said"),
+    ("text", "message"),
     [
-        ('<!DOCTYPE a [<!ENTITY b "c">]><clickhouse>&b;</clickhouse>', "has a document type"),
+        (
+            '<!DOCTYPE a [<!ENTITY b "c">]><clickhouse>&b;</clickhouse>',
+            "document type declarations are not allowed",
+        ),
         (
             CLICKHOUSE.replace("<tcp_port>", '<superdigest from_zk="/a"/><tcp_port>'),
             "security setting <superdigest",
@@ -165,26 +177,25 @@ def test_super_digest_that_raftkeeper_ignored_is_told(
             CLICKHOUSE.replace("force_sync", "check_node_acl_on_remove").replace("false", "1"),
             "only the ACL of the parent",
         ),
-        ("<clickhouse><keeper_server>", "this is not XML that can be read"),
-        ("<clickhouse><tcp_port>9000</tcp_port></clickhouse>", "has neither <keeper_server>"),
-        ("keeper_server:\n  tcp_port: 9181\n", "this is YAML of ClickHouse Keeper"),
+        ("<clickhouse><keeper_server>", "invalid XML"),
+        ("<clickhouse><tcp_port>9000</tcp_port></clickhouse>", "expected <keeper_server>"),
+        ("keeper_server:\n  tcp_port: 9181\n", "YAML format is not supported"),
         (
             (
                 '<clickhouse><keeper_server><tcp_port incl="a"/></keeper_server>'
                 "<include_from>loop.xml</include_from></clickhouse>"
             ),
-            "parts include each other",
+            "check for circular includes",
         ),
     ],
 )
-def test_what_cannot_be_read_is_refused(
-    file: Path, capsys: pytest.CaptureFixture[str], text: str, said: str
+def test_invalid_or_unsupported_file_is_rejected(
+    file: Path, capsys: pytest.CaptureFixture[str], text: str, message: str
 ) -> None:
-    """In one line, and without expanding anything."""
     file.write_text(text)
     file.with_name("loop.xml").write_text('<clickhouse><a><b incl="a"/></a></clickhouse>')
     assert main(["config", "translate", str(file)]) == 2
-    assert said in capsys.readouterr().err
+    assert message in capsys.readouterr().err
 
 
 @pytest.mark.parametrize("words", [["ruok", "mntr"], []])
@@ -200,15 +211,15 @@ def test_allow_list_overrides_white_list(
     assert translate(file, capsys)["four_letter.whitelist"] == words
 
 
-def test_raftkeeper_translation_follows_its_behavior(
+def test_raftkeeper_2_translation_matches_its_actual_behavior(
     file: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """It ignores `host` for listening, accepts large values, and does not trim command names."""
+    """RaftKeeper 2.x ignores `host` for listening, accepts large values, and does not trim command names."""
     more = "<host>127.0.0.1</host><four_letter_word_white_list>ruok, ydld</four_letter_word_white_list>"
     file.write_text(RAFTKEEPER.format(more=more))
-    ours = translate(file, capsys)
-    assert (ours["client.listen"], ours["client.frame_bytes_max"]) == ("0.0.0.0", 16 << 20)
-    assert ours["four_letter.whitelist"] == ["ruok"]
+    result = translate(file, capsys)
+    assert (result["client.listen"], result["client.frame_bytes_max"]) == ("0.0.0.0", 16 << 20)
+    assert result["four_letter.whitelist"] == ["ruok"]
 
 
 @pytest.mark.parametrize(

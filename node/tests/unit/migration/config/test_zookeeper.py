@@ -1,4 +1,4 @@
-"""Claims about zoo.cfg as a configuration of ours."""
+"""Tests for translating ZooKeeper's zoo.cfg."""
 
 import socket
 from pathlib import Path
@@ -13,36 +13,35 @@ from raftkeeper.migration.config.zookeeper_unused import UNKNOWN
 SUPER_DIGEST = "super:xQJmxLMiHGwaqBvst5y6rkB6HQs="
 
 
-class Ensemble:
-    """A folder with the files of one ZooKeeper server."""
+class ServerFiles:
+    """A directory with the files of one ZooKeeper server."""
 
-    def __init__(self, folder: Path, capsys: pytest.CaptureFixture[str]) -> None:
-        self.folder = folder
-        self.data = folder / "data"
+    def __init__(self, directory: Path, capsys: pytest.CaptureFixture[str]) -> None:
+        self.directory = directory
+        self.data = directory / "data"
         self.data.mkdir()
         self._capsys = capsys
 
     def translate(self, text: str, own_number: int = 0) -> Translated:
-        """The text is zoo.cfg except for dataDir."""
+        """Write a zoo.cfg with the given text and a dataDir, and translate it."""
         if own_number:
             (self.data / "myid").write_text(f"{own_number}\n")
-        file = self.folder / "zoo.cfg"
+        file = self.directory / "zoo.cfg"
         file.write_text(f"dataDir={self.data}\n{text}")
         return translate(file, self._capsys)
 
 
 @pytest.fixture
-def server(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> Ensemble:
-    return Ensemble(tmp_path, capsys)
+def server(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> ServerFiles:
+    return ServerFiles(tmp_path, capsys)
 
 
-def test_server_that_is_alone_keeps_its_port_times_and_addresses(server: Ensemble) -> None:
-    """The smallest zoo.cfg: a tick, a port and a folder."""
-    ours = server.translate("tickTime=2000\nclientPort=2182\n")
-    assert (ours["client.port"], ours["client.listen"]) == (2182, "0.0.0.0")
-    assert (ours["session.min_timeout_ms"], ours["session.max_timeout_ms"]) == (4000, 40000)
-    assert ours["storage.data_dir"] == "/var/lib/raftkeeper"
-    assert "ensemble.members" not in ours.values
+def test_translates_minimal_standalone_config(server: ServerFiles) -> None:
+    result = server.translate("tickTime=2000\nclientPort=2182\n")
+    assert (result["client.port"], result["client.listen"]) == (2182, "0.0.0.0")
+    assert (result["session.min_timeout_ms"], result["session.max_timeout_ms"]) == (4000, 40000)
+    assert result["storage.data_dir"] == "/var/lib/raftkeeper"
+    assert "ensemble.members" not in result.values
 
 
 THREE = """
@@ -56,67 +55,63 @@ server.3=zoo3:2890:3888
 """
 
 
-def test_member_of_three_knows_the_list_and_itself(server: Ensemble) -> None:
-    """Which one it is stands in the file myid."""
-    ours = server.translate(THREE, own_number=2)
-    assert ours["ensemble.members"] == ["1=zoo1:2888", "2=zoo2:2889", "3=zoo3:2890"]
-    assert (ours["ensemble.member"], ours["peer.port"]) == (2, 2889)
-    assert "# - initLimit = 5: " in ours.comment
-    assert "raftkeeper secret create" in ours.comment
+def test_member_id_is_read_from_myid(server: ServerFiles) -> None:
+    result = server.translate(THREE, own_number=2)
+    assert result["ensemble.members"] == ["1=zoo1:2888", "2=zoo2:2889", "3=zoo3:2890"]
+    assert (result["ensemble.member"], result["peer.port"]) == (2, 2889)
+    assert "# - initLimit = 5: " in result.comment
+    assert "raftkeeper secret create" in result.comment
 
 
-def test_member_that_cannot_be_told_is_asked_for(server: Ensemble) -> None:
-    """Without myid the file is for the first member, and says so."""
-    assert "say which member this node is" in server.translate(THREE).comment
+def test_missing_myid_is_reported(server: ServerFiles) -> None:
+    assert "could not determine this node's member ID" in server.translate(THREE).comment
 
 
-def test_members_come_from_the_dynamic_file(server: Ensemble) -> None:
-    """With the client's port behind the semicolon, and members without a vote."""
-    (server.folder / "zoo.cfg.dynamic").write_text(
+def test_members_are_read_from_dynamic_config_file(server: ServerFiles) -> None:
+    (server.directory / "zoo.cfg.dynamic").write_text(
         "server.1=zoo1:2780:2783:participant;2791\n"
         "server.2=zoo2:2781:2784:participant;127.0.0.1:2792\n"
         "server.3=zoo3:2782:2785:observer;2793\n"
     )
-    ours = server.translate("dynamicConfigFile=zoo.cfg.dynamic\nreconfigEnabled=true\n", 2)
-    assert ours["ensemble.members"] == ["1=zoo1:2780", "2=zoo2:2781"]
-    assert (ours["client.listen"], ours["client.port"]) == ("127.0.0.1", 2792)
-    assert ours["features.reconfig"] is True
-    assert "zoo3:2782 has no vote" in ours.comment
+    result = server.translate("dynamicConfigFile=zoo.cfg.dynamic\nreconfigEnabled=true\n", 2)
+    assert result["ensemble.members"] == ["1=zoo1:2780", "2=zoo2:2781"]
+    assert (result["client.listen"], result["client.port"]) == ("127.0.0.1", 2792)
+    assert result["features.reconfig"] is True
+    assert "zoo3:2782 does not vote" in result.comment
     observer = server.translate("dynamicConfigFile=zoo.cfg.dynamic\n", 3)
     assert (observer["ensemble.join"], observer["peer.address"]) == (True, "zoo3:2782")
 
 
-def test_missing_dynamic_file_is_said(server: Ensemble) -> None:
-    """The rest is translated all the same."""
-    ours = server.translate("clientPort=2181\ndynamicConfigFile=/nowhere/zoo.dynamic\n", 1)
-    assert "/nowhere/zoo.dynamic, which cannot be read" in ours.comment
+def test_missing_dynamic_config_file_is_reported(server: ServerFiles) -> None:
+    result = server.translate("clientPort=2181\ndynamicConfigFile=/nowhere/zoo.dynamic\n", 1)
+    assert "cannot read the member list in /nowhere/zoo.dynamic" in result.comment
 
 
-def test_member_without_a_name_gets_that_of_its_machine(server: Ensemble) -> None:
-    """Images for containers write 0.0.0.0 for the server itself. The other members would not find it there."""
-    ours = server.translate(THREE.replace("zoo2", "0.0.0.0"), own_number=2)
+def test_wildcard_member_address_is_replaced_with_host_name(server: ServerFiles) -> None:
+    """Container images list the local server as 0.0.0.0, which other members cannot connect to."""
+    result = server.translate(THREE.replace("zoo2", "0.0.0.0"), own_number=2)
     name = socket.gethostname()
-    assert ours["ensemble.members"] == ["1=zoo1:2888", f"2={name}:2889", "3=zoo3:2890"]
-    assert f"the name of this machine, {name}" in ours.comment
+    assert result["ensemble.members"] == ["1=zoo1:2888", f"2={name}:2889", "3=zoo3:2890"]
+    assert f"this machine's name, {name}" in result.comment
 
 
-def test_members_with_addresses_of_version_6_are_reached_there(server: Ensemble) -> None:
-    """By each other and by clients: 0.0.0.0 is only all addresses of version 4."""
-    ours = server.translate("server.1=[fd00::1]:2888:3888\nserver.2=[fd00::2]:2888:3888\n", 1)
-    assert (ours["peer.listen"], ours["client.listen"]) == ("::", "::")
+def test_ipv6_members_listen_on_ipv6_wildcard(server: ServerFiles) -> None:
+    result = server.translate("server.1=[fd00::1]:2888:3888\nserver.2=[fd00::2]:2888:3888\n", 1)
+    assert (result["peer.listen"], result["client.listen"]) == ("::", "::")
 
 
-def test_ids_that_we_do_not_allow_are_counted_anew(server: Ensemble) -> None:
-    """In the order of the old ones, so every node comes to the same list."""
+def test_out_of_range_ids_are_renumbered_in_order(server: ServerFiles) -> None:
     text = "clientPort=2181\nserver.0=a:2888:3888\nserver.700=[::1]:2888:3888\n"
-    ours = server.translate(text, 700)
-    assert (ours["ensemble.members"], ours["ensemble.member"]) == (["1=a:2888", "2=[::1]:2888"], 2)
-    assert "0 is 1, 700 is 2" in ours.comment
+    result = server.translate(text, 700)
+    assert (result["ensemble.members"], result["ensemble.member"]) == (
+        ["1=a:2888", "2=[::1]:2888"],
+        2,
+    )
+    assert "0 becomes 1, 700 becomes 2" in result.comment
 
 
-def test_keystores_become_pem_files(server: Ensemble) -> None:
-    """With the client's certificate asked for, as ZooKeeper does by default."""
-    ours = server.translate(
+def test_keystores_become_pem_files(server: ServerFiles) -> None:
+    result = server.translate(
         "secureClientPort=2281\nsslQuorum=true\n"
         "ssl.keyStore.location=/tls/server.jks\nssl.keyStore.password=hunter2\n"
         "ssl.trustStore.location=/tls/ca.pem\n"
@@ -124,49 +119,49 @@ def test_keystores_become_pem_files(server: Ensemble) -> None:
         "server.1=a:2888:3888\nserver.2=b:2888:3888\n",
         1,
     )
-    assert (ours["client.plaintext"], ours["client.tls_port"]) == (False, 2281)
-    assert ours["client.tls_certificate"] == "/tls/server.pem"
-    assert (ours["client.tls_ca"], ours["client.tls_client_auth"]) == ("/tls/ca.pem", "need")
-    assert (ours["peer.tls_certificate"], ours["peer.tls_ca"]) == (
+    assert (result["client.plaintext"], result["client.tls_port"]) == (False, 2281)
+    assert result["client.tls_certificate"] == "/tls/server.pem"
+    assert (result["client.tls_ca"], result["client.tls_client_auth"]) == ("/tls/ca.pem", "need")
+    assert (result["peer.tls_certificate"], result["peer.tls_ca"]) == (
         "/tls/peer.pem",
         "/tls/peers.pem",
     )
-    assert ours["peer.tls_names"] == ["a", "b"]
-    assert "peer.secret_file" not in ours.values
-    assert "make /tls/server.pem from /tls/server.jks" in ours.comment
-    assert "hunter2" not in ours.text
+    assert result["peer.tls_names"] == ["a", "b"]
+    assert "peer.secret_file" not in result.values
+    assert "create /tls/server.pem from /tls/server.jks" in result.comment
+    assert "hunter2" not in result.text
 
 
-def test_java_properties_beside_zoo_cfg_count(server: Ensemble) -> None:
-    """As `-D` in java.env; zoo.cfg outranks them, and its own lines need no prefix."""
-    (server.folder / "java.env").write_text(
+def test_java_env_properties_apply_unless_zoo_cfg_overrides_them(server: ServerFiles) -> None:
+    (server.directory / "java.env").write_text(
         f'export SERVER_JVMFLAGS="-Dzookeeper.DigestAuthenticationProvider.superDigest={SUPER_DIGEST} '
         '-Djute.maxbuffer=0x400000 -Dzookeeper.snapCount=5000 -Xmx2g"\n'
     )
-    ours = server.translate("clientPort=2181\nsnapCount=20000\n")
-    assert ours["auth.super_digest"] == SUPER_DIGEST
-    assert ours["client.frame_bytes_max"] == 4 << 20
-    assert ours["snapshot.every_entries"] == 20000
+    result = server.translate("clientPort=2181\nsnapCount=20000\n")
+    assert result["auth.super_digest"] == SUPER_DIGEST
+    assert result["client.frame_bytes_max"] == 4 << 20
+    assert result["snapshot.every_entries"] == 20000
 
 
-def test_longest_requests_get_longer_segments(server: Ensemble) -> None:
-    """Our check would refuse them otherwise."""
-    (server.folder / "java.env").write_text("JVMFLAGS=-Djute.maxbuffer=50000000")
-    ours = server.translate("clientPort=2181\n")
-    assert ours["client.frame_bytes_max"] == 50_000_000
-    assert isinstance(ours["storage.segment_bytes"], int)
+def test_large_request_limit_increases_segment_size(server: ServerFiles) -> None:
+    (server.directory / "java.env").write_text("JVMFLAGS=-Djute.maxbuffer=50000000")
+    result = server.translate("clientPort=2181\n")
+    assert result["client.frame_bytes_max"] == 50_000_000
+    assert isinstance(result["storage.segment_bytes"], int)
 
 
-def test_who_may_do_what_is_translated(server: Ensemble) -> None:
-    """ACL, digest, quota and superuser settings have equivalents."""
-    ours = server.translate(
+def test_translates_auth_and_quota_settings(server: ServerFiles) -> None:
+    result = server.translate(
         "clientPort=2181\nskipACL=yes\nDigestAuthenticationProvider.digestAlg=SHA-256\n"
         "enforce.auth.enabled=true\nenforce.auth.schemes=digest\nenforceQuota=true\n"
         "X509AuthenticationProvider.superUser=CN=admin\nextendedTypesEnabled=false\n"
     )
-    assert (ours["auth.skip_acl"], ours["auth.digest_algorithm"]) == (True, "SHA-256")
-    assert (ours["auth.required_schemes"], ours["auth.super_subject"]) == (["digest"], "CN=admin")
-    assert (ours["features.enforce_quotas"], ours["features.ttl_nodes"]) == (True, False)
+    assert (result["auth.skip_acl"], result["auth.digest_algorithm"]) == (True, "SHA-256")
+    assert (result["auth.required_schemes"], result["auth.super_subject"]) == (
+        ["digest"],
+        "CN=admin",
+    )
+    assert (result["features.enforce_quotas"], result["features.ttl_nodes"]) == (True, False)
 
 
 @pytest.mark.parametrize(
@@ -187,54 +182,52 @@ def test_who_may_do_what_is_translated(server: Ensemble) -> None:
         ("", ("auth.kerberos_keytab", "/etc/raftkeeper/zookeeper.keytab")),
     ],
 )
-def test_logins_by_sasl_go_on(server: Ensemble, module: str, expected: tuple[str, str]) -> None:
-    """The JAAS file says how clients log in; without it there is something to decide."""
-    jaas = server.folder / "jaas.conf"
+def test_sasl_mechanism_is_derived_from_jaas_file(
+    server: ServerFiles, module: str, expected: tuple[str, str]
+) -> None:
+    jaas = server.directory / "jaas.conf"
     jaas.write_text(f"Client {{ x.DigestLoginModule required; }};\nServer {{ {module} }};\n")
-    (server.folder / "java.env").write_text(
+    (server.directory / "java.env").write_text(
         f'SERVER_JVMFLAGS="-Djava.security.auth.login.config={jaas}"\n'
     )
-    ours = server.translate(
+    result = server.translate(
         "clientPort=2181\nauthProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider\n"
         "superUser=root\nkerberos.removeHostFromPrincipal=true\nsessionRequireClientSASLAuth=true\n"
         "security.auth_to_local=RULE:[1:$1]\n"
     )
-    assert ours[expected[0]] == expected[1]
-    assert (ours["auth.super_user"], ours["auth.kerberos_remove_host"]) == ("root", True)
-    assert ours["auth.required_schemes"] == ["sasl"]
-    assert ours["auth.kerberos_name_rules"] == "RULE:[1:$1]"
-    assert "secret" not in ours.text
+    assert result[expected[0]] == expected[1]
+    assert (result["auth.super_user"], result["auth.kerberos_remove_host"]) == ("root", True)
+    assert result["auth.required_schemes"] == ["sasl"]
+    assert result["auth.kerberos_name_rules"] == "RULE:[1:$1]"
+    assert "secret" not in result.text
 
 
-def test_monitoring_finds_its_port(server: Ensemble) -> None:
-    """That of Prometheus when there is no AdminServer."""
+def test_translates_monitoring_and_purge_settings(server: ServerFiles) -> None:
     prometheus = (
         "clientPort=2181\nautopurge.purgeInterval=1\nautopurge.snapRetainCount=5\n"
         "metricsProvider.className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider\n"
         "4lw.commands.whitelist=stat, ruok, gtmk\n"
     )
-    ours = server.translate(prometheus)
-    assert (ours["http.port"], ours["snapshot.retain"]) == (8080, 5)
-    assert ours["four_letter.whitelist"] == ["stat", "ruok", "srvr"]
-    assert "there is no gtmk" in ours.comment
-    assert "also restricts /commands" in ours.comment
+    result = server.translate(prometheus)
+    assert (result["http.port"], result["snapshot.retain"]) == (8080, 5)
+    assert result["four_letter.whitelist"] == ["stat", "ruok", "srvr"]
+    assert "unsupported commands: gtmk" in result.comment
+    assert "also restricts /commands" in result.comment
     assert server.translate(f"{prometheus}admin.enableServer=false\n")["http.port"] == 7000
 
 
-def test_audit_log_goes_to_a_file_of_the_same_name(server: Ensemble) -> None:
-    """Only if it is switched on."""
-    ours = server.translate("clientPort=2181\naudit.enable=true\n")
-    assert ours["log.audit_file"] == "/var/log/raftkeeper/zookeeper_audit.log"
+def test_audit_log_is_written_to_service_log_directory(server: ServerFiles) -> None:
+    result = server.translate("clientPort=2181\naudit.enable=true\n")
+    assert result["log.audit_file"] == "/var/log/raftkeeper/zookeeper_audit.log"
     service = Path(__file__).parents[5] / "examples/raftkeeper.service"
     assert "\nLogsDirectory=raftkeeper\n" in service.read_text()
     assert "audit_file" not in server.translate("clientPort=2181\naudit.enable=false\n").text
 
 
-def test_numbers_beyond_our_bounds_become_the_nearest(server: Ensemble) -> None:
-    """And it is said."""
-    ours = server.translate("clientPort=2181\nmaxSessionTimeout=900000000\n")
-    assert ours["session.max_timeout_ms"] == 86_400_000
-    assert "maxSessionTimeout: 900000000 is not allowed here" in ours.comment
+def test_out_of_range_number_is_clamped_and_reported(server: ServerFiles) -> None:
+    result = server.translate("clientPort=2181\nmaxSessionTimeout=900000000\n")
+    assert result["session.max_timeout_ms"] == 86_400_000
+    assert "maxSessionTimeout: 900000000 is out of range" in result.comment
 
 
 NAMES = """
@@ -290,33 +283,30 @@ znode.container.checkIntervalMs znode.container.maxNeverUsedIntervalMs znode.con
 """.split()
 
 
-def test_every_setting_of_zookeeper_is_known(server: Ensemble) -> None:
-    """Each that 3.9 describes has a counterpart or a reason of its own."""
-    ours = server.translate("".join(f"{name}=\n" for name in NAMES))
-    assert UNKNOWN not in ours.text
-    assert "newSetting = 1: is no setting" in server.translate("newSetting=1\n").comment
+def test_every_zookeeper_setting_is_translated_or_explained(server: ServerFiles) -> None:
+    result = server.translate("".join(f"{name}=\n" for name in NAMES))
+    assert UNKNOWN not in result.text
+    assert "newSetting = 1: unknown to ZooKeeper" in server.translate("newSetting=1\n").comment
 
 
-def test_wrong_value_is_told_with_its_name(
+def test_invalid_value_is_reported_with_setting_name(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """Nothing is printed that only looks like a configuration."""
     file = tmp_path / "zoo.cfg"
-    for line, said in {
-        "clientPort=many": "clientPort = many: must be a whole number",
-        "server.1=a": "server.1 = a: must look like zk1:2888:3888;2181",
+    for line, message in {
+        "clientPort=many": "clientPort = many: must be an integer",
+        "server.1=a": "server.1 = a: expected a value such as zk1:2888:3888;2181",
         "clientPort=8080": "client.port and http.port are both 8080",
         "DigestAuthenticationProvider.digestAlg=MD5": "digestAlg: auth.digest_algorithm",
     }.items():
         file.write_text(f"dataDir=/data\n{line}\n")
         assert main(["config", "translate", str(file)]) == 2, line
-        told = capsys.readouterr()
-        assert said in told.err
-        assert told.out == ""
+        output = capsys.readouterr()
+        assert message in output.err
+        assert output.out == ""
 
 
-def test_properties_are_read_as_java_reads_them() -> None:
-    """Three kinds of separators, escapes, comments, and lines that go on."""
+def test_parses_property_separators_escapes_and_continuations() -> None:
     text = "# a=1\n! b=2\na = 1 \nb:2\nc 3\nd\\=e=4\\\n   5\ng=\\u0041\\t|\\\\\nh\nh=last\n"
     expected = {"a": "1", "b": "2", "c": "3", "d=e": "45", "g": "A\t|\\", "h": "last"}
     assert parse_properties(text) == expected
@@ -326,7 +316,7 @@ PROVIDER = "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationPr
 
 
 @pytest.mark.parametrize(
-    ("lines", "script", "place", "expected"),
+    ("lines", "script", "setting", "expected"),
     [
         ("skipACL=true", "", "auth.skip_acl", False),
         ("skipACL=YES", "", "auth.skip_acl", False),
@@ -384,15 +374,15 @@ PROVIDER = "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationPr
     ],
 )
 def test_translation_follows_the_effect_of_a_setting(
-    server: Ensemble, lines: str, script: str, place: str, expected: object
+    server: ServerFiles, lines: str, script: str, setting: str, expected: object
 ) -> None:
     """ZooKeeper ignores misplaced settings, and each boolean has its own spelling."""
-    (server.folder / "zookeeper-env.sh").write_text(script)
-    assert server.translate("\n".join(lines.split())).values.get(place) == expected
+    (server.directory / "zookeeper-env.sh").write_text(script)
+    assert server.translate("\n".join(lines.split())).values.get(setting) == expected
 
 
-def test_wildcard_enables_only_commands_that_zookeeper_has(server: Ensemble) -> None:
-    """Anonymous clients could not move ZooKeeper's leadership."""
+def test_wildcard_enables_only_commands_that_zookeeper_has(server: ServerFiles) -> None:
+    """RaftKeeper's `*` includes commands that transfer leadership, which ZooKeeper's does not."""
     words = server.translate("4lw.commands.whitelist=*").values["four_letter.whitelist"]
     assert {"mntr", "*", "ydld", "rqld", "csnp"}.intersection(words) == {"mntr"}
 
@@ -401,21 +391,21 @@ def test_wildcard_enables_only_commands_that_zookeeper_has(server: Ensemble) -> 
     ("user", "is_reported"), [('user_super="a//b"', True), ('/* user_super="a" */', False)]
 )
 def test_sasl_user_named_super_is_reported(
-    server: Ensemble, user: str, *, is_reported: bool
+    server: ServerFiles, user: str, *, is_reported: bool
 ) -> None:
-    """It is not made a superuser automatically, which would grant more than ZooKeeper did."""
-    jaas = server.folder / "jaas.conf"
+    """The user is not made a superuser automatically, which would grant more access than ZooKeeper did."""
+    jaas = server.directory / "jaas.conf"
     jaas.write_text(f'Server {{ x.DigestLoginModule required {user} user_kafka="b"; }};')
-    (server.folder / "java.env").write_text(f"JVMFLAGS=-Djava.security.auth.login.config={jaas}")
-    ours = server.translate(PROVIDER)
-    assert ("set auth.super_user" in ours.comment) == is_reported
-    assert "auth.super_user" not in ours.values
+    (server.directory / "java.env").write_text(f"JVMFLAGS=-Djava.security.auth.login.config={jaas}")
+    result = server.translate(PROVIDER)
+    assert ("set auth.super_user" in result.comment) == is_reported
+    assert "auth.super_user" not in result.values
 
 
-def test_relative_certificate_path_is_reported(server: Ensemble) -> None:
+def test_relative_certificate_path_is_reported(server: ServerFiles) -> None:
     """The service has a different working directory."""
-    ours = server.translate("secureClientPort=2281\nssl.keyStore.location=conf/node.pem")
-    assert "make client.tls_certificate an absolute path" in ours.comment
+    result = server.translate("secureClientPort=2281\nssl.keyStore.location=conf/node.pem")
+    assert "make client.tls_certificate an absolute path" in result.comment
 
 
 @pytest.mark.parametrize(
@@ -448,16 +438,18 @@ def test_untranslatable_security_setting_is_an_error(
 
 
 @pytest.mark.parametrize("location", ["$ZOOCFGDIR", "=${ZOOCFGDIR}", "file://$ZOOCFGDIR"])
-def test_jaas_file_without_server_section_leaves_sasl_off(server: Ensemble, location: str) -> None:
+def test_jaas_file_without_server_section_leaves_sasl_off(
+    server: ServerFiles, location: str
+) -> None:
     """A file that only authenticates the members must not produce a keytab setting for clients."""
-    (server.folder / "jaas.conf").write_text(
+    (server.directory / "jaas.conf").write_text(
         'QuorumServer { x.DigestLoginModule required user_a="b"; };'
     )
-    (server.folder / "java.env").write_text(
+    (server.directory / "java.env").write_text(
         f"JVMFLAGS=-Djava.security.auth.login.config={location}/jaas.conf"
     )
-    ours = server.translate("clientPort=2181")
-    assert not {"auth.kerberos_keytab", "auth.sasl_users_file"} & ours.values.keys()
+    result = server.translate("clientPort=2181")
+    assert not {"auth.kerberos_keytab", "auth.sasl_users_file"} & result.values.keys()
 
 
 @pytest.mark.parametrize(
@@ -471,7 +463,7 @@ def test_jaas_file_without_server_section_leaves_sasl_off(server: Ensemble, loca
 def test_security_setting_with_unknown_effect_is_an_error(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], script: str, setting: str
 ) -> None:
-    """Its effect depends on a custom login module, or on the environment of the start script."""
+    """The effect depends on a custom login module, or on the environment of the start script."""
     (tmp_path / "jaas.conf").write_text("Server { example.LdapModule required; };")
     (tmp_path / "java.env").write_text(script)
     (tmp_path / "zoo.cfg").write_text("clientPort=2181")

@@ -1,4 +1,4 @@
-"""Translates a configuration of another product through the command, and checks that ours is accepted."""
+"""Test support for running a translation through the command line."""
 
 import tomllib
 from pathlib import Path
@@ -10,7 +10,7 @@ from raftkeeper.cli.main import main
 
 
 class Translated:
-    """What `check-config` printed for a file: values by `section.key`, and the comment above them."""
+    """The output of a translation: values by `section.key`, and the leading comment."""
 
     def __init__(self, text: str) -> None:
         self.text = text
@@ -22,17 +22,17 @@ class Translated:
             for key, value in keys.items()
         }
 
-    def __getitem__(self, place: str) -> object:
-        return self.values[place]
+    def __getitem__(self, setting: str) -> object:
+        return self.values[setting]
 
 
 def translate(file: Path, capsys: pytest.CaptureFixture[str]) -> Translated:
-    """Our own check of the result is part of every test."""
+    """Translate a file, and check that the result is a valid configuration."""
     capsys.readouterr()
     assert main(["config", "translate", str(file)]) == 0, capsys.readouterr().err
     text = capsys.readouterr().out
-    ours = file.with_name("translated.toml")
-    ours.write_text(text, encoding="utf-8")
-    assert main(["config", "check", str(ours)]) == 0, capsys.readouterr().err
-    assert capsys.readouterr().out == f"{ours}: correct\n"
+    output_file = file.with_name("translated.toml")
+    output_file.write_text(text, encoding="utf-8")
+    assert main(["config", "check", str(output_file)]) == 0, capsys.readouterr().err
+    assert capsys.readouterr().out == f"{output_file}: correct\n"
     return Translated(text)
