@@ -269,7 +269,7 @@ class Facts:
 
     def volume_is_free(self, volume: Volume, ensemble: Ensemble) -> bool:
         """Return whether no member uses this volume, by either its member label or its slot."""
-        if ensemble.ordinal(Slot(volume.stateful_set, volume.ordinal).pod):
+        if ensemble.at(Slot(volume.stateful_set, volume.ordinal).pod):
             return False
         foreign = volume.cluster_id and volume.cluster_id != ensemble.cluster_id
         return bool(foreign) or ensemble.member(volume.member_id) is None
