@@ -1,4 +1,4 @@
-"""How long writes stand still when the leader goes: RaftKeeper and ZooKeeper, three nodes each.
+"""The failover benchmark: how long writes are unavailable after a three-node ensemble loses its leader.
 
-`make failover` measures it and writes docs/internals/failover.md.
+`make failover` runs it for RaftKeeper and ZooKeeper, and writes docs/internals/failover.md.
 """

@@ -1,7 +1,7 @@
-"""Command line of the failover figures: `cd node && python -m tests.faults.failover --docs ../docs/internals`.
+"""Measure failover times. Run from bench/: `python -m failover --docs ../docs/internals`.
 
-Needs Java and Maven for ZooKeeper, as the benchmarks do; --only raftkeeper goes without. Leaders are cut
-off only as root, as in the fault runs; elsewhere that row is left out.
+ZooKeeper needs Java and Maven; use --only raftkeeper to skip it. Partitions are measured only when
+run as root.
 """
 
 from __future__ import annotations
@@ -19,17 +19,17 @@ from .report import render
 
 KINDS = ("raftkeeper", "zookeeper")
 BLOCK = 10
-"""Kills in a row of one kind, before it is the other's turn."""
+"""The number of consecutive kills before switching to the other server."""
 
 
 async def measure(
     arguments: argparse.Namespace,
 ) -> tuple[dict[str, Gaps], dict[str, Gaps], Transfers]:
-    """Both kinds in turns, so that neither has the better hour."""
+    """Alternate between the two servers, so that changes in machine load affect both equally."""
     kinds = [arguments.only] if arguments.only else list(KINDS)
     kills, freezes = ({kind: Gaps() for kind in kinds} for _ in range(2))
     transfers = Transfers()
-    # One round without a kill too: freezes and transfers belong to the first.
+    # Always run one block, because freezes and transfers are measured in the first.
     for begin in range(0, max(arguments.kills, 1), BLOCK):
         for kind in kinds:
             if not _has_work(arguments, kind):
@@ -45,7 +45,6 @@ async def measure(
 
 
 def _has_work(arguments: argparse.Namespace, kind: str) -> bool:
-    """Whether an ensemble of that kind is to be started for anything."""
     handed_over = arguments.transfers if kind == "raftkeeper" else 0
     return bool(arguments.kills or arguments.freezes or handed_over)
 
@@ -60,9 +59,9 @@ def main() -> int:
     parser.add_argument("--kills", type=int, default=30)
     parser.add_argument("--freezes", type=int, default=10)
     parser.add_argument("--transfers", type=int, default=30)
-    parser.add_argument("--cut-offs", type=int, default=10)
+    parser.add_argument("--partitions", type=int, default=10)
     parser.add_argument("--only", choices=KINDS)
-    parser.add_argument("--docs", type=Path, help="write failover.md there")
+    parser.add_argument("--docs", type=Path, help="write failover.md to this directory")
     arguments = parser.parse_args()
     kills, freezes, transfers = asyncio.run(measure(arguments))
     cut_offs, failed = Gaps(), False
@@ -71,7 +70,7 @@ def main() -> int:
             cut_offs = measure_cut_offs(arguments.cut_offs)
         except CutOffsFailedError as error:
             failed = True
-            print(f"cut-offs are left out, they failed: {error}", file=sys.stderr)
+            print(f"partition measurement failed: {error}", file=sys.stderr)
     page = render(kills, freezes, cut_offs, transfers, "make failover")
     print(page)
     if arguments.docs:

@@ -1,7 +1,4 @@
-"""Two clients that write all the time and note when: one that reconnects at once, and kazoo.
-
-Both stay with one node, which survives. What they note is when each write was sent and acknowledged.
-"""
+"""Two clients that write continuously to a surviving member and record when each write is sent and acknowledged."""
 
 from __future__ import annotations
 
@@ -29,32 +26,30 @@ from harness.session import (
 from raftkeeper.client import wire
 
 TIMEOUT_MS = 30_000
-"""Of sessions: longer than any failover that is measured."""
+"""The session timeout, which is longer than any measured failover."""
 RETRY_S = 0.005
-"""Between two attempts of the raw client to connect: hardly any of what is measured."""
+"""The raw client's reconnect delay, which is negligible compared with a failover."""
 ANSWER_DEADLINE_S = 60.0
 POLL_S = 0.01
 WARM_WRITES = 50
-"""Acknowledged before a leader goes."""
+"""The number of acknowledged writes before a fault is injected."""
 
 
 class Write(NamedTuple):
-    """One acknowledged write."""
-
     sent_us: int
     acknowledged_us: int
 
 
 @dataclass(slots=True)
 class Writes:
-    """What a client notes. Lists are only appended to, so that another thread may look."""
+    """A client's write timings. The lists are append-only, so other threads can read them."""
 
     acknowledged: list[Write] = field(default_factory=list)
     failed_us: list[int] = field(default_factory=list)
-    """When a write was told to have failed, or its connection broke."""
+    """The times at which a write failed or the connection broke."""
 
     def first_sent_after(self, moment_us: int) -> Write | None:
-        """The first one that was sent after the moment and acknowledged."""
+        """Return the first acknowledged write that was sent at or after `moment_us`."""
         found = None
         for write in reversed(self.acknowledged):
             if write.sent_us < moment_us:
@@ -63,7 +58,7 @@ class Writes:
         return found
 
     def longest_gap_us(self, from_us: int) -> int:
-        """Between two acknowledged writes, the first of them the last one before the moment."""
+        """Return the longest interval between acknowledgements, starting at the last one before `from_us`."""
         longest, later = 0, 0
         for write in reversed(self.acknowledged):
             if later:
@@ -78,7 +73,7 @@ class Writes:
 
 
 class RawClient:
-    """One write at a time on one connection; reconnects without waiting."""
+    """A client that keeps one write in flight and reconnects immediately."""
 
     def __init__(self, name: str, host: str, port: int) -> None:
         self.writes = Writes()
@@ -130,11 +125,11 @@ class RawClient:
     @staticmethod
     def _check_created(reply: wire.Response | None) -> None:
         if reply is None or reply.error not in {0, wire.NODE_EXISTS}:
-            raise ConnectionLostError("the znode to write could not be made")
+            raise ConnectionLostError("cannot create the benchmark znode")
 
 
 class KazooWriter:
-    """A thread with kazoo as an application uses it, with its own ways to reconnect."""
+    """A kazoo client in its own thread, with the default reconnect backoff."""
 
     def __init__(self, name: str, host: str, port: int) -> None:
         logging.getLogger("kazoo").setLevel(logging.CRITICAL)
@@ -170,7 +165,7 @@ class KazooWriter:
 
 @contextlib.asynccontextmanager
 async def writing_at(host: str, port: int) -> AsyncIterator[tuple[Writes, Writes]]:
-    """Both clients write there, and have for a while: what the raw one notes, and what kazoo does."""
+    """Start and warm up both clients, and yield the timings of the raw client and of kazoo."""
     raw = RawClient("raw", host, port)
     kazoo = KazooWriter("kazoo", host, port)
     await raw.start()
@@ -189,7 +184,7 @@ async def writing_at(host: str, port: int) -> AsyncIterator[tuple[Writes, Writes
 
 
 async def gap_ms(writes: Writes, gone_us: int) -> float:
-    """From the moment at which the leader goes to the first acknowledged write sent afterwards."""
+    """Return the time from the fault until the first write sent after it is acknowledged."""
     write: Write = await async_wait_until(
         lambda: writes.first_sent_after(gone_us), "a write is acknowledged", interval_s=POLL_S
     )

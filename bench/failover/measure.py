@@ -1,7 +1,7 @@
-"""Takes leaders away and notes for how long nobody could write.
+"""Measure write unavailability after killing or freezing the leader, or transferring leadership.
 
-A gap counts from the moment at which the leader goes to the acknowledgement of the first write that was
-sent afterwards, at a node that survives.
+A gap lasts from the fault until a surviving member acknowledges a write that was sent after the
+fault.
 """
 
 from __future__ import annotations
@@ -21,13 +21,13 @@ from .clients import POLL_S, RawClient, gap_ms, writing_at
 
 HOST = "127.0.0.1"
 TRANSFER_CLIENTS_EACH = 3
-"""Of each node, while leadership is handed over."""
+"""Clients per member during leadership transfers."""
 BETWEEN_TRANSFERS_S = 0.3
 
 
 @dataclass(slots=True)
 class Gaps:
-    """In milliseconds, one for each time."""
+    """The gaps that each client saw, in milliseconds, with one value per fault."""
 
     raw: list[float] = field(default_factory=list)
     kazoo: list[float] = field(default_factory=list)
@@ -35,17 +35,17 @@ class Gaps:
 
 @dataclass(slots=True)
 class Transfers:
-    """Leadership handed over."""
+    """The results of repeated leadership transfers."""
 
     gaps_ms: list[float] = field(default_factory=list)
-    """The longest that any client waited between two acknowledged writes around it."""
+    """For each transfer, the longest interval between acknowledgements that any client saw."""
     failed: int = 0
     """Writes that failed or lost their connection."""
     acknowledged: int = 0
 
 
 async def measure_kills(ensemble: Ensemble, times: int, say: Callable[[str], None]) -> Gaps:
-    """SIGKILL to the leader, which is started again each time."""
+    """Kill and restart the leader `times` times."""
 
     async def bring_back(leader: Server) -> None:
         await asyncio.to_thread(leader.kill)
@@ -55,7 +55,7 @@ async def measure_kills(ensemble: Ensemble, times: int, say: Callable[[str], Non
 
 
 async def measure_freezes(ensemble: Ensemble, times: int, say: Callable[[str], None]) -> Gaps:
-    """SIGSTOP to the leader, which goes on once the others have another one."""
+    """Freeze the leader `times` times, resuming it after a new leader is elected."""
 
     async def bring_back(leader: Server) -> None:
         os.kill(leader.pid, signal.SIGCONT)
@@ -90,7 +90,7 @@ async def _measure(
 async def measure_transfers(
     ensemble: Ensemble, times: int, say: Callable[[str], None]
 ) -> Transfers:
-    """Leadership is handed over by the leader's four-letter word, under load at all nodes."""
+    """Transfer leadership with the `ydld` command while all members are under load."""
     await wait_until_whole(ensemble)
     clients = [
         RawClient(f"load-{number}-{at}", HOST, member.port)
@@ -124,7 +124,7 @@ async def measure_transfers(
 
 
 async def wait_until_whole(ensemble: Ensemble) -> Server:
-    """One leads and both others follow and are in sync with it; returns the leader."""
+    """Wait until one member is the leader and both followers are in sync, and return the leader."""
     found: list[Server] = []
 
     def whole() -> bool:
@@ -149,7 +149,6 @@ def _synced_followers(leader: Server) -> int:
 
 
 def _find(member: Server, word: str, pattern: str) -> str:
-    """A figure of a four-letter word; empty when the member does not answer."""
     try:
         answer = member.four_letter(word, timeout_s=1.0)
     except (OSError, ProcessError):

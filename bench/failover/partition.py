@@ -1,8 +1,9 @@
-"""Cuts leaders off from the other members, and notes for how long nobody could write at those.
+"""Measure write unavailability after partitioning a RaftKeeper leader from its followers.
 
-All packets between them are dropped, so no connection breaks and only the silence tells. It takes the
-namespaces of the fault runs, hence root, and enters them for good: `measure_cut_offs` runs this file as
-a command of its own, so that nothing else is measured in there. Knows RaftKeeper's nodes only.
+Packets are dropped silently, so the followers must detect the failure by timeout. This needs root
+for the fault
+testbed. A process cannot leave the testbed's namespaces, so `measure_cut_offs` runs this module as
+a subprocess.
 """
 
 from __future__ import annotations
@@ -30,18 +31,18 @@ from .measure import Gaps
 FOUNDERS = (1, 2, 3)
 START_DEADLINE_S = 120.0
 TURN_DEADLINE_S = 180.0
-"""Two minutes of silence and one until all is well are beyond what a turn waits for by itself."""
+"""An upper bound for one partition, including recovery."""
 
 
 class CutOffsFailedError(Exception):
-    """The measurement did not come to its end, on a machine that can run it."""
+    """The machine supports the measurement, but it failed."""
 
 
 def measure_cut_offs(times: int) -> Gaps:
-    """In a process of its own, which says what it does. None where it says that this machine cannot."""
+    """Run the measurement in a subprocess. Returns no gaps if this machine does not support it."""
     if not times:
         return Gaps()
-    with tempfile.TemporaryDirectory(prefix="raftkeeper-cut-offs-") as folder:
+    with tempfile.TemporaryDirectory(prefix="raftkeeper-partitions-") as folder:
         figures = Path(folder) / "figures.json"
         command = [sys.executable, "-m", __name__, "--times", str(times), "--figures", str(figures)]
         try:
@@ -52,11 +53,11 @@ def measure_cut_offs(times: int) -> Gaps:
                 timeout=START_DEADLINE_S + times * TURN_DEADLINE_S,
             )
         except subprocess.TimeoutExpired as late:
-            raise CutOffsFailedError(f"not over after {late.timeout:.0f} s") from late
+            raise CutOffsFailedError(f"timed out after {late.timeout:.0f} s") from late
         if done.returncode == lab.EXIT_UNSUPPORTED:
             return Gaps()
         if done.returncode != 0:
-            raise CutOffsFailedError(f"ended with {done.returncode}")
+            raise CutOffsFailedError(f"exited with code {done.returncode}")
         return Gaps(**json.loads(figures.read_text()))
 
 
@@ -71,7 +72,7 @@ async def _measure(directory: Path, times: int) -> Gaps:
             for turn in range(times):
                 await _cut_off(ensemble, turn, result)
                 _say(
-                    f"raftkeeper cut off {turn + 1}/{times}: raw {result.raw[-1]:.0f} ms,"
+                    f"raftkeeper partition {turn + 1}/{times}: raw {result.raw[-1]:.0f} ms,"
                     f" kazoo {result.kazoo[-1]:.0f} ms"
                 )
         finally:
@@ -82,9 +83,11 @@ async def _measure(directory: Path, times: int) -> Gaps:
 
 
 async def _cut_off(ensemble: Ensemble, turn: int, result: Gaps) -> None:
-    """When exactly the command that drops the packets takes effect cannot be seen, and on a busy machine
-    it may last longer than an election. So the gap is the longest between two acknowledged writes from
-    before it until one that was sent after it; the clients write without pause.
+    """Partition the leader once and record the gaps.
+
+    The exact moment at which iptables takes effect is unknown, and on a busy machine the command
+    can outlast an election.
+    The gap is therefore the longest interval between acknowledgements around the command.
     """
     leader = await ensemble.leader()
     survivors = sorted(ensemble.placed - {leader})
@@ -103,15 +106,17 @@ async def _cut_off(ensemble: Ensemble, turn: int, result: Gaps) -> None:
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--times", type=int, required=True)
-    parser.add_argument("--figures", type=Path, required=True, help="where to write them, as JSON")
+    parser.add_argument(
+        "--figures", type=Path, required=True, help="write the results to this JSON file"
+    )
     arguments = parser.parse_args()
     try:
         lab.enter()
-        directory = Path(tempfile.mkdtemp(prefix="raftkeeper-cut-offs-"))
-        _say(f"cutting leaders off; nodes' logs in {directory} until all went well")
+        directory = Path(tempfile.mkdtemp(prefix="raftkeeper-partitions-"))
+        _say(f"partitioning leaders, logs in {directory}")
         result = asyncio.run(_measure(directory, arguments.times))
     except lab.UnsupportedError as error:
-        print(f"cut-offs are left out, this machine cannot make them: {error}", file=sys.stderr)
+        print(f"skipping partitions, which this machine does not support: {error}", file=sys.stderr)
         return lab.EXIT_UNSUPPORTED
     arguments.figures.write_text(json.dumps({"raw": result.raw, "kazoo": result.kazoo}))
     shutil.rmtree(directory)

@@ -1,4 +1,4 @@
-"""The failover page says what was measured and what was not; a machine without namespaces goes without."""
+"""The failover benchmark's calculations and report."""
 
 from __future__ import annotations
 
@@ -14,11 +14,11 @@ from .measure import Gaps, Transfers
 from .partition import measure_cut_offs
 from .report import render
 
-ROW = "| cut off (all packets dropped) |"
+ROW = "| partitioned (all packets dropped) |"
 
 
-def test_page_counts_silent_leaders_that_took_longer_than_two_election_timeouts() -> None:
-    """Frozen and cut-off ones of ours; killed ones and ZooKeeper's are no silence of ours."""
+def test_report_counts_gaps_above_two_election_timeouts() -> None:
+    """Only frozen and partitioned RaftKeeper leaders count."""
     ensemble = Config().ensemble
     two_ms = 2 * ensemble.election_ticks * ensemble.tick_ms
     longer = Gaps([two_ms + 1.0], [9.0])
@@ -31,21 +31,20 @@ def test_page_counts_silent_leaders_that_took_longer_than_two_election_timeouts(
     )
     assert f"{ROW} raftkeeper | 3 | 6 / {two_ms + 7:,} ms | 8 / 9 ms |" in page
     longest_ms = longest_timeout_ticks(ensemble.election_ticks) * ensemble.tick_ms
-    assert f"drawn between that and {longest_ms:,} ms" in page
-    assert f"at worst: {two_ms:,} ms" in page
-    assert "Of the 5 gaps of *raw* above, 2 took longer." in page
+    assert f"between that and {longest_ms:,} ms" in page
+    assert f"two election timeouts: {two_ms:,} ms" in page
+    assert "Of the 5 such *raw* gaps above, 2 took longer." in page
 
 
-def test_page_without_cut_offs_has_no_row_of_them_and_says_so() -> None:
-    """A row of nothing would look like a figure."""
+def test_report_omits_the_partition_row_when_not_measured() -> None:
     page = render({"raftkeeper": Gaps([1.0], [2.0])}, {}, Gaps(), Transfers(), "command")
     assert ROW not in page
-    assert "No leader was cut off in this run." in page
+    assert "Partitions were not measured in this run." in page
     assert "took longer" not in page
 
 
-def test_longest_gap_reaches_back_to_the_last_write_before_the_moment() -> None:
-    """A cut takes effect somewhere after the moment, and the old leader may acknowledge until then."""
+def test_longest_gap_starts_at_the_last_write_before_the_fault() -> None:
+    """The old leader may keep acknowledging writes until the partition takes effect."""
     writes = Writes(
         [Write(0, 100), Write(100, 110), Write(110, 140), Write(140, 900), Write(900, 910)]
     )
@@ -53,12 +52,11 @@ def test_longest_gap_reaches_back_to_the_last_write_before_the_moment() -> None:
     assert writes.longest_gap_us(905) == 10
 
 
-def test_cut_offs_are_left_out_where_the_tools_are_missing(
+def test_partitions_are_skipped_when_tools_are_missing(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path, capfd: pytest.CaptureFixture[str]
 ) -> None:
-    """The rest of the page is worth having all the same."""
     monkeypatch.setenv("PATH", str(tmp_path))
     assert measure_cut_offs(1) == Gaps()
     said = capfd.readouterr().err
-    assert said.startswith("cut-offs are left out, this machine cannot make them: ")
+    assert said.startswith("skipping partitions, which this machine does not support:")
     assert said.count("\n") == 1

@@ -1,1 +1,1 @@
-"""The harness that is shipped with the product: disks that fail, for tests and the simulator."""
+"""Support code for tests and benchmarks: launchers, clients, fault injection and the simulator."""

@@ -1,9 +1,8 @@
-"""A TCP proxy in user space that plays a bad network: late, slow, cut, frozen, one way or both.
+"""A user-space TCP proxy that injects delay, bandwidth limits, resets and stalls, in one or both directions.
 
-For fault tests where the kernel's own means (tc netem, namespaces) are not there. Start it between
-a dialer and a listener; all its levers work on connections that are there and on later ones. What
-it cannot play: lost packets, since both ends talk to a healthy kernel; a frozen direction comes
-closest. On one event loop, that of the test.
+It needs neither root nor netem. Changes apply to existing and future connections. It cannot
+simulate packet loss, for
+which a frozen direction is the closest substitute. It runs on the test's event loop.
 """
 
 import asyncio
@@ -16,51 +15,51 @@ from typing import Self, TypeAlias
 
 _CHUNK_BYTES = 64 * 1024
 _CHUNKS_ON_THE_WAY = 256
-"""Bounds what a delay may hold: 16 MiB in each direction of a connection."""
+"""The read-ahead limit, which bounds the delayed data to 16 MiB per direction of a connection."""
 _RESET_AT_CLOSE = struct.pack("ii", 1, 0)
 
 
 Chunks: TypeAlias = "asyncio.Queue[tuple[float, bytes]]"
-"""When each is due, and its bytes; none at the end."""
+"""A queue of chunks with their delivery times. An empty chunk marks the end of the stream."""
 
 
 @dataclass(slots=True)
 class Direction:
-    """One way through the proxy, of all connections. Turn its levers at any time."""
+    """The settings for one direction of all connections. They can be changed at any time."""
 
     delay_s: float = 0.0
     bytes_per_s: int = 0
-    """0 is no bound."""
+    """The bandwidth limit, or 0 for none."""
     passed_bytes: int = 0
     open: asyncio.Event = field(default_factory=asyncio.Event)
-    """Cleared: nothing more passes, and what comes is held."""
+    """While this event is clear, incoming data is buffered instead of forwarded."""
 
     def __post_init__(self) -> None:
         self.open.set()
 
     def freeze(self) -> None:
-        """Nothing passes this way until `thaw`."""
+        """Stop forwarding until `thaw` is called."""
         self.open.clear()
 
     def thaw(self) -> None:
-        """What was held passes now, and all the rest."""
+        """Resume forwarding, starting with the buffered data."""
         self.open.set()
 
 
 class TcpProxy:
-    """Listens on a port of the loopback and carries each connection to `target`."""
+    """A proxy from a loopback port to `target`."""
 
     def __init__(self, target: tuple[str, int], port: int = 0) -> None:
         self.target = target
         self.port = port
         self.there = Direction()
-        """From the dialer to the target."""
+        """The direction from the connecting side to the target."""
         self.back = Direction()
         self.connections = 0
-        """How many there ever were."""
+        """The total number of accepted connections."""
         self._listener: socket.socket | None = None
         self._accepting: asyncio.Task[None] | None = None
-        self._carried: set[_Carried] = set()
+        self._carried: set[_Connection] = set()
 
     async def __aenter__(self) -> Self:
         self.listen()
@@ -71,11 +70,11 @@ class TcpProxy:
 
     @property
     def address(self) -> str:
-        """What to dial."""
+        """The address to connect to."""
         return f"127.0.0.1:{self.port}"
 
     def listen(self) -> None:
-        """Takes connections (again)."""
+        """Start or resume accepting connections."""
         listener = socket.socket()
         listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         listener.setblocking(False)
@@ -86,37 +85,37 @@ class TcpProxy:
         self._accepting = asyncio.get_running_loop().create_task(self._accept(listener))
 
     def refuse(self) -> None:
-        """Takes no new ones: dialers are refused."""
+        """Close the listening socket, so that new connections are refused."""
         if self._listener is not None and self._accepting is not None:
-            # In this order: the loop must let go of a descriptor before it can be another file's.
+            # Unregister the descriptor before closing it, because its number may be reused.
             self._accepting.cancel()
             self._listener.close()
             self._listener = None
 
     def cut(self) -> None:
-        """Resets every connection, as a dying process does."""
-        for carried in tuple(self._carried):
-            carried.end(reset=True)
+        """Reset all connections, as a crashing process does."""
+        for connection in tuple(self._carried):
+            connection.end(reset=True)
         self._carried.clear()
 
     def freeze(self) -> None:
-        """Nothing passes, either way."""
+        """Stop forwarding in both directions."""
         self.there.freeze()
         self.back.freeze()
 
     def thaw(self) -> None:
-        """Everything passes again."""
+        """Resume forwarding in both directions."""
         self.there.thaw()
         self.back.thaw()
 
     async def close(self) -> None:
-        """Ends it all."""
+        """Close the listener and all connections."""
         self.refuse()
-        tasks = [task for carried in self._carried for task in carried.tasks]
+        tasks = [task for connection in self._carried for task in connection.tasks]
         if self._accepting is not None:
             tasks.append(self._accepting)
-        for carried in tuple(self._carried):
-            carried.end(reset=False)
+        for connection in tuple(self._carried):
+            connection.end(reset=False)
         self._carried.clear()
         if tasks:
             await asyncio.wait(tasks)
@@ -126,41 +125,41 @@ class TcpProxy:
         while True:
             near, _ = await loop.sock_accept(listener)
             self.connections += 1
-            carried = _Carried(near, socket.socket())
-            self._carried.add(carried)
-            carried.start(self._connect(carried))
+            connection = _Connection(near, socket.socket())
+            self._carried.add(connection)
+            connection.start(self._connect(connection))
 
-    async def _connect(self, carried: "_Carried") -> None:
+    async def _connect(self, connection: "_Connection") -> None:
         loop = asyncio.get_running_loop()
         try:
-            await loop.sock_connect(carried.far, self.target)
+            await loop.sock_connect(connection.far, self.target)
         except OSError:
-            self._end(carried, reset=True)
+            self._end(connection, reset=True)
             return
         for source, sink, way in (
-            (carried.near, carried.far, self.there),
-            (carried.far, carried.near, self.back),
+            (connection.near, connection.far, self.there),
+            (connection.far, connection.near, self.back),
         ):
             chunks: asyncio.Queue[tuple[float, bytes]] = asyncio.Queue(_CHUNKS_ON_THE_WAY)
-            carried.start(self._read(carried, chunks, source, way))
-            carried.start(self._write(carried, chunks, sink, way))
+            connection.start(self._read(connection, chunks, source, way))
+            connection.start(self._write(connection, chunks, sink, way))
 
     async def _read(
-        self, carried: "_Carried", chunks: Chunks, source: socket.socket, way: Direction
+        self, connection: "_Connection", chunks: Chunks, source: socket.socket, way: Direction
     ) -> None:
-        """Reads ahead as far as the bound, so that a delay costs no throughput."""
+        """Read ahead up to the limit, so that a delay does not reduce throughput."""
         loop = asyncio.get_running_loop()
         data = b"first"
         while data:
             try:
                 data = await loop.sock_recv(source, _CHUNK_BYTES)
             except OSError:
-                self._end(carried, reset=True)
+                self._end(connection, reset=True)
                 return
             await chunks.put((loop.time() + way.delay_s, data))
 
     async def _write(
-        self, carried: "_Carried", chunks: Chunks, sink: socket.socket, way: Direction
+        self, connection: "_Connection", chunks: Chunks, sink: socket.socket, way: Direction
     ) -> None:
         loop = asyncio.get_running_loop()
         while True:
@@ -168,25 +167,25 @@ class TcpProxy:
             await asyncio.sleep(max(0.0, due - loop.time()))
             await way.open.wait()
             if not data:
-                # One side has ended it. Half-open connections are nothing that members use.
-                self._end(carried, reset=False)
+                # One side closed the connection. Members never use half-open connections.
+                self._end(connection, reset=False)
                 return
             if way.bytes_per_s:
                 await asyncio.sleep(len(data) / way.bytes_per_s)
             try:
                 await loop.sock_sendall(sink, data)
             except OSError:
-                self._end(carried, reset=True)
+                self._end(connection, reset=True)
                 return
             way.passed_bytes += len(data)
 
-    def _end(self, carried: "_Carried", *, reset: bool) -> None:
-        self._carried.discard(carried)
-        carried.end(reset=reset)
+    def _end(self, connection: "_Connection", *, reset: bool) -> None:
+        self._carried.discard(connection)
+        connection.end(reset=reset)
 
 
-class _Carried:
-    """One connection through the proxy: two sockets and the tasks that move its bytes."""
+class _Connection:
+    """A proxied connection: two sockets and the tasks that forward its data."""
 
     def __init__(self, near: socket.socket, far: socket.socket) -> None:
         self.near = near
@@ -200,7 +199,7 @@ class _Carried:
         self.tasks.add(asyncio.get_running_loop().create_task(body))
 
     def end(self, *, reset: bool) -> None:
-        """Tasks first: the loop must let go of a descriptor before it can be another file's."""
+        """Cancel the tasks before closing the sockets, because their descriptors may be reused."""
         for task in self.tasks:
             if task is not asyncio.current_task():
                 task.cancel()

@@ -1,4 +1,4 @@
-"""A history for tests of the judges: what a right service answers, told operation by operation."""
+"""Build histories for testing the checkers."""
 
 from __future__ import annotations
 
@@ -23,9 +23,10 @@ BLANK = Record(
 
 @dataclass(slots=True)
 class Story:
-    """A right service with one register, one latch and a queue, and the records of its clients.
+    """A correct service with one register, one latch and a queue, which records each operation.
 
-    Each call is an operation; by default it begins after all before it have ended.
+    By default, each operation starts after all previous ones have completed. Keyword arguments
+    override record fields.
     """
 
     records: list[Record] = field(default_factory=list)
@@ -34,10 +35,9 @@ class Story:
     now_us: int = 0
     values: int = 0
     register: tuple[int, int, int, int] = (0, 0, 0, 0)
-    """value, czxid, mzxid, version"""
+    """The register's value, czxid, mzxid and version."""
 
     def add(self, **fields: int) -> Record:
-        """One record; times are given, or follow all before."""
         self.now_us += 10
         times = {"invoked_us": self.now_us - 5, "returned_us": self.now_us}
         record = BLANK._replace(**{**times, **fields})
@@ -65,7 +65,7 @@ class Story:
         return self.add(kind=Kind.SET, **{"value": value, **told, **fields})
 
     def lose(self, *, done: bool, **fields: int) -> Record:
-        """A set that is not answered."""
+        """Record a set that gets no response. `done` determines whether it is applied."""
         value = self.new_value()
         if done:
             self.zxid += 1

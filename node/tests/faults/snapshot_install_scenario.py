@@ -1,8 +1,10 @@
-"""A follower that twice falls behind its leaders' logs and takes a snapshot, on a faulty disk.
+"""A crash scenario in which a follower twice falls behind and installs a snapshot.
 
-The leaders are the test: their history is fixed, so each life goes on where the last one has ended.
-While each snapshot is fetched the leader changes, so it is of a term of which the follower's disk
-knows nothing when it is durable: the moment that a crash must not make final.
+The leaders' history is fixed, so each run resumes where the previous one crashed. The leader
+changes during each
+snapshot transfer. The snapshot thus becomes durable before its term does, and recovery must cope
+with a crash between
+the two.
 """
 
 import random
@@ -35,20 +37,20 @@ from raftkeeper.storage import SnapshotMeta, SnapshotStore
 MEMBERS = Membership.of([1, 2, 3])
 """The follower is member 1."""
 CUT_OFF = (11, 14)
-"""Entries of the first leader that nobody else has; its successor's are others."""
+"""The index range of the first leader's uncommitted entries, which its successor overwrites."""
 INSTALLED = (30, 60)
-"""What the snapshots cover."""
+"""The indexes of the two snapshots."""
 LAST = 75
 
 
 def term_of(index: int) -> int:
-    """Each leader but the first begins a few entries before the snapshot of it."""
+    """Return an entry's term. Each new leader starts a few entries before its snapshot."""
     return 3 + (index > CUT_OFF[0]) + (index > INSTALLED[1] - 5)
 
 
 @cache
 def entry_at(index: int) -> Entry:
-    """Of the history that is committed in the end."""
+    """Return an entry of the final committed log."""
     if index == 1:
         return Entry(1, term_of(1), EntryKind.CONFIG, MEMBERS.encode())
     payload = random.Random(index).randbytes(37 * index % OPTIONS.record_bytes_max)
@@ -57,13 +59,12 @@ def entry_at(index: int) -> Entry:
 
 @cache
 def state_at(index: int) -> int:
-    """Of the toy machine."""
     return zlib.crc32(entry_at(index).payload, state_at(index - 1)) if index else 0
 
 
 @cache
 def snapshot_file(index: int) -> tuple[SnapshotMeta, bytes]:
-    """As it lies on the leader's disk."""
+    """Return the metadata and content of the leader's snapshot file."""
     files = FaultyFiles()
     files.make_directory(ROOT)
     store = SnapshotStore(files, ROOT, OPTIONS)
@@ -78,14 +79,12 @@ def snapshot_file(index: int) -> tuple[SnapshotMeta, bytes]:
 
 
 class InstallingLife(Life):
-    """From opening the directory to the end of the history, whatever was there before."""
+    """A follower that recovers its directory and then catches up with the fixed history."""
 
     def begin(self) -> None:
-        """Nobody is heard of yet."""
         self.process_ready()
 
     def run(self, proposals: int = 0) -> None:
-        """Fed by one leader after the other; a snapshot of its own now and then."""
         self.follow(CUT_OFF[0] - 1)
         if self.core.last_index == CUT_OFF[0] - 1:
             self.take_entries_that_nobody_else_has()
@@ -99,7 +98,7 @@ class InstallingLife(Life):
         self.data.close()
 
     def follow(self, last: int) -> None:
-        """Takes the entries up to `last`, a few at a time, each committed with the next."""
+        """Append and commit the entries up to `last`, a few at a time."""
         while self.core.commit_index < last:
             first = self.core.commit_index + 1
             until = min(last, first + self.random.randrange(3))
@@ -112,7 +111,6 @@ class InstallingLife(Life):
         self.hear(own, commit=first - 1)
 
     def hear(self, entries: tuple[Entry, ...], *, commit: int) -> None:
-        """Of the leader of the newest term in them."""
         prev = entries[0].index - 1
         term = max(self.core.term, entries[-1].term)
         prev_term = self.core.term_at(prev) or 0
@@ -120,11 +118,11 @@ class InstallingLife(Life):
         self.process_ready()
 
     def install(self, index: int) -> None:
-        """The leader offers a snapshot, falls, and the next one's is what is fetched."""
+        """Receive a snapshot offer from one leader, then install the snapshot of its successor."""
         self.core.step(SnapshotOffer(2 + self.core.term % 2, 1, self.core.term, index))
         self.process_ready()
         meta, content = snapshot_file(index)
-        # What a start may make of it, once it is there.
+        # Recovery may adopt the snapshot's term once the file exists.
         self.ledger.issued_hard_states.add(HardState(meta.term, 0))
         self.ledger.states.setdefault(index, state_at(index))
         receipt = self.data.snapshots.receive(index, meta.term, len(content))
@@ -135,19 +133,18 @@ class InstallingLife(Life):
         self.process_ready()
 
     def promise(self, ready: Ready) -> None:
-        """What this member has acknowledged and is committed stays; so does term and vote."""
+        """Record the committed entries, term and vote as durable."""
         for index in range(1, self.core.commit_index + 1):
             self.ledger.promised[index] = tuple(entry_at(index)[1:])
         self.ledger.hard_state = max(self.ledger.hard_state, ready.hard_state or (0, 0))
 
     def snapshot(self) -> None:
-        """Of its own, where there is none that is as new."""
+        """Take a local snapshot unless one already covers the applied index."""
         if self.data.snapshots.newest_index() < self.core.applied_index:
             super().snapshot()
 
 
 def live(files: FaultyFiles, ledger: Ledger, *, seed: int = 0) -> InstallingLife:
-    """To the end."""
     life = InstallingLife(files, ledger, seed=seed)
     life.run()
     return life

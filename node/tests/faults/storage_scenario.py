@@ -1,7 +1,8 @@
-"""One life of a member on a faulty disk: real Raft core, real storage, a toy state machine.
+"""A crash scenario for one member: the real Raft core and storage, a toy state machine, and a faulty disk.
 
-A `Ledger` outlives the crashes and remembers what was promised; `Life` runs until it is told to stop
-or the disk takes it down. `check_recovered` compares what a start finds with the ledger.
+A `Life` runs until it finishes or the disk crashes. The `Ledger` survives crashes and records what
+was reported as
+durable. `check_recovered` compares the recovered state with the ledger.
 """
 
 import random
@@ -46,19 +47,19 @@ OPTIONS = StorageOptions(
 
 @dataclass(slots=True)
 class Ledger:
-    """What was written at all, and what was promised."""
+    """Everything that was passed to storage, and the part that storage reported as durable."""
 
     issued: dict[int, set[tuple[int, int, bytes]]] = field(default_factory=dict)
-    """Index to every (term, kind, payload) that was ever handed to storage there."""
+    """Every (term, kind, payload) that was ever written at each index."""
     promised: dict[int, tuple[int, int, bytes]] = field(default_factory=dict)
     hard_state: HardState = NO_HARD_STATE
     issued_hard_states: set[HardState] = field(default_factory=lambda: {NO_HARD_STATE})
     states: dict[int, int] = field(default_factory=lambda: {0: 0})
-    """Applied index to the state of the toy machine there."""
+    """The state machine's state at each applied index."""
 
 
 class Life:
-    """From opening the directory on."""
+    """One run of the member, from recovery until shutdown or a crash."""
 
     def __init__(self, files: FaultyFiles, ledger: Ledger, *, seed: int = 0) -> None:
         self.files = files
@@ -77,7 +78,6 @@ class Life:
         self.begin()
 
     def begin(self) -> None:
-        """The only voter leads at once."""
         if self.core.last_index == 0:
             self.core.bootstrap(Membership.of([1]))
         self.core.tick()
@@ -85,7 +85,6 @@ class Life:
         assert self.core.role is Role.LEADER
 
     def process_ready(self) -> None:
-        """Until nothing more happens by itself."""
         while self.core.may_have_ready:
             ready = self.core.ready()
             self.persist(ready)
@@ -104,7 +103,6 @@ class Life:
         check_core(self.core)
 
     def persist(self, ready: Ready) -> None:
-        """Hands to storage what the core wants kept."""
         for entry in ready.entries:
             self.ledger.issued.setdefault(entry.index, set()).add(tuple(entry[1:]))
         if ready.hard_state:
@@ -114,7 +112,7 @@ class Life:
             self.writer.write(ready.number, ready.hard_state, ready.entries, restart=restart)
 
     def promise(self, ready: Ready) -> None:
-        """A sole voter has promised whatever is durable."""
+        """Record the entries and hard state of `ready` as durable."""
         for entry in ready.entries:
             self.ledger.promised[entry.index] = tuple(entry[1:])
         self.ledger.hard_state = max(self.ledger.hard_state, ready.hard_state or (0, 0))
@@ -123,11 +121,11 @@ class Life:
         assert index == self.core.applied_index + 1
         self.state = zlib.crc32(payload, self.state)
         known = self.ledger.states.setdefault(index, self.state)
-        assert known == self.state, f"entry {index} was applied before with another outcome"
+        assert known == self.state, f"entry {index} produced a different state than before"
         self.core.applied(index)
 
     def propose(self) -> bool:
-        """One entry of a random length, if there is room."""
+        """Propose an entry of random length. Returns False if there is not enough free space."""
         length = self.random.choice([0, 10, 400, 1000, OPTIONS.record_bytes_max])
         if self.writer.available_bytes < length:
             return False
@@ -154,7 +152,7 @@ class Life:
         self.core.compact(first - 1)
 
     def run(self, proposals: int) -> None:
-        """An ordinary day: writes, and a snapshot now and then."""
+        """Propose entries with a snapshot after every seventh, then shut down."""
         for count in range(1, proposals + 1):
             assert self.propose()
             if count % 7 == 0:
@@ -164,12 +162,10 @@ class Life:
 
 
 def pieces_of(state: int) -> tuple[bytes, ...]:
-    """A snapshot of the toy machine."""
     return (b"state ", str(state).encode(), bytes(3000))
 
 
 def state_in(pieces: Iterable[bytes]) -> int:
-    """What such a snapshot is of."""
     return int(b"".join(pieces)[len(b"state ") : -3000])
 
 
@@ -183,9 +179,9 @@ def open_directory(files: FaultyFiles) -> DataDirectory:
 
 
 def check_recovered(data: DataDirectory, recovered: Recovered, ledger: Ledger) -> int:
-    """Everything promised is there, and nothing is invented.
+    """Assert that recovery found all durable data and nothing that was never written.
 
-    Returns the state of the toy machine as the snapshot has it.
+    Returns the state machine's state at the recovered snapshot.
     """
     assert HardState(recovered.term, recovered.vote) in ledger.issued_hard_states
     assert (recovered.term, recovered.vote) >= ledger.hard_state

@@ -1,4 +1,4 @@
-"""The fault run as a whole is not blind: real nodes that lose acknowledged writes are found out."""
+"""The ensemble schedule detects real nodes that lose acknowledged writes."""
 
 from __future__ import annotations
 
@@ -15,8 +15,8 @@ DEADLINE_S = 200.0
 pytestmark = pytest.mark.slow
 
 
-def test_majority_that_forgets_is_found_by_the_judge(tmp_path: Path) -> None:
-    """All is well afterwards, so only the history can tell."""
+def test_checkers_detect_data_loss_on_a_majority(tmp_path: Path) -> None:
+    """The ensemble looks healthy afterwards, so only the history reveals the loss."""
     done = subprocess.run(
         [
             *(sys.executable, "-m", "harness.faults", "ensemble", "--inject-data-loss"),
@@ -30,5 +30,5 @@ def test_majority_that_forgets_is_found_by_the_judge(tmp_path: Path) -> None:
     if done.returncode == EXIT_UNSUPPORTED:
         pytest.skip(done.stderr.strip())
     assert done.returncode == 1, done.stdout + done.stderr
-    assert "majority forgets" in done.stdout, done.stdout
-    assert "although" in done.stdout or "was asked for after" in done.stdout, done.stdout
+    assert "majority loses data" in done.stdout, done.stdout
+    assert "although" in done.stdout or "was invoked after" in done.stdout, done.stdout

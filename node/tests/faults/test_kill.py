@@ -1,4 +1,4 @@
-"""A real node, killed under load: nothing acknowledged is lost, nothing invented. `make kill` does more."""
+"""A short run of the kill schedule. `make kill` runs it for longer."""
 
 from __future__ import annotations
 
@@ -25,8 +25,7 @@ def _seed() -> int:
     return seed
 
 
-def test_nothing_acknowledged_is_lost_when_the_node_is_killed(tmp_path: Path, seed: int) -> None:
-    """Eight kills under load; a hundred are `make kill`."""
+def test_kill_loses_no_acknowledged_write(tmp_path: Path, seed: int) -> None:
     with RaftKeeper(checker.PROFILE, directory=tmp_path) as node:
         node.stop()
         run = asyncio.run(checker.check(node, ROUNDS, seed))
@@ -35,7 +34,7 @@ def test_nothing_acknowledged_is_lost_when_the_node_is_killed(tmp_path: Path, se
 
 
 class Forgetful(RaftKeeper):
-    """A node that comes back with the data of its start before."""
+    """A node that reverts to the data of its previous start."""
 
     def start(self) -> Forgetful:
         aside = self.directory / "aside"
@@ -48,12 +47,8 @@ class Forgetful(RaftKeeper):
         return self
 
 
-def test_the_checker_finds_a_node_that_forgets(tmp_path: Path, seed: int) -> None:
-    """The same check fails on a node that loses acknowledged writes.
-
-    Such a node may know the session no more, refuse a client that has seen a later zxid, or show
-    old znodes.
-    """
+def test_checker_detects_lost_writes(tmp_path: Path, seed: int) -> None:
+    """The loss may appear as an expired session, a rejected connection or stale znodes."""
     node = Forgetful(checker.PROFILE, directory=tmp_path)
     try:
         with pytest.raises((ViolationError, SessionExpiredError, ConnectionLostError)):

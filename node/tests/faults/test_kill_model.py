@@ -1,4 +1,4 @@
-"""What the kill checker holds for right and for wrong, without a server."""
+"""The kill schedule's tree model, tested without a server."""
 
 from __future__ import annotations
 
@@ -23,7 +23,6 @@ def stat(znode_zxid: int, version: int = 0, owner: int = 0, length: int = 1) -> 
 
 
 def acknowledged() -> Znodes:
-    """A with version 0 at zxid 1, the ephemeral at zxid 2."""
     znodes = Znodes(SESSION)
     znodes.apply(Create(A, b"1"))
     znodes.apply(Create(EPHEMERAL, b"e", ephemeral=True))
@@ -31,7 +30,7 @@ def acknowledged() -> Znodes:
 
 
 def observed(**changes: tuple[bytes, Stat] | None) -> Observed:
-    """What `acknowledged` looks like on a server, with changes: a, b, x by name; None removes."""
+    """Return the server's view of `acknowledged()`, with znodes a, b or x replaced, or removed if None."""
     names = {"a": A, "b": B, "x": EPHEMERAL}
     shown = {A: (b"1", stat(1)), EPHEMERAL: (b"e", stat(2, owner=SESSION))}
     for name, change in changes.items():
@@ -41,30 +40,25 @@ def observed(**changes: tuple[bytes, Stat] | None) -> Observed:
     return Observed(shown, 0)
 
 
-def test_what_was_acknowledged_and_is_there_is_right() -> None:
-    """No unanswered request, nothing missing."""
+def test_matching_state_is_accepted() -> None:
     assert settle(acknowledged(), [], observed()) == Settled(acknowledged(), 0)
 
 
-def test_a_lost_write_is_found() -> None:
-    """An acknowledged znode that is missing is wrong, whatever was unanswered."""
+def test_detects_lost_write() -> None:
     assert isinstance(settle(acknowledged(), [], observed(a=None)), str)
     assert isinstance(settle(acknowledged(), [Create(B, b"2")], observed(a=None)), str)
 
 
-def test_a_lost_ephemeral_is_found() -> None:
-    """An ephemeral of a living session that is missing is wrong."""
+def test_detects_lost_ephemeral() -> None:
     assert isinstance(settle(acknowledged(), [], observed(x=None)), str)
 
 
-def test_an_invented_write_is_found() -> None:
-    """A znode that nobody asked for is wrong; so is data that nobody sent."""
+def test_detects_write_that_was_never_sent() -> None:
     assert isinstance(settle(acknowledged(), [], observed(b=(b"2", stat(3)))), str)
     assert isinstance(settle(acknowledged(), [], observed(a=(b"9", stat(1)))), str)
 
 
-def test_an_unanswered_write_may_have_happened_or_not() -> None:
-    """Both pictures are right, and told apart."""
+def test_any_prefix_of_in_flight_writes_is_accepted() -> None:
     unanswered = [SetData(A, b"2", 0), Delete(A, 1)]
     for applied, shown in enumerate(
         (
@@ -78,22 +72,19 @@ def test_an_unanswered_write_may_have_happened_or_not() -> None:
         assert settled.unanswered_applied == applied
 
 
-def test_a_later_write_without_the_one_before_it_is_found() -> None:
-    """A session's requests take effect in their order: no gap."""
+def test_detects_gap_in_applied_writes() -> None:
     unanswered = [Create(B, b"2"), SetData(A, b"3", 0)]
     assert isinstance(settle(acknowledged(), unanswered, observed(a=(b"3", stat(3, 1)))), str)
 
 
-def test_half_of_a_multi_is_found() -> None:
-    """One of two znodes that were made together is wrong."""
+def test_detects_partially_applied_multi() -> None:
     multi = Multi((Create(B, b"2"), SetData(A, b"3", 0)))
     assert isinstance(settle(acknowledged(), [multi], observed(b=(b"2", stat(3)))), str)
     both = observed(a=(b"3", stat(3, version=1)), b=(b"2", stat(3)))
     assert isinstance(settle(acknowledged(), [multi], both), Settled)
 
 
-def test_a_stat_that_changed_after_it_was_acknowledged_is_found() -> None:
-    """The Stat in the reply is a promise too."""
+def test_detects_stat_that_differs_from_the_acknowledged_one() -> None:
     first = settle(acknowledged(), [], observed())
     assert isinstance(first, Settled)
     known = Znodes(SESSION)
@@ -103,8 +94,7 @@ def test_a_stat_that_changed_after_it_was_acknowledged_is_found() -> None:
     assert isinstance(settle(known, [], wrong), str)
 
 
-def test_a_sequence_number_that_was_used_and_deleted_counts() -> None:
-    """Created and deleted again, a sequential znode still has taken its number."""
+def test_deleted_sequential_znode_still_uses_its_number() -> None:
     made = Create("/k/seq/s-0000000000", b"1", sequential=True)
     gone = Delete(made.path, 0)
     settled = settle(Znodes(SESSION), [made, gone], Observed({}, 1))

@@ -1,7 +1,4 @@
-"""Porcupine as the second judge: it agrees with the first one on what is right and what is not.
-
-Needs Go, and its module porcupine; part of `make compat`.
-"""
+"""Porcupine agrees with the history checkers. Needs Go; part of `make compat`."""
 
 from __future__ import annotations
 
@@ -20,11 +17,11 @@ pytestmark = pytest.mark.compat
 
 @pytest.fixture(name="program", scope="module")
 def _program(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    return build(tmp_path_factory.mktemp("second-judge"))
+    return build(tmp_path_factory.mktemp("porcupine"))
 
 
-def tell(rng: random.Random, *, lose_one: bool) -> Story:
-    """Sets, conditional ones, unanswered ones and synced reads; one acknowledged set may be lost."""
+def random_history(rng: random.Random, *, lose_one: bool) -> Story:
+    """Build a history of sets and synced reads. With `lose_one`, one acknowledged set is lost."""
     story = Story()
     story.make()
     turns = 120
@@ -58,18 +55,16 @@ def tell(rng: random.Random, *, lose_one: bool) -> Story:
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_both_judges_pass_what_is_right(program: Path, tmp_path: Path, seed: int) -> None:
-    """Unanswered sets included."""
-    history = tell(random.Random(seed), lose_one=False).history()
+def test_both_checkers_accept_a_correct_history(program: Path, tmp_path: Path, seed: int) -> None:
+    history = random_history(random.Random(seed), lose_one=False).history()
     history.save(tmp_path / "history")
     assert judge(history).complaints == []
     assert check(program, tmp_path / "history")[0]
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_both_judges_catch_a_lost_write(program: Path, tmp_path: Path, seed: int) -> None:
-    """One acknowledged set is not there for those who come after it."""
-    history = tell(random.Random(seed), lose_one=True).history()
+def test_both_checkers_detect_a_lost_write(program: Path, tmp_path: Path, seed: int) -> None:
+    history = random_history(random.Random(seed), lose_one=True).history()
     history.save(tmp_path / "history")
     assert judge(history).complaints != []
     assert not check(program, tmp_path / "history")[0]

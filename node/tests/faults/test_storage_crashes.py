@@ -1,4 +1,4 @@
-"""Crashes at every step, failures at every step, rot, a full disk: nothing promised is ever lost."""
+"""Storage keeps durable data through crashes and I/O errors at every step, bit rot and a full disk."""
 
 import errno
 import logging
@@ -19,7 +19,7 @@ from harness.faulty_files import Crashed, FaultyFiles, Survival
 from raftkeeper.storage import StorageError, StorageFailed, StorageFull
 
 PROPOSALS = 30
-"""Enough for several segments, three snapshots, retirement and a purge."""
+"""Enough proposals for several segments, three snapshots, a snapshot deletion and a log purge."""
 
 
 @pytest.fixture(autouse=True)
@@ -27,14 +27,13 @@ def _quiet(caplog: pytest.LogCaptureFixture) -> None:
     caplog.set_level(logging.CRITICAL)
 
 
-def steps_of_a_life() -> int:
+def count_io_steps() -> int:
     files = FaultyFiles()
     Life(files, Ledger(), seed=1).run(PROPOSALS)
     return files.steps
 
 
-def test_a_life_without_faults_purges_the_log_and_retires_snapshots() -> None:
-    """The story that the crashes interrupt has everything in it."""
+def test_scenario_covers_log_purge_and_snapshot_deletion() -> None:
     files = FaultyFiles()
     seen: list[str] = []
     files.on_step = seen.append
@@ -46,9 +45,9 @@ def test_a_life_without_faults_purges_the_log_and_retires_snapshots() -> None:
 
 
 @pytest.mark.parametrize("survival", Survival)
-def test_a_crash_at_any_step_loses_nothing_promised(survival: Survival) -> None:
-    """Two crashes, the first at every step, the second soon after; the third life runs through."""
-    for step in range(1, steps_of_a_life() + 1):
+def test_crash_at_any_step_loses_no_durable_data(survival: Survival) -> None:
+    """A second crash follows during or soon after recovery, and the third run completes."""
+    for step in range(1, count_io_steps() + 1):
         rng = random.Random(step)
         ledger = Ledger()
         files = FaultyFiles()
@@ -63,8 +62,7 @@ def test_a_crash_at_any_step_loses_nothing_promised(survival: Survival) -> None:
         Life(files, ledger, seed=3).run(3)
 
 
-def test_a_life_with_installed_snapshots_has_them_in_it() -> None:
-    """Both replace the log, the first one also entries that nobody else has."""
+def test_install_scenario_covers_two_snapshot_installs() -> None:
     files, ledger = FaultyFiles(), Ledger()
     seen: list[str] = []
     files.on_step = seen.append
@@ -77,8 +75,7 @@ def test_a_life_with_installed_snapshots_has_them_in_it() -> None:
 
 
 @pytest.mark.parametrize("survival", Survival)
-def test_a_crash_at_any_step_of_taking_snapshots_in_loses_nothing(survival: Survival) -> None:
-    """Among them: the snapshot is durable, and the term that it is of is not yet."""
+def test_crash_at_any_step_of_a_snapshot_install_loses_no_durable_data(survival: Survival) -> None:
     files = FaultyFiles()
     snapshot_install_scenario.live(files, Ledger())
     for step in range(1, files.steps + 1):
@@ -97,8 +94,7 @@ def test_a_crash_at_any_step_of_taking_snapshots_in_loses_nothing(survival: Surv
         assert life.state == snapshot_install_scenario.state_at(snapshot_install_scenario.LAST)
 
 
-def test_a_process_killed_before_its_fsync_does_not_count_on_it_later() -> None:
-    """What a start finds it makes durable, before it promises anything on top."""
+def test_recovery_fsyncs_data_left_in_the_page_cache() -> None:
     for step in range(1, 120):
         ledger = Ledger()
         files = FaultyFiles()
@@ -112,8 +108,7 @@ def test_a_process_killed_before_its_fsync_does_not_count_on_it_later() -> None:
         assert Life(files, ledger).recovered.last_index >= last_index
 
 
-def test_both_copies_of_the_vote_are_durable_after_a_start() -> None:
-    """Also when the process was killed before the fsync of the second."""
+def test_recovery_fsyncs_both_copies_of_the_hard_state() -> None:
     files = FaultyFiles()
     ledger = Ledger()
     life = Life(files, ledger)
@@ -130,10 +125,9 @@ def test_both_copies_of_the_vote_are_durable_after_a_start() -> None:
     assert open_directory(files).recover().term == 9
 
 
-def test_a_failed_sync_or_write_of_the_log_ends_the_node() -> None:
-    """An error at any step stops the node or leaves it whole; what was promised survives it."""
+def test_io_error_at_any_step_loses_no_durable_data() -> None:
     stopped: list[StorageError] = []
-    for step in range(1, steps_of_a_life() + 1):
+    for step in range(1, count_io_steps() + 1):
         ledger = Ledger()
         files = FaultyFiles()
         files.fail_at = {step: errno.EIO}
@@ -147,8 +141,8 @@ def test_a_failed_sync_or_write_of_the_log_ends_the_node() -> None:
     assert not any(isinstance(error, StorageFull) for error in stopped)
 
 
-def test_after_a_failure_the_writer_never_works_again() -> None:
-    """No second fsync makes a failed one good."""
+def test_writer_stays_failed_after_an_io_error() -> None:
+    """Retrying a failed fsync can report success although the data was lost."""
     ledger = Ledger()
     files = FaultyFiles()
     life = Life(files, ledger)
@@ -164,8 +158,7 @@ def test_after_a_failure_the_writer_never_works_again() -> None:
     assert files.steps == steps
 
 
-def test_a_full_disk_is_said_before_anything_is_lost_and_heals() -> None:
-    """Accepted records fit, the rest can be refused, and space that returns is used."""
+def test_full_disk_is_reported_early_and_recovers_when_space_is_freed() -> None:
     ledger = Ledger()
     files = FaultyFiles()
     life = Life(files, ledger)
@@ -188,18 +181,16 @@ def test_a_full_disk_is_said_before_anything_is_lost_and_heals() -> None:
     Life(files, ledger)
 
 
-def a_used_directory() -> tuple[FaultyFiles, Ledger]:
-    """Files after a life that ended in order, and the ledger."""
+def populated_directory() -> tuple[FaultyFiles, Ledger]:
     files, ledger = FaultyFiles(), Ledger()
     Life(files, ledger).run(PROPOSALS)
     return files, ledger
 
 
-def test_a_flipped_bit_anywhere_is_noticed_or_harmless() -> None:
-    """Damage that a start needs is said, in the last block too: nothing promised is lost silently."""
-    files, ledger = a_used_directory()
+def test_bit_flip_is_detected_or_harmless() -> None:
+    files, ledger = populated_directory()
     rng = random.Random(7)
-    refused: list[StorageError] = []
+    rejected: list[StorageError] = []
     flips = [
         (path, offset)
         for path in files.paths()
@@ -207,33 +198,33 @@ def test_a_flipped_bit_anywhere_is_noticed_or_harmless() -> None:
         if len(files.content(path)) < 1000 or rng.random() < 0.06
     ]
     for path, offset in flips:
-        rotten = files.copy()
-        rotten.content(path)[offset] ^= 1 << rng.randrange(8)
+        corrupt = files.copy()
+        corrupt.content(path)[offset] ^= 1 << rng.randrange(8)
         try:
-            data = open_directory(rotten)
+            data = open_directory(corrupt)
             recovered = data.recover()
         except StorageError as error:
-            refused.append(error)
+            rejected.append(error)
             continue
         if recovered.lost is not None:
-            refused.append(recovered.lost)
+            rejected.append(recovered.lost)
             continue
         check_recovered(data, recovered, ledger)
     assert len(flips) > 1500
-    assert len(refused) > 300
-    assert all(str(error.path) in str(error) for error in refused)
+    assert len(rejected) > 300
+    assert all(str(error.path) in str(error) for error in rejected)
 
 
-def test_a_missing_file_is_noticed() -> None:
-    """Without a word can go: the spare segment, and what the newest or the older snapshot covers."""
-    files, ledger = a_used_directory()
+def test_missing_file_is_detected_unless_redundant() -> None:
+    """The spare segment, the oldest segment and either snapshot are redundant."""
+    files, ledger = populated_directory()
     silent = []
     for path in files.paths():
-        rotten = files.copy()
-        rotten.remove(path)
-        rotten.sync_directory(path.parent)
+        corrupt = files.copy()
+        corrupt.remove(path)
+        corrupt.sync_directory(path.parent)
         try:
-            data = open_directory(rotten)
+            data = open_directory(corrupt)
             check_recovered(data, data.recover(), ledger)
         except StorageError:
             continue

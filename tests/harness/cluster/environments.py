@@ -1,4 +1,4 @@
-"""Virtual environments of their own for what must not be among the packages of the checkout."""
+"""Separate virtual environments for tools whose dependencies must stay out of the project's own."""
 
 from __future__ import annotations
 
@@ -11,18 +11,18 @@ from .process import cache_directory
 
 
 def environment(name: str, requirements: Path, *options: str) -> Path:
-    """The folder of one with these requirements, in the user's cache; made once for each version of the file.
+    """Return a cached virtual environment with these requirements, creating it if needed.
 
-    `options` are those of `pip install`.
+    `options` are passed to `pip install`.
     """
     version = hashlib.sha256(requirements.read_bytes()).hexdigest()[:12]
-    folder = cache_directory() / f"{name}-{version}"
-    ready = folder / "ready"
+    directory = cache_directory() / f"{name}-{version}"
+    ready = directory / "ready"
     if not ready.exists():
-        venv.create(folder, with_pip=True, clear=True)
-        install = [str(folder / "bin" / "python"), "-m", "pip", "install", "--quiet"]
+        venv.create(directory, with_pip=True, clear=True)
+        install = [str(directory / "bin" / "python"), "-m", "pip", "install", "--quiet"]
         subprocess.run(
             [*install, "--require-hashes", *options, "-r", str(requirements)], check=True
         )
         ready.touch()
-    return folder
+    return directory

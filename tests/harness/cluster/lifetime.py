@@ -1,4 +1,4 @@
-"""The life of what a test starts: begun on entry, closed at the end, and closed as well when its start fails."""
+"""A base class for test resources that are used as context managers."""
 
 from __future__ import annotations
 
@@ -8,15 +8,15 @@ from typing import Self
 
 
 class Lifetime(ABC):
-    """`with Something() as something:`; whoever derives from it says what start and close are."""
+    """A resource that starts on entry and closes on exit, or when starting fails."""
 
     @abstractmethod
     def start(self) -> Self:
-        """Returns when it serves."""
+        """Start the resource and wait until it is ready."""
 
     @abstractmethod
     def close(self) -> None:
-        """Stops whatever of it runs, after half a start as well."""
+        """Release the resource, which may be only partially started."""
 
     def __enter__(self) -> Self:
         try:

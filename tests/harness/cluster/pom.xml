@@ -1,7 +1,7 @@
 <?xml version="1.0" encoding="UTF-8"?>
 <!--
-  What a standalone Apache ZooKeeper needs to run as the peer that RaftKeeper is compared with.
-  Nothing is compiled here: zookeeper.py resolves these jars once into the user's cache.
+  The dependencies of the Apache ZooKeeper server that RaftKeeper is compared with.
+  Nothing is compiled: zookeeper.py downloads these jars into the user's cache.
 -->
 <project xmlns="http://maven.apache.org/POM/4.0.0"
          xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance"

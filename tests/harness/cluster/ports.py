@@ -1,7 +1,8 @@
-"""Ports for servers that tests start.
+"""Allocation of free ports for test servers.
 
-Not those that the kernel hands out (bind to port 0): from that range it also takes the ports of outgoing
-connections, and one that anybody opens before the server has bound takes its port away.
+Binding to port 0 would choose from the ephemeral range, where an outgoing connection can take the
+port before the
+server binds it.
 """
 
 import itertools
@@ -11,13 +12,13 @@ from collections.abc import Iterator
 
 HOST = "127.0.0.1"
 FIRST, LAST = 10_000, 32_000
-"""Below the range of outgoing connections: 32,768 and up on Linux, 49,152 and up elsewhere."""
+"""A range below the ephemeral ports, which start at 32,768 on Linux and 49,152 elsewhere."""
 
 
 def _ports() -> Iterator[int]:
-    """All of them, again and again, each process from a place of its own."""
     everything = range(FIRST, LAST)
-    start = random.randrange(len(everything))  # no secret: two runs are to be apart
+    # Concurrent test processes start at different offsets.
+    start = random.randrange(len(everything))
     return itertools.cycle([*everything[start:], *everything[:start]])
 
 
@@ -25,7 +26,7 @@ _next_ports = _ports()
 
 
 def free_port() -> int:
-    """One that nobody listens on now, and that this process has not given out for long."""
+    """Return a port that is free and that this process has not handed out recently."""
     for port in itertools.islice(_next_ports, LAST - FIRST):
         with socket.socket() as probe:
             try:
@@ -37,5 +38,4 @@ def free_port() -> int:
 
 
 def free_ports(count: int) -> list[int]:
-    """Several, all different."""
     return [free_port() for _ in range(count)]

@@ -1,7 +1,6 @@
-"""An Apache ZooKeeper, standalone or a member, resolved from Maven Central once and kept in the cache.
-kept in the user's cache.
+"""The launcher for Apache ZooKeeper, which is downloaded from Maven Central and cached.
 
-`jars()` is also what Java clients of other suites (its shell, its bench) put on their class path.
+The Java clients in the compatibility tests use the same jars.
 """
 
 from __future__ import annotations
@@ -21,11 +20,10 @@ from .server import Membership, Server, ServerProfile
 POM = Path(__file__).with_name("pom.xml")
 
 FETCH_DEADLINE_S = 300.0
-"""40 small files; ten seconds on a good day."""
 
 
 class ZooKeeper(Server):
-    """ZooKeeper 3.9: fsync on, every four-letter word, extended types, no AdminServer."""
+    """A ZooKeeper 3.9 server with all four-letter commands and extended types enabled, and no AdminServer."""
 
     kind = "zookeeper"
 
@@ -45,7 +43,8 @@ class ZooKeeper(Server):
     def command(self) -> Sequence[str]:
         profile = self.profile
         configuration = self.directory / "zoo.cfg"
-        if not configuration.exists():  # ZooKeeper changes the one of a member by itself
+        # ZooKeeper rewrites a member's file, so do not overwrite it.
+        if not configuration.exists():
             configuration.write_text(self._configuration())
         if self.membership:
             self.data_directory.mkdir(exist_ok=True)
@@ -101,10 +100,10 @@ class ZooKeeper(Server):
         if self.membership is None:
             lines |= {"clientPort": self.port, "clientPortAddress": HOST}
         else:
-            # Ticks; the defaults of the sample configuration that comes with ZooKeeper.
+            # The values from ZooKeeper's sample configuration, in ticks.
             lines |= {"initLimit": 10, "syncLimit": 5}
             lines["reconfigEnabled"] = str(profile.reconfig).lower()
-            # A member without a quorum can give a session by itself, or none at all.
+            # Without a quorum, a member can only grant local sessions.
             lines["localSessionsEnabled"] = str(profile.read_only_mode).lower()
             lines["localSessionsUpgradingEnabled"] = str(profile.read_only_mode).lower()
             for number, ports in enumerate(self.membership.members, 1):
@@ -115,11 +114,11 @@ class ZooKeeper(Server):
 
 
 def java() -> str:
-    """The java command; JAVA_HOME wins over PATH."""
+    """Return the path of `java`, preferring JAVA_HOME over PATH."""
     home = os.environ.get("JAVA_HOME")
     found = str(Path(home) / "bin" / "java") if home else shutil.which("java")
     if not found:
-        raise ProcessError("java is missing; `apt-get install openjdk-17-jre-headless` brings it")
+        raise ProcessError("java not found. Install with: apt-get install openjdk-17-jre-headless")
     return found
 
 
@@ -128,26 +127,26 @@ def class_path() -> str:
 
 
 def jars() -> Path:
-    """The folder with ZooKeeper's jars."""
+    """Return the directory that contains ZooKeeper's jars."""
     return fetch_jars(POM, "zookeeper")
 
 
 def fetch_jars(pom: Path, name: str) -> Path:
-    """The folder with all that `pom` depends on; fetched on the first call, once per version of the pom."""
-    folder = cache_directory() / f"{name}-{hashlib.sha256(pom.read_bytes()).hexdigest()[:12]}"
-    if not folder.exists():
-        _resolve(pom, folder)
-    return folder
+    """Return a cached directory with all dependencies of `pom`, downloading them if needed."""
+    directory = cache_directory() / f"{name}-{hashlib.sha256(pom.read_bytes()).hexdigest()[:12]}"
+    if not directory.exists():
+        _resolve(pom, directory)
+    return directory
 
 
-def _resolve(pom: Path, folder: Path) -> None:
-    """The folder appears whole or not at all."""
+def _resolve(pom: Path, directory: Path) -> None:
+    """Download into a temporary directory, then rename it atomically."""
     maven = shutil.which("mvn")
     if not maven:
-        raise ProcessError("mvn is missing; `apt-get install maven` brings it")
-    folder.parent.mkdir(parents=True, exist_ok=True)
-    with tempfile.TemporaryDirectory(dir=folder.parent) as aside:
-        target = Path(aside) / "jars"
+        raise ProcessError("mvn not found. Install with: apt-get install maven")
+    directory.parent.mkdir(parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory(dir=directory.parent) as temporary:
+        target = Path(temporary) / "jars"
         done = subprocess.run(
             [
                 *(maven, "-B", "-q", "-f", str(pom), "dependency:copy-dependencies"),
@@ -161,7 +160,7 @@ def _resolve(pom: Path, folder: Path) -> None:
         if done.returncode != 0:
             raise ProcessError(f"mvn could not resolve {pom}:\n{done.stdout[-4000:]}")
         try:
-            target.rename(folder)
+            target.rename(directory)
         except OSError:
-            if not folder.exists():  # another run may have been faster: its copy serves as well
+            if not directory.exists():  # A concurrent run may have created it first.
                 raise

@@ -1,7 +1,9 @@
-"""A session with a server: many requests at once, their answers in order, and the events of a watch.
+"""A pipelined ZooKeeper session for bulk reads and writes.
 
-kazoo makes an object, a lock and a thread's turn of every request, which is ten times the time for millions of them.
-A session that is lost is not taken up again: who uses it opens another and compares, so nothing is missed.
+kazoo needs an object, a lock and a thread switch for each request, which makes it ten times slower
+for millions of
+requests. A lost session is never resumed. Callers open a new one and compare the trees, so that
+they miss no change.
 """
 
 import asyncio
@@ -17,36 +19,39 @@ from typing import Final, NamedTuple, Protocol
 from raftkeeper.client import wire
 
 TIMEOUT_MS: Final = 30_000
-"""Long enough for a garbage collection of an old server."""
+"""The session timeout, long enough to survive a garbage collection pause on a JVM server."""
 PING_S: Final = 8.0
 SILENT_PINGS_MAX: Final = 3
-"""So many without any byte from the server, and the connection is given up."""
+"""The number of consecutive pings without any incoming data after which the connection is aborted."""
 CONNECT_S: Final = 10.0
-"""For connection, session and identity at one address."""
+"""The time limit for connecting and authenticating to one address."""
 RETRY_S: Final = 0.5
-"""Between two rounds over all addresses."""
+"""The pause before trying all addresses again."""
 READERS: Final = 16
-"""Connections that are read from at once. ZooKeeper takes the next request of a connection after many turns of its
-threads: 9,000 requests took it 21 s over one connection while clients wrote, and 1 s over sixteen."""
+"""The number of parallel read sessions.
+
+ZooKeeper has a high latency per request on one connection: under write load, 9,000 reads took 21 s
+on one connection and 1 s on sixteen.
+"""
 SHARE_MIN: Final = 8
-"""Requests that are worth a connection of their own."""
+"""The smallest number of requests worth sending on a separate session."""
 REPLY_BYTES_MAX: Final = 1 << 30
-"""A length beyond it is no answer of a ZooKeeper, but another protocol."""
+"""The largest accepted frame. A larger length indicates that the server speaks another protocol."""
 
 _LENGTH_AND_XID = struct.Struct(">II")
 _REPLY_HEADER = struct.Struct(">iqi")
 
 
 class MigrationError(Exception):
-    """It cannot go on. The text is a sentence for a person."""
+    """A fatal error, with a message for the user."""
 
 
 class CannotReach(MigrationError):
-    """No address of a side has given a session in time, or its server serves no reads."""
+    """No server accepted a session before the timeout, or the server does not serve reads."""
 
 
 class CannotWrite(MigrationError):
-    """The target refuses all writes at present."""
+    """The target is currently rejecting all writes."""
 
 
 class UnusableServer(MigrationError):
@@ -54,21 +59,21 @@ class UnusableServer(MigrationError):
 
 
 class ConnectionLost(Exception):
-    """The session is gone, with whatever was unanswered."""
+    """The connection closed. Requests in flight may or may not have been applied."""
 
 
 class Reply(NamedTuple):
-    """An error code, and what came with it."""
+    """The error code and undecoded body of a response."""
 
     error: int
     body: bytes
 
 
 class AnswerSource(Protocol):
-    """A session, or an engine in this process."""
+    """An object that executes requests: a session, a pool of sessions, or an in-process engine."""
 
     def ask(self, requests: Sequence[bytes]) -> "asyncio.Future[list[Reply]]":
-        """Answers come together, in the order of the requests."""
+        """Send the requests, and return a future for their responses in request order."""
 
 
 class SingleSession(AnswerSource, Protocol):
@@ -81,25 +86,26 @@ class SingleSession(AnswerSource, Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Server:
-    """How an ensemble is reached, and as whom."""
+    """The addresses and credentials for connecting to an ensemble."""
 
     addresses: str
-    """host:port,host:port"""
+    """Comma-separated `host:port` pairs."""
     identities: tuple[tuple[str, str], ...] = ()
     tls: ssl.SSLContext | None = None
 
     def endpoints(self) -> list[tuple[str, int]]:
+        """Parse `addresses` into hosts and ports. Raises MigrationError if an address is malformed."""
         found = []
         for address in self.addresses.split(","):
             host, _, port = address.strip().rpartition(":")
             if not host or not port.isdecimal():
-                raise MigrationError(f"{address!r} is not host:port")
+                raise MigrationError(f"invalid address {address!r}, expected host:port")
             found.append((host.strip("[]"), int(port)))
         return found
 
 
 class Session(asyncio.Protocol):
-    """Made by `connected`."""
+    """A session on a single connection. Use `connected` to open one."""
 
     def __init__(self, on_event: Callable[[int, str], None]) -> None:
         self._on_event = on_event
@@ -107,7 +113,7 @@ class Session(asyncio.Protocol):
         self._xid = 0
         self._answered_xid = 0
         self._asked: deque[tuple[int, list[Reply], asyncio.Future[list[Reply]]]] = deque()
-        """(how many answers, those that came, whom to tell), in the order of asking."""
+        """The batches in flight, oldest first: (request count, responses so far, future)."""
         self._first: asyncio.Future[list[Reply]] | None = None
         self._transport: asyncio.Transport | None = None
         self._pings: asyncio.TimerHandle | None = None
@@ -120,9 +126,7 @@ class Session(asyncio.Protocol):
         self.is_local = False
         """The server is on this host."""
         self.zxid = 0
-        """Of the newest answer."""
-
-    # -- asyncio's side
+        """The zxid of the latest completed batch."""
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         assert isinstance(transport, asyncio.Transport)
@@ -141,7 +145,8 @@ class Session(asyncio.Protocol):
         for future in waiting:
             if not future.done():
                 future.set_exception(ConnectionLost())
-                future.exception()  # whoever has stopped waiting need not be told
+                # Mark the exception as retrieved, in case the caller was cancelled.
+                future.exception()
 
     def data_received(self, data: bytes) -> None:
         self._silent_pings = 0
@@ -159,22 +164,33 @@ class Session(asyncio.Protocol):
             at += 4 + length
         del held[:at]
 
-    # -- ours
-
     async def begin(self, server: Server) -> None:
-        """Session and identities. ConnectionLost when the server does not want us."""
+        """Open the session and authenticate.
+
+        Raises:
+            ConnectionLost: The server rejected the session or closed the connection.
+            MigrationError: The server rejected a credential.
+        """
         (answer,) = await self._say_first(wire.connect_frame(TIMEOUT_MS))
         if int.from_bytes(answer.body[4:8], "big", signed=True) <= 0:
             raise ConnectionLost
         for scheme, credential in server.identities:
             (answer,) = await self._say_first(wire.auth_frame(scheme, credential))
             if int.from_bytes(answer.body[12:16], "big", signed=True) != wire.OK:
-                raise MigrationError(f"{server.addresses} does not accept the {scheme} identity")
+                raise MigrationError(f"{server.addresses} rejected the {scheme} credentials")
         self._first = None
         self._ping()
 
     def ask(self, requests: Sequence[bytes]) -> "asyncio.Future[list[Reply]]":
-        """Sends all of them now. Their answers come together, in the same order."""
+        """Send a batch of requests immediately.
+
+        Args:
+            requests: Encoded requests without length or xid, as returned by `wire.request`.
+
+        Returns:
+            A future for all responses, in request order. It raises ConnectionLost if the connection
+            closes first.
+        """
         future: asyncio.Future[list[Reply]] = asyncio.get_running_loop().create_future()
         if not requests:
             future.set_result([])
@@ -192,12 +208,12 @@ class Session(asyncio.Protocol):
         return future
 
     def abort(self) -> None:
-        """Ends the connection; the session ends by its timeout."""
+        """Close the connection, leaving the session to expire."""
         if self._transport is not None:
             self._transport.abort()
 
     async def close(self) -> None:
-        """Ends the session, if the server still listens."""
+        """End the session if the server is still reachable, and close the connection."""
         try:
             await asyncio.wait_for(self.ask([wire.request(wire.CLOSE_SESSION, b"")]), CONNECT_S)
         except (ConnectionLost, TimeoutError):
@@ -220,7 +236,8 @@ class Session(asyncio.Protocol):
         if xid == wire.XID_EVENT:
             self._on_event(*wire.parse_event(frame[16:]))
         elif xid != wire.XID_PING and self._asked:
-            # A request was dropped. Each answer from here on would be taken for that of another.
+            # The server skipped a request, so later responses would be matched to the wrong
+            # requests.
             if xid != (self._answered_xid + 1) & 0x7FFFFFFF:
                 self.has_dropped_request = True
                 self.abort()
@@ -247,13 +264,16 @@ Check = Callable[[Session], Awaitable[None]]
 
 
 class Readers:
-    """Sessions side by side, made by `read_by_many`. They only read: nobody knows which of them is asked first."""
+    """A pool of sessions for reads, with no ordering between sessions. Use `read_by_many` to open one."""
 
     def __init__(self, sessions: Sequence[AnswerSource]) -> None:
         self._sessions = sessions
 
     def ask(self, requests: Sequence[bytes]) -> "asyncio.Future[list[Reply]]":
-        """As a session does. Each may be at another server, so it first takes in what is known elsewhere by now."""
+        """Split reads across the sessions and return a future for the responses, in request order.
+
+        Each session sends `sync` first, because its server may be lagging.
+        """
         share = max(-(-len(requests) // len(self._sessions)), SHARE_MIN)
         starts = range(0, len(requests), share)
         asked = [
@@ -271,7 +291,7 @@ async def _join(asked: "Sequence[asyncio.Future[list[Reply]]]") -> list[Reply]:
 
 @asynccontextmanager
 async def read_by_many(first: Session, server: Server) -> AsyncIterator[Readers]:
-    """With as many more sessions as the server gives at once: it may have a limit for each address."""
+    """Yield a pool of `first` and as many additional sessions as the server's connection limit allows."""
     others = [_open(server, 0, lambda *_: None) for _ in range(READERS - 1)]
     opened = await asyncio.gather(*others, return_exceptions=True)
     sessions = [session for session in opened if isinstance(session, Session)]
@@ -288,9 +308,20 @@ async def connected(
     on_event: Callable[[int, str], None] = lambda *_: None,
     check: Check | None = None,
 ) -> AsyncIterator[Session]:
-    """A session, closed in the end. CannotReach when no address has given one within this time.
+    """Open a session, and close it when the block exits.
 
-    `check` runs on each new session. It raises OSError to retry later, or UnusableServer to exclude that address.
+    Args:
+        server: The addresses to try, in order, and the credentials.
+        timeout_s: How long to keep retrying.
+        on_event: Called with the type and path of each watch event.
+        check: Called on each new session. It raises OSError to retry later, or UnusableServer to
+            exclude that address.
+
+    Raises:
+        CannotReach: No address accepted a session within `timeout_s`.
+        UnusableServer: `check` excluded every address.
+        MigrationError: An address is malformed, a certificate is not trusted, or a credential was
+            rejected.
     """
     session = await _open(server, timeout_s, on_event, check)
     try:
@@ -328,10 +359,12 @@ async def _open(
                 if not endpoints:
                     raise UnusableServer(f"{host}:{port}: {error}") from None
             except ssl.SSLCertVerificationError as error:
-                raise MigrationError(f"{host}:{port} is not trusted: {error}") from error
+                raise MigrationError(
+                    f"cannot verify the certificate of {host}:{port}: {error}"
+                ) from error
             except (OSError, TimeoutError, ConnectionLost) as error:
                 session.abort()
-                reason = str(error) or "no session was given"
+                reason = str(error) or "the server rejected the session"
             except MigrationError:
                 session.abort()
                 raise

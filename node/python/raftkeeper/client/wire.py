@@ -1,6 +1,11 @@
-"""The records of ZooKeeper's client protocol that a migration speaks: bytes in, values out.
+"""A codec for the ZooKeeper client protocol. It does no I/O.
 
-Data and ACLs stay as they are on the wire, because they are only compared and handed on. It must not know sockets.
+It is deliberately independent of the Rust engine's codec, so that tests and checkers that use it do
+not share the
+engine's bugs. ACLs stay encoded, because callers only compare and forward them.
+
+A `*_body` function encodes a request body, `*_request` adds the opcode, and `*_frame` adds the
+length and xid.
 """
 
 import struct
@@ -20,19 +25,19 @@ SYSTEM_ERROR, CONNECTION_LOSS, TIMED_OUT, NOT_READ_ONLY = -1, -4, -7, -119
 ERRORS: Final = {
     SYSTEM_ERROR: "the server rejected the write: check its log for a memory alarm or a full disk",
     CONNECTION_LOSS: "the connection was lost",
-    -5: "the server could not read the request",
-    -6: "the server does not know this operation",
-    TIMED_OUT: "the server has not done it in time",
-    -8: "the server does not take these arguments",
-    NO_NODE: "there is no such znode",
-    NO_AUTH: "this identity may not do it",
-    BAD_VERSION: "a client of the target has changed it meanwhile",
-    -108: "an ephemeral znode has no children",
-    NODE_EXISTS: "a client of the target has an ephemeral znode there",
-    NOT_EMPTY: "it has children",
+    -5: "the server could not parse the request",
+    -6: "the server does not support this operation",
+    TIMED_OUT: "the operation timed out",
+    -8: "the server rejected the arguments",
+    NO_NODE: "the znode does not exist",
+    NO_AUTH: "permission denied by the ACL",
+    BAD_VERSION: "another client modified the znode on the target",
+    -108: "ephemeral znodes cannot have children",
+    NODE_EXISTS: "another client has an ephemeral znode at this path on the target",
+    NOT_EMPTY: "the znode has children",
     -112: "the session has expired",
-    -114: "its ACL is empty or longer than 64 KiB",
-    -125: "a quota is used up",
+    -114: "the ACL is empty or larger than 64 KiB",
+    -125: "a quota is exceeded",
 }
 
 OPEN_ACL: Final = struct.pack(">iii5si6s", 1, 31, 5, b"world", 6, b"anyone")
@@ -81,17 +86,17 @@ class Stat(NamedTuple):
 
 
 class Head(NamedTuple):
-    """A znode without its data, as getACL returns it. So lengths are known before any data is requested."""
+    """A znode's ACL and Stat, as getACL returns them. The Stat gives the data length before the data is read."""
 
     acl: bytes
     stat: Stat
 
 
 class Znode(NamedTuple):
-    """A znode as it is on the wire."""
+    """A znode's data and encoded ACL."""
 
     data: bytes
-    """Without its length; none is the same as empty."""
+    """The data without its length prefix. Null is represented as empty."""
     acl: bytes
 
 
@@ -138,7 +143,7 @@ def cut(lengths: Sequence[int], bytes_max: int) -> Iterator[slice]:
 
 
 def buffer(data: bytes) -> bytes:
-    """A length and its bytes."""
+    """Prefix `data` with its length."""
     return _LENGTH.pack(len(data)) + data
 
 
@@ -174,18 +179,18 @@ def set_watches_body(relative_zxid: int, data_paths: Sequence[str]) -> bytes:
 
 
 def request(operation: int, body: bytes) -> bytes:
-    """What `Session.ask` takes: it puts length and number in front."""
+    """Prefix `body` with its opcode. The session adds the length and xid."""
     return _LENGTH.pack(operation) + body
 
 
 def path_request(operation: int, path: str) -> bytes:
-    """getACL, sync."""
+    """Encode a request whose only argument is a path: getACL or sync."""
     name = path.encode()
     return _OPERATION_AND_LENGTH.pack(operation, len(name)) + name
 
 
 def read_request(operation: int, path: str) -> bytes:
-    """exists, getData, getChildren, getChildren2, without a watch."""
+    """Encode an exists, getData, getChildren or getChildren2 request without a watch."""
     return request(operation, read_body(path))
 
 
@@ -202,7 +207,7 @@ def delete_request(path: str) -> bytes:
 
 
 def watch_request(path: str) -> bytes:
-    """A watch of everything at and below the path, until the session ends."""
+    """Encode an addWatch request for a persistent recursive watch."""
     return request(ADD_WATCH, buffer(path.encode()) + _LENGTH.pack(PERSISTENT_RECURSIVE))
 
 
@@ -302,23 +307,23 @@ def parse_data_and_stat(body: bytes) -> tuple[bytes, Stat]:
 
 
 def parse_stat(body: bytes) -> Stat:
-    """The Stat at the end of a reply."""
+    """Return the Stat at the end of a response body."""
     return tuple.__new__(Stat, STAT.unpack_from(body, len(body) - STAT_BYTES))
 
 
 def parse_data(body: bytes) -> bytes:
-    """The data of getData's reply."""
+    """Return the data of a getData response."""
     return body[4 : max(4, len(body) - STAT_BYTES)]
 
 
 def parse_acl(body: bytes) -> bytes:
-    """The list in getACL's reply, unread. ClickHouse Keeper has an empty one for a znode that is open to all."""
+    """Return the encoded ACL of a getACL response. ClickHouse Keeper's empty ACL is returned as the open ACL."""
     acl = body[:-STAT_BYTES]
     return OPEN_ACL if acl == _EMPTY_ACL else acl
 
 
 def parse_identities(acl: bytes) -> list[tuple[str, str]]:
-    """Scheme and id of each entry of a list."""
+    """Return the scheme and ID of each entry in an encoded ACL."""
     (count,) = _LENGTH.unpack_from(acl)
     found, at = [], 4
     for _ in range(count):
@@ -329,7 +334,7 @@ def parse_identities(acl: bytes) -> list[tuple[str, str]]:
 
 
 def parse_names(body: bytes) -> list[str]:
-    """The children in getChildren's reply."""
+    """Return the child names of a getChildren response."""
     (count,) = _LENGTH.unpack_from(body)
     names, at = [], 4
     for _ in range(count):
@@ -339,6 +344,7 @@ def parse_names(body: bytes) -> list[str]:
 
 
 def explain(error: int) -> str:
+    """Return a description of an error code for the user."""
     return ERRORS.get(error, f"error {error}")
 
 
@@ -360,7 +366,7 @@ def parse_multi_data(body: bytes) -> list[bytes | int]:
 
 
 def parse_event(body: bytes) -> tuple[int, str]:
-    """(1 created, 2 deleted, 3 changed; path)."""
+    """Return the type and path of a watch event. Types: 1 created, 2 deleted, 3 data changed, 4 children changed."""
     kind, _ = struct.unpack_from(">ii", body)
     return kind, _take_string(body, 8)[0]
 

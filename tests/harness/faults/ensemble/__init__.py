@@ -1,5 +1,4 @@
-"""Real nodes in network namespaces, under load, with everything that goes wrong around them.
+"""The ensemble schedule (`make faults`): network, disk and process faults on real nodes in network namespaces.
 
-`make faults` runs it. It knows the client protocol, the admin API and the kernel; of the server's
-inside it knows nothing.
+It treats the nodes as black boxes, using only the client protocol, the admin API and the kernel.
 """

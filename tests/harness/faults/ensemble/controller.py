@@ -1,4 +1,4 @@
-"""The nodes of the run together: who leads, who is a member, and when all is well again."""
+"""Control the testbed's nodes: find the leader, change the membership, and wait for recovery."""
 
 from __future__ import annotations
 
@@ -19,21 +19,21 @@ from .recorder import Board
 from .testbed import Lab
 
 WELL_DEADLINE_S = 60.0
-"""Until all is well after a fault: an election, a snapshot, a restart, on a machine that is busy."""
+"""The time allowed for recovery, which may include an election, a snapshot transfer and a restart."""
 LOOK_S = 0.05
 CAUGHT_UP_ENTRIES = 200
-"""Behind by fewer entries counts as caught up while the load goes on."""
+"""The lag, in entries, up to which a member under load counts as caught up."""
 ADMIN_DEADLINE_S = 40.0
 
 Status = dict[str, Any]
 
 
 class NotWellError(Exception):
-    """Something that had to come true did not come true in time."""
+    """The ensemble did not reach an expected state in time, or an admin command failed."""
 
 
 class Ensemble:
-    """Slots with nodes in them; `placed` are those that are members or about to be."""
+    """The nodes in all slots. `placed` holds the slots of current and joining members."""
 
     def __init__(self, lab: Lab, board: Board, http: aiohttp.ClientSession) -> None:
         self.lab = lab
@@ -48,10 +48,10 @@ class Ensemble:
         self.nodes = {slot: SlotNode(lab, slot, token_file, secret_file) for slot in lab.slots}
         self.placed: set[int] = set()
         self.serving: set[int] = set()
-        """Where clients go."""
+        """The slots that clients connect to."""
 
     async def found(self, slots: Collection[int]) -> None:
-        """Starts the first members and waits until they serve."""
+        """Start the initial members and wait until they are healthy."""
         for slot in slots:
             self.nodes[slot].boot(founders=tuple(slots))
             self.placed.add(slot)
@@ -59,16 +59,14 @@ class Ensemble:
         await self.well(progress=False)
 
     def addresses(self) -> list[tuple[int, str]]:
-        """Where clients may go, whether it answers or not."""
+        """Return the slot and host of each node that clients may try, whether or not it is up."""
         return [(slot, self.nodes[slot].host) for slot in sorted(self.serving)]
-
-    # ---- looking ---------------------------------------------------------------------------------
 
     async def status(self, slot: int) -> Status | None:
         return await self.nodes[slot].admin_get(self._http, "/v1/status")
 
     async def leader(self) -> int:
-        """The slot of the member that leads and that the others follow; waits for it."""
+        """Wait for a leader in the latest term, and return its slot."""
         found: list[int] = []
 
         async def one_leads() -> bool:
@@ -78,7 +76,7 @@ class Ensemble:
             found[:] = [slot for slot in leading if statuses[slot]["term"] == newest]
             return len(found) == 1
 
-        await self.until(one_leads, "one member leads")
+        await self.until(one_leads, "there is exactly one leader")
         return found[0]
 
     async def followers(self) -> list[int]:
@@ -88,26 +86,26 @@ class Ensemble:
     async def member_id(self, slot: int) -> int:
         status = await self.status(slot)
         if status is None:
-            raise NotWellError(f"node {slot} does not tell which member it is")
+            raise NotWellError(f"cannot get the member ID of node {slot}: no status response")
         return int(status["identity"]["member_id"])
 
     async def well(self, *, progress: bool = True) -> None:
-        """All placed nodes serve one leader, are caught up, and writes are acknowledged."""
-        why = ["nothing was heard"]
+        """Wait until all members are ready, caught up and follow one leader, and optionally until writes succeed."""
+        why = ["no status received"]
 
         async def all_well() -> bool:
-            why[0] = await self._ailment()
+            why[0] = await self._health_problem()
             return not why[0]
 
         try:
-            await self.until(all_well, "all is well")
+            await self.until(all_well, "the ensemble is healthy")
         except NotWellError as error:
             raise NotWellError(f"{error}: {why[0]}") from error
         if progress:
             await self.progress()
 
     async def progress(self) -> None:
-        """A write that was asked for from now on is acknowledged, and some more."""
+        """Wait for 50 more acknowledged writes."""
         target = self.board.acknowledged_writes + 50
 
         async def written() -> bool:
@@ -121,7 +119,7 @@ class Ensemble:
         what: str,
         deadline_s: float = WELL_DEADLINE_S,
     ) -> None:
-        """Looks again and again; NotWellError after the deadline."""
+        """Poll `condition`. Raises NotWellError on timeout, and ProcessError if a node crashes meanwhile."""
 
         async def check() -> bool:
             if await condition():
@@ -140,32 +138,30 @@ class Ensemble:
         answers = await asyncio.gather(*(self.status(slot) for slot in slots))
         return {s: answer for s, answer in zip(slots, answers, strict=True) if answer is not None}
 
-    async def _ailment(self) -> str:
-        """What is not well; empty when all is."""
+    async def _health_problem(self) -> str:
+        """Return why the ensemble is unhealthy, or "" if it is healthy."""
         statuses = await self._statuses()
         for slot in sorted(self.placed):
             status = statuses.get(slot)
             if status is None:
-                return f"node {slot} does not answer"
+                return f"node {slot} does not respond"
             if not status["ready"]:
                 return f"node {slot} is not ready: {status['reason']}"
             if status.get("diverged"):
                 return f"node {slot} has diverged: {status['diverged']}"
         leaders = {status["leader_id"] for status in statuses.values()}
         if len(leaders) != 1 or 0 in leaders:
-            return f"they follow different leaders: {sorted(leaders)}"
+            return f"members follow different leaders: {sorted(leaders)}"
         commit = max(status["commit_index"] for status in statuses.values())
         for slot, status in statuses.items():
             if status["applied_index"] < commit - CAUGHT_UP_ENTRIES:
-                return f"node {slot} is at {status['applied_index']} of {commit}"
+                return f"node {slot} has applied {status['applied_index']} of {commit} entries"
             if len(status["config"]) != len(self.placed):
                 return f"node {slot} knows {len(status['config'])} members"
         return ""
 
-    # ---- changing --------------------------------------------------------------------------------
-
     async def admin(self, *words: str) -> dict[str, Any]:
-        """Run an admin command, with all running members as endpoints."""
+        """Run a `raftkeeper` admin command against all running members, and return its JSON output."""
         endpoints = ",".join(
             node.admin_address
             for slot, node in sorted(self.nodes.items())
@@ -183,14 +179,14 @@ class Ensemble:
         except TimeoutError:
             process.kill()
             await process.wait()
-            raise NotWellError(f"raftkeeper {' '.join(words)} hangs") from None
+            raise NotWellError(f"raftkeeper {' '.join(words)} timed out") from None
         if process.returncode != 0:
             raise NotWellError(f"raftkeeper {' '.join(words)}: {err.decode().strip()}")
         answer: dict[str, Any] = json.loads(out)
         return answer
 
     async def join(self, slot: int) -> int:
-        """An empty disk becomes a learner that has caught up; its member id."""
+        """Start an empty node, add it as a learner, wait until it has caught up, and return its member ID."""
         node = self.nodes[slot]
         node.boot()
 
@@ -198,7 +194,7 @@ class Ensemble:
             status = await self.status(slot)
             return status is not None and status["identity"]["state"] == "waiting"
 
-        await self.until(waits, f"node {slot} waits to be added")
+        await self.until(waits, f"node {slot} is waiting to be added")
         added = await self.admin("member", "add", node.peer_address)
         self.placed.add(slot)
         member = int(added["member_id"])
@@ -211,7 +207,7 @@ class Ensemble:
         return member
 
     def leave(self, slot: int) -> None:
-        """The node that was removed is stopped, and its disk emptied."""
+        """Stop a removed node and wipe its disk."""
         self.placed.discard(slot)
         self.serving.discard(slot)
         self.nodes[slot].kill()

@@ -1,7 +1,6 @@
-"""A crime that the judge must find: two of three nodes lose what they had acknowledged.
+"""A deliberate violation that tests the checkers: two of three nodes lose acknowledged writes.
 
-No server can survive it, and a run with it that ends well would mean that the judge is blind. It is no
-part of the deck.
+No server can tolerate this fault, so the run must fail. It is not part of the normal schedule.
 """
 
 from __future__ import annotations
@@ -11,15 +10,15 @@ import shutil
 from .faults import Fault, Stage
 
 
-async def forget(stage: Stage) -> None:
-    """A majority comes back with the disks of a while ago, and writes before the third is there.
+async def roll_back_majority(stage: Stage) -> None:
+    """Restart two nodes from older copies of their disks, and accept writes without the third.
 
-    Clients begin anew, because a client that has seen more than the nodes know would refuse them.
+    Clients open new sessions, because nodes reject a client that has seen a later zxid.
     """
     ensemble = stage.ensemble
     slots = sorted(ensemble.placed)
-    forgetful = slots[:2]
-    for slot in forgetful:
+    rolled_back = slots[:2]
+    for slot in rolled_back:
         node = ensemble.nodes[slot]
         await node.shut_down()
         shutil.copytree(node.data_directory, node.data_directory.with_name("before"))
@@ -27,17 +26,18 @@ async def forget(stage: Stage) -> None:
         await ensemble.well()
     for slot in slots:
         ensemble.nodes[slot].kill()
-    for slot in forgetful:
+    for slot in rolled_back:
         data = ensemble.nodes[slot].data_directory
         shutil.rmtree(data)
         data.with_name("before").rename(data)
     stage.renew_clients()
-    ensemble.placed = ensemble.serving = set(forgetful)
-    for slot in forgetful:
+    ensemble.placed = ensemble.serving = set(rolled_back)
+    for slot in rolled_back:
         ensemble.nodes[slot].boot()
     await ensemble.progress()
-    # The third would notice. Founders have the numbers of their slots.
+    # The third node would detect the rollback, so remove it. An initial member's ID equals its
+    # slot.
     await ensemble.admin("member", "remove", str(slots[2]))
 
 
-DATA_LOSS = (Fault("majority forgets", forget, majority=False),)
+DATA_LOSS = (Fault("majority loses data", roll_back_majority, majority=False),)

@@ -1,8 +1,8 @@
-"""Each thing that goes wrong, from its beginning to the moment when all is well again.
+"""The faults of the ensemble schedule.
 
-A fault is a coroutine: it breaks something, holds it for a while, mends it and waits for its own
-mark that it is mended. That all is well afterwards, and that a majority could write meanwhile where
-one was left, is the run's to check.
+Each fault is a coroutine that breaks something, holds that state for a while, and repairs it. The
+run then checks that
+the ensemble recovers, and that writes continued if a majority remained.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from .slow_link import Badness, SlowLink
 
 HOLD_S = (1.0, 6.0)
 FULL_DEADLINE_S = 90.0
-"""The log's segments that lie ready must be used up first."""
+"""The time allowed for the node to use up its preallocated log segments."""
 TRANSFERS = 5
 GRAY_HOLD_S = (6.0, 12.0)
 """Gray failures are detected by timeouts, so they last longer than the shortest session."""
@@ -27,14 +27,14 @@ HUNG_MS = 3_600_000
 
 @dataclass(slots=True)
 class Stage:
-    """What a fault works on."""
+    """The context in which a fault runs."""
 
     ensemble: Ensemble
     rng: random.Random
     note: Callable[[str], None]
-    """Says what exactly it does: goes into the line of the fault."""
+    """Adds a detail to the fault's line in the output."""
     renew_clients: Callable[[], None]
-    """All clients forget their sessions and what they have seen."""
+    """Makes all clients open new sessions."""
 
     async def hold(self) -> None:
         await asyncio.sleep(self.rng.uniform(*HOLD_S))
@@ -67,7 +67,6 @@ async def kill_follower(stage: Stage) -> None:
 
 
 async def kill_all(stage: Stage) -> None:
-    """As when the power goes."""
     nodes = [stage.ensemble.nodes[slot] for slot in stage.ensemble.placed]
     for node in nodes:
         node.kill()
@@ -93,7 +92,7 @@ async def freeze_follower(stage: Stage) -> None:
 
 
 async def cut_off_leader(stage: Stage) -> None:
-    """From the members, not from the clients."""
+    """Partition the leader from the other members, but not from the clients."""
     await _cut_off(stage, await stage.a_leader())
 
 
@@ -102,14 +101,14 @@ async def cut_off_follower(stage: Stage) -> None:
 
 
 async def isolate(stage: Stage) -> None:
-    """From members and clients alike."""
+    """Partition a node from both members and clients."""
     slot = await stage.anybody()
     stage.ensemble.lab.drop_clients(slot)
     await _cut_off(stage, slot)
 
 
 async def cut_one_link(stage: Stage) -> None:
-    """The two sides still see the third."""
+    """Partition two nodes from each other. Both can still reach the third."""
     slots = stage.rng.sample(sorted(stage.ensemble.placed), 2)
     stage.note(f"between slots {slots[0]} and {slots[1]}")
     stage.ensemble.lab.cut(slots[:1], slots[1:])
@@ -117,16 +116,16 @@ async def cut_one_link(stage: Stage) -> None:
     stage.ensemble.lab.heal()
 
 
-async def make_deaf(stage: Stage) -> None:
-    """It is heard by all and hears nobody."""
+async def drop_inbound(stage: Stage) -> None:
+    """Drop all packets from other members to one node."""
     slot = await stage.anybody()
     stage.ensemble.lab.drop(slot, stage.ensemble.placed - {slot})
     await stage.hold()
     stage.ensemble.lab.heal()
 
 
-async def make_mute(stage: Stage) -> None:
-    """It hears all and is heard by nobody."""
+async def drop_outbound(stage: Stage) -> None:
+    """Drop all packets from one node to the other members."""
     slot = await stage.anybody()
     for other in stage.ensemble.placed - {slot}:
         stage.ensemble.lab.drop(other, {slot})
@@ -135,7 +134,7 @@ async def make_mute(stage: Stage) -> None:
 
 
 async def slow_links(stage: Stage) -> None:
-    """All lines of one node are late, and lose some."""
+    """Add delay, jitter, loss or a bandwidth limit to all links of one node."""
     slot = await stage.anybody()
     bad = stage.rng.choice(
         (
@@ -166,7 +165,7 @@ async def _degrade_links(
     carried = sum(link.carried for link in links)
     stage.note(f"{bad}; {carried:,} packets, {sum(link.lost for link in links):,} lost")
     if not carried:
-        raise NotWellError("no packet went over the slow links")
+        raise NotWellError("no packets crossed the degraded links")
 
 
 async def stall_one_way(stage: Stage) -> None:
@@ -191,7 +190,6 @@ async def _drop_one_way(stage: Stage, *match: str) -> None:
 
 
 async def slow_leader_disk(stage: Stage) -> None:
-    """The leader must hand over."""
     await _delay_disk(stage, await stage.a_leader(), stage.rng.choice((200, 400)))
 
 
@@ -202,12 +200,12 @@ async def hang_disk(stage: Stage) -> None:
 async def _delay_disk(stage: Stage, slot: int, delay_ms: int) -> None:
     ensemble = stage.ensemble
 
-    async def another_leads() -> bool:
+    async def has_other_leader() -> bool:
         return await ensemble.leader() != slot
 
     ensemble.lab.delay_syncs({slot}, delay_ms)
     await stage.hold_with_progress()
-    await ensemble.until(another_leads, f"node {slot} hands over leadership")
+    await ensemble.until(has_other_leader, f"node {slot} transfers leadership")
     ensemble.lab.delay_syncs({slot}, 0)
 
 
@@ -224,29 +222,28 @@ async def slow_election(stage: Stage) -> None:
 
 
 async def fill_disk(stage: Stage) -> None:
-    """Until it refuses writes, and a while longer."""
     slot = await stage.anybody()
     ensemble = stage.ensemble
 
-    async def refuses() -> bool:
+    async def rejects_writes() -> bool:
         status = await ensemble.status(slot)
         return status is not None and bool(status["disk"]["writes_rejected"])
 
-    async def takes() -> bool:
+    async def accepts_writes() -> bool:
         status = await ensemble.status(slot)
         return status is not None and not status["disk"]["writes_rejected"]
 
     ensemble.lab.fill(slot)
     try:
-        await ensemble.until(refuses, f"node {slot} refuses writes", FULL_DEADLINE_S)
+        await ensemble.until(rejects_writes, f"node {slot} rejects writes", FULL_DEADLINE_S)
         await stage.hold()
     finally:
         ensemble.lab.relieve(slot)
-    await ensemble.until(takes, f"node {slot} takes writes again")
+    await ensemble.until(accepts_writes, f"node {slot} accepts writes again")
 
 
 async def lose_volume(stage: Stage) -> None:
-    """A dead voter's disk is empty when it comes back: it joins as somebody new and takes the place."""
+    """Wipe a voter's disk, then add the node as a new member that replaces the old one."""
     ensemble = stage.ensemble
     slot = await stage.anybody()
     old = await ensemble.member_id(slot)
@@ -258,11 +255,11 @@ async def lose_volume(stage: Stage) -> None:
     new = await ensemble.join(slot)
     await ensemble.admin("member", "replace", str(old), str(new))
     ensemble.serving.add(slot)
-    stage.note(f"member {old} became {new}")
+    stage.note(f"member {old} was replaced by {new}")
 
 
 async def restart_one_by_one(stage: Stage) -> None:
-    """SIGTERM, as an upgrade does it; the next only when all is well."""
+    """Do a rolling restart with SIGTERM, waiting for recovery after each node."""
     for slot in sorted(stage.ensemble.placed):
         node = stage.ensemble.nodes[slot]
         await node.shut_down()
@@ -271,7 +268,7 @@ async def restart_one_by_one(stage: Stage) -> None:
 
 
 async def grow_and_shrink(stage: Stage) -> None:
-    """Three members, five, three; five can miss two. Who goes is drawn among all, the leader too."""
+    """Grow to five members, fail two of them, then remove two random members, possibly the leader."""
     ensemble = stage.ensemble
     free = [slot for slot in ensemble.nodes if slot not in ensemble.placed][:2]
     for slot in free:
@@ -279,9 +276,9 @@ async def grow_and_shrink(stage: Stage) -> None:
         await ensemble.admin("member", "promote", str(member))
         ensemble.serving.add(slot)
         await ensemble.well(progress=False)
-    await _miss_two(stage)
+    await _fail_two(stage)
     leaving = stage.rng.sample(sorted(ensemble.placed), len(free))
-    stage.note(f"slots {free} came, {leaving} went")
+    stage.note(f"added slots {free}, removed {leaving}")
     for slot in leaving:
         member = await ensemble.member_id(slot)
         await ensemble.admin("member", "remove", str(member))
@@ -289,8 +286,8 @@ async def grow_and_shrink(stage: Stage) -> None:
         await ensemble.leader()
 
 
-async def _miss_two(stage: Stage) -> None:
-    """The leader dies and a follower freezes at the same moment."""
+async def _fail_two(stage: Stage) -> None:
+    """Kill the leader and freeze a follower at the same time."""
     ensemble = stage.ensemble
     dead = ensemble.nodes[await ensemble.leader()]
     frozen = ensemble.nodes[stage.rng.choice(sorted(ensemble.placed - {dead.slot}))]
@@ -303,15 +300,15 @@ async def _miss_two(stage: Stage) -> None:
 
 
 async def transfer(stage: Stage) -> None:
-    """Leadership goes round, with the load going on."""
+    """Transfer leadership several times under load."""
     for _ in range(TRANSFERS):
         to = stage.rng.choice(await stage.ensemble.followers())
         member = await stage.ensemble.member_id(to)
         try:
             await stage.ensemble.admin("leader", "transfer", str(member))
-        except NotWellError as refused:
-            # A follower that is not up to date this very moment may decline; that is no fault.
-            stage.note(str(refused))
+        except NotWellError as error:
+            # A transfer to a lagging follower may be rejected, which is not a failure.
+            stage.note(str(error))
         await stage.ensemble.leader()
 
 
@@ -337,12 +334,10 @@ async def _cut_off(stage: Stage, slot: int) -> None:
 
 @dataclass(frozen=True, slots=True)
 class Fault:
-    """A fault by its name."""
-
     name: str
     body: Callable[[Stage], Awaitable[None]]
     majority: bool = True
-    """One is left that can write: it must."""
+    """Whether a majority remains available, so that writes must continue."""
 
 
 FAULTS = (
@@ -352,12 +347,12 @@ FAULTS = (
     Fault("killed while starting", kill_while_starting),
     Fault("leader frozen", freeze_leader),
     Fault("follower frozen", freeze_follower),
-    Fault("leader cut off", cut_off_leader),
-    Fault("follower cut off", cut_off_follower),
+    Fault("leader partitioned", cut_off_leader),
+    Fault("follower partitioned", cut_off_follower),
     Fault("isolated", isolate),
     Fault("one link cut", cut_one_link),
-    Fault("deaf", make_deaf),
-    Fault("mute", make_mute),
+    Fault("inbound packets dropped", drop_inbound),
+    Fault("outbound packets dropped", drop_outbound),
     Fault("slow links", slow_links),
     Fault("limited bandwidth", limit_bandwidth),
     Fault("one-way stall", stall_one_way),

@@ -1,7 +1,6 @@
-"""What clients asked and were told: one record for each operation, in flat columns of integers.
+"""The history of a run: one record per client operation, stored as a flat array of integers.
 
-Millions of records fit into memory, and a file of them can be judged again later. Nothing here says
-what is right; that is the judge's.
+This representation keeps millions of records in memory, and can be saved and checked again later.
 """
 
 from __future__ import annotations
@@ -13,71 +12,69 @@ from pathlib import Path
 from typing import NamedTuple
 
 FOREVER_US = (1 << 62) - 1
-"""The return time of an operation that was never answered: it may take effect at any time."""
+"""The return time of an operation without a response, which may take effect at any later time."""
 UNANSWERED = 1
-"""The error of such an operation. Real codes are negative."""
+"""The error code of an operation without a response. Real error codes are negative."""
 NONE = -1
 OK, NO_NODE, BAD_VERSION, NODE_EXISTS = 0, -101, -103, -110
 SYSTEM_ERROR = -1
-"""The node takes no writes now: certainly not done, and its zxid is only that of the node."""
+"""The node is rejecting writes. The write was not applied, and the zxid is merely the node's latest."""
 
 
 class Kind(IntEnum):
-    """What was asked."""
+    """The type of an operation."""
 
     CREATE = 0
     SET = 1
     DELETE = 2
     APPEND = 3
-    """A sequential create; `number` is the number that the server gave."""
+    """A sequential create. `number` is the sequence number that the server assigned."""
     GET = 4
     PARENT = 5
-    """A get of the folder of all latches: `version` is its cversion, `mzxid` its pzxid."""
+    """A read of the latches' parent. `version` holds its cversion and `mzxid` its pzxid."""
     CLOSE = 6
-    """The session was ended by its client."""
+    """The client closed the session."""
     EXPIRED = 7
-    """The client was told that its session is gone."""
+    """The server reported that the session had expired."""
 
 
 class Space(IntEnum):
-    """Which family of znodes; each is judged by its own rules."""
+    """A family of znodes with its own checker."""
 
     REGISTER = 0
-    """Made once, then only set, by everybody."""
     LATCH = 1
-    """Created and deleted by everybody, never set."""
+    """Created and deleted by all clients, and never set."""
     QUEUE = 2
     """Sequential znodes, never deleted."""
     EPHEMERAL = 3
-    """Each made once, by one session."""
 
 
 class Record(NamedTuple):
-    """One operation. Records of a session stand in the order in which it asked."""
+    """One operation. A session's records are in request order."""
 
     kind: int
     space: int
     session: int
-    """Counts the sessions of the run; a kazoo client's too."""
+    """The session's sequence number within the run."""
     node: int
     number: int
-    """Which znode of its space."""
+    """The znode's number within its space."""
     value: int
-    """Of a write: its own, unlike any other. Of a get: what it was shown, NONE if nothing."""
+    """For a write, its unique value. For a read, the value returned, or NONE."""
     partner: int
-    """The value of the other half of a multi; NONE when it stands alone."""
+    """The value of the other half of a multi, or NONE."""
     expected: int
-    """The version a set or delete was conditional on; NONE without."""
+    """The expected version of a conditional write, or NONE."""
     invoked_us: int
     returned_us: int
     error: int
     zxid: int
-    """Of the reply's header; 0 when the client's library does not tell."""
+    """The zxid in the response header, or 0 if the client library does not expose it."""
     czxid: int
     mzxid: int
     version: int
     synced_us: int
-    """When the sync right before this read was asked for; NONE without one."""
+    """The time at which the preceding sync was sent, or NONE."""
 
     @property
     def answered(self) -> bool:
@@ -85,7 +82,7 @@ class Record(NamedTuple):
 
     @property
     def done(self) -> bool:
-        """It is known to have taken effect."""
+        """Whether the operation is known to have succeeded."""
         return self.error == OK
 
 
@@ -94,7 +91,7 @@ WRITES = frozenset((Kind.CREATE, Kind.SET, Kind.DELETE, Kind.APPEND, Kind.CLOSE)
 
 
 class History:
-    """All records of a run, in the order in which they were finished."""
+    """All records of a run, in completion order."""
 
     def __init__(self) -> None:
         self._flat = array("q")

@@ -1,7 +1,8 @@
-"""Clients of the library that applications use: threads that set and get registers through kazoo.
+"""A workload that sets and reads registers through kazoo.
 
-Slower than the pipelining ones and without their insight (the library does not tell a reply's zxid),
-but with the reconnecting and pinging of real life.
+It is slower than the pipelined clients and cannot see response zxids, but it pings and reconnects
+like a real
+application.
 """
 
 from __future__ import annotations
@@ -52,7 +53,7 @@ LOST = (
 
 
 class KazooLoad:
-    """One thread with one client of all nodes. Records go to the loop's thread by `deliver`."""
+    """A kazoo client in its own thread. It passes records to the event loop through `deliver`."""
 
     def __init__(
         self, board: Board, hosts: str, seed: float, deliver: Callable[..., object]
@@ -71,7 +72,6 @@ class KazooLoad:
         self._thread.start()
 
     def stop(self) -> None:
-        """Blocks until the thread has ended."""
         self._stop.set()
         self._thread.join(ANSWER_DEADLINE_S * 3)
         self._client.stop()
@@ -96,8 +96,8 @@ class KazooLoad:
         error, returned_us, stat = OK, FOREVER_US, None
         try:
             data = b"%d" % value + PAD
-            asked: Any = self._client.set_async(register_path(number), data, expected)
-            stat = asked.get(timeout=ANSWER_DEADLINE_S)
+            result: Any = self._client.set_async(register_path(number), data, expected)
+            stat = result.get(timeout=ANSWER_DEADLINE_S)
             versions[number] = stat.version
         except BadVersionError:
             error = BAD_VERSION
@@ -108,18 +108,20 @@ class KazooLoad:
             error = UNANSWERED
         if error != UNANSWERED:
             returned_us = now_us()
-        told = (0, 0, 0, 0) if stat is None else (stat.mzxid, stat.czxid, stat.mzxid, stat.version)
+        outcome = (
+            (0, 0, 0, 0) if stat is None else (stat.mzxid, stat.czxid, stat.mzxid, stat.version)
+        )
         record = Record(
             *(Kind.SET, Space.REGISTER, session, 0, number, value, NONE, expected),
-            *(invoked_us, returned_us, error, *told, NONE),
+            *(invoked_us, returned_us, error, *outcome, NONE),
         )
         self._deliver(self._take_write, record)
 
     def _get(self, number: int, versions: dict[int, int]) -> None:
         session, invoked_us = self._session(), now_us()
         try:
-            asked: Any = self._client.get_async(register_path(number))
-            data, stat = asked.get(timeout=ANSWER_DEADLINE_S)
+            result: Any = self._client.get_async(register_path(number))
+            data, stat = result.get(timeout=ANSWER_DEADLINE_S)
         except LOST:
             return
         versions[number] = stat.version
@@ -137,7 +139,6 @@ class KazooLoad:
         self._board.take(record, write=False)
 
     def _session(self) -> int:
-        """The run's number of the session that the client has now."""
         (identity, _) = self._client.client_id or (0, b"")
         if identity not in self._sessions:
             self._sessions[identity] = self._board.next_session()

@@ -1,7 +1,7 @@
-"""Checks from the client's side that no member responds to a session that has expired.
+"""Check from the client's side that no member responds to a session that has expired.
 
 One probe per member owns an ephemeral znode, and keeps listing the znodes of all probes. It neither writes nor moves
-to another member, as the load's clients do: either would hide a missing lease.
+to another member, as the workload's clients do: either would hide a missing lease.
 """
 
 from __future__ import annotations
@@ -17,10 +17,10 @@ from .recorder import ROOT
 from .workload import CLIENT_PORT, Nodes
 
 TIMEOUT_MS = 4_000
-"""The default minimum, so that sessions expire during the longer faults."""
+"""The default minimum session timeout, so that sessions expire during the longer faults."""
 PAUSE_S = 0.1
 RESPONSE_DEADLINE_S = 15.0
-"""Longer than a member stays frozen, so that its first responses afterwards are checked."""
+"""A timeout longer than any freeze, so that a member's first responses after thawing are checked."""
 
 
 class LeaseChecker:

@@ -1,7 +1,8 @@
-"""Has porcupine judge the registers of a saved history as well, where Go is at hand.
+"""Check the registers in a saved history with Porcupine. Needs Go.
 
-It searches for an order that explains the answers, and does not look at zxids: a second opinion on
-what the first judge takes for granted. The program is beside this package, in `second_judge/`.
+Porcupine searches for a valid linearization without using zxids, so it independently verifies what
+our checkers
+assume. The Go program is in `porcupine_checker/`.
 """
 
 from __future__ import annotations
@@ -12,21 +13,22 @@ from pathlib import Path
 
 SOURCE = Path(__file__).resolve().parent / "porcupine_checker"
 BUILD_DEADLINE_S = 300.0
-JUDGE_DEADLINE_S = 400.0
-"""The program gives up by itself after five minutes."""
+CHECK_DEADLINE_S = 400.0
 LINEARIZABLE, NOT_LINEARIZABLE = 0, 1
 
 
 class InconclusiveError(Exception):
-    """It cannot be built here, or came to no decision."""
+    """The checker could not be built, or did not finish."""
 
 
-def build(folder: Path) -> Path:
-    """The program, compiled into the folder. The module is fetched by Go's own means."""
+def build(directory: Path) -> Path:
+    """Compile the checker into `directory`, and return its path."""
     go = shutil.which("go")
     if go is None:
-        raise InconclusiveError("go is missing; `apt-get install golang` or go.dev brings it")
-    program = folder / "second-judge"
+        raise InconclusiveError(
+            "go not found. Install with `apt-get install golang`, or from go.dev"
+        )
+    program = directory / "porcupine-checker"
     done = subprocess.run(
         [go, "build", "-o", str(program), "."],
         cwd=SOURCE,
@@ -41,14 +43,14 @@ def build(folder: Path) -> Path:
 
 
 def check(program: Path, history: Path) -> tuple[bool, str]:
-    """Whether the registers are linearizable, and what it says."""
+    """Return whether the registers are linearizable, and the checker's output."""
     done = subprocess.run(
         [str(program), str(history)],
         capture_output=True,
         text=True,
-        timeout=JUDGE_DEADLINE_S,
+        timeout=CHECK_DEADLINE_S,
         check=False,
     )
     if done.returncode not in {LINEARIZABLE, NOT_LINEARIZABLE}:
-        raise InconclusiveError(f"no decision: {done.stdout}{done.stderr}".strip())
+        raise InconclusiveError(f"the check did not finish: {done.stdout}{done.stderr}".strip())
     return done.returncode == LINEARIZABLE, done.stdout.strip()

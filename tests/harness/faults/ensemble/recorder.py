@@ -1,4 +1,4 @@
-"""What all clients of a run share: the history, the counters, and which znodes there are to ask for."""
+"""State shared by all clients of a run: the history, throughput counters and znode paths."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from .history import History, Record
 
 ROOT = "/faults"
 REGISTERS = 24
-"""Few enough for clients to meet at them, enough for batches to hold several."""
+"""Few enough to cause contention, and enough for a batch to touch several."""
 LATCHES = 12
 PARENT = f"{ROOT}/latches"
 QUEUE = f"{ROOT}/queue"
@@ -35,7 +35,7 @@ def ephemeral_path(number: int) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Abandoned:
-    """A session whose client went away without a word."""
+    """A session whose client disconnected without closing it."""
 
     number: int
     id: int
@@ -44,31 +44,29 @@ class Abandoned:
 
 @dataclass(frozen=True, slots=True)
 class LostSession:
-    """A session that was gone when its client came back to it."""
+    """A session that had expired when its client reconnected."""
 
     id: int
     moment_s: float
-    """Of the run."""
+    """The time since the start of the run."""
     silence_s: float
-    """Since a server last answered it."""
+    """The time since the session's last response."""
     closing: bool
-    """Its close was asked for and never answered, so it may well be gone."""
+    """Whether a close request was in flight, which would explain the loss."""
 
 
 @dataclass(slots=True)
 class Second:
-    """What was acknowledged within one second of the run."""
+    """The operation counts for one second of the run."""
 
     writes: int = 0
     reads: int = 0
     lost: int = 0
-    """Operations that were never answered."""
+    """Operations that got no response."""
 
 
 @dataclass(slots=True)
 class Board:
-    """One run's."""
-
     history: History = field(default_factory=History)
     started_us: int = field(default_factory=now_us)
     seconds: list[Second] = field(default_factory=list)
@@ -76,15 +74,15 @@ class Board:
     last_write_us: int = 0
     """When the last write was acknowledged."""
     longest_gap_us: int = 0
-    """Between two acknowledged writes, since it was last set to 0."""
+    """The longest interval between acknowledged writes since `mark_gap`."""
     recent_ephemerals: deque[int] = field(
         default_factory=lambda: deque[int](maxlen=RECENT_EPHEMERALS)
     )
     load_ended_s: int = 0
-    """Seconds of the run after this one are those of the last look."""
+    """The second at which the workload stopped and the final checks began."""
     reconnects: int = 0
     lost_sessions: list[LostSession] = field(default_factory=list)
-    # Threads take from these too; `next` of a count cannot be torn.
+    # The kazoo threads also use these counters. `next` on a count is atomic.
     _values: Iterator[int] = field(default_factory=lambda: count(1))
     _sessions: Iterator[int] = field(default_factory=lambda: count(1))
     _ephemerals: Iterator[int] = field(default_factory=lambda: count(1))
@@ -99,7 +97,6 @@ class Board:
         return next(self._ephemerals)
 
     def take(self, record: Record, *, write: bool) -> None:
-        """Into the history, and into the counters of its second."""
         self.history.add(record)
         second = self._second()
         if not record.answered:
@@ -114,12 +111,12 @@ class Board:
             second.reads += 1
 
     def mark_gap(self) -> None:
-        """The longest gap is counted from now on."""
+        """Restart the measurement of the longest gap."""
         self.longest_gap_us = 0
         self.last_write_us = now_us()
 
     def gap_s(self) -> float:
-        """The longest time without an acknowledged write since the mark, one that lasts included."""
+        """Return the longest time without an acknowledged write since `mark_gap`, including the current gap."""
         return max(self.longest_gap_us, now_us() - self.last_write_us) / 1e6
 
     def elapsed_s(self) -> float:

@@ -1,4 +1,4 @@
-"""What a run has shown, for people: the lines at its end, and the page and picture in docs/."""
+"""Report a run's results on the console and in the documentation."""
 
 from __future__ import annotations
 
@@ -12,17 +12,16 @@ from .recorder import Board
 from .run import Happened, Outcome
 
 BEGIN, END = "<!-- run -->", "<!-- /run -->"
-"""Between these lines of docs/internals/faults.md stands the last run that was written down."""
+"""The markers around the generated section of docs/internals/faults.md."""
 
 
 def summary(outcome: Outcome) -> str:
-    """A few lines, and what is wrong."""
     board, verdict = outcome.board, outcome.verdict
     done = (
-        f"{len(outcome.happened)} faults in {board.elapsed_s() / 60:.1f} minutes;"
-        f" {verdict.operations:,} operations, {verdict.acknowledged_writes:,} acknowledged writes"
-        f" that took effect, {verdict.unanswered:,} unanswered ones ({verdict.unanswered_seen:,} of"
-        f" them seen done), {verdict.synced_reads:,} reads behind a sync"
+        f"{len(outcome.happened)} faults in {board.elapsed_s() / 60:.1f} minutes:"
+        f" {verdict.operations:,} operations, {verdict.acknowledged_writes:,} acknowledged writes,"
+        f" {verdict.unanswered:,} writes without a response ({verdict.unanswered_seen:,} observed"
+        f" as applied), {verdict.synced_reads:,} synced reads"
     )
     sessions = (
         f"{board.reconnects:,} connections, {_lost(board)},"
@@ -41,20 +40,20 @@ def failures(outcome: Outcome) -> list[str]:
 
 
 def _lost(board: Board) -> str:
-    told = ", ".join(
-        f"{lost.silence_s:.1f} s of silence at {lost.moment_s:.0f} s{', closing' * lost.closing}"
+    details = ", ".join(
+        f"{lost.silence_s:.1f} s idle at {lost.moment_s:.0f} s{', closing' * lost.closing}"
         for lost in board.lost_sessions
     )
-    return f"{len(board.lost_sessions)} sessions were gone when their clients came back ({told or 'none'})"
+    return f"{len(board.lost_sessions)} sessions had expired on reconnect ({details or 'none'})"
 
 
 def write_docs(outcome: Outcome, docs: Path, date: str) -> None:
-    """The picture, and the part of the page that is about this run."""
+    """Update the chart and the generated section of faults.md."""
     marks = [Mark(one.name, one.began_s, one.recovered_s) for one in outcome.happened]
     seconds = outcome.board.seconds[: outcome.board.load_ended_s]
     title = f"Three nodes, {outcome.minutes:g} minutes of faults, seed {outcome.seed}"
-    picture = draw(title, [s.writes for s in seconds], [s.reads for s in seconds], marks)
-    save(picture, docs / "availability.svg")
+    chart = draw(title, [s.writes for s in seconds], [s.reads for s in seconds], marks)
+    save(chart, docs / "availability.svg")
     page = docs / "faults.md"
     text = page.read_text()
     before, rest = text.split(BEGIN)
@@ -67,15 +66,15 @@ def _section(outcome: Outcome, date: str) -> Iterator[str]:
     verdict = outcome.verdict
     yield (
         f"Run on {date} with seed {outcome.seed}: {len(outcome.happened)} faults in"
-        f" {outcome.minutes:g} minutes, {verdict.operations:,} operations, of them"
-        f" {verdict.acknowledged_writes:,} acknowledged writes and {verdict.synced_reads:,} reads"
-        f" behind a sync; {verdict.unanswered:,} operations were never answered, and"
-        f" {verdict.unanswered_seen:,} of these were seen done. "
-        + ("Nothing was wrong." if outcome.good else "**It found what is listed below.**")
+        f" {outcome.minutes:g} minutes and {verdict.operations:,} operations, including"
+        f" {verdict.acknowledged_writes:,} acknowledged writes and {verdict.synced_reads:,} synced"
+        f" reads. {verdict.unanswered:,} writes got no response, and {verdict.unanswered_seen:,} of"
+        " those were observed as applied. "
+        + ("No violations were found." if outcome.good else "**Violations are listed below.**")
     )
     yield ""
-    heads = ("fault", "times", "longest gap between acknowledged writes, median / worst")
-    yield f"| {' | '.join(heads)} | well again after, median / worst |"
+    headings = ("fault", "times", "longest gap between acknowledged writes, median / worst")
+    yield f"| {' | '.join(headings)} | recovery time, median / worst |"
     yield "|---|---|---|---|"
     groups: defaultdict[str, list[Happened]] = defaultdict(list)
     for one in outcome.happened:

@@ -1,4 +1,4 @@
-"""One operation at a time: builds its request, and writes what came of it into the history."""
+"""Send the workload's operations and record their results in the history."""
 
 from __future__ import annotations
 
@@ -13,13 +13,12 @@ from .history import FOREVER_US, NONE, OK, SYSTEM_ERROR, UNANSWERED, Kind, Recor
 from .recorder import PARENT, QUEUE, Board, ephemeral_path, latch_path, register_path
 
 FOLDER = NONE
-"""The number of a space's folder."""
 PAD = b" " + b"." * 90
-"""Values have about a hundred bytes, as those of real coordination do."""
+"""Padding to about 100 bytes, a typical size for coordination data."""
 _NO_STAT = (0, 0, 0)
 
-Told = Callable[["wire.Response | None", int], None]
-"""Gets the reply, or None, and when the request was sent."""
+TimedHandler = Callable[["wire.Response | None", int], None]
+"""A callback that receives the response, or None, and the time at which the request was sent."""
 
 
 class Requests:
@@ -29,9 +28,8 @@ class Requests:
         self._board = board
         self._session = session
         self.versions: dict[int, int] = {}
-        """Of registers, as this session last saw them."""
+        """The last version that this session saw of each register."""
         self.ephemerals = 0
-        """Made in this session."""
         self.closing = False
         self.closed = False
 
@@ -49,7 +47,6 @@ class Requests:
         self._send(lambda xid: model_wire.write(xid, op), told)
 
     def set_two(self, first: int, second: int) -> None:
-        """Both or neither, in one multi."""
         values = (self._board.next_value(), self._board.next_value())
         numbers = (first, second)
         op = Multi(
@@ -60,11 +57,11 @@ class Requests:
         )
 
         def told(reply: wire.Response | None, invoked_us: int) -> None:
-            made = None
+            results = None
             if reply is not None and reply.error == OK:
-                made = model_wire.parse_write(op, reply.body)
+                results = model_wire.parse_write(op, reply.body)
             for at in (0, 1):
-                stat = made[at].stat if made is not None else None
+                stat = results[at].stat if results is not None else None
                 what = (Kind.SET, Space.REGISTER, numbers[at], values[at])
                 self._write(what, reply, invoked_us, stat, partner=values[1 - at])
 
@@ -104,7 +101,6 @@ class Requests:
         self._get(Space.LATCH, FOLDER, PARENT, synced=False)
 
     def close(self) -> None:
-        """The last request of the session."""
         self.closing = True
 
         def told(reply: wire.Response | None, invoked_us: int) -> None:
@@ -114,7 +110,6 @@ class Requests:
         self._send(lambda xid: wire.request_frame(xid, wire.CLOSE_SESSION), told)
 
     def expired(self) -> None:
-        """The server has said that the session is gone."""
         moment = now_us()
         record = Record(
             *(Kind.EXPIRED, Space.EPHEMERAL, self._session.number, self._session.node, FOLDER),
@@ -129,10 +124,10 @@ class Requests:
         def told(reply: wire.Response | None, invoked_us: int) -> None:
             which, stat = number, None
             if reply is not None and reply.error == OK:
-                made = model_wire.parse_write(op, reply.body)[0]
-                stat = made.stat
+                results = model_wire.parse_write(op, reply.body)[0]
+                stat = results.stat
                 if op.sequential:
-                    which = int(made.path[-10:])
+                    which = int(results.path[-10:])
                 elif op.ephemeral:
                     self._board.recent_ephemerals.append(number)
             self._write((kind, space, which, value), reply, invoked_us, stat)
@@ -152,33 +147,33 @@ class Requests:
                     kind = Kind.PARENT
                 else:
                     value = int(data.split(b" ", 1)[0])
-            told_of = _NO_STAT
+            stat_fields = _NO_STAT
             if stat is not None:
                 if kind == Kind.PARENT:
-                    told_of = (stat.czxid, stat.pzxid, stat.cversion)
+                    stat_fields = (stat.czxid, stat.pzxid, stat.cversion)
                 else:
-                    told_of = (stat.czxid, stat.mzxid, stat.version)
+                    stat_fields = (stat.czxid, stat.mzxid, stat.version)
                 if space == Space.REGISTER:
                     self.versions[number] = stat.version
             record = Record(
                 *(kind, space, self._session.number, self._session.node, number),
                 *(value, NONE, NONE, invoked_us, now_us(), reply.error, reply.zxid),
-                *(*told_of, synced_us[0]),
+                *(*stat_fields, synced_us[0]),
             )
             self._board.take(record, write=False)
 
         self._send(lambda xid: wire.read_request_frame(xid, wire.GET_DATA, path), told)
 
     def _sync(self, path: str) -> list[int]:
-        """When it was asked for; NONE once it has failed."""
-        asked_us = [now_us()]
+        """Send a sync. Returns a one-element list with the send time, which becomes NONE if the sync fails."""
+        sent_us = [now_us()]
 
         def told(reply: wire.Response | None) -> None:
             if reply is None or reply.error != OK:
-                asked_us[0] = NONE
+                sent_us[0] = NONE
 
         self._session.send(lambda xid: wire.request_frame(xid, wire.SYNC, wire.string(path)), told)
-        return asked_us
+        return sent_us
 
     def _write(
         self,
@@ -195,14 +190,14 @@ class Requests:
             returned_us, error, zxid = FOREVER_US, UNANSWERED, 0
         else:
             returned_us, error, zxid = now_us(), reply.error, reply.zxid
-        told_of = _NO_STAT if stat is None else (stat.czxid, stat.mzxid, stat.version)
+        stat_fields = _NO_STAT if stat is None else (stat.czxid, stat.mzxid, stat.version)
         record = Record(
             *(kind, space, self._session.number, self._session.node, number, value, partner),
-            *(expected, invoked_us, returned_us, error, zxid, *told_of, NONE),
+            *(expected, invoked_us, returned_us, error, zxid, *stat_fields, NONE),
         )
         self._board.take(record, write=error != SYSTEM_ERROR)
 
-    def _send(self, build: Callable[[int], bytes], told: Told) -> None:
+    def _send(self, build: Callable[[int], bytes], told: TimedHandler) -> None:
         invoked_us = now_us()
         self._session.send(build, lambda reply: told(reply, invoked_us))
 

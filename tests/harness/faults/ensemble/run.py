@@ -1,7 +1,4 @@
-"""One run: bootstraps an ensemble, loads it, lets one fault follow the other, and has the history judged.
-
-What is random comes from the seed; when exactly a fault hits a busy process cannot be repeated.
-"""
+"""One run of the ensemble schedule: bootstrap, inject faults under load, and check the history."""
 
 from __future__ import annotations
 
@@ -34,10 +31,10 @@ FOUNDERS = (1, 2, 3)
 SLOTS = (1, 2, 3, 4, 5)
 CLIENTS = 9
 KAZOO_CLIENTS = 3
-CALM_S = (1.0, 3.0)
-"""Between two faults."""
+PAUSE_S = (1.0, 3.0)
+"""The range of the pause between two faults."""
 OUTAGE_MAX_S = 15.0
-"""Without an acknowledged write although a majority could: longer is a finding, not bad luck."""
+"""The longest write outage that is tolerated while a majority is available."""
 LOAD_STOP_DEADLINE_S = 30.0
 EXPIRY_DEADLINE_S = 60.0
 LISTING_DEADLINE_S = 30.0
@@ -45,21 +42,19 @@ LISTING_DEADLINE_S = 30.0
 
 @dataclass(slots=True)
 class Happened:
-    """One fault of the run, in seconds of the run."""
+    """The timing of one injected fault, in seconds since the start of the run."""
 
     name: str
     began_s: float
     ended_s: float
     recovered_s: float
     gap_s: float
-    """The longest time without an acknowledged write, from its beginning until all was well."""
+    """The longest time without an acknowledged write between injection and recovery."""
     notes: list[str] = field(default_factory=list)
 
 
 @dataclass(slots=True)
 class Outcome:
-    """What a run has shown."""
-
     seed: int
     minutes: float
     happened: list[Happened]
@@ -74,7 +69,7 @@ class Outcome:
 
 
 class Run:
-    """`say` gets a line for each thing that happens."""
+    """A run of the ensemble schedule. It reports progress by calling `log`."""
 
     def __init__(
         self,
@@ -99,8 +94,9 @@ class Run:
         self._wrong: list[str] = []
 
     async def execute(self) -> Outcome:
-        """The whole run. The nodes' data stays when something went wrong while it lasted."""
-        # Millions of small values live to the end: looking through them all would stall the load.
+        """Run all faults and check the history. The disks are kept if a fault caused a failure."""
+        # The history's millions of objects live until the end, and scanning them would stall the
+        # workload.
         gc.disable()
         self._lab.build()
         async with aiohttp.ClientSession() as http:
@@ -109,19 +105,19 @@ class Run:
             await lay_out(self.board, ensemble.addresses()[0])
             self.board.started_us = now_us()
             try:
-                finals, digests = await self._load_and_break(ensemble)
+                finals, digests = await self._run_under_load(ensemble)
             finally:
                 for node in ensemble.nodes.values():
                     node.kill()
         if not self._wrong:
             self._lab.close()
-        self._say("judging")
+        self._say("checking the history")
         verdict = judge(self.board.history, finals)
         return Outcome(
             *(self._seed, self._minutes, self.happened, self.board, verdict, self._wrong, digests)
         )
 
-    async def _load_and_break(self, ensemble: Ensemble) -> tuple[list[Final], str]:
+    async def _run_under_load(self, ensemble: Ensemble) -> tuple[list[Final], str]:
         kazoos = self._make_kazoos(ensemble)
         await asyncio.gather(*(asyncio.to_thread(kazoo.start) for kazoo in kazoos))
         self._clients = [
@@ -135,10 +131,10 @@ class Run:
         leases = LeaseChecker()
         probes = [asyncio.create_task(probe(leases, slot, ensemble.addresses)) for slot in SLOTS]
         try:
-            await self._break(ensemble, loads + probes)
+            await self._inject_faults(ensemble, loads + probes)
         except (NotWellError, ProcessError) as error:
             self._wrong.append(str(error))
-            self._say(f"WRONG: {error}")
+            self._say(f"FAILED: {error}")
         for task in probes:
             task.cancel()
         self._say(f"lease probes: {len(leases.gone_us)} session expiries checked")
@@ -155,19 +151,19 @@ class Run:
         try:
             return await self._finish(ensemble)
         except (NotWellError, ProcessError) as error:
-            self._wrong.append(f"in the end: {error}")
+            self._wrong.append(f"final checks: {error}")
             return [], ""
 
     def _check_lost_sessions(self) -> None:
-        """No session may end before half its timeout without a word has passed.
+        """Report sessions that expired less than half a timeout after their last response.
 
-        Half, because what its node heard of it reaches the leader later than it.
+        The margin allows for the delay with which a member reports session activity to the leader.
         """
         for lost in self.board.lost_sessions:
             if not lost.closing and lost.silence_s < TIMEOUT_MS / 2000:
                 self._wrong.append(
-                    f"session {lost.id:#x} was gone at {lost.moment_s:.1f} s, {lost.silence_s:.1f} s"
-                    " after it was answered"
+                    f"session {lost.id:#x} had expired at {lost.moment_s:.1f} s, only "
+                    f"{lost.silence_s:.1f} s after its last response"
                 )
 
     def _make_kazoos(self, ensemble: Ensemble) -> list[KazooLoad]:
@@ -177,15 +173,15 @@ class Run:
             KazooLoad(self.board, hosts, self._rng.random(), deliver) for _ in range(KAZOO_CLIENTS)
         ]
 
-    async def _break(self, ensemble: Ensemble, loads: list[asyncio.Task[None]]) -> None:
+    async def _inject_faults(self, ensemble: Ensemble, loads: list[asyncio.Task[None]]) -> None:
         end_s = time.monotonic() + self._minutes * 60
-        deck: list[Fault] = []
+        remaining: list[Fault] = []
         while time.monotonic() < end_s:
-            await asyncio.sleep(self._rng.uniform(*CALM_S))
-            if not deck:
-                deck = list(self._faults)
-                self._rng.shuffle(deck)
-            await self._one(ensemble, deck.pop())
+            await asyncio.sleep(self._rng.uniform(*PAUSE_S))
+            if not remaining:
+                remaining = list(self._faults)
+                self._rng.shuffle(remaining)
+            await self._inject(ensemble, remaining.pop())
             for load in loads:
                 if load.done():
                     load.result()
@@ -195,7 +191,7 @@ class Run:
             client.renew()
             client.abandoned.clear()
 
-    async def _one(self, ensemble: Ensemble, fault: Fault) -> None:
+    async def _inject(self, ensemble: Ensemble, fault: Fault) -> None:
         board = self.board
         notes: list[str] = []
         stage = Stage(ensemble, self._rng, notes.append, self._renew_clients)
@@ -210,17 +206,15 @@ class Run:
         one = Happened(fault.name, began_s, ended_s, board.elapsed_s(), board.gap_s(), notes)
         self.happened.append(one)
         self._say(
-            f"{began_s:7.1f} s  {': '.join((fault.name, *notes))}. {ended_s - began_s:.1f} s, well"
+            f"{began_s:7.1f} s  {': '.join((fault.name, *notes))}. {ended_s - began_s:.1f} s, recovered"
             f" {one.recovered_s - ended_s:.1f} s later; longest gap {one.gap_s:.2f} s;"
             f" {board.acknowledged_writes:,} writes"
         )
         if fault.majority and one.gap_s > OUTAGE_MAX_S:
             raise NotWellError(f"{fault.name}: no write was acknowledged for {one.gap_s:.1f} s")
 
-    # ---- the end ---------------------------------------------------------------------------------
-
     async def _finish(self, ensemble: Ensemble) -> tuple[list[Final], str]:
-        """All sessions are known to live or to be gone; then every node is read, behind a sync."""
+        """Determine the fate of every session, then read each node's final state after a sync."""
         await ensemble.well(progress=False)
         for client in self._clients:
             await ensemble.until(client.connect_somewhere, "every client is connected")
@@ -232,7 +226,7 @@ class Run:
         return finals, digests
 
     async def _wait_for_expiries(self, ensemble: Ensemble) -> None:
-        """Sessions that were abandoned must end; each is then asked for, and must be gone."""
+        """Wait for the abandoned sessions to expire, and confirm each expiry with a server."""
         left = [pair for client in self._clients for pair in client.abandoned]
         longest_us = max((session.contact_us for _, session in left), default=0)
         due_us = longest_us + TIMEOUT_MS * 1000 * 3 // 2
@@ -245,7 +239,7 @@ class Run:
         for _, session in left:
             await ensemble.until(
                 lambda session=session: self._is_gone(ensemble, session),  # type: ignore[misc]
-                f"session {session.id:#x} is gone",
+                f"session {session.id:#x} has expired",
             )
 
     async def _keep_alive(self) -> None:
@@ -264,12 +258,12 @@ class Run:
             return True
         except ConnectionLostError:
             return False
-        # It lives on, which a late deadline allows: it must not be kept alive by asking.
+        # Expiry may be late. Wait without contacting the session, which would keep it alive.
         session.disconnect()
         due_us = now_us() + TIMEOUT_MS * 1000 * 3 // 2
         while now_us() < due_us:
             await self._keep_alive()
-            await asyncio.sleep(CALM_S[0])
+            await asyncio.sleep(PAUSE_S[0])
         return False
 
     async def _read_all(self, slot: int, host: str) -> Final:
@@ -295,13 +289,14 @@ class Run:
         list_names(QUEUE)
         list_names(EPHEMERALS)
         if not await session.drain(LISTING_DEADLINE_S) or len(found) != 2:
-            raise NotWellError(f"node {slot} cannot be read in the end")
-        # The session is left to expire: closing it would be a write between two nodes' readings.
+            raise NotWellError(f"cannot read the final state of node {slot}")
+        # Do not close the session, because that write would change the state before the next node
+        # is read.
         session.disconnect()
         return Final(slot, found[QUEUE], found[EPHEMERALS])
 
     async def _compare_digests(self, ensemble: Ensemble) -> str:
-        """Of the whole state, at the same index on all."""
+        """Wait until all nodes are at the same index, check that their digests match, and describe the result."""
         same: list[str] = []
 
         async def agree() -> bool:

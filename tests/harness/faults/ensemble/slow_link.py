@@ -1,8 +1,8 @@
-"""A bad line between two slots, in user space: late, with jitter, with losses, narrow.
+"""Emulate delay, jitter, loss and limited bandwidth between two slots, in user space.
 
-The kernel here has no means for it, so the packets between the two are routed through a tunnel
-device on each side, and this carries them from one to the other. Connections that are there already
-take the new way too. On the event loop of the run.
+This avoids depending on the kernel's netem. Packets are routed through a TUN device on each side
+and forwarded on the
+run's event loop. Existing connections are affected too.
 """
 
 from __future__ import annotations
@@ -21,18 +21,18 @@ _TUNSETIFF = 0x400454CA
 _TUN_WITHOUT_HEADER = 0x0001 | 0x1000
 _PACKET_BYTES_MAX = 65_536
 _QUEUE_BYTES_MAX = 256 << 10
-"""What a line holds before it loses packets, as a router's buffer does."""
+"""The queue size above which packets are dropped, as in a router."""
 
 
 @dataclass(frozen=True, slots=True)
 class Badness:
-    """How bad the line is, in each direction."""
+    """The impairment of a link, applied to each direction."""
 
     delay_s: float
     jitter_s: float = 0.0
     loss: float = 0.0
     bytes_per_s: float = 0.0
-    """0: no bound."""
+    """The bandwidth limit, or 0 for none."""
 
     def __str__(self) -> str:
         parts = [f"{self.delay_s * 1000:.0f}±{self.jitter_s * 1000:.0f} ms"]
@@ -44,7 +44,7 @@ class Badness:
 
 
 class SlowLink:
-    """Between two slots, as long as the `async with` lasts."""
+    """An async context manager that impairs the link between two slots."""
 
     def __init__(self, one: int, other: int, badness: Badness, rng: random.Random) -> None:
         self._slots = (one, other)
@@ -63,7 +63,7 @@ class SlowLink:
         files = [file for _, _, file in self._devices]
         for slot, source, sink in zip(self._slots, files, reversed(files), strict=True):
             loop.add_reader(source, self._carry, slot, source, sink)
-        # The routes come last: until then packets go the straight way.
+        # Add the routes last, so that packets use the direct path until forwarding is ready.
         for slot, peer in zip(self._slots, reversed(self._slots), strict=True):
             device = next(name for at, name, _ in self._devices if at == slot)
             run(
@@ -81,7 +81,7 @@ class SlowLink:
         self._devices.clear()
 
     def _open(self, slot: int) -> None:
-        """The device belongs to this process and stands in the slot's namespace."""
+        """Create a TUN device that this process owns, and move it into the slot's namespace."""
         name = f"slow{self._slots[0]}{self._slots[1]}at{slot}"
         file = os.open("/dev/net/tun", os.O_RDWR | os.O_NONBLOCK)
         fcntl.ioctl(file, _TUNSETIFF, struct.pack("16sH14x", name.encode(), _TUN_WITHOUT_HEADER))
@@ -114,5 +114,5 @@ class SlowLink:
         try:
             os.write(sink, packet)
         except OSError:
-            # The link has been taken away meanwhile, or the far side takes no more.
+            # The device has been removed, or its queue is full.
             self.lost += 1

@@ -1,7 +1,8 @@
-"""The network of a run: a namespace for each node, a bridge, and ways to break what is between them.
+"""The network and disks of a run: a bridge, and a network namespace and disk image for each node.
 
-It lives in a network, mount and process namespace of its own (`enter`), so that nothing of it is
-left when the run ends, however it ends. Needs root and a kernel that lets it; says so otherwise.
+The testbed runs in its own network, mount and PID namespaces (see `enter`), so the kernel cleans up
+even after a
+crash. It needs root.
 """
 
 from __future__ import annotations
@@ -18,11 +19,11 @@ BRIDGE = "faults0"
 SUBNET = "10.93.7"
 RUNNER_ADDRESS = f"{SUBNET}.254"
 INSIDE = "RAFTKEEPER_FAULTS_INSIDE"
-"""Set in the environment of the run that is inside its namespaces."""
+"""An environment variable that is set once the process is inside the namespaces."""
 EXIT_UNSUPPORTED = 3
-"""This machine cannot run it; nothing is said about the nodes."""
+"""The exit code when this machine cannot run the testbed."""
 DISK_BYTES = 512 << 20
-"""Of a node: a sparse image, filled up when the disk is to be full."""
+"""The size of each node's sparse disk image."""
 COMMAND_DEADLINE_S = 20.0
 TOOLS = {
     "unshare": "util-linux",
@@ -36,25 +37,27 @@ TOOLS = {
 
 
 class UnsupportedError(Exception):
-    """What is missing on this machine, and what brings it."""
+    """This machine lacks a privilege, tool or kernel feature that the testbed needs."""
 
 
 def enter() -> None:
-    """Starts this command again inside its own namespaces; returns there, and only there."""
+    """Re-execute the current command in new namespaces. Returns only in the re-executed process."""
     if os.environ.get(INSIDE):
         return
-    _check_able()
+    _check_support()
     command = ["unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"]
     os.environ[INSIDE] = "1"
     os.execvp(command[0], [*command, sys.executable, *sys.orig_argv[1:]])
 
 
-def _check_able() -> None:
+def _check_support() -> None:
     if os.geteuid() != 0:
-        raise UnsupportedError("it needs root, for network namespaces and file systems: use sudo")
+        raise UnsupportedError("network namespaces and loop mounts need root; run with sudo")
     missing = {package for tool, package in TOOLS.items() if shutil.which(tool) is None}
     if missing:
-        raise UnsupportedError(f"apt-get install {' '.join(sorted(missing))}")
+        raise UnsupportedError(
+            f"required tools not found. Install with: apt-get install {' '.join(sorted(missing))}"
+        )
     trial = subprocess.run(
         ["unshare", "--net", "--mount", "--pid", "--fork", "--mount-proc", "ip", "link"],
         capture_output=True,
@@ -63,16 +66,14 @@ def _check_able() -> None:
         check=False,
     )
     if trial.returncode != 0:
-        raise UnsupportedError(f"the kernel gives no namespaces: {trial.stderr.strip()}")
+        raise UnsupportedError(f"cannot create namespaces: {trial.stderr.strip()}")
 
 
-def run(*command: str, said: str = "") -> str:
-    """One command of the system, which reads what is `said`; what it says when it fails goes into the
-    error. Returns its output.
-    """
+def run(*command: str, stdin: str = "") -> str:
+    """Run a command and return its output. Raises UnsupportedError with its stderr if it fails."""
     done = subprocess.run(
         command,
-        input=said,
+        input=stdin,
         capture_output=True,
         text=True,
         timeout=COMMAND_DEADLINE_S,
@@ -92,15 +93,15 @@ def namespace_of(slot: int) -> str:
 
 
 class Lab:
-    """`slots` places for nodes, each with an address and a disk."""
+    """A set of slots, each with a network namespace, an address and a disk for one node."""
 
     def __init__(self, directory: Path, slots: Sequence[int]) -> None:
         self.directory = directory
         self.slots = tuple(slots)
 
     def build(self) -> None:
-        """Everything is connected, all disks are empty."""
-        # Names of namespaces are files in a folder that all share; ours is not seen by others.
+        """Create the network and empty disks."""
+        # /run/netns is shared with the host, so mount a private one over it.
         Path("/run/netns").mkdir(parents=True, exist_ok=True)
         run("mount", "-t", "tmpfs", "tmpfs", "/run/netns")
         run("ip", "link", "set", "lo", "up")
@@ -110,11 +111,11 @@ class Lab:
         source = Path(__file__).with_name("sync_delay.c")
         run("cc", "-shared", "-fPIC", "-o", str(self.directory / "sync_delay.so"), str(source))
         for slot in self.slots:
-            self._build_place(slot)
+            self._build_network(slot)
             self._build_disk(slot)
 
     def close(self) -> None:
-        """Takes the disks away. All else ends with the namespaces."""
+        """Remove the disks. Everything else disappears with the namespaces."""
         for slot in self.slots:
             run("umount", "--lazy", str(self.disk(slot)))
             (self.directory / f"disk{slot}.img").unlink()
@@ -123,7 +124,7 @@ class Lab:
         return self.directory / f"disk{slot}"
 
     def inside(self, slot: int) -> list[str]:
-        """What to put before a command that is to run in the slot's namespace."""
+        """Return the command prefix that enters the slot's network namespace."""
         return ["nsenter", f"--net=/run/netns/{namespace_of(slot)}", "--"]
 
     def environment(self, slot: int) -> dict[str, str]:
@@ -156,29 +157,29 @@ class Lab:
         self._iptables(slot, "-A", "INPUT", "-s", RUNNER_ADDRESS, "-j", "DROP")
 
     def cut(self, side: Collection[int], other: Collection[int]) -> None:
-        """Both ways."""
+        """Drop packets in both directions between two groups of slots."""
         for slot in side:
             self.drop(slot, other)
         for slot in other:
             self.drop(slot, side)
 
     def cut_off(self, slot: int, others: Collection[int]) -> None:
-        """Both ways at one moment, which `cut` takes some milliseconds for: for what is timed."""
+        """Partition one slot in a single iptables transaction, for timing measurements."""
         rules = [
             rule
             for other in map(address_of, others)
             for rule in (f"-A INPUT -s {other} -j DROP", f"-A OUTPUT -d {other} -j DROP")
         ]
         table = "\n".join(("*filter", *rules, "COMMIT", ""))
-        run(*self.inside(slot), "iptables-restore", "-w", "--noflush", said=table)
+        run(*self.inside(slot), "iptables-restore", "-w", "--noflush", stdin=table)
 
     def heal(self) -> None:
-        """Everybody hears everybody."""
+        """Remove all packet filters."""
         for slot in self.slots:
             self._iptables(slot, "-F")
 
     def fill(self, slot: int) -> None:
-        """Not a block is free on the slot's disk."""
+        """Use up all free space on the slot's disk."""
         with (self.disk(slot) / "ballast").open("ab") as file:
             for piece in (1 << 20, 4096):
                 with contextlib.suppress(OSError):
@@ -191,7 +192,7 @@ class Lab:
     def _iptables(self, slot: int, *rule: str) -> None:
         run(*self.inside(slot), "iptables", "-w", *rule)
 
-    def _build_place(self, slot: int) -> None:
+    def _build_network(self, slot: int) -> None:
         namespace, outer, inner = namespace_of(slot), f"out{slot}", f"in{slot}"
         run("ip", "netns", "add", namespace)
         run("ip", "link", "add", outer, "type", "veth", "peer", "name", inner)
@@ -202,10 +203,10 @@ class Lab:
         run("ip", "-n", namespace, "link", "set", inner, "up")
 
     def _build_disk(self, slot: int) -> None:
-        image, folder = self.directory / f"disk{slot}.img", self.disk(slot)
+        image, mount_point = self.directory / f"disk{slot}.img", self.disk(slot)
         with image.open("wb") as file:
             file.truncate(DISK_BYTES)
-        # No blocks kept back for root: full has to mean full.
+        # Reserve no blocks for root, because the nodes run as root and must see a full disk.
         run("mkfs.ext4", "-q", "-F", "-m", "0", str(image))
-        folder.mkdir(exist_ok=True)
-        run("mount", "-o", "loop", str(image), str(folder))
+        mount_point.mkdir(exist_ok=True)
+        run("mount", "-o", "loop", str(image), str(mount_point))

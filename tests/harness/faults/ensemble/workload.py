@@ -1,7 +1,7 @@
-"""The clients of a run: pipelining sessions that wander over the nodes and ask for everything at random.
+"""The main workload: pipelined sessions that send random operations to random nodes.
 
-They pace themselves, so that the machine has something left for the nodes. A client whose node does
-not answer goes to another one with its session, as real clients do.
+Clients limit their rate to leave CPU for the nodes. When a node stops responding, they resume their
+session on another.
 """
 
 from __future__ import annotations
@@ -32,16 +32,16 @@ from .requests import PAD, Requests
 
 CLIENT_PORT = 2181
 TIMEOUT_MS = 10_000
-"""Of sessions: longer than any fault takes a majority away, so that losing one is a finding."""
+"""The session timeout. It exceeds any loss of quorum, so an expiry indicates a bug."""
 STALL_S = 3.0
-"""Without an answer for so long a client goes elsewhere: a third of the session's timeout."""
+"""The response timeout after which a client tries another node: about a third of the session timeout."""
 RETRY_S = (0.02, 0.2)
 DEPTHS = (1, 1, 4, 16, 40)
 CLOSE_SHARE = 0.002
-"""Of batches: the session is closed behind it, and a new one opened."""
+"""The probability that the session is closed and replaced after a batch."""
 ABANDON_SHARE = 0.001
 EPHEMERALS_MAX = 4
-"""Of one session."""
+"""The limit per session."""
 
 Address = tuple[int, str]
 """Slot and host of a node."""
@@ -49,11 +49,11 @@ Nodes = Callable[[], Sequence[Address]]
 
 
 class LoadError(Exception):
-    """The load itself could not go on."""
+    """The workload could not be set up."""
 
 
 class Client:
-    """One client: a session at a time."""
+    """A client that holds one session at a time."""
 
     def __init__(self, board: Board, nodes: Nodes, rng: random.Random, rate: float) -> None:
         self._board = board
@@ -67,7 +67,7 @@ class Client:
         self.renew()
 
     async def run(self) -> None:
-        """Until told to stop; the session that is open then stays open."""
+        """Send requests until `stop` is called, leaving the current session open."""
         while not self._stopping:
             if not self.session.connected and not await self._connect():
                 await asyncio.sleep(self._rng.uniform(*RETRY_S))
@@ -75,14 +75,14 @@ class Client:
             began_us = now_us()
             count = self._rng.choice(DEPTHS)
             for _ in range(count):
-                self._ask()
-            leaves = self._rng.random()
-            if leaves < CLOSE_SHARE:
+                self._send_random_request()
+            draw = self._rng.random()
+            if draw < CLOSE_SHARE:
                 self.requests.close()
             await self.session.drain(STALL_S)
             if self.requests.closed:
                 self.renew()
-            elif leaves > 1 - ABANDON_SHARE:
+            elif draw > 1 - ABANDON_SHARE:
                 self._abandon()
             spent_s = (now_us() - began_us) / 1e6
             await asyncio.sleep(max(0.0, count / self._rate - spent_s))
@@ -91,7 +91,7 @@ class Client:
         self._stopping = True
 
     async def connect_somewhere(self) -> bool:
-        """For the end of the run: the session must be known still, or be told to be gone."""
+        """Try to connect if disconnected, and return whether the client is connected."""
         return self.session.connected or await self._connect()
 
     async def _connect(self) -> bool:
@@ -119,7 +119,7 @@ class Client:
         self._board.lost_sessions.append(lost)
 
     def renew(self) -> None:
-        """A new session; the one before is left to itself."""
+        """Switch to a new session without closing the old one."""
         if hasattr(self, "session"):
             self.session.disconnect()
         self.session = ResumableSession(self._board.next_session(), TIMEOUT_MS)
@@ -131,7 +131,7 @@ class Client:
         self.abandoned.append((Abandoned(session.number, session.id, session.timeout_ms), session))
         self.renew()
 
-    def _ask(self) -> None:
+    def _send_random_request(self) -> None:
         requests, draw = self.requests, self._rng.random
         register = self._rng.randrange(REGISTERS)
         latch = self._rng.randrange(LATCHES)
@@ -163,27 +163,27 @@ class Client:
 
 
 async def lay_out(board: Board, address: Address) -> None:
-    """Makes the folders and the registers, in an ensemble that has none of them."""
+    """Create the parent znodes and the registers in an empty ensemble."""
     slot, host = address
     session = ResumableSession(board.next_session(), TIMEOUT_MS)
     await session.connect(slot, host, CLIENT_PORT)
-    refused: list[int] = []
+    errors: list[int] = []
 
     def told(reply: wire.Response | None) -> None:
         if reply is None or reply.error != 0:
-            refused.append(NONE if reply is None else reply.error)
+            errors.append(NONE if reply is None else reply.error)
 
     for path in (ROOT, f"{ROOT}/registers", PARENT, QUEUE, EPHEMERALS):
         op = Create(path, b"")
         session.send(lambda xid, op=op: model_wire.write(xid, op), told)  # type: ignore[misc]
     for number in range(REGISTERS):
-        _lay_register(board, session, number, told)
-    if not await session.drain(STALL_S) or refused:
-        raise LoadError(f"the folders could not be made: {refused}")
+        _create_register(board, session, number, told)
+    if not await session.drain(STALL_S) or errors:
+        raise LoadError(f"cannot create the initial znodes, error codes: {errors}")
     session.disconnect()
 
 
-def _lay_register(
+def _create_register(
     board: Board,
     session: ResumableSession,
     number: int,
@@ -193,7 +193,7 @@ def _lay_register(
     op = Create(register_path(number), b"%d" % value + PAD)
     invoked_us = now_us()
 
-    def made(reply: wire.Response | None) -> None:
+    def on_created(reply: wire.Response | None) -> None:
         told(reply)
         if reply is None or reply.error != 0:
             return
@@ -207,4 +207,4 @@ def _lay_register(
             )
         )
 
-    session.send(lambda xid: model_wire.write(xid, op), made)
+    session.send(lambda xid: model_wire.write(xid, op), on_created)

@@ -1,4 +1,4 @@
-"""The kill checker: a write load, a server that is killed under it, and a memory of what was acknowledged.
+"""The kill schedule (`make kill`): kill a server under write load, and check that acknowledged writes survive.
 
-It knows the protocol and nothing of the server's inside; ZooKeeper passes it as well.
+It uses only the client protocol, so it also runs against ZooKeeper.
 """

@@ -1,6 +1,6 @@
-"""Sessions that ended, or were left to their deadline, and what must become of their ephemerals.
+"""Check the ephemeral znodes of closed and abandoned sessions.
 
-They go all at once, not before the session's timeout, some time after it, and never come back.
+They must disappear atomically, no earlier than the session timeout, and never reappear.
 """
 
 from __future__ import annotations
@@ -12,43 +12,43 @@ from harness.session import ResumableSession, ViolationError
 from raftkeeper.client import wire
 
 CLOCK_MARGIN_S = 0.5
-"""The server heard from a session a little before the session heard from the server."""
+"""A margin for the time between the server receiving a request and the client receiving the response."""
 
 
 @dataclass(slots=True)
 class Departure:
-    """One session that nobody holds any more."""
+    """A session that was closed or abandoned."""
 
     session: int
     directory: str
     paths: frozenset[str]
     earliest_s: float
-    """Before this time of the loop's clock its ephemerals must be there."""
+    """The monotonic time until which its ephemeral znodes must exist."""
     gone: bool = False
 
 
 @dataclass(slots=True)
 class Departures:
-    """All of one run."""
+    """All closed and abandoned sessions of a run."""
 
     all: list[Departure] = field(default_factory=list)
 
     def closed(self, session: ResumableSession, directory: str) -> None:
-        """The close was answered: nothing of it may ever be seen again."""
+        """Record a session whose close was acknowledged."""
         self.all.append(Departure(session.id, directory, frozenset(), 0.0, gone=True))
 
     def abandoned(self, session: ResumableSession, directory: str, paths: set[str]) -> None:
-        """The connection was dropped; the session ends when its timeout has passed."""
+        """Record a session that was disconnected and left to expire."""
         earliest_s = session.contact_us / 1e6 + session.timeout_ms / 1000 - CLOCK_MARGIN_S
         self.all.append(Departure(session.id, directory, frozenset(paths), earliest_s))
 
     @property
     def waiting(self) -> int:
-        """How many still have ephemerals to lose."""
+        """The number of sessions that have not expired yet."""
         return sum(not departure.gone for departure in self.all)
 
     async def check(self, auditor: ResumableSession, now_s: float) -> None:
-        """Looks at the ephemerals of every departed session. `now_s`: before the look was asked."""
+        """Check the ephemeral znodes of all recorded sessions. `now_s` is the time before the reads are sent."""
         replies = await auditor.call_all(
             [
                 partial(
@@ -66,7 +66,7 @@ class Departures:
     def _check_one(self, departure: Departure, found: set[str], now_s: float) -> None:
         session = f"session {departure.session:#x}"
         if found and departure.gone:
-            raise ViolationError(f"{session} has ended, but {sorted(found)} are there")
+            raise ViolationError(f"{session} has ended, but {sorted(found)} still exist")
         if found and found != departure.paths:
             raise ViolationError(f"{session} lost some of its ephemerals: {sorted(found)} are left")
         if not found and departure.paths and not departure.gone and now_s < departure.earliest_s:

@@ -1,8 +1,10 @@
-"""What a writer's part of the tree must look like: plain values, no I/O.
+"""A model of one writer's part of the tree.
 
-Every znode belongs to one writer, and a session's requests take effect in the order they were sent.
-So after a crash a writer's znodes are what was acknowledged, followed by the effects of the first k
-of its unanswered requests, for some k. Anything else is a write that was lost, invented or reordered.
+Each znode belongs to one writer, and a session's requests are applied in order. After a crash, the
+writer's znodes must
+therefore reflect all acknowledged requests plus some prefix of the requests that were in flight.
+Any other state means
+that a write was lost, reordered or fabricated.
 """
 
 from __future__ import annotations
@@ -19,7 +21,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Create:
-    """`path` is where it will be: for a sequential znode the number is foretold."""
+    """A create. For a sequential znode, `path` includes the predicted sequence number."""
 
     path: str
     data: bytes
@@ -28,13 +30,13 @@ class Create:
 
     @property
     def asked(self) -> str:
-        """The path in the request: a sequential one goes without its ten digits."""
+        """The path to send, which omits the ten digits of a sequence number."""
         return self.path[:-10] if self.sequential else self.path
 
 
 @dataclass(frozen=True, slots=True)
 class SetData:
-    """`version` is the one that the znode has before."""
+    """A setData. `version` is the znode's expected current version."""
 
     path: str
     data: bytes
@@ -49,7 +51,7 @@ class Delete:
 
 @dataclass(frozen=True, slots=True)
 class Multi:
-    """Takes effect whole or not at all."""
+    """An atomic group of operations."""
 
     parts: tuple[Create | SetData | Delete, ...]
 
@@ -59,7 +61,7 @@ Op = Create | SetData | Delete | Multi
 
 @dataclass(frozen=True, slots=True)
 class Znode:
-    """One znode as it must be; `stat` is there once the server has told it."""
+    """The expected state of a znode. `stat` is set once the server has reported it."""
 
     data: bytes
     version: int
@@ -69,11 +71,11 @@ class Znode:
 
 @dataclass(frozen=True, slots=True)
 class Observed:
-    """What a restarted server shows of a writer's znodes."""
+    """A writer's znodes as read from the restarted server."""
 
     by_path: Mapping[str, tuple[bytes, Stat]]
     sequential_created: int
-    """By the Stat of their parent, which counts creates and deletes of children."""
+    """The number of sequential creates, derived from the parent's Stat."""
 
 
 @dataclass(slots=True)
@@ -88,7 +90,7 @@ class Znodes:
         return Znodes(self.session, dict(self.by_path), self.sequential_created)
 
     def apply(self, op: Op, made: Iterable[Made] = ()) -> None:
-        """The effects of one request; `made` is what its reply said, if there was one."""
+        """Apply a request. `made` holds the results from its response, if there was one."""
         stats = {one.path: one.stat for one in made}
         for part in op.parts if isinstance(op, Multi) else (op,):
             self._apply_one(part, stats.get(part.path))
@@ -106,11 +108,10 @@ class Znodes:
                 del self.by_path[op.path]
 
     def drop_ephemerals(self) -> None:
-        """The session has ended."""
         self.by_path = {path: znode for path, znode in self.by_path.items() if not znode.owner}
 
     def difference(self, observed: Observed) -> str | None:
-        """None when `observed` is this; else the first difference in words."""
+        """Describe the first difference from `observed`, or return None if there is none."""
         if observed.sequential_created != self.sequential_created:
             return (
                 f"{observed.sequential_created} sequential znodes were created"
@@ -124,7 +125,7 @@ class Znodes:
                 return f"{path}: {found}"
         for path in observed.by_path:
             if path not in self.by_path:
-                return f"{path} should not be there"
+                return f"{path} should not exist"
         return None
 
 
@@ -142,23 +143,23 @@ def _znode_difference(znode: Znode, data: bytes, stat: Stat) -> str | None:
 
 @dataclass(frozen=True, slots=True)
 class Settled:
-    """What a crash left of a writer's requests."""
+    """A writer's state after a crash, and how many of its in-flight requests were applied."""
 
     znodes: Znodes
     unanswered_applied: int
 
 
 def settle(acknowledged: Znodes, unanswered: Iterable[Op], observed: Observed) -> Settled | str:
-    """Finds how many unanswered requests took effect; in words what is wrong when no number fits."""
+    """Find the prefix of in-flight requests that explains `observed`, or describe the mismatch if none does."""
     candidate = acknowledged.copy()
     first = candidate.difference(observed)
     if first is None:
         return Settled(candidate, 0)
-    closest = first
+    last = first
     for applied, op in enumerate(unanswered, 1):
         candidate.apply(op)
         difference = candidate.difference(observed)
         if difference is None:
             return Settled(candidate, applied)
-        closest = difference
-    return f"as acknowledged: {first}; with all unanswered requests: {closest}"
+        last = difference
+    return f"with no in-flight requests applied: {first}; with all applied: {last}"

@@ -1,4 +1,4 @@
-"""The model's operations as requests, and what their replies say. Bytes in, values out; no sockets."""
+"""Encode the model's operations and decode their responses."""
 
 from __future__ import annotations
 
@@ -10,29 +10,26 @@ from raftkeeper.client.wire import Stat
 
 from .model import Create, Delete, Multi, Op, SetData
 
-_MULTI_HEADER = struct.Struct(">i?i")
-
 
 class Made(NamedTuple):
-    """What one write brought about: its path, and the Stat if the reply carries one."""
+    """The result of one write: its path, and its Stat if the response has one."""
 
     path: str
     stat: Stat | None
 
 
 def write(xid: int, op: Op) -> bytes:
-    """The request of one of the model's operations."""
     return wire.request_frame(xid, *_write_body(op))
 
 
 def parse_write(op: Op, body: bytes) -> list[Made]:
-    """What a successful write answered; for a multi, one of each part. Raises ValueError on an error in one."""
+    """Return the result of a write, or of each part of a multi. Raises ValueError if a part failed."""
     if not isinstance(op, Multi):
         return [_parse_part(op, body, 0)[0]]
     made, at = [], 0
     for part in op.parts:
-        kind, _, error = _MULTI_HEADER.unpack_from(body, at)
-        at += _MULTI_HEADER.size
+        kind, _, error = wire.MULTI_HEADER.unpack_from(body, at)
+        at += wire.MULTI_HEADER.size
         if kind == -1 or error != 0:
             raise ValueError(f"a part of a multi failed: {struct.unpack_from('>i', body, at)[0]}")
         one, at = _parse_part(part, body, at)
@@ -53,8 +50,10 @@ def _write_body(op: Op) -> tuple[int, bytes]:
             return wire.DELETE, wire.delete_body(op.path, op.version)
         case Multi():
             parts = [_write_body(part) for part in op.parts]
-            framed = b"".join(_MULTI_HEADER.pack(kind, False, -1) + body for kind, body in parts)
-            return wire.MULTI, framed + _MULTI_HEADER.pack(-1, True, -1)
+            framed = b"".join(
+                wire.MULTI_HEADER.pack(kind, False, -1) + body for kind, body in parts
+            )
+            return wire.MULTI, framed + wire.MULTI_END
 
 
 def _parse_part(op: Op, body: bytes, at: int) -> tuple[Made, int]:
@@ -69,4 +68,4 @@ def _parse_part(op: Op, body: bytes, at: int) -> tuple[Made, int]:
         case Delete():
             return Made(op.path, None), at
         case Multi():
-            raise ValueError("a multi inside a multi")
+            raise ValueError("a multi cannot be nested")

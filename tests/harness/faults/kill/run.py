@@ -1,10 +1,8 @@
-"""Kills a server under a write load, again and again, and checks after each restart that nothing that
-was acknowledged is lost, nothing is invented, and ephemerals live as long as their sessions.
+"""The rounds of the kill schedule.
 
-    cd node && python -m harness.faults.kill --rounds 100 [--seed N] [--server zookeeper]
-
-What is random comes from the seed, which is printed first; the moment at which a kill hits a busy
-process cannot be repeated. Ends with 0, or with 1 and what was wrong; then the server's directory stays.
+After each restart, every acknowledged write must be present, no other write may appear except those
+in flight, and
+ephemeral znodes must live exactly as long as their sessions.
 """
 
 from __future__ import annotations
@@ -32,37 +30,37 @@ PROFILE = ServerProfile(
         "RAFTKEEPER__STORAGE__SEGMENT_BYTES": str(9 << 20),
     },
 )
-"""Snapshots and new segments often enough for kills to hit them too."""
+"""Frequent snapshots and small segments, so that kills also interrupt snapshots and segment rotation."""
 
 WRITERS = 6
 SESSION_TIMEOUT_MS = 12_000
-"""Of sessions that must outlive every restart."""
+"""A timeout that outlasts any restart."""
 SHORT_TIMEOUT_MS = 6_000
-"""Of sessions that may be left to expire: still longer than a restart on a busy machine."""
+"""A timeout that expires sooner when abandoned, but still outlasts a restart on a busy machine."""
 LOAD_S = (0.05, 1.0)
 LONG_LOAD_S = (1.0, 3.0)
 LONG_LOAD_SHARE = 0.2
-"""Of rounds that last long enough for snapshots, which are looked for every second."""
+"""The fraction of rounds that last long enough for a snapshot. The node checks for one every second."""
 START_KILL_SHARE = 0.1
-"""Of rounds in which the server is killed once more while it starts."""
+"""The fraction of rounds in which the server is killed again during startup."""
 START_KILL_S = (0.05, 1.5)
-LEAVE_SHARE = 0.15
-"""Of writers that leave their session in a round."""
-CLOSE_AMID_SHARE = 0.15
-"""Of writers that close their session amid the load."""
+END_SESSION_SHARE = 0.15
+"""The probability that a writer closes or abandons its session before a round."""
+CLOSE_UNDER_LOAD_SHARE = 0.15
+"""The probability that a writer closes its session while writes are in flight."""
 TORN_SHARE = 0.3
-"""Of restarts that find half a block at the end of the log, as after a power cut."""
-QUIET_EVERY = 20
-"""Rounds after which the server is left alone until all abandoned sessions have expired."""
+"""The fraction of restarts that find a torn write at the end of the log, as after a power failure."""
+EXPIRY_CHECK_EVERY = 20
+"""The number of rounds after which the run waits for all abandoned sessions to expire."""
 EXPIRY_DEADLINE_S = 30.0
-EXPIRY_LOOK_S = 0.2
+EXPIRY_POLL_S = 0.2
 
 
 @dataclass(slots=True)
 class Run:
-    """One run: a server, its writers, and all that is remembered of them."""
+    """The server, the writers and the statistics of one run."""
 
-    peer: Server
+    server: Server
     rng: random.Random
     tally: Tally = field(default_factory=Tally)
     writers: list[Writer] = field(default_factory=list)
@@ -74,7 +72,7 @@ class Run:
     slowest_start_s: float = 0.0
 
     async def begin(self) -> None:
-        """Starts the server and opens all sessions."""
+        """Start the server and open all sessions."""
         await self._start()
         for number in range(WRITERS):
             writer = Writer(f"w{number}", random.Random(self.rng.random()), self.tally)
@@ -82,25 +80,24 @@ class Run:
             await self._open(writer)
 
     async def round(self) -> None:
-        """Load, kill, restart, check."""
         auditor = self._session(SESSION_TIMEOUT_MS)
         await self._connect(auditor)
         await self.watcher.watch(auditor, ROOT)
-        await self._let_some_leave(auditor)
+        await self._end_some_sessions(auditor)
         await self._load_and_kill()
         await auditor.wait_closed()
         if self.rng.random() < START_KILL_SHARE:
             await self._kill_while_starting()
-        if isinstance(self.peer, RaftKeeper) and self.rng.random() < TORN_SHARE:
-            self.torn += tear_tail(self.peer.data_directory, self.rng)
+        if isinstance(self.server, RaftKeeper) and self.rng.random() < TORN_SHARE:
+            self.torn += tear_tail(self.server.data_directory, self.rng)
         await self._start()
         await asyncio.gather(
             *(writer.attach_and_settle(self._session(), self._connect) for writer in self.writers)
         )
         await self._check_departures()
 
-    async def quiet(self) -> None:
-        """Waits until every abandoned session has expired."""
+    async def wait_for_expiries(self) -> None:
+        """Wait until every abandoned session has expired, keeping the other sessions alive."""
 
         async def all_expired() -> bool:
             await asyncio.gather(*(writer.keep_alive() for writer in self.writers))
@@ -109,7 +106,7 @@ class Run:
 
         try:
             await async_wait_until(
-                all_expired, timeout_s=EXPIRY_DEADLINE_S, interval_s=EXPIRY_LOOK_S
+                all_expired, timeout_s=EXPIRY_DEADLINE_S, interval_s=EXPIRY_POLL_S
             )
         except WaitTimeoutError as error:
             raise ViolationError(
@@ -117,39 +114,38 @@ class Run:
             ) from error
 
     async def end(self) -> None:
-        """Closes every socket there was, those of a round that failed in its middle too."""
         for session in self.sessions:
             session.disconnect()
 
     async def _load_and_kill(self) -> None:
         writes = []
         for writer in self.writers:
-            closes = self.rng.random() < CLOSE_AMID_SHARE
+            closes = self.rng.random() < CLOSE_UNDER_LOAD_SHARE
             close_after = self.rng.randrange(2_000) if closes else None
             writes.append(asyncio.create_task(writer.write_until_lost(close_after)))
-        lasts_s = LONG_LOAD_S if self.rng.random() < LONG_LOAD_SHARE else LOAD_S
-        await asyncio.sleep(self.rng.uniform(*lasts_s))
-        self.peer.kill()
+        duration_s = LONG_LOAD_S if self.rng.random() < LONG_LOAD_SHARE else LOAD_S
+        await asyncio.sleep(self.rng.uniform(*duration_s))
+        self.server.kill()
         self.kills += 1
         await asyncio.gather(*writes)
 
     async def _kill_while_starting(self) -> None:
-        starting = asyncio.create_task(asyncio.to_thread(self.peer.start))
+        starting = asyncio.create_task(asyncio.to_thread(self.server.start))
         await asyncio.sleep(self.rng.uniform(*START_KILL_S))
-        self.peer.kill()
+        self.server.kill()
         self.kills += 1
-        # A server that was quick is up, and killed all the same: its start has then not failed.
+        # Startup fails unless it finished before the kill.
         with contextlib.suppress(ProcessError):
             await starting
 
     async def _start(self) -> None:
         started_s = time.monotonic()
-        await asyncio.to_thread(self.peer.start)
+        await asyncio.to_thread(self.server.start)
         self.slowest_start_s = max(self.slowest_start_s, time.monotonic() - started_s)
 
-    async def _let_some_leave(self, auditor: ResumableSession) -> None:
+    async def _end_some_sessions(self, auditor: ResumableSession) -> None:
         for writer in self.writers:
-            if self.rng.random() >= LEAVE_SHARE:
+            if self.rng.random() >= END_SESSION_SHARE:
                 continue
             if self.rng.random() < 0.5:
                 await writer.session.close()
@@ -168,7 +164,7 @@ class Run:
         await writer.open(session)
 
     async def _connect(self, session: ResumableSession) -> None:
-        await session.connect(0, self.peer.host, self.peer.port, RESPONSE_TIMEOUT_S)
+        await session.connect(0, self.server.host, self.server.port, RESPONSE_TIMEOUT_S)
 
     def _session(self, timeout_ms: int | None = None) -> ResumableSession:
         timeout_ms = timeout_ms or self.rng.choice((SESSION_TIMEOUT_MS, SHORT_TIMEOUT_MS))
@@ -177,23 +173,23 @@ class Run:
         return session
 
     async def _check_departures(self) -> None:
-        asked_s = _now_s()
-        await self.departures.check(self.writers[0].session, asked_s)
+        now_s = _now_s()
+        await self.departures.check(self.writers[0].session, now_s)
 
 
 def _now_s() -> float:
     return asyncio.get_running_loop().time()
 
 
-async def check(peer: Server, rounds: int, seed: int) -> Run:
-    """All rounds; raises what was wrong. The peer is not running before, and is after."""
-    run = Run(peer, random.Random(seed))
+async def check(server: Server, rounds: int, seed: int) -> Run:
+    """Start `server` and run all rounds, leaving it running. Raises an exception on the first violation."""
+    run = Run(server, random.Random(seed))
     try:
         await run.begin()
         for number in range(1, rounds + 1):
             await run.round()
-            if number % QUIET_EVERY == 0 or number == rounds:
-                await run.quiet()
+            if number % EXPIRY_CHECK_EVERY == 0 or number == rounds:
+                await run.wait_for_expiries()
             print(f"round {number}/{rounds}: {summary(run)}", flush=True)
     finally:
         await run.end()
@@ -203,8 +199,8 @@ async def check(peer: Server, rounds: int, seed: int) -> Run:
 def summary(run: Run) -> str:
     tally = run.tally
     return (
-        f"{run.kills} kills, {run.torn} torn tails, {tally.acknowledged:,} acknowledged writes all there; unanswered:"
-        f" {tally.unanswered_applied:,} took effect, {tally.unanswered_lost:,} did not;"
-        f" {len(run.departures.all)} sessions left, {run.watcher.events:,} events,"
+        f"{run.kills} kills, {run.torn} torn writes, {tally.acknowledged:,} acknowledged writes verified;"
+        f" in flight: {tally.unanswered_applied:,} applied, {tally.unanswered_lost:,} discarded;"
+        f" {len(run.departures.all)} sessions ended, {run.watcher.events:,} events,"
         f" slowest start {run.slowest_start_s:.1f} s"
     )

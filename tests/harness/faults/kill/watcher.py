@@ -1,7 +1,8 @@
-"""A session that watches the whole load: every znode is created and deleted in turns, never twice.
+"""Check watch events: for each znode, creates and deletes must alternate, and zxids must not decrease.
 
-It catches an ephemeral that goes twice, or an event out of order. It lives for one round: events of
-the time it was away are not its business.
+This detects an ephemeral znode that is deleted twice, and reordered events. The state is reset in
+each round, because
+events are missed during a restart.
 """
 
 from __future__ import annotations
@@ -13,21 +14,21 @@ CREATED, DELETED, DATA_CHANGED = 1, 2, 3
 
 
 class Watcher:
-    """Knows of each znode whether it is there, by its last event."""
+    """Tracks whether each znode exists, according to its last event."""
 
     def __init__(self) -> None:
         self.events = 0
-        self._there: dict[str, bool] = {}
+        self._exists: dict[str, bool] = {}
         self._zxid = 0
 
     async def watch(self, session: ResumableSession, path: str) -> None:
-        """Begins anew on a connected session, with a recursive watch."""
-        self._there.clear()
+        """Reset the state and set a recursive watch on a connected session."""
+        self._exists.clear()
         self._zxid = 0
         session.on_event = self._on_event
         reply = await session.call(lambda xid: wire.add_watch_frame(xid, path))
         if reply.error != 0:
-            raise ViolationError(f"the watch of {path} was answered with error {reply.error}")
+            raise ViolationError(f"addWatch on {path} failed with error {reply.error}")
 
     def _on_event(self, reply: wire.Response) -> None:
         kind, path = wire.parse_event(reply.body)
@@ -35,9 +36,9 @@ class Watcher:
         if reply.zxid < self._zxid:
             raise ViolationError(f"event of {path} at {reply.zxid:#x} after {self._zxid:#x}")
         self._zxid = reply.zxid
-        there = self._there.get(path)
-        if there is not None and (kind == CREATED) is there:
+        exists = self._exists.get(path)
+        if exists is not None and (kind == CREATED) is exists:
             raise ViolationError(
-                f"event {kind} of {path}, which was {'there' if there else 'gone'}"
+                f"unexpected event type {kind} for {path}, which {'exists' if exists else 'does not exist'}"
             )
-        self._there[path] = kind != DELETED
+        self._exists[path] = kind != DELETED

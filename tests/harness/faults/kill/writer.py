@@ -1,7 +1,8 @@
-"""One writer: a session that writes in a pipeline, and remembers what was acknowledged.
+"""A client that pipelines writes and tracks which were acknowledged.
 
-It generates only requests that must succeed if all before them took effect, so any error in a reply
-is a fault of the server. It keeps two pictures: `acknowledged`, and `expected` with everything sent.
+Each request must succeed if all earlier ones were applied, so any error response is a server bug.
+The writer keeps two
+models: `acknowledged`, and `_expected`, which also includes the requests in flight.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ from .model import Create, Delete, Multi, Observed, Op, SetData, Settled, Znodes
 
 ROOT = "/kill"
 ZNODES_MAX = 60
-"""Of each writer: enough for every kind of request, few enough to read them all after each crash."""
+"""The limit per writer, low enough to read all znodes after each crash."""
 VALUE_BYTES_MAX = 2_000
 LARGE_VALUE_BYTES = 60_000
 LARGE_VALUE_SHARE = 0.01
@@ -33,17 +34,15 @@ LARGE_VALUE_SHARE = 0.01
 
 @dataclass(slots=True)
 class Tally:
-    """What the load did, for the last line of a run."""
-
     acknowledged: int = 0
     unanswered_applied: int = 0
     unanswered_lost: int = 0
     zxids: set[int] = field(default_factory=set)
-    """Of all acknowledged writes: no two may share one."""
+    """The zxids of all acknowledged writes, which must be unique."""
 
 
 class Writer:
-    """Its znodes lie under `/kill/<name>`; a new session gets a directory for its ephemerals."""
+    """A writer that owns `/kill/<name>`. Each of its sessions has a separate parent for ephemeral znodes."""
 
     def __init__(self, name: str, rng: random.Random, tally: Tally) -> None:
         self.name = name
@@ -62,7 +61,7 @@ class Writer:
         self._highest_zxid = 0
 
     async def open(self, session: ResumableSession) -> None:
-        """Takes a connected session as the writer's own, and makes the directories."""
+        """Switch to a connected session and create the parent znodes."""
         self.session = session
         self._closing = self._close_acknowledged = False
         self._incarnation += 1
@@ -79,9 +78,10 @@ class Writer:
                 raise ViolationError(f"{create.path}: error {reply.error}")
 
     async def write_until_lost(self, close_after: int | None = None) -> None:
-        """Writes with changing depth until the connection breaks and the last reply is read.
+        """Write with a varying pipeline depth until the connection breaks.
 
-        With `close_after`, the session is closed behind that many writes, amid the pipeline.
+        With `close_after`, close the session after that many writes, without waiting for their
+        responses.
         """
         end = None if close_after is None else self._written + close_after
         while end is None or self._written < end:
@@ -99,10 +99,10 @@ class Writer:
         await self.session.call(lambda xid: wire.read_request_frame(xid, wire.GET_CHILDREN, "/"))
 
     async def observe(self) -> Observed:
-        """Reads all the writer's znodes as the server shows them now."""
+        """Read all of the writer's znodes from the server."""
         parents = (f"{self.home}/data", f"{self.home}/seq", self.ephemerals)
-        ask = self.session.call_all
-        listed = await ask(
+        call_all = self.session.call_all
+        listed = await call_all(
             [
                 partial(wire.read_request_frame, operation=wire.GET_CHILDREN, path=path)
                 for path in parents
@@ -113,7 +113,7 @@ class Writer:
             for parent, reply in zip(parents, listed, strict=True)
             for name in wire.parse_names(_body(reply, parent))
         ]
-        replies = await ask(
+        replies = await call_all(
             [
                 partial(wire.read_request_frame, operation=wire.GET_DATA, path=path)
                 for path in (*paths, f"{self.home}/seq")
@@ -124,16 +124,16 @@ class Writer:
             for path, reply in zip((*paths, "seq"), replies, strict=True)
         ]
         sequential = found.pop()[1]
-        # A parent's cversion counts creates and deletes; what was created is there or deleted.
+        # cversion is creates plus deletes, and the child count is creates minus deletes.
         created = (sequential.cversion + sequential.children) // 2
         return Observed(dict(zip(paths, found, strict=True)), created)
 
     async def attach_and_settle(
         self, fresh: ResumableSession, connect: Callable[[ResumableSession], Awaitable[None]]
     ) -> None:
-        """After a crash: takes the session up again, and compares the znodes with the memory of them.
+        """Resume the session after a crash, and compare the server's znodes with the model.
 
-        `fresh` takes the place of a session that the writer itself had closed.
+        `fresh` replaces the session if the writer had closed it.
         """
         try:
             await connect(self.session)
@@ -145,13 +145,12 @@ class Writer:
             await self.open(fresh)
             return
         if self._close_acknowledged:
-            raise ViolationError(f"{self.name}: the session lives although its close was answered")
+            raise ViolationError(f"{self.name}: the session survived an acknowledged close")
         self._closing = False
         observed = await self.observe()
         self._adopt(settle(self.acknowledged, self._unanswered, observed), observed)
 
     def _settle_closed(self, observed: Observed) -> None:
-        """The close came behind all other requests, so all of them have taken effect."""
         for op in self._unanswered:
             self.acknowledged.apply(op)
         self.acknowledged.drop_ephemerals()
@@ -162,7 +161,9 @@ class Writer:
 
     def _adopt(self, settled: Settled | str, observed: Observed) -> None:
         if not isinstance(settled, Settled):
-            raise ViolationError(f"{self.name} after {len(self._unanswered)} unanswered: {settled}")
+            raise ViolationError(
+                f"{self.name} with {len(self._unanswered)} requests in flight: {settled}"
+            )
         self._check_zxids(observed)
         self._tally.unanswered_applied += settled.unanswered_applied
         self._tally.unanswered_lost += len(self._unanswered) - settled.unanswered_applied
@@ -180,11 +181,11 @@ class Writer:
         if reply is None:
             return
         if reply.error != 0:
-            raise ViolationError(f"{self.name}: error {reply.error} to close")
+            raise ViolationError(f"{self.name}: closeSession failed with error {reply.error}")
         self._close_acknowledged = True
 
     def forget_session(self) -> None:
-        """The session has been left or closed: its ephemerals are somebody else's business now."""
+        """Drop the state of a closed or abandoned session. `Departures` now tracks its ephemeral znodes."""
         self._unanswered.clear()
         self.acknowledged.drop_ephemerals()
         self._expected = self.acknowledged.copy()
@@ -193,7 +194,7 @@ class Writer:
         return {path for path, znode in self.acknowledged.by_path.items() if znode.owner}
 
     def _check_zxids(self, observed: Observed) -> None:
-        """What was written without an answer is newer than all that was answered."""
+        """Check that writes that were in flight have higher zxids than all acknowledged writes."""
         for path, (_, stat) in observed.by_path.items():
             known = self.acknowledged.by_path.get(path)
             new = known is None or known.stat is None or known.stat.mzxid != stat.mzxid
@@ -210,27 +211,26 @@ class Writer:
             return
         op = self._unanswered[0]
         if reply.error != 0:
-            raise ViolationError(f"{self.name}: error {reply.error} to {op}")
+            raise ViolationError(f"{self.name}: {op} failed with error {reply.error}")
         if reply.zxid <= self._highest_zxid or reply.zxid in self._tally.zxids:
-            raise ViolationError(f"{self.name}: zxid {reply.zxid:#x} of {op} was given before")
+            raise ViolationError(f"{self.name}: zxid {reply.zxid:#x} of {op} is not new")
         made = model_wire.parse_write(op, reply.body)
-        self._check_made(op, made, reply.zxid)
+        self._check_results(op, made, reply.zxid)
         self._unanswered.popleft()
         self.acknowledged.apply(op, made)
         self._highest_zxid = reply.zxid
         self._tally.zxids.add(reply.zxid)
         self._tally.acknowledged += 1
 
-    def _check_made(self, op: Op, made: list[model_wire.Made], zxid: int) -> None:
+    def _check_results(self, op: Op, made: list[model_wire.Made], zxid: int) -> None:
         parts = op.parts if isinstance(op, Multi) else (op,)
         for part, one in zip(parts, made, strict=True):
             if one.path != part.path:
-                raise ViolationError(f"{self.name}: {one.path} was made where {part.path} was due")
+                raise ViolationError(f"{self.name}: created {one.path}, expected {part.path}")
             if one.stat is not None and one.stat.mzxid != zxid:
                 raise ViolationError(f"{self.name}: {one} in a reply with zxid {zxid:#x}")
 
     def _next_op(self) -> Op:
-        """A request that succeeds on `_expected`."""
         znodes, draw = self._expected.by_path, self._rng.random()
         if draw < 0.05:
             return self._multi()
@@ -257,7 +257,7 @@ class Writer:
         return Create(f"{self.home}/data/n{self._written}", self._value())
 
     def _multi(self) -> Multi:
-        """Two znodes made together and one of them written at once: all of it, or nothing."""
+        """Return a multi that creates two znodes and updates one of them."""
         self._written += 1
         one, two = (f"{self.home}/data/m{self._written}-{side}" for side in "ab")
         made = (Create(one, self._value()), Create(two, self._value()))

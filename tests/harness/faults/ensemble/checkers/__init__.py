@@ -1,8 +1,10 @@
-"""Judges a history: is it one that a linearizable service with ordered sessions could have given?
+"""Check that a history is consistent with linearizable writes and FIFO sessions.
 
-The zxid in each reply says where the operation stands among all writes, so one pass in the order of
-zxids is enough, without a search. What was never answered may have taken effect or not: it counts
-as done where somebody saw it, and elsewhere it may explain what else nobody can.
+The zxid in each response gives the operation's position among all writes, so no search is needed. A
+write without a
+response is indeterminate. It counts as applied if a read observed it. Otherwise it is "hidden", and
+may explain one
+change that no other write explains.
 """
 
 from __future__ import annotations
@@ -18,12 +20,12 @@ from .registers import judge_registers
 from .sessions import judge_ephemerals, judge_queue
 
 SHOWN_MAX = 20
-"""Complaints that are kept: the first ones tell the story."""
+"""The number of violations whose messages are kept."""
 
 
 @dataclass(slots=True)
 class DataFault:
-    """Nothing wrong, or what is."""
+    """The violations found in a history, and statistics about it."""
 
     complaints: list[str] = field(default_factory=list)
     found: int = 0
@@ -31,7 +33,7 @@ class DataFault:
     acknowledged_writes: int = 0
     unanswered: int = 0
     unanswered_seen: int = 0
-    """Unanswered writes that somebody saw done."""
+    """The number of indeterminate writes that a read observed."""
     synced_reads: int = 0
 
     @property
@@ -46,7 +48,7 @@ class DataFault:
 
 
 def judge(history: History, finals: Sequence[Final] = ()) -> DataFault:
-    """Every rule, over the whole history."""
+    """Run all checkers on `history` and on the final state of each node."""
     seen: Sightings = sight(history)
     verdict = DataFault(
         operations=len(history),

@@ -1,6 +1,8 @@
-"""Rules for znodes that are created and deleted: there or not, as the last of the two says.
+"""The checker for latches: znodes that are repeatedly created and deleted.
 
-Their folder counts both in its cversion, and names the last in its pzxid.
+A latch exists if its last change was a create. The parent counts changes in its cversion and
+records the last one in
+its pzxid.
 """
 
 from __future__ import annotations
@@ -16,14 +18,14 @@ from .observations import Sightings
 
 
 class _Step(NamedTuple):
-    """Something known about a latch at a zxid. Changes sort before observations."""
+    """A change or an observation of a latch at a zxid. Changes sort before observations."""
 
     zxid: int
     observed: bool
-    there: bool
-    """After a change; at an observation."""
+    exists: bool
+    """Whether the latch exists after the change, or existed when observed."""
     czxid: int
-    """NONE when it is not known."""
+    """The creation zxid, or NONE if unknown."""
     done_by_us: int
     record: Record
 
@@ -36,7 +38,7 @@ class _Latch:
 
 
 def judge_latches(records: Iterable[Record], seen: Sightings) -> Iterator[str]:
-    """Complaints about each latch and about their folder."""
+    """Yield the violations of all latches and their parent."""
     latches: defaultdict[int, _Latch] = defaultdict(_Latch)
     parents: list[Record] = []
     for record in records:
@@ -52,20 +54,20 @@ def judge_latches(records: Iterable[Record], seen: Sightings) -> Iterator[str]:
 
 
 def _take(latch: _Latch, record: Record, seen: Sightings) -> Iterator[str]:
-    def step(*, observed: bool, there: bool, czxid: int = NONE) -> None:
-        latch.steps.append(_Step(record.zxid, observed, there, czxid, record.returned_us, record))
+    def step(*, observed: bool, exists: bool, czxid: int = NONE) -> None:
+        latch.steps.append(_Step(record.zxid, observed, exists, czxid, record.returned_us, record))
 
     match record.kind, record.error:
         case Kind.CREATE, 0:
-            step(observed=False, there=True, czxid=record.czxid)
+            step(observed=False, exists=True, czxid=record.czxid)
         case Kind.DELETE, 0:
-            step(observed=False, there=False)
+            step(observed=False, exists=False)
         case Kind.GET, 0:
-            step(observed=True, there=True, czxid=record.czxid)
+            step(observed=True, exists=True, czxid=record.czxid)
         case Kind.CREATE, error if error == NODE_EXISTS:
-            step(observed=True, there=True)
+            step(observed=True, exists=True)
         case ((Kind.DELETE | Kind.GET), error) if error == NO_NODE:
-            step(observed=True, there=False)
+            step(observed=True, exists=False)
         case Kind.CREATE, _ if not record.answered:
             revealed = seen.revealed.get(record.value)
             if revealed is None:
@@ -76,36 +78,36 @@ def _take(latch: _Latch, record: Record, seen: Sightings) -> Iterator[str]:
         case Kind.DELETE, _ if not record.answered:
             latch.hidden_deletes_us.append(record.invoked_us)
         case _, error if error != OK and record.answered:
-            yield f"no such error can be: {record}"
+            yield f"unexpected error: {record}"
 
 
 def _judge_latch(name: str, latch: _Latch) -> Iterator[str]:
-    """Walks through what is known; where two things do not fit, a hidden change must lie between."""
+    """Replay the steps in order. Each inconsistency must be explained by a hidden create or delete."""
     creates_us, deletes_us = sorted(latch.hidden_creates_us), sorted(latch.hidden_deletes_us)
     creates = deletes = 0
-    there, czxid = False, NONE
+    exists, czxid = False, NONE
     for step in latch.steps:
         if step.zxid <= 0:
             continue
-        before = step.there if step.observed else not step.there
-        if there and not before:
+        before = step.exists if step.observed else not step.exists
+        if exists and not before:
             deletes += 1
             if deletes > bisect_right(deletes_us, step.done_by_us):
-                yield f"{name} was gone and nobody deleted it: {step.record}"
+                yield f"{name} disappeared without a delete: {step.record}"
                 deletes -= 1
-        elif before and not there:
+        elif before and not exists:
             if step.observed and step.czxid != NONE:
-                yield f"{name} was shown although it was deleted since: {step.record}"
+                yield f"{name} was read although it had been deleted: {step.record}"
                 continue
             creates += 1
             if creates > bisect_right(creates_us, step.done_by_us):
-                yield f"{name} was there and nobody made it: {step.record}"
+                yield f"{name} appeared without a create: {step.record}"
                 creates -= 1
             czxid = NONE
-        elif step.observed and there and NONE not in {czxid, step.czxid} and czxid != step.czxid:
-            yield f"{name} was shown as of {step.czxid:#x}, it is of {czxid:#x}: {step.record}"
-        there = step.there
-        if not there:
+        elif step.observed and exists and NONE not in {czxid, step.czxid} and czxid != step.czxid:
+            yield f"{name} has czxid {step.czxid:#x}, expected {czxid:#x}: {step.record}"
+        exists = step.exists
+        if not exists:
             czxid = NONE
         elif step.czxid != NONE:
             czxid = step.czxid
@@ -123,11 +125,10 @@ def _judge_parent(parents: list[Record], latches: Iterable[_Latch]) -> Iterator[
         count = bisect_right(changes, record.zxid)
         if not count <= record.version <= count + hidden:
             yield (
-                f"the folder has counted {record.version} changes of {count} known ones and at"
-                f" most {hidden} unknown: {record}"
+                f"the parent's cversion is {record.version}, expected {count} to {count + hidden}: {record}"
             )
         if record.version < highest:
-            yield f"the folder's count went back from {highest}: {record}"
+            yield f"the parent's cversion decreased from {highest}: {record}"
         highest = max(highest, record.version)
         if count and record.mzxid < changes[count - 1]:
-            yield f"the folder's pzxid does not know {changes[count - 1]:#x}: {record}"
+            yield f"the parent's pzxid is older than {changes[count - 1]:#x}: {record}"

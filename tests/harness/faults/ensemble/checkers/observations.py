@@ -1,6 +1,6 @@
-"""What reads reveal of writes: which unanswered ones were done, and which are shown that never were.
+"""Match reads to writes, to find which indeterminate writes were applied and which values have no valid write.
 
-Each write carries a value of its own, so that a read names the write it shows.
+Every write has a unique value, so each read identifies the write that it observed.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from ..history import NONE, SYSTEM_ERROR, WRITES, History, Kind, Record, Space
 
 
 class Final(NamedTuple):
-    """What one node shows after everything has calmed down, read behind a sync."""
+    """One node's state at the end of the run, read after a sync."""
 
     node: int
     queue: frozenset[int]
@@ -21,14 +21,14 @@ class Final(NamedTuple):
 
 
 class Revealed(NamedTuple):
-    """An unanswered write that somebody saw done."""
+    """An indeterminate write that a read observed."""
 
     record: Record
     zxid: int
     version: int
-    """NONE when only the other half of its multi was seen."""
+    """The resulting version, or NONE if only the other half of its multi was observed."""
     seen_us: int
-    """It was done by then."""
+    """A time by which the write had been applied."""
 
 
 @dataclass(slots=True)
@@ -37,14 +37,14 @@ class Sightings:
 
     history: History
     revealed: dict[int, Revealed] = field(default_factory=dict)
-    """By value."""
+    """The observed indeterminate writes, by value."""
     complaints: list[str] = field(default_factory=list)
     acknowledged_writes: int = 0
     unanswered: int = 0
     synced_reads: int = 0
 
     def of(self, space: Space) -> Iterator[Record]:
-        """The records of one family of znodes, without the writes that a node took nothing of."""
+        """Return the records for one kind of znode, except writes that were rejected with a system error."""
         return (
             record
             for record in self.history
@@ -53,7 +53,7 @@ class Sightings:
 
 
 def sight(history: History) -> Sightings:
-    """Finds the write behind each value that was shown."""
+    """Find the write that produced each value that was read."""
     seen = Sightings(history)
     writers: dict[int, int] = {}
     for position, record in enumerate(history):
@@ -66,7 +66,7 @@ def sight(history: History) -> Sightings:
             seen.synced_reads += record.synced_us != NONE and record.done
     for record in history:
         if record.kind == Kind.GET and record.done:
-            _look(seen, writers, record)
+            _match_read(seen, writers, record)
     for one in tuple(seen.revealed.values()):
         partner = one.record.partner
         if partner != NONE and partner not in seen.revealed:
@@ -75,24 +75,24 @@ def sight(history: History) -> Sightings:
     return seen
 
 
-def _look(seen: Sightings, writers: dict[int, int], read: Record) -> None:
+def _match_read(seen: Sightings, writers: dict[int, int], read: Record) -> None:
     where = f"{Space(read.space).name.lower()} {read.number}"
     position = writers.get(read.value)
     if position is None:
-        seen.complaints.append(f"{where} showed value {read.value}, which nobody wrote")
+        seen.complaints.append(f"{where} returned value {read.value}, which was never written")
         return
     writer = seen.history[position]
     if (writer.space, writer.number) != (read.space, read.number):
-        seen.complaints.append(f"{where} showed value {read.value}, written to another znode")
+        seen.complaints.append(f"{where} returned value {read.value}, written to another znode")
     elif writer.done:
         if writer.zxid not in {0, read.mzxid}:
             seen.complaints.append(
                 f"{where}: value {read.value} was written by {writer.zxid:#x}"
-                f" and shown as of {read.mzxid:#x}"
+                f" but read with mzxid {read.mzxid:#x}"
             )
     elif writer.answered:
         seen.complaints.append(
-            f"{where} showed value {read.value}, whose write was refused ({writer.error})"
+            f"{where} returned value {read.value}, whose write was rejected ({writer.error})"
         )
     else:
         _reveal(seen, writer, read, where)
@@ -105,7 +105,7 @@ def _reveal(seen: Sightings, writer: Record, read: Record, where: str) -> None:
         return
     if known.zxid != read.mzxid:
         seen.complaints.append(
-            f"{where}: value {writer.value} was done twice, by {known.zxid:#x} and {read.mzxid:#x}"
+            f"{where}: value {writer.value} was applied twice, by {known.zxid:#x} and {read.mzxid:#x}"
         )
     if read.returned_us < known.seen_us:
         seen.revealed[writer.value] = known._replace(seen_us=read.returned_us)

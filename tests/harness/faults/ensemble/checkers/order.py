@@ -1,7 +1,8 @@
-"""Rules about time and sessions, the same for every znode.
+"""The checker for real-time order and session order, which apply to all znodes.
 
-Whatever was shown to anybody before a write was asked for has a lower zxid than that write; a read
-behind a sync shows at least that much; and a session's operations follow each other as it asked.
+A write gets a higher zxid than any response received before it was invoked. A read after a sync
+reflects at least
+every zxid seen before the sync. A session's operations take effect in the order they were sent.
 """
 
 from __future__ import annotations
@@ -13,8 +14,8 @@ from ..history import NONE, SYSTEM_ERROR, WRITES, History, Kind, Record
 from .observations import Sightings
 
 
-class Shown:
-    """The highest zxid that anybody had been shown by a moment."""
+class ZxidTimeline:
+    """The highest zxid that any client had received, as a function of time."""
 
     def __init__(self, history: History) -> None:
         replies = sorted((r.returned_us, r.zxid) for r in history if r.answered and r.zxid > 0)
@@ -28,14 +29,14 @@ class Shown:
                 self._zxids.append(zxid)
 
     def before(self, moment_us: int) -> int:
-        """0 when nothing had been shown yet."""
+        """Return the highest zxid received before `moment_us`, or 0."""
         at = bisect_left(self._times_us, moment_us)
         return self._zxids[at - 1] if at else 0
 
 
 def judge_order(history: History, seen: Sightings) -> Iterator[str]:
-    """Complaints about real time, syncs and sessions."""
-    shown = Shown(history)
+    """Yield the violations of real-time order, sync and session order."""
+    timeline = ZxidTimeline(history)
     last_of_session: dict[int, int] = {}
     owner_of_zxid: dict[int, Record] = {}
     for record in history:
@@ -44,13 +45,13 @@ def judge_order(history: History, seen: Sightings) -> Iterator[str]:
             continue
         write = record.kind in WRITES and record.error != SYSTEM_ERROR
         if write:
-            yield from _judge_moment(record, zxid, shown.before(record.invoked_us))
+            yield from _check_real_time(record, zxid, timeline.before(record.invoked_us))
             if _is_done(record, seen):
-                yield from _judge_sole(record, owner_of_zxid.setdefault(zxid, record), zxid)
-        elif record.synced_us != NONE and zxid < (least := shown.before(record.synced_us)):
+                yield from _check_unique_zxid(record, owner_of_zxid.setdefault(zxid, record), zxid)
+        elif record.synced_us != NONE and zxid < (least := timeline.before(record.synced_us)):
             yield (
-                f"a read behind a sync showed the state at {zxid:#x}, although {least:#x} had been"
-                f" shown before the sync: {record}"
+                f"a synced read returned the state at {zxid:#x}, although {least:#x} had been "
+                f"seen before the sync: {record}"
             )
         before = last_of_session.get(record.session, 0)
         if zxid < before or (zxid == before and write and not _is_second_half(record)):
@@ -58,16 +59,16 @@ def judge_order(history: History, seen: Sightings) -> Iterator[str]:
         last_of_session[record.session] = max(before, zxid)
 
 
-def _judge_moment(record: Record, zxid: int, least: int) -> Iterator[str]:
+def _check_real_time(record: Record, zxid: int, least: int) -> Iterator[str]:
     if zxid < least or (zxid == least and record.done):
-        yield f"{zxid:#x} was asked for after {least:#x} had been shown: {record}"
+        yield f"write {zxid:#x} was invoked after {least:#x} had been seen: {record}"
 
 
-def _judge_sole(record: Record, first: Record, zxid: int) -> Iterator[str]:
+def _check_unique_zxid(record: Record, first: Record, zxid: int) -> Iterator[str]:
     if first is record:
         return
     if first.partner != record.value or record.partner != first.value or record.value == NONE:
-        yield f"{zxid:#x} was given twice: to {first} and to {record}"
+        yield f"{zxid:#x} was assigned twice: to {first} and to {record}"
 
 
 def _is_done(record: Record, seen: Sightings) -> bool:
@@ -75,14 +76,14 @@ def _is_done(record: Record, seen: Sightings) -> bool:
 
 
 def _is_second_half(record: Record) -> bool:
-    """A multi has one zxid; its halves are written down one after the other."""
+    """The two halves of a multi share a zxid and are recorded consecutively."""
     return record.partner != NONE and record.partner < record.value
 
 
 def _zxid(record: Record, seen: Sightings) -> int:
-    """Where it stands, if that is known."""
+    """Return the operation's zxid, or 0 if it is unknown."""
     if record.answered:
-        # Being told of an expiry says nothing about a zxid.
+        # An expiry notice carries no zxid.
         return 0 if record.kind == Kind.EXPIRED else record.zxid
     revealed = seen.revealed.get(record.value)
     return revealed.zxid if revealed is not None else 0

@@ -1,6 +1,7 @@
-"""Rules for znodes that are only ever set: versions count the sets, and reads show the last one.
+"""The checker for registers: znodes that are only ever set.
 
-A read with zxid z in its header shows the state after all writes up to z, none less and none more.
+Each set increments the version. A read whose response has zxid z must reflect exactly the writes up
+to z.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from .observations import Sightings
 
 
 class Write(NamedTuple):
-    """One that was done. NONE as a version: nobody saw which it made."""
+    """An applied write. Its version is NONE if no client observed it."""
 
     zxid: int
     version: int
@@ -28,12 +29,12 @@ class Write(NamedTuple):
 class _Register:
     writes: list[Write] = field(default_factory=list)
     hidden_us: list[int] = field(default_factory=list)
-    """When writes were asked for of which nobody knows whether they were done."""
+    """The invocation times of the writes whose outcome is unknown."""
     observations: list[Record] = field(default_factory=list)
 
 
 def judge_registers(records: Iterable[Record], seen: Sightings) -> Iterator[str]:
-    """Complaints about each register."""
+    """Yield the violations of all registers."""
     registers: defaultdict[int, _Register] = defaultdict(_Register)
     for record in records:
         yield from _take(registers[record.number], record, seen)
@@ -49,15 +50,15 @@ def _take(register: _Register, record: Record, seen: Sightings) -> Iterator[str]
         if record.error == OK:
             register.observations.append(record)
         elif record.answered:
-            yield f"register {record.number} was not there: {record}"
+            yield f"register {record.number} does not exist: {record}"
     elif record.error == OK:
         if record.expected != NONE and record.version != record.expected + 1:
-            yield f"a set on version {record.expected} made version {record.version}: {record}"
+            yield f"a set on version {record.expected} produced version {record.version}: {record}"
         write = Write(record.mzxid, record.version, record.value, record.returned_us)
         register.writes.append(write)
     elif record.answered:
         if record.error != BAD_VERSION or record.expected == NONE:
-            yield f"no such error can be: {record}"
+            yield f"unexpected error: {record}"
         elif record.zxid:
             register.observations.append(record)
     elif (revealed := seen.revealed.get(record.value)) is not None:
@@ -68,7 +69,7 @@ def _take(register: _Register, record: Record, seen: Sightings) -> Iterator[str]
 
 
 def _judge_chain(name: str, register: _Register) -> Iterator[str]:
-    """Versions go up by one with each write; what lies between must be explained by hidden ones."""
+    """Check that each write increments the version, and that hidden writes explain any gap."""
     hidden_us = sorted(register.hidden_us)
     used = 0
     unseen = 0
@@ -84,13 +85,13 @@ def _judge_chain(name: str, register: _Register) -> Iterator[str]:
             if between < 0:
                 yield (
                     f"{name}: version {write.version} at {write.zxid:#x} after version"
-                    f" {before.version} at {before.zxid:#x}, with {unseen} more between"
+                    f" {before.version} at {before.zxid:#x}, with {unseen} writes between them"
                 )
             used += max(between, 0)
             if used > bisect_right(hidden_us, write.done_by_us):
                 yield (
                     f"{name}: version {write.version} at {write.zxid:#x} after version"
-                    f" {before.version} at {before.zxid:#x}: nobody wrote what lies between"
+                    f" {before.version} at {before.zxid:#x}: no write explains the gap"
                 )
                 used -= between
         before, unseen = write, 0
@@ -101,23 +102,23 @@ def _judge_observations(name: str, register: _Register) -> Iterator[str]:
     zxids = [write.zxid for write in writes]
     for record in register.observations:
         if record.error == BAD_VERSION:
-            yield from _judge_refusal(name, writes, zxids, record)
+            yield from _check_rejection(name, writes, zxids, record)
             continue
         at = bisect_right(zxids, record.zxid or record.mzxid) - 1
         if at < 0 or (record.zxid and writes[at].zxid != record.mzxid):
             newest = f"{writes[at].zxid:#x}" if at >= 0 else "nothing"
-            yield f"{name}: a read at {record.zxid:#x} should show {newest}: {record}"
+            yield f"{name}: a read at {record.zxid:#x} should return {newest}: {record}"
         elif record.zxid and writes[at].version not in {NONE, record.version}:
-            yield f"{name}: version {writes[at].version} was shown as {record.version}: {record}"
+            yield f"{name}: version {writes[at].version} was read as {record.version}: {record}"
 
 
-def _judge_refusal(
+def _check_rejection(
     name: str, writes: list[Write], zxids: list[int], record: Record
 ) -> Iterator[str]:
-    """A wrong version was refused although nothing could have changed it."""
+    """Check that a conditional set was not rejected while its expected version was current."""
     at = bisect_right(zxids, record.zxid) - 1
     if at < 0 or writes[at].version != record.expected:
         return
     follows = writes[at + 1].version if at + 1 < len(writes) else NONE
     if follows == record.expected + 1:
-        yield f"{name}: version {record.expected} was refused and was right: {record}"
+        yield f"{name}: version {record.expected} was current but was rejected: {record}"

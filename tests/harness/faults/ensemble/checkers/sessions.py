@@ -1,7 +1,4 @@
-"""Rules for the queue and for ephemerals: nothing acknowledged is missing, nothing outlives its session.
-
-What every node shows in the end is judged here too.
-"""
+"""The checkers for sequential znodes (the queue) and ephemeral znodes, including each node's final state."""
 
 from __future__ import annotations
 
@@ -13,37 +10,37 @@ from .observations import Final, Sightings
 
 
 def judge_queue(records: Iterable[Record], finals: Sequence[Final]) -> Iterator[str]:
-    """Numbers go up with the zxids; in the end every node shows each acknowledged one."""
+    """Check that sequence numbers increase with zxids, and that every node has all acknowledged entries."""
     numbers: set[int] = set()
     acknowledged: list[tuple[int, int]] = []
     unanswered = 0
     for record in records:
         if record.done:
             if record.number in numbers:
-                yield f"the number {record.number} was given twice: {record}"
+                yield f"sequence number {record.number} was assigned twice: {record}"
             numbers.add(record.number)
             acknowledged.append((record.zxid, record.number))
         elif record.answered:
-            yield f"no such error can be: {record}"
+            yield f"unexpected error: {record}"
         else:
             unanswered += 1
     acknowledged.sort()
     for (low, first), (high, second) in pairwise(acknowledged):
         if second <= first:
-            yield f"number {second} was given at {high:#x}, after {first} at {low:#x}"
+            yield f"number {second} was assigned at {high:#x}, after {first} at {low:#x}"
     for final in finals:
         missing = sorted(numbers - final.queue)
         if missing:
             yield f"node {final.node} has lost {len(missing)} acknowledged entries: {missing[:5]}…"
         extra = len(final.queue - numbers)
         if extra > unanswered:
-            yield f"node {final.node} shows {extra} entries more, {unanswered} were unanswered"
+            yield f"node {final.node} has {extra} extra entries, but only {unanswered} appends were indeterminate"
         if final.queue != finals[0].queue:
-            yield f"nodes {finals[0].node} and {final.node} show different queues"
+            yield f"nodes {finals[0].node} and {final.node} have different queues"
 
 
-class _Lives:
-    """How long each session is known to have lived, in zxids and in time."""
+class _SessionLifetimes:
+    """The known lifetime of each session, in zxids and in time."""
 
     def __init__(self, seen: Sightings) -> None:
         self.closed_zxid: dict[int, int] = {}
@@ -61,9 +58,9 @@ class _Lives:
 
 
 def judge_ephemerals(seen: Sightings, finals: Sequence[Final]) -> Iterator[str]:
-    """There from their creation to the end of their session, neither less nor more."""
-    lives = _Lives(seen)
-    made: dict[int, Record] = {}
+    """Check that each ephemeral znode exists exactly from its creation until its session ends."""
+    lifetimes = _SessionLifetimes(seen)
+    created: dict[int, Record] = {}
     unanswered: set[int] = set()
     reads: list[Record] = []
     for record in seen.of(Space.EPHEMERAL):
@@ -71,43 +68,45 @@ def judge_ephemerals(seen: Sightings, finals: Sequence[Final]) -> Iterator[str]:
             reads.append(record)
         elif record.kind == Kind.CREATE:
             if record.done:
-                made[record.number] = record
+                created[record.number] = record
             elif record.answered:
-                yield f"no such error can be: {record}"
+                yield f"unexpected error: {record}"
             else:
                 unanswered.add(record.number)
     for read in reads:
-        creation = made.get(read.number)
+        creation = created.get(read.number)
         if creation is not None and read.zxid:
-            yield from _judge_read(read, creation, lives)
+            yield from _judge_read(read, creation, lifetimes)
     for final in finals:
-        yield from _judge_final(final, made, unanswered, lives)
+        yield from _judge_final(final, created, unanswered, lifetimes)
         if final.ephemerals != finals[0].ephemerals:
-            yield f"nodes {finals[0].node} and {final.node} show different ephemerals"
+            yield f"nodes {finals[0].node} and {final.node} have different ephemerals"
 
 
-def _judge_read(read: Record, creation: Record, lives: _Lives) -> Iterator[str]:
+def _judge_read(read: Record, creation: Record, lifetimes: _SessionLifetimes) -> Iterator[str]:
     owner = creation.session
     if read.error == OK:
-        closed = lives.closed_zxid.get(owner)
+        closed = lifetimes.closed_zxid.get(owner)
         if closed is not None and read.zxid >= closed:
             yield f"ephemeral {read.number} outlived the end of its session at {closed:#x}: {read}"
-        expired = lives.expired_us.get(owner)
+        expired = lifetimes.expired_us.get(owner)
         if expired is not None and NONE != read.synced_us > expired:
             yield f"ephemeral {read.number} outlived the expiry of its session: {read}"
         if read.zxid < creation.zxid:
-            yield f"ephemeral {read.number} was shown before it was made: {read}"
-    elif read.error == NO_NODE and creation.zxid <= read.zxid < lives.alive_zxid.get(owner, 0):
-        yield f"ephemeral {read.number} was gone while its session lived: {read}"
+            yield f"ephemeral {read.number} was read before it was created: {read}"
+    elif read.error == NO_NODE and creation.zxid <= read.zxid < lifetimes.alive_zxid.get(owner, 0):
+        yield f"ephemeral {read.number} was missing while its session was alive: {read}"
 
 
 def _judge_final(
-    final: Final, made: dict[int, Record], unanswered: set[int], lives: _Lives
+    final: Final, created: dict[int, Record], unanswered: set[int], lifetimes: _SessionLifetimes
 ) -> Iterator[str]:
-    for number, creation in made.items():
-        ended = creation.session in lives.closed_zxid or creation.session in lives.expired_us
+    for number, creation in created.items():
+        ended = (
+            creation.session in lifetimes.closed_zxid or creation.session in lifetimes.expired_us
+        )
         if ended == (number in final.ephemerals):
-            fate = "is there, its session is not" if ended else "is lost, its session lives"
-            yield f"node {final.node}: ephemeral {number} {fate}: {creation}"
-    for number in final.ephemerals - made.keys() - unanswered:
-        yield f"node {final.node}: ephemeral {number} was never made"
+            problem = "outlived its session" if ended else "is missing but its session is alive"
+            yield f"node {final.node}: ephemeral {number} {problem}: {creation}"
+    for number in final.ephemerals - created.keys() - unanswered:
+        yield f"node {final.node}: ephemeral {number} was never created"

@@ -1,5 +1,5 @@
-// The second judge of the fault run. Built only where Go is at hand (make faults ARGS=--second-judge).
-module raftkeeper/secondjudge
+// The Porcupine checker for fault histories (make faults ARGS=--porcupine).
+module raftkeeper/porcupinechecker
 
 go 1.22
 

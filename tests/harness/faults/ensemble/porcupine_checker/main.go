@@ -1,10 +1,10 @@
-// The second judge of a fault run: porcupine, which searches for an order where the first judge reads zxids.
+// Command porcupine-checker checks the registers of a saved fault history for linearizability.
 //
-// It looks at the registers only, each by itself: sets, sets on a version, and gets behind a sync. It must
-// not look at zxids, or it would be no second opinion. Reads a saved history (see ../ensemble/history.py):
-// rows of little-endian int64. The search takes too long for long histories, so it judges a prefix: what
-// was asked for later is left out, and what was answered later counts as unanswered. Ends with 0
-// (linearizable), 1 (not), 2 (not decided in time, or no history).
+// It checks each register separately, using sets, conditional sets and synced reads. It ignores zxids, so that it is
+// independent of the Python checkers. The input is rows of little-endian int64 (see ../history.py). Long histories take
+// too long to search, so only a prefix is checked.
+//
+// Exit codes: 0 linearizable, 1 not linearizable, 2 timeout or unreadable input.
 package main
 
 import (
@@ -50,15 +50,15 @@ const (
 
 const deadline = 5 * time.Minute
 
-// Two minutes of load: judged in seconds. Twice as many were not decided in minutes, because each
-// unanswered write may stand anywhere behind its beginning.
+// About two minutes of load, which is checked in seconds. Twice as many operations did not finish in minutes, because
+// each indeterminate write may take effect at any later point.
 const operationsMax = 72_000
 
 type record [width]int64
 
 type state struct{ value, version int64 }
 
-// step says whether a register in this state may give this answer, and what it is afterwards.
+// step reports whether the operation is valid in the given state, and returns the next state.
 func step(before, input, _ any) (bool, any) {
 	s, op := before.(state), input.(record)
 	if op[kind] == kindGet {
@@ -73,7 +73,7 @@ func step(before, input, _ any) (bool, any) {
 		return fits && after.version == op[version], after
 	case op[errorCode] == badVersion:
 		return !fits, s
-	case fits: // never answered, done whenever it is done
+	case fits: // an indeterminate write that takes effect here
 		return true, after
 	}
 	return true, s
@@ -90,7 +90,7 @@ func operation(op record) (porcupine.Operation, bool) {
 		}
 		begin = op[syncedUs]
 	case op[errorCode] != ok && op[errorCode] != unanswered && op[errorCode] != badVersion:
-		return porcupine.Operation{}, false // refused by a node that takes no writes
+		return porcupine.Operation{}, false // rejected by a node that is not accepting writes
 	}
 	return porcupine.Operation{Input: op, Call: begin, Return: end}, true
 }
@@ -111,7 +111,7 @@ func read(file io.Reader) ([]porcupine.Operation, error) {
 	}
 }
 
-// prefix is a history too: that of somebody who stopped listening at a moment.
+// prefix truncates the history at a point in time. Writes still in flight then become indeterminate.
 func prefix(all []porcupine.Operation) []porcupine.Operation {
 	if len(all) <= operationsMax {
 		return all
@@ -148,7 +148,7 @@ func partition(all []porcupine.Operation) [][]porcupine.Operation {
 
 func main() {
 	if len(os.Args) != 2 {
-		fmt.Fprintln(os.Stderr, "second-judge HISTORY")
+		fmt.Fprintln(os.Stderr, "usage: porcupine-checker HISTORY")
 		os.Exit(2)
 	}
 	data, err := os.Open(os.Args[1])
