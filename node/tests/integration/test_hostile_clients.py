@@ -91,7 +91,7 @@ def test_client_that_never_reads_is_closed_and_costs_bounded_memory(
             pass
         wait_until(lambda: bool(node.events("client.closed")))
         assert witness.get("/witness").error == 0
-    assert "takes no answers" in node.events("client.closed")[0]["reason"]
+    assert "client.unsent_" in node.events("client.closed")[0]["reason"]
     after = int(dict(read_monitor(node))["zk_resident_memory_bytes"])
     assert after - before < 100 * 1024 * 1024
 

@@ -1,7 +1,7 @@
-//! Accepts connections, and gives each to the I/O thread that has the fewest.
+//! Accepts connections and assigns each to the I/O thread with the fewest sockets.
 //!
-//! The first I/O thread does this beside its own work. It never stops accepting: in the kernel's queue, clients
-//! would wait behind whichever address opens the most sockets.
+//! The first I/O thread does this in addition to its other work. It keeps accepting even at a connection limit, because
+//! clients in the kernel's backlog would wait behind the address that opens the most sockets.
 
 use std::io::{self, ErrorKind};
 use std::net::{SocketAddr, TcpListener as BoundListener};
@@ -18,19 +18,19 @@ use crate::notices::Notice;
 use crate::served::Mail;
 use crate::server::Common;
 
-/// A connection on its way to its thread.
+/// A new connection that is being handed to its I/O thread.
 pub struct Accepted {
     pub socket: TcpStream,
     pub peer: SocketAddr,
     pub ticket: u64,
-    /// It begins with a TLS handshake.
+    /// Whether it arrived on the TLS port.
     pub is_tls: bool,
 }
 
 struct Port {
     listener: TcpListener,
     is_tls: bool,
-    /// There may be somebody to accept.
+    /// Whether connections may be waiting.
     is_ready: bool,
 }
 
@@ -38,12 +38,12 @@ struct Port {
 #[derive(Default)]
 pub struct Acceptor {
     ports: Vec<Port>,
-    /// When to go on after an error.
+    /// When to retry after an accept error.
     paused_until: Option<Instant>,
 }
 
 impl Acceptor {
-    /// The socket of each port has its place in `listeners` as token, from `first` on.
+    /// Registers the listeners under consecutive tokens, starting at `first`.
     pub fn new(
         registry: &Registry,
         first: usize,
@@ -59,14 +59,14 @@ impl Acceptor {
         Ok(Self { ports, paused_until: None })
     }
 
-    /// There was an event for this port.
+    /// Marks a port as ready after a poll event.
     pub fn wake(&mut self, port: usize) {
         if let Some(port) = self.ports.get_mut(port) {
             port.is_ready = true;
         }
     }
 
-    /// `run` would do something now.
+    /// Returns whether `run` has work to do.
     pub fn is_ready(&self) -> bool {
         self.paused_until.is_none() && self.ports.iter().any(|port| port.is_ready)
     }
@@ -79,8 +79,8 @@ impl Acceptor {
         self.ports.clear();
     }
 
-    /// Accepts some of those who wait. `give` sends mail to the thread with the given number.
-    pub fn run(&mut self, common: &Common, mut give: impl FnMut(usize, Mail)) {
+    /// Accepts a limited number of waiting connections. `dispatch` sends mail to the thread with the given number.
+    pub fn run(&mut self, common: &Common, mut dispatch: impl FnMut(usize, Mail)) {
         if self.paused_until.is_some_and(|until| Instant::now() < until) {
             return;
         }
@@ -88,14 +88,14 @@ impl Acceptor {
         for port in self.ports.iter_mut().filter(|port| port.is_ready) {
             for _ in 0..ACCEPTS_MAX {
                 match port.listener.accept() {
-                    Ok((socket, peer)) => admit(common, socket, peer, port.is_tls, &mut give),
+                    Ok((socket, peer)) => admit(common, socket, peer, port.is_tls, &mut dispatch),
                     Err(error) if error.kind() == ErrorKind::WouldBlock => {
                         port.is_ready = false;
                         break;
                     }
-                    // The other side has given up already.
+                    // The client has already disconnected.
                     Err(error) if error.kind() == ErrorKind::ConnectionAborted => {}
-                    // Mostly no file descriptor is left. The kernel keeps the connection until there is one.
+                    // Usually out of file descriptors. The connection stays in the kernel's backlog.
                     Err(error) => {
                         common.tell(Notice::AcceptFailed { reason: error.to_string() });
                         self.paused_until = Some(Instant::now() + ACCEPT_RETRY);
@@ -112,9 +112,9 @@ fn admit(
     socket: TcpStream,
     peer: SocketAddr,
     is_tls: bool,
-    give: &mut impl FnMut(usize, Mail),
+    dispatch: &mut impl FnMut(usize, Mail),
 ) {
-    // A client of version 4 on a socket for all addresses: ACLs and bounds know it by its own address.
+    // Convert IPv4-mapped IPv6 addresses, so that ACLs and limits see the IPv4 address.
     let peer = SocketAddr::new(peer.ip().to_canonical(), peer.port());
     let loads = common.open.iter().map(|open| open.load(Relaxed)).enumerate();
     let thread = loads.min_by_key(|(_, open)| *open).map_or(0, |(thread, _)| thread);
@@ -127,15 +127,15 @@ fn admit(
         }
     };
     if let Some((thread, ticket)) = evicted {
-        give(thread, Mail::Evict { ticket });
+        dispatch(thread, Mail::Evict { ticket });
     }
     let options = SockRef::from(&socket);
-    // Answers leave at once. These options only make it faster, so their errors do not matter.
+    // These options only improve latency, so errors are ignored.
     let _ = options.set_tcp_nodelay(true);
     let _ = options.set_tcp_notsent_lowat(KERNEL_UNSENT_BYTES);
     if is_tls {
         common.metrics.handshakes.fetch_add(1, Relaxed);
     }
     common.open[thread].fetch_add(1, Relaxed);
-    give(thread, Mail::Accepted(Accepted { socket, peer, ticket, is_tls }));
+    dispatch(thread, Mail::Accepted(Accepted { socket, peer, ticket, is_tls }));
 }

@@ -1,4 +1,4 @@
-//! One socket as its I/O thread knows it: how far it has come, what is to be sent, and why it is not read.
+//! The per-socket state of an I/O thread: protocol stage, pending output and backpressure.
 
 use std::net::SocketAddr;
 
@@ -10,33 +10,33 @@ use crate::limits::{
 use crate::served::{Identity, Reason, Request};
 use crate::stream::{Output, Stream};
 
-/// A four-letter command and the length of a first frame both have four bytes.
+/// The first four bytes are either a four-letter command or the length of the first frame.
 pub const FIRST_BYTES: usize = 4;
 
-/// How far a socket has come.
+/// The protocol stage of a socket.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Stage {
-    /// It is on the TLS port and has no handshake slot yet. `is_queued`: its first record has arrived.
+    /// Waiting for a TLS handshake slot. `is_queued` is set once the first TLS record has arrived.
     Hello { is_queued: bool },
-    /// The TLS handshake is under way.
+    /// The TLS handshake is in progress.
     Handshake,
-    /// The first four bytes decide what it speaks. These have come.
+    /// Waiting for the first four bytes, which select the protocol. Holds those received so far.
     FirstBytes(Vec<u8>),
-    /// Its four-letter command is being answered.
+    /// Sending the output of a four-letter command.
     Command {
         serial: u32,
-        /// The loop's thread was asked for the next piece.
+        /// Whether the next chunk has been requested from the event loop.
         is_asked: bool,
     },
-    /// The engine is asked for a connection.
+    /// Waiting for the engine to register the connection.
     Connecting,
-    /// It is a client with this connection.
+    /// A client connection, with its ID in the engine.
     Client(u64),
 }
 
 /// The state of one socket.
 #[derive(Debug)]
-#[allow(clippy::struct_excessive_bools, reason = "each is known by itself, at another time")]
+#[allow(clippy::struct_excessive_bools, reason = "the flags are independent")]
 pub struct Connection {
     pub stream: Stream,
     pub peer: SocketAddr,
@@ -51,38 +51,38 @@ pub struct Connection {
     pub stage: Stage,
     pub identity: Option<Identity>,
     pub output: Output,
-    /// The socket may have something to read.
+    /// Whether the socket may have unread data.
     pub is_readable: bool,
-    /// It is in the thread's list of sockets to be read.
+    /// Whether it is in the thread's `readable` list.
     pub is_listed: bool,
-    /// It is in the thread's list of sockets to be written to.
+    /// Whether it is in the thread's `dirty` list.
     pub is_dirty: bool,
-    /// It is in the thread's list of sockets that have a deadline.
+    /// Whether it is in the thread's `watched` list.
     pub is_watched: bool,
-    /// The engine has enough of this client for now.
+    /// Whether the engine has paused reading.
     pub is_stopped: bool,
-    /// The client does not take its answers.
+    /// Whether reading is paused because the client is not consuming its responses.
     pub is_slow: bool,
-    /// It is closed as soon as everything is sent.
+    /// Whether to close the socket once all output is sent.
     pub is_closing: bool,
-    /// Bytes have come that nobody has read.
+    /// Whether data has arrived since the last read.
     pub has_spoken: bool,
-    /// The other side sends nothing more, or is gone. There is no second event for that.
+    /// Whether the peer has closed its end. This is remembered because the event fires only once.
     pub has_ended: bool,
-    /// When its stage began, or when it last took something of what waits for it.
+    /// When the current stage began, or when the client last consumed output.
     pub since_us: i64,
     pub reason: Reason,
 }
 
-/// What is to be done after some of the output was sent.
+/// The action to take after a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Next {
     Nothing,
-    /// Everything is sent, and the socket is to be closed.
+    /// All output is sent. Close the socket.
     Close,
-    /// The client takes its answers again: read it.
+    /// The client has caught up. Resume reading.
     Read,
-    /// The next piece of a command's answer is wanted.
+    /// Request the next chunk of a command's output.
     Ask,
 }
 
@@ -116,14 +116,14 @@ impl Connection {
         }
     }
 
-    /// Whether it is to be read now.
+    /// Returns whether the socket should be read.
     pub const fn wants_input(&self) -> bool {
         !self.is_closing && !self.is_stopped && !self.is_slow
     }
 
-    /// Bytes that have not left.
+    /// Returns the number of unsent bytes.
     pub fn unsent(&self) -> usize {
-        // The TLS library does not say how much it holds: 64 KiB at most.
+        // rustls does not expose how much it buffers (at most 64 KiB), so count any as over the high watermark.
         let encrypted = if self.stream.has_encrypted() { UNSENT_HIGH_BYTES + 1 } else { 0 };
         self.output.unsent() + encrypted
     }
@@ -140,7 +140,8 @@ impl Connection {
             .then_some((conn, report))
     }
 
-    /// Some output was sent, or tried to be. `has_moved`: the kernel took some. Adds what the engine has to know.
+    /// Updates the state after a write attempt, and appends any resulting engine requests. `has_moved` tells whether
+    /// the kernel accepted any bytes.
     pub fn after_write(
         &mut self,
         has_moved: bool,
@@ -169,7 +170,7 @@ impl Connection {
         }
     }
 
-    /// A client that does not take its answers is not read.
+    /// Pauses or resumes reading, depending on how much output is unsent.
     fn follow_pressure(
         &mut self,
         conn: u64,
@@ -184,7 +185,7 @@ impl Connection {
             }
             (self.is_slow, self.since_us) = (true, now_us);
         } else if has_moved {
-            // What its client says, pings as well, is not read now. Taking answers is a sign of life, too.
+            // Pings are not read while paused, so count consuming responses as session activity.
             requests.push(Request::Touch { conn });
         }
         if unsent > UNSENT_LOW_BYTES {
@@ -194,19 +195,19 @@ impl Connection {
         Next::Read
     }
 
-    /// Whether it has a deadline that somebody must look at.
+    /// Returns whether the periodic sweep must check this socket for a timeout.
     pub const fn has_deadline(&self) -> bool {
         self.is_slow || self.is_closing || !matches!(self.stage, Stage::Client(_))
     }
 
-    /// Why its time is up, if it is.
+    /// Returns the reason if the socket has timed out. The reason is empty for timeouts that are not logged.
     pub const fn overdue(&self, now_us: i64, stall_us: i64) -> Option<&'static str> {
         let (us_max, reason) = match self.stage {
             _ if self.is_closing || self.is_slow => {
-                (stall_us, "takes no answers: client.unsent_stall_ms")
+                (stall_us, "the client read no responses for client.unsent_stall_ms")
             }
             Stage::Hello { .. } | Stage::Handshake => {
-                (FIRST_BYTES_US_MAX, "TLS: no handshake in time")
+                (FIRST_BYTES_US_MAX, "TLS: handshake timed out")
             }
             Stage::FirstBytes(_) => (FIRST_BYTES_US_MAX, ""),
             Stage::Command { .. } => (COMMAND_STALL_US_MAX, ""),
@@ -216,7 +217,8 @@ impl Connection {
     }
 }
 
-/// No frame may be as long as four letters are when they are read as a number.
+/// Returns whether the first bytes are a four-letter command. As a frame length, four lowercase letters exceed any
+/// limit.
 pub fn is_command(word: &[u8]) -> bool {
     word.iter().all(u8::is_ascii_lowercase)
 }

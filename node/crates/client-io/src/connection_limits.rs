@@ -1,7 +1,7 @@
-//! The bounds on connections, in all and per address.
+//! The total and per-address connection limits.
 //!
-//! At a limit the largest consumer pays: a new connection takes the slot of a connection without a session, or of an
-//! address with more than twice as many connections. Otherwise it is closed without a response, as in ZooKeeper.
+//! At a limit, a new connection evicts one that has no session, or one from an address with more than twice as many
+//! connections. Otherwise it is closed without a response, as in ZooKeeper.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -25,13 +25,13 @@ pub struct Admitted {
     pub evicted: Option<(usize, u64)>,
 }
 
-/// Counts connections against the bounds.
+/// Tracks connection slots and enforces the limits.
 #[derive(Debug, Default)]
 pub struct ConnectionLimits {
-    in_all_max: usize,
-    /// 0 for no bound.
+    total_max: usize,
+    /// 0 means unlimited.
     per_address_max: usize,
-    /// Tickets ascend, so the rankings name the oldest connection of an address.
+    /// Tickets increase, so the rankings yield the oldest connection of an address.
     last_ticket: u64,
     slots: HashMap<u64, Slot>,
     all: Ranking<IpAddr>,
@@ -39,8 +39,8 @@ pub struct ConnectionLimits {
 }
 
 impl ConnectionLimits {
-    pub fn new(in_all_max: usize, per_address_max: usize) -> Self {
-        Self { in_all_max, per_address_max, ..Self::default() }
+    pub fn new(total_max: usize, per_address_max: usize) -> Self {
+        Self { total_max, per_address_max, ..Self::default() }
     }
 
     /// Assigns a slot to a connection that `thread` will serve. The error names the limit that rejects it.
@@ -50,20 +50,19 @@ impl ConnectionLimits {
         thread: usize,
         now_us: i64,
     ) -> Result<Admitted, String> {
-        let (open, here) = (self.slots.len(), self.all.total_of(address));
-        let victim =
-            if self.per_address_max > 0 && here >= self.per_address_max {
-                Some(self.stale_of(address, now_us).ok_or_else(|| {
-                    format!("{here} connections from {address}, client.connections_per_address_max")
+        let (open, from_address) = (self.slots.len(), self.all.total_of(address));
+        let victim = if self.per_address_max > 0 && from_address >= self.per_address_max {
+            Some(self.stale_of(address, now_us).ok_or_else(|| {
+                    format!("{from_address} connections from {address}; the limit is client.connections_per_address_max")
                 })?)
-            } else if open >= self.in_all_max {
-                let victim = self.victim(here + 1, now_us);
-                Some(victim.ok_or_else(|| {
-                    format!("{open} connections are open, client.connections_max")
-                })?)
-            } else {
-                None
-            };
+        } else if open >= self.total_max {
+            let victim = self.victim(from_address + 1, now_us);
+            Some(victim.ok_or_else(|| {
+                format!("{open} connections are open; the limit is client.connections_max")
+            })?)
+        } else {
+            None
+        };
         let evicted = victim.and_then(|ticket| Some((self.leave(ticket)?, ticket)));
         self.last_ticket += 1;
         let ticket = self.last_ticket;
@@ -80,7 +79,7 @@ impl ConnectionLimits {
         }
     }
 
-    /// Frees a slot. Returns the thread of its connection, or `None` if the slot was already taken away.
+    /// Frees a slot. Returns the thread of its connection, or `None` if it was already evicted.
     pub fn leave(&mut self, ticket: u64) -> Option<usize> {
         let slot = self.slots.remove(&ticket)?;
         self.all.update(slot.address, ticket, 1, 0);
@@ -88,7 +87,7 @@ impl ConnectionLimits {
         Some(slot.thread)
     }
 
-    /// Chooses the connection that yields to an address that would then have `wanted` connections.
+    /// Chooses a connection to evict for an address that would then have `wanted` connections.
     fn victim(&self, wanted: usize, now_us: i64) -> Option<u64> {
         let stale = || self.stale_of(self.sessionless.largest_address()?.0, now_us);
         let outnumbering = |ranking: &Ranking<IpAddr>| {
@@ -145,23 +144,23 @@ mod tests {
         }
     }
 
-    /// The connection above the bound stays out, until another one leaves.
     #[test]
-    fn bound_in_all_refuses() {
+    fn total_limit_rejects_until_a_connection_closes() {
         let mut limits = ConnectionLimits::new(1, 0);
         assert_eq!(evicted(&mut limits, A, 0), Ok(None));
-        assert!(limits.admit(B, 0, 0).is_err_and(|why| why.contains("client.connections_max")));
+        assert!(
+            limits.admit(B, 0, 0).is_err_and(|reason| reason.contains("client.connections_max"))
+        );
         limits.leave(1);
         assert_eq!(evicted(&mut limits, B, 0), Ok(None));
     }
 
-    /// One host gone wild does not shut out all others.
     #[test]
-    fn bound_per_address_leaves_others_in() {
+    fn per_address_limit_does_not_affect_other_addresses() {
         let mut limits = ConnectionLimits::new(10, 1);
         assert_eq!(evicted(&mut limits, A, 0), Ok(None));
-        let why = limits.admit(A, 0, 0);
-        assert!(why.is_err_and(|why| why.contains("client.connections_per_address_max")));
+        let reason = limits.admit(A, 0, 0);
+        assert!(reason.is_err_and(|reason| reason.contains("client.connections_per_address_max")));
         assert_eq!(evicted(&mut limits, B, 0), Ok(None));
         limits.leave(1);
         assert_eq!(evicted(&mut limits, A, 0), Ok(None));

@@ -1,9 +1,9 @@
 //! The TLS handshake slots of one I/O thread.
 //!
-//! A socket asks for a slot only once its first TLS record has arrived in full, so silent sockets and partial records
-//! take neither a slot nor TLS state. It keeps the slot until its first request, from which on the engine charges its
-//! memory. Waiting sockets are served round-robin by address. While any wait, the addresses with the most slots lose
-//! those that have stalled.
+//! A socket requests a slot only once its first TLS record is complete, so idle sockets and partial records use neither
+//! a slot nor TLS state. It holds the slot until its first request, after which the engine accounts for its memory.
+//! Waiting sockets are served round-robin by address. While any are waiting, stalled handshakes of the addresses with
+//! the most slots are evicted.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

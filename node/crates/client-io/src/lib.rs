@@ -1,20 +1,18 @@
-//! Serves clients: I/O threads own their sockets, and share one engine behind one lock.
+//! Serves client connections. I/O threads own the sockets and share one engine behind one lock.
 //!
 //! ```text
-//!  I/O thread 1..n                        one lock                loop's thread (Python)
+//!  I/O thread 1..n                        one lock                event loop (Python)
 //!  read all sockets that are ready ─► feed the engine  ◄───────── apply, tick, take a batch
-//!  write to sockets ◄──── own answers ◄──┤
+//!  write to sockets ◄── own responses ◄──┤
 //!        ▲                               │
-//!        └── a mailbox for each thread ◄─┴─ answers of applied writes
+//!        └── a mailbox for each thread ◄─┴─ responses to applied writes
 //! ```
 //!
-//! A read is answered by the thread that has its socket, and wakes nobody. Writes gather in the engine, and the loop's
-//! thread is woken once for a batch of them. The order of answers is explained in `shared_engine.rs`.
-//!
-//! This crate knows no Python, and has no `unsafe`.
+//! A read is served entirely by the thread that owns its socket. Writes accumulate in the engine, and the event loop is
+//! woken once per batch. `shared_engine.rs` explains how responses stay in order.
 
 #![forbid(unsafe_code)]
-// The model check loads `shared_engine.rs` once more, with other locks.
+// The model check includes `shared_engine.rs` a second time, with loom's locks.
 #![cfg_attr(test, allow(clippy::duplicate_mod))]
 
 mod accept;
@@ -30,7 +28,7 @@ mod shared_engine;
 mod stream;
 mod tls;
 
-/// The model check of `shared_engine.rs` replaces these locks and atomics by those of loom.
+/// The model check of `shared_engine.rs` substitutes loom's locks and atomics for these.
 mod sync {
     pub use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
     pub use std::sync::{Mutex, MutexGuard};

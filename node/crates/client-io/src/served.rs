@@ -1,6 +1,6 @@
-//! The engine together with its clients' places: which I/O thread has the socket of which connection.
+//! The engine, plus the table that routes each connection to its I/O thread and socket.
 //!
-//! Everything here happens while the engine's lock is held. So there are no system calls, and no waiting.
+//! All of this code runs under the engine lock, so it must not block or make system calls.
 
 use std::borrow::Cow;
 use std::net::SocketAddr;
@@ -13,7 +13,7 @@ use crate::accept::Accepted;
 use crate::limits::{DISCONNECT_BYTES, UNCHARGED_MAIL_BYTES};
 use crate::shared_engine::Routing;
 
-/// Bits of what the loop's thread has to do.
+/// Bits of the pending work mask that the event loop reads.
 pub const PENDING_BATCH: u8 = 1;
 pub const PENDING_ACTIONS: u8 = 2;
 pub const PENDING_BARRIER: u8 = 4;
@@ -22,81 +22,81 @@ pub const PENDING_LOGINS: u8 = 16;
 pub const PENDING_WHOLE_BATCH: u8 = 32;
 pub const PENDING_PROMPT_BATCH: u8 = 64;
 
-/// Why a connection ends; empty for an orderly end.
+/// Why a connection is closed. Empty for an orderly close.
 pub type Reason = Cow<'static, str>;
 
-/// What an I/O thread gets. `socket` is the number of a socket in that thread.
+/// A message for an I/O thread. `socket` is an index into that thread's socket table.
 pub enum Mail {
-    /// The engine has made a connection for this socket.
+    /// The engine created a connection for this socket.
     Connected { socket: u32, conn: u64 },
-    /// The node serves no clients now.
+    /// The connection was rejected because the node is not serving clients.
     NotServed { socket: u32 },
-    /// Bytes for the client of this connection. If `is_charged`, the engine expects a report of their arrival.
+    /// Output for a client. If `is_charged`, the engine expects a report when it arrives.
     Write { socket: u32, conn: u64, bytes: Vec<u8>, is_charged: bool },
-    /// What the engine wants done with this connection.
+    /// An action that the engine requests for a connection.
     Act { socket: u32, conn: u64, action: Action, reason: Reason },
     /// A new socket for this thread.
     Accepted(Accepted),
     /// The connection slot with this ticket was given to another client.
     Evict { ticket: u64 },
-    /// A piece of the answer to a four-letter command; an empty one is the end.
+    /// A chunk of a four-letter command's output. An empty chunk ends it.
     CommandAnswer { socket: u32, serial: u32, piece: Vec<u8> },
-    /// For all sockets of this thread.
+    /// An instruction for all sockets of this thread.
     All(ForAll),
 }
 
-/// Steps of the end of a node, or of a state that is replaced.
+/// An instruction for all sockets, used during shutdown or when the state is replaced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ForAll {
-    /// Nobody comes in any more.
+    /// Close the listening sockets.
     StopAccepting,
-    /// No client is read any more. Sockets that are no clients are closed.
+    /// Stop reading from clients, and close all other sockets.
     StopReading,
-    /// Each client is closed when its answers have left.
+    /// Close each client connection once its responses are sent.
     Close,
-    /// Each client is closed at once.
+    /// Close all client connections immediately.
     Abort,
-    /// The thread ends.
+    /// Exit the thread.
     Quit,
 }
 
-/// What an I/O thread asks of the engine.
+/// A request from an I/O thread to the engine.
 pub enum Request {
-    /// This socket speaks the client protocol, and has said `data`.
+    /// Register a new client connection, whose first bytes are `data`.
     Connect { socket: u32, peer: SocketAddr, identity: Option<Identity>, data: Vec<u8> },
-    /// A client has sent this part of the thread's input; an empty part continues what was kept back.
+    /// Process a range of the thread's input buffer. An empty range resumes input that the engine buffered.
     Feed { socket: u32, conn: u64, data: Range<usize> },
-    /// There is a sign of life of the client.
+    /// Record session activity.
     Touch { conn: u64 },
-    /// The socket is gone.
+    /// The socket was closed.
     Disconnect { conn: u64 },
 }
 
-/// Who a client is by its certificate.
+/// The identity from a client's TLS certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Identity {
     pub subject: String,
-    /// Passes every ACL.
+    /// Whether the client bypasses ACL checks.
     pub is_super: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
-struct Place {
+struct Route {
     thread: u8,
     socket: u32,
     port: u16,
 }
 
-/// The engine, and what the lock protects besides.
+/// The state that the engine lock protects.
 pub struct Served {
     pub front: Front,
-    /// By the slot of the connection, which is the lower half of its id.
-    places: Vec<Place>,
+    /// Indexed by connection slot, which is the lower half of the connection ID.
+    routes: Vec<Route>,
     connected: usize,
-    /// Clients are let in.
+    /// Whether new clients are accepted.
     pub admits: bool,
-    /// What clients say is taken.
-    reads: bool,
+    /// Whether client input is passed to the engine.
+    is_reading: bool,
     /// Each feed gets this fraction (1/n) of a turn of the engine.
     pub sharers: usize,
     /// An instant and the engine's time at that instant. `None` until an I/O thread has used the engine.
@@ -107,10 +107,10 @@ impl Served {
     pub const fn new(front: Front) -> Self {
         Self {
             front,
-            places: Vec::new(),
+            routes: Vec::new(),
             connected: 0,
             admits: false,
-            reads: true,
+            is_reading: true,
             sharers: 1,
             clock: None,
         }
@@ -125,23 +125,23 @@ impl Served {
         Some(now_us)
     }
 
-    /// Clients that have a connection now.
+    /// Returns the number of connected clients.
     pub const fn connected(&self) -> usize {
         self.connected
     }
 
-    /// From now on the engine gets nothing more of any client.
+    /// Stops passing client input to the engine.
     pub const fn stop_reading(&mut self) {
-        self.reads = false;
+        self.is_reading = false;
     }
 
-    /// The port at the client's end of a connection.
+    /// Returns a connection's remote port.
     pub fn port(&self, conn: u64) -> u16 {
-        self.places.get(conn as u32 as usize).map_or(0, |place| place.port)
+        self.routes.get(conn as u32 as usize).map_or(0, |route| route.port)
     }
 
-    /// Does one request of thread `thread`. `input` is what that thread has read. Returns how many bytes went in and
-    /// out.
+    /// Runs one request of an I/O thread, whose input buffer is `input`. Returns the bytes consumed plus those
+    /// produced.
     pub fn run(
         &mut self,
         thread: usize,
@@ -155,7 +155,7 @@ impl Served {
                 return self.feed(*socket, *conn, &input[data.clone()], now_us, mail);
             }
             Request::Connect { socket, peer, identity, data } => {
-                if !self.admits || !self.reads {
+                if !self.admits || !self.is_reading {
                     mail.push(Mail::NotServed { socket: *socket });
                     return 0;
                 }
@@ -179,10 +179,10 @@ impl Served {
     fn connect(&mut self, thread: usize, socket: u32, peer: &SocketAddr, now_us: i64) -> u64 {
         let conn = self.front.connect(&peer.ip().to_string(), now_us);
         let slot = conn as u32 as usize;
-        if slot >= self.places.len() {
-            self.places.resize(slot + 1, Place::default());
+        if slot >= self.routes.len() {
+            self.routes.resize(slot + 1, Route::default());
         }
-        self.places[slot] = Place { thread: thread as u8, socket, port: peer.port() };
+        self.routes[slot] = Route { thread: thread as u8, socket, port: peer.port() };
         self.connected += 1;
         conn
     }
@@ -195,8 +195,8 @@ impl Served {
         now_us: i64,
         mail: &mut Vec<Mail>,
     ) -> usize {
-        // An empty feed goes on with what was taken before.
-        if !self.reads && !data.is_empty() {
+        // An empty feed resumes buffered input, which is still allowed.
+        if !self.is_reading && !data.is_empty() {
             return 0;
         }
         self.front.feed_shared(conn, data, now_us, self.sharers);
@@ -209,7 +209,8 @@ impl Served {
     }
 }
 
-/// Wraps output for its thread, and keeps it charged on the way. `mailed_bytes` sums up one delivery.
+/// Wraps output as mail, and charges it to the memory budget while in transit. `mailed_bytes` is the total for this
+/// delivery.
 fn write_mail(
     front: &mut Front,
     socket: u32,
@@ -232,16 +233,16 @@ impl Routing for Served {
         if self.front.wants_replies() {
             self.observe_time();
         }
-        let Self { front, places, .. } = self;
-        let place = |conn: u64| places.get(conn as u32 as usize).copied().unwrap_or_default();
+        let Self { front, routes, .. } = self;
+        let route = |conn: u64| routes.get(conn as u32 as usize).copied().unwrap_or_default();
         let mut mailed_bytes = 0;
-        // Answers first: what is said to a client before it is closed has to leave before that.
+        // Deliver responses before actions, so that they are sent before the connection is closed.
         while let Some((conn, bytes)) = front.take_reply() {
-            let Place { thread, socket, .. } = place(conn);
+            let Route { thread, socket, .. } = route(conn);
             put(thread.into(), write_mail(front, socket, conn, bytes, &mut mailed_bytes));
         }
         for (conn, action, reason) in front.take_actions() {
-            let Place { thread, socket, .. } = place(conn);
+            let Route { thread, socket, .. } = route(conn);
             put(thread.into(), Mail::Act { socket, conn, action, reason });
         }
     }

@@ -1,4 +1,4 @@
-//! Starts and stops the I/O threads, and holds what they share beside the engine.
+//! Starts and stops the I/O threads, and holds their shared state.
 
 use std::io;
 use std::net::TcpListener;
@@ -20,50 +20,50 @@ use crate::served::{ForAll, Mail, Served};
 use crate::shared_engine::{Bell, SharedEngine};
 use crate::tls::TlsConfig;
 
-/// What the node was configured with.
+/// The node's client connection settings.
 #[derive(Clone, Debug)]
 pub struct Settings {
     pub connections_max: usize,
-    /// 0 for no bound.
+    /// 0 means unlimited.
     pub connections_per_address_max: usize,
     pub unsent_bytes_max: usize,
     pub unsent_stall_us: i64,
-    /// Whose certificate passes every ACL; empty for nobody's.
+    /// The certificate subject that bypasses ACL checks, or empty for none.
     pub super_subject: String,
 }
 
 /// Counters and gauges.
 #[derive(Debug, Default)]
 pub struct Metrics {
-    /// Connections over a bound.
+    /// Connections rejected by a connection limit.
     pub rejected: AtomicU64,
-    /// Connections that were closed because they said nothing for too long.
+    /// Connections closed because they sent nothing, or stalled during a four-letter command.
     pub idle_timeouts: AtomicU64,
     /// Connections that lost their connection slot or handshake slot to another client.
     pub evicted: AtomicU64,
-    /// TLS handshakes under way.
+    /// TLS handshakes in progress.
     pub handshakes: AtomicU64,
     pub handshakes_failed: AtomicU64,
     /// Handshakes that had to wait for a slot.
     pub handshakes_queued: AtomicU64,
 }
 
-/// What all I/O threads use.
+/// State shared by all I/O threads.
 pub struct Common {
     pub settings: Settings,
     pub metrics: Metrics,
-    /// Sockets of each thread.
+    /// Number of open sockets per thread.
     pub open: Vec<AtomicUsize>,
     limits: Mutex<ConnectionLimits>,
     tls: Mutex<Option<TlsConfig>>,
     notices: Notices,
     pub notice_bell: Bell,
-    /// A moment, and what the clock of the loop's thread showed then.
+    /// An instant, and the event loop's clock reading at that instant.
     pub clock: (Instant, i64),
 }
 
 impl Common {
-    /// The monotonic clock of the loop's thread, in microseconds.
+    /// Returns the current time on the event loop's monotonic clock.
     pub fn now_us(&self) -> i64 {
         let (then, us) = self.clock;
         us + then.elapsed().as_micros() as i64
@@ -73,12 +73,12 @@ impl Common {
         self.limits.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The server's side of a new TLS connection, with the newest certificate.
+    /// Starts a server-side TLS session with the current certificate.
     pub fn accept_tls(&self) -> Option<ServerConnection> {
         self.tls.lock().unwrap_or_else(PoisonError::into_inner).as_ref()?.accept().ok()
     }
 
-    /// Tells the loop's thread.
+    /// Sends a notice to the event loop.
     pub fn tell(&self, notice: Notice) {
         if self.notices.push(notice) {
             (self.notice_bell)();
@@ -93,23 +93,26 @@ pub struct Server {
     threads: Vec<JoinHandle<()>>,
 }
 
-/// One thread less than there are processors, so that consensus has one for itself.
+/// Returns the default number of I/O threads: one less than the CPU count, to leave a CPU for consensus.
 pub fn threads_for_this_machine() -> usize {
-    let processors = available_parallelism().map_or(1, usize::from);
-    processors.saturating_sub(1).clamp(1, THREADS_MAX)
+    let cpus = available_parallelism().map_or(1, usize::from);
+    cpus.saturating_sub(1).clamp(1, THREADS_MAX)
 }
 
-/// The two reasons for which the loop's thread is woken.
+/// Callbacks that wake the event loop.
 pub struct LoopWakeups {
     /// The engine has work for the driver.
     pub work: Bell,
-    /// There are notices, or the last client is gone.
+    /// There are notices, or the last client has disconnected.
     pub notices: Bell,
 }
 
 impl Server {
-    /// Serves on these listening sockets; with each goes whether it speaks TLS. `clock` is a moment, and what the clock
-    /// of the loop's thread showed then.
+    /// Starts the I/O threads. `listeners` are (socket, uses TLS) pairs, and `clock` is an instant with the event
+    /// loop's clock reading at that instant.
+    ///
+    /// # Errors
+    /// Fails if polling or a thread cannot be set up, or if the engine already has I/O threads.
     pub fn start(
         engine: Arc<SharedEngine<Served>>,
         settings: Settings,
@@ -132,11 +135,11 @@ impl Server {
             clock,
         });
         let polls = (0..threads).map(|_| Poll::new()).collect::<io::Result<Vec<_>>>()?;
-        let bells = polls.iter().map(bell_of).collect::<io::Result<Vec<_>>>()?;
+        let bells = polls.iter().map(waker_for).collect::<io::Result<Vec<_>>>()?;
         let mut acceptor = Some(Acceptor::new(polls[0].registry(), FIRST_PORT, listeners)?);
         let keys = engine.add_threads(bells, wakeups.work);
         if keys.is_empty() {
-            return Err(io::Error::other("this engine has its threads already"));
+            return Err(io::Error::other("the engine already has I/O threads"));
         }
         let mut server = Self { engine, common, threads: Vec::new() };
         for (key, poll) in keys.into_iter().zip(polls) {
@@ -144,7 +147,7 @@ impl Server {
             let acceptor = acceptor.take().unwrap_or_default();
             let name = format!("raftkeeper-io-{}", key.thread());
             let run = move || {
-                let _guard = EndsWithItsThread;
+                let _guard = AbortOnPanic;
                 IoThread::new(common, engine, key, poll, acceptor).run();
             };
             server.threads.push(thread::Builder::new().name(name).spawn(run)?);
@@ -156,17 +159,17 @@ impl Server {
         &self.common.metrics
     }
 
-    /// New connections get this certificate from now on.
+    /// Sets the TLS configuration for new connections.
     pub fn set_tls(&self, config: TlsConfig) {
         *self.common.tls.lock().unwrap_or_else(PoisonError::into_inner) = Some(config);
     }
 
-    /// What the threads have told since the last call.
+    /// Returns the notices queued since the last call.
     pub fn take_notices(&self) -> Vec<Notice> {
         self.common.notices.take()
     }
 
-    /// The next piece of the answer to a four-letter command; an empty one is the end.
+    /// Sends a chunk of a four-letter command's output. An empty chunk ends it.
     pub fn send_command_output(&self, id: CommandId, piece: Vec<u8>) {
         let CommandId { thread, socket, serial } = id;
         if usize::from(thread) < self.threads.len() {
@@ -174,36 +177,35 @@ impl Server {
         }
     }
 
-    /// Gives an order for all sockets. It comes after everything that was delivered before.
+    /// Sends an instruction to all threads. It takes effect after all mail delivered so far.
     pub fn order(&self, order: ForAll) {
         for thread in 0..self.threads.len() {
             self.engine.send(thread, Mail::All(order));
         }
     }
 
-    /// Ends the threads, and closes what is still open.
+    /// Stops the threads and closes all sockets.
     pub fn stop(&mut self) {
         self.order(ForAll::Quit);
         for thread in self.threads.drain(..) {
-            // A thread that panicked has ended the process.
+            // A panic would have aborted the process, so the result can be ignored.
             let _ = thread.join();
         }
     }
 }
 
-fn bell_of(poll: &Poll) -> io::Result<Bell> {
+fn waker_for(poll: &Poll) -> io::Result<Bell> {
     let waker = Waker::new(poll.registry(), Token(BELL))?;
     Ok(Box::new(move || {
-        // It fails only if the thread is woken already.
+        // This fails only if a wakeup is already pending.
         let _ = waker.wake();
     }))
 }
 
-/// Ends the process if the thread panics. Nobody would serve its clients any more, and what it has done to the engine
-/// may be half done.
-struct EndsWithItsThread;
+/// Aborts the process if the thread panics, because its clients would be stranded and the engine may be inconsistent.
+struct AbortOnPanic;
 
-impl Drop for EndsWithItsThread {
+impl Drop for AbortOnPanic {
     fn drop(&mut self) {
         if panicking() {
             abort();

@@ -1,35 +1,35 @@
-//! One engine for several threads: its lock, and a mailbox for each I/O thread.
+//! Shares one engine among several threads, using a lock and a mailbox per I/O thread.
 //!
-//! **The problem.** A client's socket belongs to one I/O thread, and only that thread writes to it. But any thread may
-//! cause an answer: the loop's thread applies the writes of all clients. Each client must get its answers in the order
-//! in which the engine made them, and no thread may wait for a socket while it holds the engine.
+//! **The problem.** A client's socket belongs to one I/O thread, and only that thread writes to it. But any thread can
+//! produce a response for it: the event loop applies the writes of all clients. Each client must receive its responses
+//! in the order in which the engine produced them, and no thread may wait for a socket while it holds the engine lock.
 //!
-//! **The obvious way fails.** It is to hold the lock for the engine alone, and to hand the answers over afterwards:
+//! **The obvious approach fails.** If responses are handed over after the lock is released, they can be reordered:
 //!
 //! ```text
-//! loop's thread   [ applies write 1 ]                            puts answer 1 into the mailbox
-//! I/O thread                          [ does read 2 ] sends answer 2                            sends answer 1
+//! event loop   [ applies write 1 ]                              puts response 1 into the mailbox
+//! I/O thread                       [ does read 2 ] sends response 2                            sends response 1
 //! ```
 //!
-//! The same happens if answer 1 is in the mailbox in time, and the I/O thread looks there too late.
+//! The same happens if response 1 reaches the mailbox in time but the I/O thread checks it too late.
 //!
-//! **Two rules keep the order.**
-//! 1. A thread that takes answers out of the engine holds the lock. It puts answers for other threads into their
-//!    mailboxes before it releases the lock. So each mailbox has the order of the engine.
-//! 2. An I/O thread empties its mailbox after it has taken the lock and before it uses the engine. So what it gets
-//!    from the engine itself comes behind what other threads got for it before.
+//! **Two rules preserve the order.**
+//! 1. A thread that takes responses out of the engine puts those for other threads into their mailboxes before it
+//!    releases the lock. Each mailbox is therefore in engine order.
+//! 2. An I/O thread empties its mailbox after it takes the lock and before it uses the engine. Responses that it
+//!    produces itself therefore follow those that other threads produced earlier.
 //!
-//! `enter` does both, so no caller can forget them.
+//! `enter` implements both rules, so callers cannot violate them.
 //!
-//! **The lock cannot be taken twice.** A thread has one key. `enter` and `call` borrow it mutably while they hold the
-//! lock, so the compiler refuses a second call inside the first.
+//! **The lock cannot be taken recursively.** Each thread has one key. `enter` and `call` borrow it mutably while they
+//! hold the lock, so a nested call does not compile.
 //!
-//! **The loop's thread waits for one I/O thread at most.** Consensus runs on it. An I/O thread needs three locks:
-//! `io_turn`, then `next`, then the engine. The loop's thread needs only the last two. While an I/O thread has the
-//! engine, all other I/O threads wait at `io_turn`, and the loop's thread waits alone at the engine.
+//! **The event loop waits for at most one I/O thread.** This matters because consensus runs on it. An I/O thread takes
+//! three locks: `io_turn`, then `next`, then the engine. The event loop takes only the last two. While one I/O thread
+//! holds the engine, the others wait for `io_turn`, so the event loop is next in line.
 //!
-//! The model check in `tests/model.rs` runs this file with all orders of a few threads. `tests/bugs.rs` has both
-//! mistakes. Source: ADR 12, and "Consistency Guarantees" in ZooKeeper's guide for programmers.
+//! `tests/model.rs` model-checks this file under all interleavings of a few threads, and `tests/bugs.rs` injects a
+//! violation of each rule. See ADR 12, and "Consistency Guarantees" in the ZooKeeper Programmer's Guide.
 
 use std::process::abort;
 use std::sync::OnceLock;
@@ -37,34 +37,34 @@ use std::time::Instant;
 
 use super::sync::{AtomicBool, AtomicU8, Mutex, MutexGuard, Ordering};
 
-/// An engine that says for which thread its answers are.
+/// An engine whose output is addressed to I/O threads.
 ///
-/// A thread may get an answer for its client while the engine still has an older one for that client. Then the engine
-/// has to give it both, in their order.
+/// If the engine returns a response directly to a thread while it still holds an older one for the same client, it must
+/// return both, in order.
 pub trait Routing {
-    /// What a thread gets.
+    /// A message for an I/O thread.
     type Mail;
 
-    /// Takes everything out that is for clients, in order, and names the thread of each piece.
+    /// Drains all client output in order, passing each item to `put` with its thread number.
     fn take_mail(&mut self, put: impl FnMut(usize, Self::Mail));
 
-    /// What the loop's thread has to do, as bits.
+    /// Returns the bit mask of work for the event loop.
     fn pending_work(&self) -> u8;
 }
 
 /// Wakes a thread that waits for events.
 pub type Bell = Box<dyn Fn() + Send + Sync>;
 
-/// The right of the loop's thread to use the engine. There is one.
+/// The event loop's permission to lock the engine. Only one exists per engine.
 #[derive(Debug)]
 pub struct LoopKey(());
 
-/// The right of one I/O thread to use the engine.
+/// One I/O thread's permission to lock the engine.
 #[derive(Debug)]
 pub struct IoKey(usize);
 
 impl IoKey {
-    /// Which thread it is, counted from 0.
+    /// Returns the thread's number, starting at 0.
     pub const fn thread(&self) -> usize {
         self.0
     }
@@ -77,17 +77,17 @@ struct Mailbox<M> {
 
 struct Threads<M> {
     mailboxes: Vec<Mailbox<M>>,
-    /// Wakes the loop's thread.
+    /// Wakes the event loop.
     loop_bell: Bell,
 }
 
 struct State<E: Routing> {
     engine: E,
-    /// Mail that is being sorted, for each thread. Empty while nobody holds the lock.
+    /// Scratch space for grouping mail by thread. Empty whenever the lock is free.
     sorted: Vec<Vec<E::Mail>>,
-    /// Pending work that the loop's thread knows of, or will be woken for.
+    /// Pending work that the event loop has seen or will be woken for.
     announced: u8,
-    /// How long the loop's thread has waited in all for I/O threads to release the engine.
+    /// Total time that the event loop has waited for the lock.
     waited_us: u64,
 }
 
@@ -96,11 +96,11 @@ pub struct SharedEngine<E: Routing> {
     state: Mutex<State<E>>,
     next: Mutex<()>,
     io_turn: Mutex<()>,
-    /// Empty until there are I/O threads. Until then answers stay in the engine.
+    /// Unset until the I/O threads start. Until then, responses stay in the engine.
     threads: OnceLock<Threads<E::Mail>>,
-    /// A copy of what the engine said last, to be read without the lock.
+    /// A copy of the engine's pending work mask, readable without the lock.
     pending_work: AtomicU8,
-    /// Some I/O thread has to wake the loop's thread.
+    /// Set when an I/O thread must wake the event loop.
     owes_wake: AtomicBool,
     #[cfg(test)]
     pub bug: Option<bugs::Bug>,
@@ -122,7 +122,7 @@ impl<E: Routing> SharedEngine<E> {
         (shared, LoopKey(()))
     }
 
-    /// Makes a mailbox and a key for each I/O thread. `bells` wake them. Gives no keys the second time.
+    /// Creates a mailbox and a key for each of the `bells`. Returns no keys if called again.
     pub fn add_threads(&self, bells: Vec<Bell>, loop_bell: Bell) -> Vec<IoKey> {
         let count = bells.len();
         let mailboxes =
@@ -135,8 +135,10 @@ impl<E: Routing> SharedEngine<E> {
         (0..count).map(IoKey).collect()
     }
 
-    /// For an I/O thread: uses the engine. `mail` gets everything for this thread's clients, in order: what was in the
-    /// mailbox, what `work` adds, and what else the engine has for them then.
+    /// Runs `work` under the lock, on an I/O thread.
+    ///
+    /// `mail` receives all output for this thread's clients, in order: the mailbox, whatever `work` adds, and then any
+    /// other output that the engine has for them.
     pub fn enter<T>(
         &self,
         key: &mut IoKey,
@@ -159,8 +161,9 @@ impl<E: Routing> SharedEngine<E> {
         result
     }
 
-    /// For the loop's thread: uses the engine. What this has for clients stays there until `deliver`, or until an I/O
-    /// thread enters. `work` cannot hold a Python object, because such an object cannot be sent to a thread.
+    /// Runs `work` under the lock, on the event loop. Client output stays in the engine until `deliver` or `enter`.
+    ///
+    /// The `Send` bound keeps `work` from capturing Python objects.
     pub fn call<T: Send>(&self, _key: &mut LoopKey, work: impl FnOnce(&mut E) -> T + Send) -> T {
         let mut state = self.lock_for_loop();
         let result = work(&mut state.engine);
@@ -168,12 +171,12 @@ impl<E: Routing> SharedEngine<E> {
         result
     }
 
-    /// How long the loop's thread has waited for I/O threads, in all.
+    /// Returns the total time that the event loop has waited for the lock.
     pub fn waited_us(&self, _key: &mut LoopKey) -> u64 {
         self.lock_for_loop().waited_us
     }
 
-    /// For the loop's thread: sends everything that the engine has for clients to their threads.
+    /// Moves all client output from the engine to the mailboxes. Called on the event loop.
     pub fn deliver(&self, _key: &mut LoopKey) {
         #[cfg(test)]
         if let Some(bug) = self.bug {
@@ -186,14 +189,14 @@ impl<E: Routing> SharedEngine<E> {
         self.ring(bells);
     }
 
-    /// For an I/O thread: empties its mailbox without the engine.
+    /// Empties an I/O thread's mailbox without locking the engine.
     pub fn take_mail(&self, key: &IoKey, mail: &mut Vec<E::Mail>) {
         if let Some(threads) = self.threads.get() {
             mail.append(&mut lock(&threads.mailboxes[key.0].mail));
         }
     }
 
-    /// Puts something into a thread's mailbox that does not come from the engine.
+    /// Sends a message that does not come from the engine to an I/O thread.
     pub fn send(&self, thread: usize, mail: E::Mail) {
         let Some(threads) = self.threads.get() else { return };
         let mailbox = &threads.mailboxes[thread];
@@ -206,17 +209,17 @@ impl<E: Routing> SharedEngine<E> {
         }
     }
 
-    /// What the loop's thread has to do, as bits.
+    /// Returns the bit mask of work for the event loop.
     pub fn pending_work(&self) -> u8 {
         self.pending_work.load(Ordering::SeqCst)
     }
 
-    /// Some I/O thread has to call `wake_loop`, before all of them sleep.
+    /// Returns whether an I/O thread must call `wake_loop` before all of them sleep.
     pub fn owes_wake(&self) -> bool {
         self.owes_wake.load(Ordering::SeqCst)
     }
 
-    /// Wakes the loop's thread if there is work that it was not woken for.
+    /// Wakes the event loop if there is work that it has not been woken for.
     pub fn wake_loop(&self) {
         if self.owes_wake.swap(false, Ordering::SeqCst)
             && let Some(threads) = self.threads.get()
@@ -242,7 +245,7 @@ impl<E: Routing> SharedEngine<E> {
         state
     }
 
-    /// Rule 1. Returns which bells are to be rung when the lock is released, one bit for each thread.
+    /// Implements rule 1. Returns a bit mask of the threads to wake after the lock is released.
     fn deliver_from(&self, state: &mut State<E>, own: Option<(usize, &mut Vec<E::Mail>)>) -> u64 {
         let Some(threads) = self.threads.get() else { return 0 };
         let State { engine, sorted, .. } = state;
@@ -253,7 +256,7 @@ impl<E: Routing> SharedEngine<E> {
         let mut bells = 0;
         for (thread, mail) in sorted.iter_mut().enumerate().filter(|(_, mail)| !mail.is_empty()) {
             let mut all = lock(&threads.mailboxes[thread].mail);
-            // With mail in the box, its bell has been rung already.
+            // If the mailbox is not empty, its thread has already been woken.
             bells |= u64::from(all.is_empty()) << thread;
             all.append(mail);
         }
@@ -269,14 +272,14 @@ impl<E: Routing> SharedEngine<E> {
         }
     }
 
-    /// The loop's thread has seen what is pending.
+    /// Publishes the pending work after a call by the event loop, which needs no wakeup.
     fn note_pending(&self, state: &mut State<E>) {
         let pending = state.engine.pending_work();
         state.announced &= pending;
         self.pending_work.store(pending, Ordering::SeqCst);
     }
 
-    /// An I/O thread leaves: it owes the loop's thread a wake for work that is new.
+    /// Publishes the pending work after a call by an I/O thread, and requests a wakeup if any of it is new.
     fn announce(&self, state: &mut State<E>) {
         let pending = state.engine.pending_work();
         self.pending_work.store(pending, Ordering::SeqCst);
@@ -287,7 +290,7 @@ impl<E: Routing> SharedEngine<E> {
     }
 }
 
-/// A thread has panicked if a lock is poisoned. What the lock protects may be half changed, so the process ends.
+/// Locks a mutex. Aborts the process if it is poisoned, because the protected state may be inconsistent.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(|_| abort())
 }

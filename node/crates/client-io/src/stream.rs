@@ -1,4 +1,4 @@
-//! Bytes from and to one socket, plain or over TLS. No call waits.
+//! Non-blocking reads and writes on one socket, with or without TLS.
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::mem;
@@ -14,17 +14,17 @@ use crate::limits::{
 /// The content type of a TLS record that carries handshake messages.
 const HANDSHAKE_RECORD: u8 = 22;
 
-/// What one read has brought.
+/// The result of one read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Input {
     pub bytes: usize,
-    /// The socket had nothing more. An event tells when it has.
+    /// The socket has no more data until the next poll event.
     pub is_drained: bool,
-    /// The other side will send nothing more.
+    /// The peer has closed its end.
     pub is_closed: bool,
 }
 
-/// What is to be sent.
+/// A socket's output buffer.
 #[derive(Debug, Default)]
 pub struct Output {
     bytes: Vec<u8>,
@@ -34,7 +34,7 @@ pub struct Output {
 }
 
 impl Output {
-    /// Adds bytes, and gives the buffer back that is left over.
+    /// Appends bytes, and returns a spare buffer for reuse.
     pub fn push(&mut self, bytes: Vec<u8>) -> Vec<u8> {
         if self.bytes.is_empty() {
             return mem::replace(&mut self.bytes, bytes);
@@ -47,7 +47,7 @@ impl Output {
         self.bytes.len() - self.sent
     }
 
-    /// Removes what has been sent. Gives the buffer back when that is everything, and otherwise an empty one.
+    /// Drops sent bytes. Returns the buffer for reuse if everything was sent, and otherwise an empty one.
     fn trim(&mut self) -> Vec<u8> {
         if self.unsent() == 0 {
             (self.sent, self.frame_end) = (0, self.frame_end.saturating_sub(self.sent));
@@ -62,7 +62,7 @@ impl Output {
         Vec::new()
     }
 
-    /// The rest of the frame that is being sent, or the next one. Its length is in its first four bytes.
+    /// Returns the unsent part of the current frame, or the next frame if there is none.
     fn next_frame(&mut self) -> &[u8] {
         let rest = &self.bytes[self.sent..];
         if self.sent >= self.frame_end {
@@ -129,8 +129,8 @@ impl Stream {
         self.tls.as_deref()
     }
 
-    /// Reads at most `limit` bytes from the socket.
-    /// `encrypted` is room for what comes over TLS, and shorter than `into` by a TLS record.
+    /// Reads at most `limit` bytes from the socket. `encrypted` is scratch space for TLS, and must be one TLS record
+    /// shorter than `into`.
     pub fn read(
         &mut self,
         encrypted: &mut [u8],
@@ -147,8 +147,8 @@ impl Stream {
             tls.read_tls(&mut rest)?;
             let state = tls.process_new_packets().map_err(io::Error::other)?;
             let end = input.bytes + state.plaintext_bytes_to_read();
-            let room = into.get_mut(input.bytes..end).ok_or(ErrorKind::OutOfMemory)?;
-            tls.reader().read_exact(room)?;
+            let plaintext = into.get_mut(input.bytes..end).ok_or(ErrorKind::OutOfMemory)?;
+            tls.reader().read_exact(plaintext)?;
             input.bytes = end;
             input.is_closed = state.peer_has_closed();
         }
@@ -159,8 +159,7 @@ impl Stream {
         Ok(input)
     }
 
-    /// Gives the kernel as much as it takes. Returns whether that was something, and a buffer that is not
-    /// needed any more.
+    /// Writes as much as the kernel accepts. Returns whether it accepted anything, and a spare buffer.
     pub fn write(&mut self, output: &mut Output) -> io::Result<(bool, Vec<u8>)> {
         let has_moved = match &mut self.tls {
             None => write_plain(&mut self.socket, output)?,
@@ -169,16 +168,16 @@ impl Stream {
         Ok((has_moved, output.trim()))
     }
 
-    /// Something is encrypted and not sent.
+    /// Returns whether rustls holds encrypted data that is not sent yet.
     pub fn has_encrypted(&self) -> bool {
         self.tls.as_ref().is_some_and(|tls| tls.wants_write())
     }
 
-    /// Tells the other side that nothing more comes. TLS has a word for that.
+    /// Sends a TLS `close_notify` alert, if the socket uses TLS.
     pub fn say_end(&mut self) {
         if let Some(tls) = &mut self.tls {
             tls.send_close_notify();
-            // Whether it arrives or not, the socket is closed next.
+            // Best effort: the socket is closed next.
             let _ = tls.write_tls(&mut self.socket);
         }
     }
@@ -189,7 +188,7 @@ fn read_once(socket: &mut TcpStream, into: &mut [u8], limit: usize) -> io::Resul
     let into = &mut into[..limit];
     match socket.read(into) {
         Ok(0) => Ok(Input { is_closed: true, is_drained: true, ..Input::default() }),
-        // A short read means that nothing is left.
+        // A short read means that the socket is drained.
         Ok(bytes) => Ok(Input { bytes, is_drained: bytes < into.len(), is_closed: false }),
         Err(error) if error.kind() == ErrorKind::WouldBlock => {
             Ok(Input { is_drained: true, ..Input::default() })
@@ -210,10 +209,10 @@ fn write_plain(socket: &mut TcpStream, output: &mut Output) -> io::Result<bool> 
     Ok(output.sent > before)
 }
 
-/// Gives every frame a TLS record of its own, as ZooKeeper does.
+/// Writes each frame in its own TLS record, as ZooKeeper does.
 ///
-/// kazoo and ZooKeeper's C client read one frame, and then wait until the socket has more to read. Their TLS library
-/// has read the whole record by then, so a second frame in it would not wake them.
+/// kazoo and ZooKeeper's C client read one frame and then wait for the socket to become readable. Their TLS library has
+/// already consumed the whole record, so a second frame in it would not wake them.
 fn write_tls(
     socket: &mut TcpStream,
     tls: &mut ServerConnection,
@@ -230,7 +229,7 @@ fn write_tls(
         if output.unsent() == 0 {
             return Ok(has_moved);
         }
-        // The TLS library takes some 64 KiB, and then nothing until they are sent.
+        // rustls buffers about 64 KiB, then accepts nothing until that is sent.
         while output.unsent() > 0 {
             match tls.writer().write(output.next_frame())? {
                 0 => break,
@@ -240,7 +239,7 @@ fn write_tls(
     }
 }
 
-/// `None` when the kernel takes nothing more for now.
+/// Maps `WouldBlock` to `None`, and an interrupted write to zero bytes.
 fn unless_full(written: io::Result<usize>) -> io::Result<Option<usize>> {
     match written {
         Ok(count) => Ok(Some(count)),
@@ -260,9 +259,8 @@ mod tests {
         frame
     }
 
-    /// However much is taken of it, no piece has bytes of two frames.
     #[test]
-    fn pieces_end_where_frames_end() {
+    fn chunks_never_span_two_frames() {
         for step in [1, 3, 50, 1000] {
             let mut output = Output::default();
             output.push([frame(10), frame(0), frame(200)].concat());
@@ -282,22 +280,21 @@ mod tests {
 
     #[test]
     fn frame_that_is_pushed_in_parts_keeps_its_boundary() {
-        let (mut output, mut pieces) = (Output::default(), Vec::new());
+        let (mut output, mut chunks) = (Output::default(), Vec::new());
         for part in [frame(100), frame(5)].concat().chunks(60) {
             output.push(part.to_vec());
             while output.unsent() > 0 {
                 let length = output.next_frame().len();
                 output.sent += length;
-                pieces.push(length);
+                chunks.push(length);
             }
             output.trim();
         }
-        assert_eq!(pieces, [60, 44, 9]);
+        assert_eq!(chunks, [60, 44, 9]);
     }
 
-    /// What has been sent is not kept, and the place in the frame stays right.
     #[test]
-    fn long_output_shrinks_as_it_is_sent() {
+    fn trim_drops_sent_bytes_and_keeps_frame_boundaries() {
         let mut output = Output::default();
         output.push(frame(3 * SENT_KEPT_BYTES));
         output.push(frame(9));

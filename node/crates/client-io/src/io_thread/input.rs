@@ -1,4 +1,4 @@
-//! What comes in: bytes of clients for the engine, four-letter commands for the loop's thread, TLS handshakes.
+//! Reads from sockets: client requests, four-letter commands and TLS handshakes.
 
 use std::mem;
 use std::sync::atomic::Ordering::Relaxed;
@@ -12,13 +12,13 @@ use crate::stream::Input;
 use crate::tls::subject_of_client;
 
 impl IoThread {
-    /// Reads once from each socket that has something, as far as there is room for it.
+    /// Reads once from each readable socket, until the input buffer is full.
     pub(super) fn read_sockets(&mut self) {
         let mut used = 0;
         let listed = mem::take(&mut self.readable);
         for (at, &socket) in listed.iter().enumerate() {
             if self.input.len() - used < READ_BYTES_MAX {
-                // Those that had no turn come before those that have more to say.
+                // Next time, start with the sockets that were not read in this turn.
                 let more = mem::replace(&mut self.readable, listed[at..].to_vec());
                 self.readable.extend(more);
                 return;
@@ -32,15 +32,15 @@ impl IoThread {
                 self.follow_hello(socket);
                 continue;
             }
-            let room = &mut self.input[used..used + READ_BYTES_MAX];
-            let input = match connection.stream.read(&mut self.encrypted, room, self.read_bytes) {
+            let buffer = &mut self.input[used..used + READ_BYTES_MAX];
+            let input = match connection.stream.read(&mut self.encrypted, buffer, self.read_bytes) {
                 Ok(input) => input,
                 Err(error) => {
                     self.fail(socket, &error);
                     continue;
                 }
             };
-            // The end of the input has no event of its own if it came with the last bytes, so it is read as well.
+            // An EOF that arrives with the last bytes gets no separate event, so read again to see it.
             let is_drained = input.is_drained && (input.is_closed || !connection.has_ended);
             connection.is_readable = !is_drained;
             connection.has_spoken = false;
@@ -49,7 +49,7 @@ impl IoThread {
                 self.readable.push(socket);
             }
             if connection.stream.has_encrypted() && !mem::replace(&mut connection.is_dirty, true) {
-                // The TLS library has something to say of its own, during the handshake mostly.
+                // rustls has data of its own to send, usually handshake messages.
                 self.dirty.push(socket);
             }
             self.reports.extend(connection.report(false));
@@ -58,7 +58,7 @@ impl IoThread {
         }
     }
 
-    /// `from`: where the bytes begin in `self.input`.
+    /// Processes the bytes just read, which start at offset `from` in `self.input`.
     fn take_input(&mut self, socket: u32, from: usize, input: Input) {
         let Some(connection) = self.sockets[socket as usize].as_deref_mut() else { return };
         let data = from..from + input.bytes;
@@ -114,7 +114,7 @@ impl IoThread {
                     (connection.stage, connection.since_us) = (Stage::Handshake, self.now_us);
                     self.read_again(socket);
                 }
-                _ => self.remove(socket, "the connection cannot be served".into()),
+                _ => self.remove(socket, "cannot start a TLS session".into()),
             }
         }
     }
@@ -165,7 +165,7 @@ impl IoThread {
         CommandId { thread: self.key.thread() as u8, socket, serial }
     }
 
-    /// The other side sends nothing more. A client is gone then; whoever asked a command still gets the answer.
+    /// Handles EOF. A client is disconnected, but a four-letter command still gets its output.
     fn end_input(&mut self, socket: u32) {
         let Some(connection) = self.sockets[socket as usize].as_deref_mut() else { return };
         match connection.stage {

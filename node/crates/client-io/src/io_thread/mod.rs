@@ -1,4 +1,4 @@
-//! One I/O thread: it owns sockets for as long as they are open, and does everything that touches them.
+//! An I/O thread. It owns its sockets for their whole lifetime and makes all system calls on them.
 //!
 //! ```text
 //! wait for events ─► accept ─► read sockets ─► use the engine ─► handle mail ─► write to sockets
@@ -6,10 +6,10 @@
 //!        └────────────────────────────────────────────────────────────────────────┘
 //! ```
 //!
-//! The engine is used between the system calls, never during one. What the engine says for this thread's clients, and
-//! what other threads got for them, comes as one list of mail in the order in which the engine made it.
+//! The engine lock is never held during a system call. All output for this thread's clients, whichever thread caused
+//! it, arrives as one list of mail in the order in which the engine produced it.
 //!
-//! Input is handled in `input.rs`; output, and how sockets end, in `output.rs`.
+//! `input.rs` handles reading. `output.rs` handles writing, closing and timeouts.
 
 mod input;
 mod output;
@@ -35,12 +35,12 @@ use crate::served::{Mail, Reason, Request, Served};
 use crate::server::Common;
 use crate::shared_engine::{IoKey, SharedEngine};
 
-/// Tokens of what is no client's socket. The ports of the acceptor follow.
+/// Poll tokens: the waker, then the listening ports, then the client sockets.
 pub const BELL: usize = 0;
 pub const FIRST_PORT: usize = 1;
 const FIRST_SOCKET: usize = 8;
 
-/// Everything that belongs to one thread.
+/// The state of one I/O thread.
 pub struct IoThread {
     pub common: Arc<Common>,
     pub engine: Arc<SharedEngine<Served>>,
@@ -53,31 +53,31 @@ pub struct IoThread {
     free: Vec<u32>,
     by_ticket: HashMap<u64, u32>,
     handshakes: HandshakeSlots,
-    /// Bytes that are read from a socket at a time. The engine may have to buffer them for every connection.
+    /// Maximum bytes per socket read. The engine may have to buffer this much for every connection.
     read_bytes: usize,
-    /// Sockets that have something to be read.
+    /// Sockets with unread data.
     readable: Vec<u32>,
-    /// Sockets that have something to be written.
+    /// Sockets with unsent output.
     dirty: Vec<u32>,
     /// Sockets that have a deadline.
     watched: Vec<u32>,
     sweep_at_us: i64,
-    /// For the engine, in this turn or the next one.
+    /// Requests for the engine, for this turn or the next.
     requests: Vec<Request>,
     /// Memory reports. They precede all requests, so that the engine decides on current figures.
     reports: Vec<(u64, SocketReport)>,
     /// Reports may have freed memory, and the connections that wait for it have not been resumed yet.
     owes_resume: bool,
     mail: Vec<Mail>,
-    /// Buffers that were sent, for the engine to use again.
+    /// Sent buffers, to return to the engine for reuse.
     spent: Vec<Vec<u8>>,
-    /// What was read in this turn; requests name parts of it.
+    /// The bytes read in this turn. Requests refer to ranges of it.
     input: Box<[u8]>,
     encrypted: Box<[u8]>,
-    /// Turns since this thread owes the loop's thread a wake.
+    /// Turns for which waking the event loop has been delayed.
     batch_turns: u32,
     commands: u32,
-    /// Until the node stops.
+    /// False once the node is shutting down.
     reads_clients: bool,
     is_ended: bool,
 }
@@ -124,7 +124,7 @@ impl IoThread {
         }
     }
 
-    /// Until the thread is told to quit.
+    /// Runs until the thread receives `Quit`.
     pub fn run(mut self) {
         while !self.is_ended {
             self.wait_for_events();
@@ -155,7 +155,7 @@ impl IoThread {
             || self.owes_resume
             || self.acceptor.is_ready();
         if self.engine.owes_wake() {
-            // What the clients are just sending joins the batch that the loop's thread is woken for.
+            // Briefly delay waking the event loop, so that writes arriving now join the same batch.
             self.poll_events(Some(Duration::ZERO));
             self.batch_turns += 1;
             let is_quiet = self.events.is_empty() && !has_work;
@@ -222,7 +222,7 @@ impl IoThread {
 
     // ---- the engine
 
-    /// Does some of the requests, and takes this thread's mail.
+    /// Runs a bounded number of requests under the engine lock, and collects this thread's mail.
     fn use_engine(&mut self, requests: &mut Vec<Request>, round: &mut Round) {
         self.owes_resume |= !self.reports.is_empty();
         if requests.is_empty() && !self.owes_resume {
@@ -263,15 +263,15 @@ impl IoThread {
         });
         requests.drain(..done);
         if has_emptied {
-            // A node that stops waits for the last client.
+            // Shutdown waits for the last client to disconnect.
             (self.common.notice_bell)();
         }
     }
 
     fn handle_mail(&mut self) {
         let mut mail = mem::take(&mut self.mail);
-        for letter in mail.drain(..) {
-            match letter {
+        for message in mail.drain(..) {
+            match message {
                 Mail::Write { socket, conn, bytes, is_charged } => {
                     self.queue_response(socket, conn, bytes, is_charged);
                 }
@@ -283,7 +283,7 @@ impl IoThread {
                 Mail::Connected { socket, conn } => self.begin_client(socket, conn),
                 Mail::NotServed { socket } => {
                     self.forget_connecting(socket);
-                    self.remove(socket, "this node does not serve clients now".into());
+                    self.remove(socket, "this node is not serving clients".into());
                 }
                 Mail::Accepted(accepted) => self.adopt(accepted),
                 Mail::Evict { ticket } => self.evict(ticket, output::LOST_CONNECTION_SLOT),

@@ -1,4 +1,4 @@
-//! What goes out, and how sockets begin and end.
+//! Writes to sockets, and handles their registration, closing and timeouts.
 
 use std::io;
 use std::mem;
@@ -17,13 +17,13 @@ use crate::served::{ForAll, Reason, Request};
 use crate::stream::Stream;
 
 pub const LOST_CONNECTION_SLOT: &str =
-    "its slot was given to another client: a connection limit was reached";
+    "evicted for another client because a connection limit was reached";
 const LOST_HANDSHAKE_SLOT: &str = "TLS: the handshake stalled while other clients were waiting";
 
 impl IoThread {
-    // ---- beginnings
+    // ---- new connections
 
-    /// Takes over a new connection.
+    /// Registers a newly accepted socket with this thread.
     pub(super) fn adopt(&mut self, accepted: Accepted) {
         let Accepted { socket, peer, ticket, is_tls } = accepted;
         let mut connection =
@@ -39,11 +39,11 @@ impl IoThread {
         self.by_ticket.insert(ticket, number);
         self.watch(number);
         if registered.is_err() {
-            self.remove(number, "the connection cannot be served".into());
+            self.remove(number, "cannot register the socket for polling".into());
         }
     }
 
-    /// The engine has made a connection for this socket.
+    /// Associates a socket with the connection that the engine created for it.
     pub(super) fn begin_client(&mut self, socket: u32, conn: u64) {
         let Some(connection) = self.sockets[socket as usize].as_deref_mut() else { return };
         connection.stage = Stage::Client(conn);
@@ -53,7 +53,7 @@ impl IoThread {
         }
     }
 
-    /// The engine has refused to make a connection for this socket.
+    /// Leaves the `Connecting` stage after the engine rejected the connection.
     pub(super) fn forget_connecting(&mut self, socket: u32) {
         if let Some(connection) = self.sockets[socket as usize].as_deref_mut() {
             connection.stage = Stage::FirstBytes(Vec::new());
@@ -82,7 +82,7 @@ impl IoThread {
         self.queue(socket, &stage, bytes);
     }
 
-    /// Adds bytes to what is sent to this socket, if it is still at this stage.
+    /// Queues output for a socket, if it is still at this stage.
     pub(super) fn queue(&mut self, socket: u32, stage: &Stage, bytes: Vec<u8>) {
         if !self.is_at(socket, stage) {
             return;
@@ -91,7 +91,7 @@ impl IoThread {
         let unsent = connection.output.unsent() + bytes.len();
         let is_slow = connection.is_slow || connection.is_closing;
         if is_slow && unsent > self.common.settings.unsent_bytes_max {
-            return self.remove(socket, "takes no answers: client.unsent_bytes_max".into());
+            return self.remove(socket, "unsent responses exceed client.unsent_bytes_max".into());
         }
         if let Stage::Command { is_asked, .. } = &mut connection.stage {
             *is_asked = false;
@@ -109,7 +109,7 @@ impl IoThread {
         }
     }
 
-    /// Sends what is to be sent, as far as the kernel takes it.
+    /// Writes as much pending output as the kernel accepts.
     pub(super) fn write_to_sockets(&mut self) {
         let mut dirty = mem::take(&mut self.dirty);
         for socket in dirty.drain(..) {
@@ -145,7 +145,7 @@ impl IoThread {
         }
     }
 
-    // ---- what the engine wants
+    // ---- engine actions
 
     pub(super) fn act(&mut self, socket: u32, conn: u64, action: Action, reason: Reason) {
         let Some(connection) = self.sockets[socket as usize].as_deref_mut() else { return };
@@ -154,8 +154,8 @@ impl IoThread {
             Action::Abort => self.remove(socket, reason),
             Action::StopReading => {
                 connection.is_stopped = true;
-                // The engine may have kept something back only because the answers were many. It goes on when these
-                // have left: at once if none is waiting.
+                // The engine may have paused only because it produced a lot of output. Resume it now, unless the client
+                // is slow; then `read_again` does so once the output is sent.
                 if !connection.is_slow {
                     self.requests.push(Request::Feed { socket, conn, data: 0..0 });
                 }
@@ -167,7 +167,7 @@ impl IoThread {
         }
     }
 
-    /// A reason not to read the socket is gone. If there is another one, nothing happens.
+    /// Resumes a socket after one reason for pausing it has ended, unless another remains.
     pub(super) fn read_again(&mut self, socket: u32) {
         let Some(connection) = self.sockets[socket as usize].as_deref_mut() else { return };
         if connection.is_stopped && !connection.is_slow {
@@ -191,7 +191,7 @@ impl IoThread {
             let Some(connection) = self.sockets[socket as usize].as_deref_mut() else { continue };
             let is_client = matches!(connection.stage, Stage::Client(_) | Stage::Connecting);
             match order {
-                // A client stays open for its answers.
+                // Keep client sockets open for their outstanding responses.
                 ForAll::StopReading if is_client => connection.is_stopped = true,
                 ForAll::StopReading => self.close(socket, Reason::default()),
                 ForAll::Close if is_client => self.close(socket, Reason::default()),
@@ -201,9 +201,9 @@ impl IoThread {
         }
     }
 
-    // ---- ends
+    // ---- closing
 
-    /// Closes a socket when everything is sent. The sweep closes one whose client does not take it.
+    /// Closes a socket once its output is sent. The sweep closes it if the client stops reading.
     pub(super) fn close(&mut self, socket: u32, reason: Reason) {
         let Some(connection) = self.sockets[socket as usize].as_deref_mut() else { return };
         if !mem::replace(&mut connection.is_closing, true) {
@@ -221,23 +221,23 @@ impl IoThread {
         }
     }
 
-    /// The socket has failed.
+    /// Closes a socket after an I/O or TLS error.
     pub(super) fn fail(&mut self, socket: u32, error: &io::Error) {
         let Some(connection) = self.sockets[socket as usize].as_deref_mut() else { return };
         let is_handshake = connection.stage == Stage::Handshake;
         if is_handshake {
-            // The TLS library has an alert for the client, which says what was wrong.
+            // Try to send the TLS alert, which tells the client what went wrong.
             let _ = connection.stream.write(&mut connection.output);
         }
         let reason = if is_handshake { format!("TLS: {error}") } else { error.to_string() };
         self.remove(socket, reason.into());
     }
 
-    /// Closes a socket at once. `reason` is logged unless it is empty.
+    /// Closes a socket immediately. `reason` is logged unless it is empty.
     pub(super) fn remove(&mut self, socket: u32, reason: Reason) {
         let Some(connection) = self.sockets[socket as usize].as_deref_mut() else { return };
         if connection.stage == Stage::Connecting {
-            // The engine is about to make its connection, and has to hear of the end after that.
+            // The engine is about to create the connection. Defer closing, so that it sees the disconnect afterwards.
             (connection.is_closing, connection.reason) = (true, reason);
             return;
         }
@@ -281,7 +281,7 @@ impl IoThread {
 
     // ---- deadlines
 
-    /// Somebody has to look whether this socket's time is up, if it has a deadline.
+    /// Adds a socket to the periodic sweep, if it has a deadline.
     pub(super) fn watch(&mut self, socket: u32) {
         let Some(connection) = self.sockets[socket as usize].as_deref_mut() else { return };
         if connection.has_deadline() && !mem::replace(&mut connection.is_watched, true) {
@@ -292,7 +292,7 @@ impl IoThread {
         }
     }
 
-    /// Looks at all sockets that have a deadline.
+    /// Closes timed-out sockets and evicts stalled handshakes.
     pub(super) fn sweep(&mut self) {
         if self.watched.is_empty() || self.now_us < self.sweep_at_us {
             return;
@@ -304,11 +304,11 @@ impl IoThread {
             self.start_handshakes();
         }
         let mut watched = mem::take(&mut self.watched);
-        // A socket that was closed may be listed once more under the number of a new one.
+        // A reused socket number can be listed twice.
         watched.sort_unstable();
         watched.dedup();
         for &socket in &watched {
-            // A client that has taken a little makes room for a little more, of which no event tells.
+            // Retry the write: freeing a little socket buffer space does not trigger an event.
             self.mark_dirty(socket);
         }
         self.write_to_sockets();
@@ -326,7 +326,7 @@ impl IoThread {
             if let Stage::Client(conn) = connection.stage
                 && mem::take(&mut connection.has_spoken)
             {
-                // What it says is not read now, but it is there.
+                // Reading is paused, but incoming data shows that the client is alive.
                 self.requests.push(Request::Touch { conn });
             }
             self.watch(socket);
@@ -336,7 +336,7 @@ impl IoThread {
 
 /// Keeps a few buffers for the engine to reuse.
 fn recycle(spent: &mut Vec<Vec<u8>>, buffer: Vec<u8>) {
-    // Freeing a long buffer may be a system call, which must not happen in the engine.
+    // Freeing a large buffer can make a system call, so do it here rather than under the engine lock.
     if (1..=POOLED_BUFFER_BYTES_MAX).contains(&buffer.capacity())
         && spent.len() < POOLED_BUFFERS_MAX
     {
@@ -348,7 +348,7 @@ fn recycle(spent: &mut Vec<Vec<u8>>, buffer: Vec<u8>) {
 mod tests {
     use super::*;
 
-    /// Nothing takes the buffers of a thread that serves only four-letter commands.
+    /// A thread that serves only four-letter commands never returns its buffers to the engine.
     #[test]
     fn spent_buffers_are_bounded() {
         let mut spent = Vec::new();

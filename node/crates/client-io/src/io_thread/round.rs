@@ -15,7 +15,7 @@ pub struct Round {
 }
 
 impl Round {
-    /// Returns among how many requests a turn is divided, while `waiting` are left in this round.
+    /// Returns how many requests share one engine turn, given that `waiting` remain in this round.
     pub fn sharers(&mut self, waiting: usize) -> usize {
         if self.is_over() { self.left.get_or_insert(waiting).div_ceil(ROUND_FULL_TURNS) } else { 1 }
     }

@@ -1,13 +1,13 @@
-//! Deliberate bugs in the order of answers, which the tests must find.
+//! Injected response-ordering bugs, which the tests must detect.
 
 use super::super::sync::pause;
 use super::{IoKey, MutexGuard, Routing, SharedEngine, State, lock};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Bug {
-    /// Against rule 1: answers are put into mailboxes after the lock is released.
+    /// Violates rule 1: responses are put into mailboxes after the lock is released.
     LateDelivery,
-    /// Against rule 2: the mailbox is emptied after the engine was used.
+    /// Violates rule 2: the mailbox is emptied after the engine is used.
     LateMail,
 }
 

@@ -1,4 +1,4 @@
-//! Claims about whose certificates are believed, with files that serve ZooKeeper's truststores.
+//! Tests of client certificate verification, with the kinds of trust store that ZooKeeper accepts.
 
 use std::time::{Duration, SystemTime};
 
@@ -16,63 +16,61 @@ pub fn provider() -> CryptoProvider {
     ring::default_provider()
 }
 
-/// Whether a client that shows `own`, and sends `chain` along, is believed where `trusted` is in the file.
-fn is_believed(trusted: &[&Made], own: &Made, chain: &[&Made], later: Duration) -> bool {
-    let trusted = trusted.iter().map(|made| made.read()).collect();
+/// Returns whether the certificate `own`, sent with `chain`, is accepted by the trust store `trusted` at now + `later`.
+fn is_accepted(trusted: &[&Made], own: &Made, chain: &[&Made], later: Duration) -> bool {
+    let trusted = trusted.iter().map(|certificate| certificate.read()).collect();
     let algorithms = provider().signature_verification_algorithms;
     let Ok(verifier) = ClientVerifier::new(trusted, algorithms, true) else { return false };
-    let chain: Vec<_> = chain.iter().map(|made| made.read()).collect();
+    let chain: Vec<_> = chain.iter().map(|certificate| certificate.read()).collect();
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     let now = UnixTime::since_unix_epoch(now + later);
     verifier.verify_client_cert(&own.read(), &chain, now).is_ok()
 }
 
-/// In the form of today, and in the old one without extensions that `openssl x509 -req` makes.
+/// Covers both version 3 certificates and the version 1 certificates that `openssl x509 -req` issues.
 #[test]
-fn authority_in_the_file_speaks_for_those_it_has_signed() {
+fn certificate_signed_by_a_trusted_ca_is_accepted() {
     let (root, other) = (Made::root("/CN=root"), Made::root("/CN=root"));
     for extensions in [Some(CLIENT), None] {
         let client = root.sign("/CN=client", extensions);
-        assert!(is_believed(&[&other, &root], &client, &[], Duration::ZERO));
+        assert!(is_accepted(&[&other, &root], &client, &[], Duration::ZERO));
         assert!(
-            !is_believed(&[&other], &client, &[], Duration::ZERO),
-            "a stranger of the same name"
+            !is_accepted(&[&other], &client, &[], Duration::ZERO),
+            "a different CA with the same name"
         );
-        assert!(!is_believed(&[&root], &client, &[], 3 * DAY), "out of date");
+        assert!(!is_accepted(&[&root], &client, &[], 3 * DAY), "expired");
     }
 }
 
-/// An authority need not be a root, and may be sent by the client.
 #[test]
-fn chains_may_begin_in_the_middle() {
+fn intermediate_ca_can_be_trusted_directly_or_sent_by_the_client() {
     let root = Made::root("/CN=root");
-    let middle = root.sign("/CN=middle", Some(AUTHORITY));
+    let intermediate = root.sign("/CN=middle", Some(AUTHORITY));
     for extensions in [Some(CLIENT), None] {
-        let client = middle.sign("/CN=client", extensions);
-        assert!(is_believed(&[&middle], &client, &[], Duration::ZERO));
-        assert!(is_believed(&[&root], &client, &[&middle], Duration::ZERO));
-        assert!(!is_believed(&[&root], &client, &[], Duration::ZERO));
+        let client = intermediate.sign("/CN=client", extensions);
+        assert!(is_accepted(&[&intermediate], &client, &[], Duration::ZERO));
+        assert!(is_accepted(&[&root], &client, &[&intermediate], Duration::ZERO));
+        assert!(!is_accepted(&[&root], &client, &[], Duration::ZERO));
     }
 }
 
-/// The members' own certificates may be in the file. None of them can let others in.
 #[test]
-fn certificate_in_the_file_speaks_for_itself_only() {
+fn trusted_leaf_certificate_is_accepted_but_cannot_issue_others() {
     let root = Made::root("/CN=root");
     for extensions in [Some(CLIENT), None] {
         let member = root.sign("/CN=member", extensions);
-        assert!(is_believed(&[&member], &member, &[], Duration::ZERO));
-        assert!(!is_believed(&[&member], &member, &[], 3 * DAY), "out of date");
-        for of_others in [Some(CLIENT), None] {
-            let signed = member.sign("/CN=other", of_others);
-            assert!(!is_believed(&[&member], &signed, &[], Duration::ZERO));
+        assert!(is_accepted(&[&member], &member, &[], Duration::ZERO));
+        assert!(!is_accepted(&[&member], &member, &[], 3 * DAY), "expired");
+        for leaf_extensions in [Some(CLIENT), None] {
+            let signed = member.sign("/CN=other", leaf_extensions);
+            assert!(!is_accepted(&[&member], &signed, &[], Duration::ZERO));
         }
     }
 }
 
-/// It must not be taken for the super user where none is configured.
+/// An empty subject must not match an unset superuser subject.
 #[test]
-fn certificate_without_a_subject_names_nobody() {
+fn certificate_without_a_subject_gives_no_identity() {
     let root = Made::root("/CN=root");
     assert_eq!(subject_of(&root.sign("/", Some(CLIENT)).read()), Ok(None));
     let named = subject_of(&root.sign("/CN=somebody", Some(CLIENT)).read());
@@ -90,10 +88,10 @@ fn constraints_apply_to_every_certificate_version() {
     let not_a_ca = root.sign("/CN=client", None);
     for extensions in [Some(CLIENT), None] {
         let admin = tenant.sign("/CN=admin", extensions);
-        assert!(!is_believed(&[&tenant], &admin, &[], Duration::ZERO));
+        assert!(!is_accepted(&[&tenant], &admin, &[], Duration::ZERO));
         for issuer in [&tenant, &too_deep, &not_a_ca] {
             let admin = issuer.sign("/CN=admin", extensions);
-            assert!(!is_believed(&[&root], &admin, &[issuer, &last], Duration::ZERO));
+            assert!(!is_accepted(&[&root], &admin, &[issuer, &last], Duration::ZERO));
         }
     }
 }

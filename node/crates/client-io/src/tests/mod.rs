@@ -1,10 +1,10 @@
-//! Tests of the whole crate: order between threads, sockets, and whose certificates are believed.
+//! Crate-level tests: response ordering, socket handling and certificate verification.
 
 mod certificates;
+mod churn;
 mod model;
 mod node;
 pub mod openssl;
 mod order;
 mod sockets;
-mod turnover;
 mod wire;

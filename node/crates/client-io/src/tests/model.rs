@@ -1,5 +1,4 @@
-//! A model check of `shared_engine.rs`: that very file, with the locks of `loom`, which tries all orders in which a few
-//! threads can take them.
+//! Model-checks `shared_engine.rs` with `loom`, which explores the interleavings of a few threads.
 
 mod sync {
     pub use loom::sync::atomic::{AtomicBool, AtomicU8, Ordering};
@@ -19,29 +18,29 @@ use loom::thread;
 use shared_engine::bugs::Bug;
 use shared_engine::{Routing, SharedEngine};
 
-/// More changes from one thread to another than this add nothing but hours.
+/// Preemption bound. Higher values take hours and have found nothing more.
 const SWITCHES_MAX: usize = 3;
 
-/// An engine that numbers its answers.
+/// A fake engine that numbers its responses.
 #[derive(Default)]
 struct Counter {
     last: u8,
-    /// (thread, answer)
-    answers: Vec<(usize, u8)>,
+    /// (thread, response)
+    responses: Vec<(usize, u8)>,
     writes: u8,
 }
 
 impl Counter {
-    fn answer(&mut self) -> u8 {
+    fn response(&mut self) -> u8 {
         self.last += 1;
         self.last
     }
 
-    /// The client of this thread asks something. It gets what waits for it, too.
+    /// Handles a request from this thread's client. Returns any older responses for it first.
     fn feed(&mut self, thread: usize, mail: &mut Vec<u8>) {
-        let is_own = |answer: &mut (usize, u8)| answer.0 == thread;
-        mail.extend(self.answers.extract_if(.., is_own).map(|(_, answer)| answer));
-        mail.push(self.answer());
+        let is_own = |response: &mut (usize, u8)| response.0 == thread;
+        mail.extend(self.responses.extract_if(.., is_own).map(|(_, response)| response));
+        mail.push(self.response());
     }
 }
 
@@ -49,7 +48,7 @@ impl Routing for Counter {
     type Mail = u8;
 
     fn take_mail(&mut self, mut put: impl FnMut(usize, u8)) {
-        self.answers.drain(..).for_each(|(thread, answer)| put(thread, answer));
+        self.responses.drain(..).for_each(|(thread, response)| put(thread, response));
     }
 
     fn pending_work(&self) -> u8 {
@@ -57,28 +56,28 @@ impl Routing for Counter {
     }
 }
 
-/// A thread sleeps until it is rung.
+/// Blocks a thread until it is woken.
 #[derive(Default)]
 struct Sleeper {
-    is_rung: Mutex<bool>,
+    is_woken: Mutex<bool>,
     wakes: Condvar,
 }
 
 impl Sleeper {
     fn ring(&self) {
-        if let Ok(mut is_rung) = self.is_rung.lock() {
-            *is_rung = true;
+        if let Ok(mut is_woken) = self.is_woken.lock() {
+            *is_woken = true;
             self.wakes.notify_one();
         }
     }
 
     fn sleep(&self) {
-        let Ok(mut is_rung) = self.is_rung.lock() else { return };
-        while !*is_rung {
-            let Ok(again) = self.wakes.wait(is_rung) else { return };
-            is_rung = again;
+        let Ok(mut is_woken) = self.is_woken.lock() else { return };
+        while !*is_woken {
+            let Ok(again) = self.wakes.wait(is_woken) else { return };
+            is_woken = again;
         }
-        *is_rung = false;
+        *is_woken = false;
     }
 }
 
@@ -93,8 +92,8 @@ fn bell(sleeper: &Arc<Sleeper>) -> shared_engine::Bell {
     Box::new(move || sleeper.ring())
 }
 
-/// The loop's thread makes an answer for a client, while the client's thread gets one from the engine itself.
-fn answers_in_order(bug: Option<Bug>) {
+/// Races a response produced by the event loop against one produced by the client's own thread.
+fn check_response_order(bug: Option<Bug>) {
     check(move || {
         let (mut engine, mut loop_key) = SharedEngine::new(Counter::default());
         engine.bug = bug;
@@ -112,39 +111,36 @@ fn answers_in_order(bug: Option<Bug>) {
                     sleeper.sleep();
                     engine.take_mail(&key, &mut mail);
                 }
-                assert!(mail.is_sorted(), "answers are out of order: {mail:?}");
+                assert!(mail.is_sorted(), "responses are out of order: {mail:?}");
             })
         };
         engine.call(&mut loop_key, |engine| {
-            let answer = engine.answer();
-            engine.answers.push((0, answer));
+            let response = engine.response();
+            engine.responses.push((0, response));
         });
         engine.deliver(&mut loop_key);
         assert!(io_thread.join().is_ok());
     });
 }
 
-/// No answer overtakes another one, none is lost, and no thread waits for ever.
+/// Also checks that no response is lost and no thread deadlocks.
 #[test]
-fn answers_keep_the_order_of_the_engine() {
-    answers_in_order(None);
+fn responses_are_delivered_in_engine_order() {
+    check_response_order(None);
 }
 
-/// The check sees what happens without rule 1.
-#[test]
-#[should_panic(expected = "out of order")]
-fn late_delivery_is_found() {
-    answers_in_order(Some(Bug::LateDelivery));
-}
-
-/// The check sees what happens without rule 2.
 #[test]
 #[should_panic(expected = "out of order")]
-fn late_mail_is_found() {
-    answers_in_order(Some(Bug::LateMail));
+fn model_check_detects_delivery_after_unlock() {
+    check_response_order(Some(Bug::LateDelivery));
 }
 
-/// The loop's thread sleeps when it has taken what there was. It never sleeps while there is more.
+#[test]
+#[should_panic(expected = "out of order")]
+fn model_check_detects_late_mailbox_read() {
+    check_response_order(Some(Bug::LateMail));
+}
+
 #[test]
 fn loop_is_woken_for_every_write() {
     check(|| {

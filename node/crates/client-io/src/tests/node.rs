@@ -1,4 +1,4 @@
-//! A node in a few lines: a real server, and an engine whose writes are applied at once.
+//! A minimal node for tests: the real server, with a driver that applies writes immediately.
 
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::Arc;
@@ -15,18 +15,18 @@ use crate::server::{LoopWakeups, Server, Settings};
 use crate::shared_engine::bugs::Bug;
 use crate::shared_engine::{LoopKey, SharedEngine};
 
-/// Longer than anything takes that is to happen.
+/// Timeout for anything that a test waits for.
 const DEADLINE: Duration = Duration::from_secs(20);
 
-/// What the loop's thread is to do; nothing in particular when it is only woken.
+/// Work for the event loop thread. `None` only wakes it.
 type Task = Option<Box<dyn FnOnce(&mut Served) + Send>>;
 
 pub struct Node {
     pub address: SocketAddr,
-    /// Nobody gets in here before `server` has a certificate.
+    /// Handshakes on this address fail until `server` has a TLS configuration.
     pub tls_address: SocketAddr,
     pub server: Server,
-    /// How often the loop's thread was woken.
+    /// Number of times that the event loop was woken.
     pub wakes: Arc<AtomicUsize>,
     tasks: Sender<Task>,
 }
@@ -75,10 +75,10 @@ fn listen() -> (TcpListener, SocketAddr) {
         let address = listener.local_addr()?;
         Ok((listener, address))
     });
-    bound.unwrap_or_else(|why| unreachable!("{why}"))
+    bound.unwrap_or_else(|error| unreachable!("{error}"))
 }
 
-/// The driver: whatever is gathered is applied at once.
+/// The fake event loop: runs tasks and applies all queued writes immediately.
 fn drive(engine: &SharedEngine<Served>, mut key: LoopKey, tasks: &Receiver<Task>) {
     let mut index = 1;
     while let Ok(task) = tasks.recv() {
@@ -124,12 +124,12 @@ impl Node {
             (Instant::now(), 1),
             LoopWakeups { work: Box::new(bell.clone()), notices: Box::new(bell) },
         );
-        let server = server.unwrap_or_else(|why| unreachable!("{why}"));
+        let server = server.unwrap_or_else(|error| unreachable!("{error}"));
         thread::spawn(move || drive(&engine, key, &received));
         Self { address, tls_address, server, wakes, tasks }
     }
 
-    /// Does something on the loop's thread.
+    /// Runs `work` on the event loop thread.
     pub fn with<T: Send + 'static>(
         &self,
         work: impl FnOnce(&mut Served) -> T + Send + 'static,
@@ -140,16 +140,17 @@ impl Node {
         result.recv_timeout(DEADLINE).ok()
     }
 
-    /// The first notice for which `find` has something.
+    /// Waits for the first notice for which `find` returns a value.
     pub fn wait_for<T>(&self, mut find: impl FnMut(Notice) -> Option<T>) -> Option<T> {
         let found = wait_until(|| self.server.take_notices().into_iter().find_map(&mut find));
-        assert!(found.is_some(), "there was no such notice");
+        assert!(found.is_some(), "timed out waiting for a notice");
         found
     }
 
-    /// A connection that has said nothing.
+    /// Opens a connection without sending a handshake.
     pub fn stranger(&self) -> TcpStream {
-        let socket = TcpStream::connect(self.address).unwrap_or_else(|why| unreachable!("{why}"));
+        let socket =
+            TcpStream::connect(self.address).unwrap_or_else(|error| unreachable!("{error}"));
         assert!(socket.set_read_timeout(Some(DEADLINE)).is_ok());
         socket
     }
@@ -161,12 +162,12 @@ impl Drop for Node {
     }
 }
 
-/// Looks until there is something, or it takes too long.
-pub fn wait_until<T>(mut look: impl FnMut() -> Option<T>) -> Option<T> {
-    let ends = Instant::now() + DEADLINE;
+/// Polls until `poll` returns a value or `DEADLINE` passes.
+pub fn wait_until<T>(mut poll: impl FnMut() -> Option<T>) -> Option<T> {
+    let deadline = Instant::now() + DEADLINE;
     loop {
-        let found = look();
-        if found.is_some() || Instant::now() > ends {
+        let found = poll();
+        if found.is_some() || Instant::now() > deadline {
             return found;
         }
         thread::sleep(Duration::from_millis(2));

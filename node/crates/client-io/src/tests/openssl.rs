@@ -12,49 +12,50 @@ const NEW_KEY: [&str; 5] = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-25
 pub const AUTHORITY: &str = "basicConstraints=critical,CA:TRUE\n";
 pub const CLIENT: &str = "basicConstraints=CA:FALSE\n";
 
-/// A certificate, and its key beside it.
+/// A certificate file, with its key in the same directory.
 #[derive(Clone, Debug)]
 pub struct Made {
     file: PathBuf,
 }
 
 impl Made {
-    /// The root of a chain, signed by itself.
+    /// Creates a self-signed root CA.
     pub fn root(subject: &str) -> Self {
-        let made = Self { file: new_file() };
-        let config = made.beside("cnf");
+        let certificate = Self { file: new_file() };
+        let config = certificate.sibling("cnf");
         let text =
             format!("[req]\ndistinguished_name=dn\nx509_extensions=ca\n[dn]\n[ca]\n{AUTHORITY}");
         assert!(fs::write(&config, text).is_ok());
-        let key = made.beside("key");
+        let key = certificate.sibling("key");
         let mut arguments =
             vec!["req", "-x509", "-utf8", "-multivalue-rdn", "-days", "2", "-config"];
         arguments.extend([text_of(&config), "-subj", subject, "-keyout", text_of(&key)]);
-        arguments.extend(["-out", text_of(&made.file)]);
+        arguments.extend(["-out", text_of(&certificate.file)]);
         arguments.extend(NEW_KEY);
         openssl(&arguments);
-        made
+        certificate
     }
 
-    /// A certificate that this one has signed. Without `extensions` it is an old one.
+    /// Issues a certificate. Without `extensions`, it is an X.509 version 1 certificate.
     pub fn sign(&self, subject: &str, extensions: Option<&str>) -> Self {
-        let made = Self { file: new_file() };
-        let (request, key, list) = (made.beside("csr"), made.beside("key"), made.beside("ext"));
+        let certificate = Self { file: new_file() };
+        let (request, key, list) =
+            (certificate.sibling("csr"), certificate.sibling("key"), certificate.sibling("ext"));
         let mut arguments = vec!["req", "-subj", subject, "-out", text_of(&request)];
         arguments.extend(["-keyout", text_of(&key)]);
         arguments.extend(NEW_KEY);
         openssl(&arguments);
-        let (own_key, serial) = (self.beside("key"), made.beside("srl"));
+        let (own_key, serial) = (self.sibling("key"), certificate.sibling("srl"));
         let mut arguments = vec!["x509", "-req", "-in", text_of(&request), "-days", "2"];
         arguments.extend(["-CA", text_of(&self.file), "-CAkey", text_of(&own_key)]);
         arguments.extend(["-CAserial", text_of(&serial), "-CAcreateserial"]);
-        arguments.extend(["-out", text_of(&made.file)]);
+        arguments.extend(["-out", text_of(&certificate.file)]);
         if let Some(extensions) = extensions {
             assert!(fs::write(&list, extensions).is_ok());
             arguments.extend(["-extfile", text_of(&list)]);
         }
         openssl(&arguments);
-        made
+        certificate
     }
 
     pub fn read(&self) -> CertificateDer<'static> {
@@ -62,23 +63,26 @@ impl Made {
         CertificateDer::from_pem_slice(&pem).unwrap_or_else(|_| Vec::new().into())
     }
 
-    /// The files with the certificate and with its key.
+    /// Returns the certificate and its key in PEM format.
     pub fn pem(&self) -> (Vec<u8>, Vec<u8>) {
-        (fs::read(&self.file).unwrap_or_default(), fs::read(self.beside("key")).unwrap_or_default())
+        (
+            fs::read(&self.file).unwrap_or_default(),
+            fs::read(self.sibling("key")).unwrap_or_default(),
+        )
     }
 
-    fn beside(&self, ending: &str) -> PathBuf {
-        self.file.with_extension(ending)
+    fn sibling(&self, extension: &str) -> PathBuf {
+        self.file.with_extension(extension)
     }
 }
 
 fn new_file() -> PathBuf {
     static COUNT: AtomicUsize = AtomicUsize::new(0);
     let number = COUNT.fetch_add(1, Ordering::Relaxed);
-    let folder =
+    let directory =
         std::env::temp_dir().join(format!("raftkeeper-certificates-{}", std::process::id()));
-    assert!(fs::create_dir_all(&folder).is_ok());
-    folder.join(format!("{number}.pem"))
+    assert!(fs::create_dir_all(&directory).is_ok());
+    directory.join(format!("{number}.pem"))
 }
 
 fn text_of(path: &Path) -> &str {

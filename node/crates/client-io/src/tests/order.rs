@@ -1,7 +1,7 @@
-//! Sessions that send further requests before they have their answers, on all I/O threads of a real server.
+//! Checks response ordering with pipelined sessions on a real multi-threaded server.
 //!
-//! Each session writes a znode of its own and reads it back, and writes and watches znodes that all share. What a
-//! client can see of the order is checked; and that two deliberate bugs are seen.
+//! Each session writes and reads back its own znode, and also writes and watches shared znodes. The same workload must
+//! detect both bugs in `bugs.rs`.
 
 use std::collections::{HashMap, VecDeque};
 use std::net::SocketAddr;
@@ -18,46 +18,48 @@ const IO_THREADS: usize = 3;
 const CLIENT_THREADS: usize = 4;
 const SESSIONS_PER_THREAD: usize = 10;
 const SHARED: [&str; 3] = ["/shared-0", "/shared-1", "/shared-2"];
-/// Enough for a right server, and more than a wrong one ever needs.
+/// Rounds for the correct server, and the limit for detecting an injected bug.
 const ROUNDS: usize = 150;
 const ROUNDS_MAX: usize = 20_000;
 const BUG_DEADLINE: Duration = Duration::from_mins(1);
 
-/// One session, and what it knows.
+/// A client session and the state needed to check its responses.
 struct Session {
     client: Client,
     own: String,
-    /// What is to be answered, in order.
-    asked: VecDeque<Asked>,
+    /// Outstanding requests, in order.
+    outstanding: VecDeque<Outstanding>,
     xid: i32,
     value: u64,
     zxid: i64,
-    /// When a shared znode was changed last, of those that are watched and of which no event came since.
+    /// The last mzxid read for each shared znode whose watch has not fired yet.
     watched: HashMap<&'static str, i64>,
 }
 
-struct Asked {
+struct Outstanding {
     xid: i32,
     op: i32,
     /// `None` for the session's own znode.
     shared: Option<&'static str>,
-    /// The value of the own znode that a read has to show.
+    /// The value that a read of the session's own znode must return.
     value: u64,
 }
 
 impl Session {
     fn begin(address: SocketAddr, number: usize) -> Result<Self, String> {
-        let mut client = Client::connect(address).map_err(|why| why.to_string())?;
+        let mut client = Client::connect(address).map_err(|error| error.to_string())?;
         let own = format!("/own-{number}");
         for path in [&own].into_iter().map(String::as_str).chain(SHARED) {
-            client.send(&request(0, CREATE, path, b"", false)).map_err(|why| why.to_string())?;
-            client.read().map_err(|why| why.to_string())?;
+            client
+                .send(&request(0, CREATE, path, b"", false))
+                .map_err(|error| error.to_string())?;
+            client.read().map_err(|error| error.to_string())?;
         }
-        let (asked, watched) = (VecDeque::new(), HashMap::new());
-        Ok(Self { client, own, asked, xid: 0, value: 0, zxid: 0, watched })
+        let (outstanding, watched) = (VecDeque::new(), HashMap::new());
+        Ok(Self { client, own, outstanding, xid: 0, value: 0, zxid: 0, watched })
     }
 
-    /// A write and reads behind it, sent without waiting for anything.
+    /// Pipelines one round of writes and reads.
     fn send(&mut self, round: usize) -> Result<(), String> {
         let shared = SHARED[round % SHARED.len()];
         self.value += 1;
@@ -74,15 +76,20 @@ impl Session {
             self.xid += 1;
             let path = shared.unwrap_or(&self.own);
             frames.extend(request(self.xid, op, path, &data, shared.is_some()));
-            self.asked.push_back(Asked { xid: self.xid, op, shared, value: self.value });
+            self.outstanding.push_back(Outstanding {
+                xid: self.xid,
+                op,
+                shared,
+                value: self.value,
+            });
         }
-        self.client.send(&frames).map_err(|why| why.to_string())
+        self.client.send(&frames).map_err(|error| error.to_string())
     }
 
-    /// Reads until at most this many answers are to come.
+    /// Reads responses until at most `left` are outstanding.
     fn read(&mut self, left: usize) -> Result<(), String> {
-        while self.asked.len() > left {
-            let reply = self.client.read().map_err(|why| why.to_string())?;
+        while self.outstanding.len() > left {
+            let reply = self.client.read().map_err(|error| error.to_string())?;
             self.check(&reply)?;
         }
         Ok(())
@@ -93,29 +100,31 @@ impl Session {
             self.watched.retain(|path, _| path.as_bytes() != reply.path());
             return Ok(());
         }
-        let Some(asked) = self.asked.pop_front() else { return Err("an answer to nothing".into()) };
-        if (reply.xid, reply.error) != (asked.xid, 0) {
+        let Some(outstanding) = self.outstanding.pop_front() else {
+            return Err("response without a request".into());
+        };
+        if (reply.xid, reply.error) != (outstanding.xid, 0) {
             return Err(format!(
-                "answer {} with error {} to {}",
-                reply.xid, reply.error, asked.xid
+                "got response {} with error {}, expected xid {}",
+                reply.xid, reply.error, outstanding.xid
             ));
         }
         if reply.zxid < self.zxid {
             return Err(format!("zxid {} after {}", reply.zxid, self.zxid));
         }
         self.zxid = reply.zxid;
-        if asked.op != GET_DATA {
+        if outstanding.op != GET_DATA {
             return Ok(());
         }
         let (data, mzxid) = reply.data();
-        match asked.shared {
-            None if data != asked.value.to_be_bytes() => {
-                Err(format!("read {data:?} after {} was written", asked.value))
+        match outstanding.shared {
+            None if data != outstanding.value.to_be_bytes() => {
+                Err(format!("read {data:?} after {} was written", outstanding.value))
             }
             None => Ok(()),
             Some(path) => match self.watched.insert(path, mzxid) {
                 Some(before) if before != mzxid => {
-                    Err(format!("{path} has changed, and the event did not come before it"))
+                    Err(format!("read a change of {path} before its watch event"))
                 }
                 _ => Ok(()),
             },
@@ -123,8 +132,8 @@ impl Session {
     }
 }
 
-/// What the sessions of one thread see.
-fn look(
+/// Runs one thread's sessions and returns the first violation.
+fn run_sessions(
     address: SocketAddr,
     first: usize,
     rounds: usize,
@@ -138,7 +147,7 @@ fn look(
             session.send(round)?;
         }
         for session in &mut sessions {
-            // What was sent in this round is still under way when the next round is sent.
+            // Leave this round in flight while the next one is sent.
             session.read(6)?;
         }
         if is_over.load(Ordering::Relaxed) {
@@ -148,45 +157,43 @@ fn look(
     sessions.iter_mut().try_for_each(|session| session.read(0))
 }
 
-/// The first thing that is out of order.
+/// Runs the workload and returns the first ordering violation.
 fn run(bug: Option<Bug>, rounds: usize) -> Result<(), String> {
     let node = Node::start(IO_THREADS, bug, settings());
     let address = node.address;
     let found = Mutex::new(Ok(()));
     let is_over = AtomicBool::new(false);
-    let ends = Instant::now() + BUG_DEADLINE;
-    let look = |thread: usize| {
-        let seen = look(address, thread * SESSIONS_PER_THREAD, rounds, &is_over);
+    let deadline = Instant::now() + BUG_DEADLINE;
+    let run_sessions = |thread: usize| {
+        let seen = run_sessions(address, thread * SESSIONS_PER_THREAD, rounds, &is_over);
         if seen.is_err() && !is_over.swap(true, Ordering::Relaxed) {
             *found.lock().unwrap_or_else(PoisonError::into_inner) = seen;
         }
     };
     thread::scope(|scope| {
-        let look = &look;
+        let run_sessions = &run_sessions;
         let clients: Vec<_> =
-            (0..CLIENT_THREADS).map(|thread| scope.spawn(move || look(thread))).collect();
+            (0..CLIENT_THREADS).map(|thread| scope.spawn(move || run_sessions(thread))).collect();
         while clients.iter().any(|client| !client.is_finished()) {
             thread::sleep(Duration::from_millis(5));
-            is_over.fetch_or(Instant::now() > ends, Ordering::Relaxed);
+            is_over.fetch_or(Instant::now() > deadline, Ordering::Relaxed);
         }
     });
     found.into_inner().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Answers in the order of requests, own writes, no way back in time, and events before what shows the change.
+/// Checks FIFO responses, read-your-writes, monotonic zxids, and that watch events precede the changed data.
 #[test]
 fn pipelined_sessions_see_everything_in_order() {
     assert_eq!(run(None, ROUNDS), Ok(()));
 }
 
-/// The test sees what happens without rule 1 of `shared_engine.rs`.
 #[test]
-fn late_delivery_is_seen() {
+fn workload_detects_delivery_after_unlock() {
     assert!(run(Some(Bug::LateDelivery), ROUNDS_MAX).is_err());
 }
 
-/// The test sees what happens without rule 2.
 #[test]
-fn late_mail_is_seen() {
+fn workload_detects_late_mailbox_read() {
     assert!(run(Some(Bug::LateMail), ROUNDS_MAX).is_err());
 }

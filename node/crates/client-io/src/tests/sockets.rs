@@ -1,4 +1,4 @@
-//! Claims about clients' sockets: who is woken, who is read, and how connections end.
+//! Tests of wakeups, backpressure, closing and four-letter commands on real sockets.
 
 use std::io::{Read, Write};
 use std::net::Shutdown;
@@ -13,12 +13,11 @@ use crate::served::ForAll;
 use crate::server::Settings;
 
 fn client(node: &Node) -> Client {
-    Client::connect(node.address).unwrap_or_else(|why| unreachable!("{why}"))
+    Client::connect(node.address).unwrap_or_else(|error| unreachable!("{error}"))
 }
 
-/// Reads are answered without the loop's thread. A batch of writes wakes it once.
 #[test]
-fn only_writes_wake_the_loop() {
+fn reads_do_not_wake_the_loop_and_a_write_batch_wakes_it_once() {
     let node = Node::start(1, None, settings());
     let mut client = client(&node);
     assert!(client.send(&request(0, CREATE, "/a", b"", false)).is_ok());
@@ -34,9 +33,9 @@ fn only_writes_wake_the_loop() {
     }
 }
 
-/// Every connection of a crowd needs several turns, and most of them are deferred in each round.
+/// Each connection needs several turns, so most are deferred in every round.
 #[test]
-fn a_crowd_of_long_pipelines_is_answered_completely_and_in_order() {
+fn many_long_pipelines_get_all_responses_in_order() {
     let node = Node::start(1, None, settings());
     let mut clients: Vec<Client> = (0..20).map(|_| client(&node)).collect();
     let missing = "/missing".repeat(10);
@@ -54,9 +53,8 @@ fn a_crowd_of_long_pipelines_is_answered_completely_and_in_order() {
     });
 }
 
-/// A client reads the answer to its last request before the end of the stream.
 #[test]
-fn answers_leave_before_an_ordered_end() {
+fn close_session_response_is_sent_before_the_socket_closes() {
     let node = Node::start(2, None, settings());
     let mut client = client(&node);
     assert_eq!(node.with(|served| served.connected()), Some(1));
@@ -64,16 +62,15 @@ fn answers_leave_before_an_ordered_end() {
     assert_eq!(client.read().map(|reply| reply.xid).ok(), Some(7));
     assert!(client.read().is_err());
     let gone = wait_until(|| node.with(|served| served.connected()).filter(|count| *count == 0));
-    assert_eq!(gone, Some(0), "the engine hears of the end");
+    assert_eq!(gone, Some(0), "the engine was notified of the disconnect");
 }
 
-/// The end of a client is noticed also when it comes together with its last bytes.
 #[test]
-fn end_behind_the_last_bytes_is_seen() {
+fn eof_arriving_with_the_last_bytes_is_detected() {
     let node = Node::start(1, None, settings());
     for _ in 0..100 {
         let mut socket = node.stranger();
-        // The beginning of a handshake, which makes it a client.
+        // A partial connect request, enough to register the socket as a client.
         assert!(socket.write_all(&[0, 0, 0, 45, 0, 0]).is_ok());
         assert!(socket.shutdown(Shutdown::Write).is_ok());
         assert_eq!(socket.read(&mut [0]).ok(), Some(0));
@@ -82,9 +79,8 @@ fn end_behind_the_last_bytes_is_seen() {
     assert_eq!(left, Some(0));
 }
 
-/// When the state is replaced nobody may be connected, and nobody gets in until it is there.
 #[test]
-fn clients_that_are_cut_off_stay_out_until_they_are_admitted() {
+fn abort_disconnects_clients_and_rejects_new_ones_until_readmitted() {
     let node = Node::start(2, None, settings());
     let mut clients: Vec<Client> = (0..5).map(|_| client(&node)).collect();
     node.with(|served| served.admits = false);
@@ -92,18 +88,16 @@ fn clients_that_are_cut_off_stay_out_until_they_are_admitted() {
     assert!(clients.iter_mut().all(|client| client.read().is_err()));
     assert!(Client::connect(node.address).is_err());
     node.wait_for(|notice| match notice {
-        Notice::Refused { reason, .. } => {
-            reason.contains("does not serve clients now").then_some(())
-        }
+        Notice::Refused { reason, .. } => reason.contains("is not serving clients").then_some(()),
         _ => None,
     });
     node.with(|served| served.admits = true);
     assert!(Client::connect(node.address).is_ok());
 }
 
-/// Events do not pile up for ever for a client that reads nothing, whoever causes them.
+/// Watch events caused by other clients count toward the limit.
 #[test]
-fn client_that_never_reads_is_closed_at_the_bound() {
+fn client_that_never_reads_is_closed_at_the_unsent_limit() {
     let node = Node::start(2, None, Settings { unsent_bytes_max: 64 * 1024, ..settings() });
     let path = format!("/{}", "x".repeat(5000));
     let (mut silent, mut writer) = (client(&node), client(&node));
@@ -118,14 +112,13 @@ fn client_that_never_reads_is_closed_at_the_bound() {
             _ => None,
         })
     });
-    assert_eq!(closed.as_deref(), Some("takes no answers: client.unsent_bytes_max"));
+    assert_eq!(closed.as_deref(), Some("unsent responses exceed client.unsent_bytes_max"));
     assert!(writer.send(&request(2, GET_DATA, &path, b"", false)).is_ok());
-    assert!(writer.read().is_ok(), "others are served");
+    assert!(writer.read().is_ok(), "other clients are still served");
 }
 
-/// Closes whoever takes nothing for too long.
 #[test]
-fn client_that_takes_nothing_for_too_long_is_closed() {
+fn stalled_client_is_closed_after_the_stall_timeout() {
     let settings = Settings { unsent_stall_us: 100_000, unsent_bytes_max: 64 << 20, ..settings() };
     let node = Node::start(1, None, settings);
     let mut client = client(&node);
@@ -145,7 +138,7 @@ fn unread_responses_are_charged_until_they_are_read() {
     let node = Node::start(2, None, Settings { unsent_bytes_max: 64 << 20, ..settings() });
     let mut client = client(&node);
     let charged = || {
-        // The gauge is brought up to date by the next request or tick.
+        // The gauge is only updated by a request or a tick.
         node.with(|served| served.front.tick(1))?;
         let metrics = node.with(|served| served.front.metrics())?;
         metrics.into_iter().find_map(|metric| match metric {
@@ -171,9 +164,9 @@ fn command(notice: &Notice) -> Option<(CommandId, [u8; 4])> {
     }
 }
 
-/// TCP cuts where it likes. Who has said everything may close that direction, as `nc` does.
+/// The client half-closes its socket after the command, as `nc` does.
 #[test]
-fn command_in_single_bytes_gets_its_answer_in_pieces() {
+fn command_sent_byte_by_byte_gets_chunked_output() {
     let node = Node::start(2, None, settings());
     let mut socket = node.stranger();
     for byte in b"dump" {
@@ -182,27 +175,30 @@ fn command_in_single_bytes_gets_its_answer_in_pieces() {
     assert!(socket.shutdown(Shutdown::Write).is_ok());
     let Some((id, word)) = node.wait_for(|notice| command(&notice)) else { return };
     assert_eq!(&word, b"dump");
-    for piece in [b"one ", b"two "] {
-        node.server.send_command_output(id, piece.to_vec());
+    for chunk in [b"one ", b"two "] {
+        node.server.send_command_output(id, chunk.to_vec());
         node.wait_for(|notice| (notice == Notice::CommandGoesOn { id }).then_some(()));
     }
     node.server.send_command_output(id, Vec::new());
-    let mut answer = Vec::new();
-    assert!(socket.read_to_end(&mut answer).is_ok());
-    assert_eq!(answer, b"one two ");
-    assert_eq!(node.with(|served| served.connected()), Some(0), "it is no client");
+    let mut output = Vec::new();
+    assert!(socket.read_to_end(&mut output).is_ok());
+    assert_eq!(output, b"one two ");
+    assert_eq!(
+        node.with(|served| served.connected()),
+        Some(0),
+        "a command is not a client connection"
+    );
 }
 
-/// No further piece is made for whoever does not take what there is, or is gone.
 #[test]
-fn next_piece_is_asked_for_when_there_is_room() {
+fn next_command_chunk_is_requested_only_after_the_client_reads() {
     let node = Node::start(1, None, settings());
     let mut socket = node.stranger();
     assert!(socket.write_all(b"dump").is_ok());
     let Some((id, _)) = node.wait_for(|notice| command(&notice)) else { return };
     let length = 30 << 20;
     node.server.send_command_output(id, vec![b'x'; length]);
-    // The kernel's buffers do not hold as much, so this can only come after some of it was read.
+    // Half of the chunk is more than the kernel buffers, so no request is due yet.
     let mut part = vec![0; length / 2];
     assert!(socket.read_exact(&mut part).is_ok());
     assert!(!node.server.take_notices().contains(&Notice::CommandGoesOn { id }));

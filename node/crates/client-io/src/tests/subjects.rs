@@ -1,10 +1,10 @@
-//! Subjects as text: letter for letter what Java's `X500Principal` says.
+//! Tests that subjects are formatted exactly like Java's `X500Principal`.
 
 use super::super::subject_of;
 use super::describe;
 use crate::tests::openssl::Made;
 
-/// What `getSubjectX500Principal().getName()` of `OpenJDK` 17 answered for each.
+/// Subjects, with the result of `getSubjectX500Principal().getName()` on `OpenJDK` 17.
 const SUBJECTS: [(&str, &str); 9] = [
     ("/CN=reader/OU=data/O=Example", "O=Example,OU=data,CN=reader"),
     (
@@ -20,18 +20,16 @@ const SUBJECTS: [(&str, &str); 9] = [
     (r"/CN=back\\slash/title=Dr", r"2.5.4.12=#0c024472,CN=back\\slash"),
 ];
 
-/// ACLs made with a ZooKeeper hold these texts.
 #[test]
-fn subject_is_written_as_java_writes_it() {
+fn subject_format_matches_java() {
     for (subject, expected) in SUBJECTS {
         let encoded = Made::root(subject).read();
         assert_eq!(subject_of(&encoded), Ok(Some(expected.into())));
     }
 }
 
-/// A certificate that is not whole names nobody, wherever it ends.
 #[test]
-fn bytes_cut_short_are_refused() {
+fn truncated_certificate_is_rejected() {
     let whole = Made::root("/CN=reader").read();
     for length in 0..whole.len() {
         assert!(subject_of(&whole[..length]).is_err(), "{length} bytes");

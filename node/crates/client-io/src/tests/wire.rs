@@ -1,4 +1,4 @@
-//! As much of the client protocol as the tests speak.
+//! A minimal ZooKeeper client for tests.
 
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -15,7 +15,7 @@ pub const SET_DATA: i32 = 5;
 pub const ADD_WATCH: i32 = 106;
 pub const EVENT_XID: i32 = -1;
 
-/// No answer takes longer, unless there will be none.
+/// Timeout for reading a response.
 const DEADLINE: Duration = Duration::from_secs(20);
 
 /// A socket, or TLS on top of one.
@@ -27,7 +27,7 @@ impl Transport for StreamOwned<ClientConnection, TcpStream> {}
 /// One connection with a session.
 pub struct Client(Box<dyn Transport>);
 
-/// An answer, or an event with `EVENT_XID`.
+/// A response, or a watch event if its xid is `EVENT_XID`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reply {
     pub xid: i32,
@@ -37,7 +37,7 @@ pub struct Reply {
 }
 
 impl Reply {
-    /// Data and mzxid of a znode.
+    /// Returns the data and mzxid from a getData response.
     pub fn data(&self) -> (&[u8], i64) {
         let (data, rest) = split_buffer(&self.body);
         (
@@ -46,7 +46,7 @@ impl Reply {
         )
     }
 
-    /// The path of an event.
+    /// Returns the path of a watch event.
     pub fn path(&self) -> &[u8] {
         split_buffer(self.body.get(8..).unwrap_or_default()).0
     }
@@ -62,7 +62,7 @@ impl Client {
         Self::begin(Box::new(open(address)?))
     }
 
-    /// The server has to show a certificate for `name`.
+    /// Connects over TLS, verifying the server's certificate against `name`.
     pub fn connect_tls(
         address: SocketAddr,
         config: Arc<ClientConfig>,
@@ -91,7 +91,7 @@ impl Client {
 
     pub fn read(&mut self) -> io::Result<Reply> {
         let frame = self.read_frame()?;
-        let short = || io::Error::other("a short reply");
+        let short = || io::Error::other("truncated response");
         let (xid, rest) = frame.split_first_chunk().ok_or_else(short)?;
         let (zxid, rest) = rest.split_first_chunk().ok_or_else(short)?;
         let (error, body) = rest.split_first_chunk().ok_or_else(short)?;
@@ -130,7 +130,7 @@ fn put_buffer(out: &mut Vec<u8>, data: &[u8]) {
     out.extend_from_slice(data);
 }
 
-/// A request with its frame. `data` is for writes, `watch` for reads.
+/// Encodes a framed request. `data` applies to writes, and `watch` to reads.
 pub fn request(xid: i32, op: i32, path: &str, data: &[u8], watch: bool) -> Vec<u8> {
     let mut body = Vec::new();
     body.extend(xid.to_be_bytes());
@@ -140,7 +140,7 @@ pub fn request(xid: i32, op: i32, path: &str, data: &[u8], watch: bool) -> Vec<u
     }
     put_buffer(&mut body, path.as_bytes());
     match op {
-        // Persistent, and for everything below.
+        // A persistent recursive watch.
         ADD_WATCH => body.extend(1_i32.to_be_bytes()),
         CREATE => {
             put_buffer(&mut body, data);

@@ -18,6 +18,9 @@ pub struct Certificate {
 
 impl Certificate {
     /// Parses a DER-encoded certificate without verifying it.
+    ///
+    /// # Errors
+    /// Fails if it is not a valid X.509 certificate.
     pub fn parse(encoded: &[u8]) -> Result<Self, Error> {
         // `Raw` tolerates the oversized serial numbers that some CAs issue.
         let certificate = CertificateInner::<Raw>::from_der(encoded)?;

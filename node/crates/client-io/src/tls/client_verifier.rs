@@ -1,14 +1,12 @@
-//! Which clients' certificates are believed.
+//! Verifies client certificates against a trust store.
 //!
-//! The rules are those of OpenSSL with partial chains, and about those of Java, because people move files from a
-//! ZooKeeper's truststore:
+//! The rules are those of OpenSSL with partial chains. They are close to Java's, so that a ZooKeeper trust store can be
+//! reused:
 //!
-//! - A certificate that is in the file itself is believed.
-//! - So is one that an authority in the file has signed, or an authority below that. The authority need not be a root.
+//! - A certificate that is itself in the trust store is accepted. Unless it is a CA, it cannot sign others.
+//! - A certificate is accepted if its chain leads to a CA in the trust store. That CA need not be a root.
 //!
 //! `webpki` builds and verifies every chain, including those of version 1 certificates (see `version_1.rs`).
-//!
-//! A certificate in the file that is no authority speaks for itself only, and cannot sign others.
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -31,48 +29,49 @@ struct Authority {
     anchor: TrustAnchor<'static>,
 }
 
-/// Verifies against one file of trusted certificates.
+/// A verifier for one trust store.
 #[derive(Debug)]
 pub struct ClientVerifier {
     trusted: Vec<CertificateDer<'static>>,
     authorities: Vec<Authority>,
     algorithms: WebPkiSupportedAlgorithms,
-    is_needed: bool,
+    is_required: bool,
 }
 
 impl ClientVerifier {
     pub fn new(
         trusted: Vec<CertificateDer<'static>>,
         algorithms: WebPkiSupportedAlgorithms,
-        is_needed: bool,
+        is_required: bool,
     ) -> Result<Self, Unusable> {
-        let unreadable = |why: &dyn Display| Unusable(format!("a CA cannot be read: {why}"));
+        let invalid =
+            |error: &dyn Display| Unusable(format!("cannot parse a CA certificate: {error}"));
         let mut authorities = Vec::new();
         for encoded in &trusted {
-            let read = Certificate::parse(encoded).map_err(|why| unreadable(&why))?;
-            if !read.is_authority {
+            let parsed = Certificate::parse(encoded).map_err(|error| invalid(&error))?;
+            if !parsed.is_authority {
                 continue;
             }
-            let anchor = anchor_from_trusted_cert(encoded).map_err(|why| unreadable(&why))?;
-            authorities.push(Authority { validity: read.validity, anchor: anchor.to_owned() });
+            let anchor = anchor_from_trusted_cert(encoded).map_err(|error| invalid(&error))?;
+            authorities.push(Authority { validity: parsed.validity, anchor: anchor.to_owned() });
         }
-        Ok(Self { trusted, authorities, algorithms, is_needed })
+        Ok(Self { trusted, authorities, algorithms, is_required })
     }
 
-    /// Follows the chain as RFC 5280 says.
+    /// Validates the certification path according to RFC 5280.
     fn verify_chain(
         &self,
-        own: &CertificateDer<'_>,
+        leaf: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<(), Error> {
-        let good = self.authorities.iter().filter(|authority| is_good(authority.validity, now));
-        let anchors: Vec<TrustAnchor<'_>> = good.map(|one| one.anchor.clone()).collect();
-        let own = ClientCertificate::new(own);
-        let adapted: Vec<_> = self.algorithms.all.iter().map(|&one| own.adapt(one)).collect();
+        let valid = self.authorities.iter().filter(|authority| is_current(authority.validity, now));
+        let anchors: Vec<TrustAnchor<'_>> = valid.map(|one| one.anchor.clone()).collect();
+        let leaf = ClientCertificate::new(leaf);
+        let adapted: Vec<_> = self.algorithms.all.iter().map(|&one| leaf.adapt(one)).collect();
         let algorithms: Vec<_> = adapted.iter().map(|one| one as _).collect();
-        let own = EndEntityCert::try_from(&own.encoded).map_err(refuse)?;
-        own.verify_for_usage(
+        let leaf = EndEntityCert::try_from(&leaf.encoded).map_err(to_rustls_error)?;
+        leaf.verify_for_usage(
             &algorithms,
             &anchors,
             intermediates,
@@ -82,29 +81,29 @@ impl ClientVerifier {
             None,
         )
         .map(|_| ())
-        .map_err(refuse)
+        .map_err(to_rustls_error)
     }
 }
 
 impl ClientCertVerifier for ClientVerifier {
-    /// None are named: a client shows what it has, as with OpenSSL.
+    /// Sends no CA hints, so that a client presents whichever certificate it has, as with OpenSSL.
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         &[]
     }
 
     fn client_auth_mandatory(&self) -> bool {
-        self.is_needed
+        self.is_required
     }
 
     fn verify_client_cert(
         &self,
-        own: &CertificateDer<'_>,
+        leaf: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        if !self.trusted.contains(own) {
-            self.verify_chain(own, intermediates, now)?;
-        } else if !Certificate::parse(own).is_ok_and(|pinned| is_good(pinned.validity, now)) {
+        if !self.trusted.contains(leaf) {
+            self.verify_chain(leaf, intermediates, now)?;
+        } else if !Certificate::parse(leaf).is_ok_and(|pinned| is_current(pinned.validity, now)) {
             return Err(CertificateError::Expired.into());
         }
         Ok(ClientCertVerified::assertion())
@@ -113,21 +112,21 @@ impl ClientCertVerifier for ClientVerifier {
     fn verify_tls12_signature(
         &self,
         message: &[u8],
-        own: &CertificateDer<'_>,
+        leaf: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        let own = ClientCertificate::new(own);
-        verify_tls12_signature(message, &own.encoded, signed, &self.algorithms)
+        let leaf = ClientCertificate::new(leaf);
+        verify_tls12_signature(message, &leaf.encoded, signed, &self.algorithms)
     }
 
     fn verify_tls13_signature(
         &self,
         message: &[u8],
-        own: &CertificateDer<'_>,
+        leaf: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        let own = ClientCertificate::new(own);
-        verify_tls13_signature(message, &own.encoded, signed, &self.algorithms)
+        let leaf = ClientCertificate::new(leaf);
+        verify_tls13_signature(message, &leaf.encoded, signed, &self.algorithms)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
@@ -135,11 +134,11 @@ impl ClientCertVerifier for ClientVerifier {
     }
 }
 
-const fn is_good((since, until): (i64, i64), now: UnixTime) -> bool {
+const fn is_current((since, until): (i64, i64), now: UnixTime) -> bool {
     let now = now.as_secs().cast_signed();
     since <= now && now <= until
 }
 
-fn refuse(why: webpki::Error) -> Error {
-    CertificateError::Other(rustls::OtherError(Arc::new(why))).into()
+fn to_rustls_error(error: webpki::Error) -> Error {
+    CertificateError::Other(rustls::OtherError(Arc::new(error))).into()
 }

@@ -1,4 +1,4 @@
-//! What each new TLS connection starts with, made of PEM files.
+//! Builds the server's TLS configuration from PEM data.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use rustls::{ServerConfig, ServerConnection, version};
 use super::certificate::Certificate;
 use super::client_verifier::ClientVerifier;
 
-/// Whether clients are asked for a certificate, and whether they get in without one.
+/// Whether a client certificate is ignored, optional or required.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClientAuth {
     None,
@@ -20,16 +20,19 @@ pub enum ClientAuth {
     Need,
 }
 
-/// Why the files cannot be used.
+/// An invalid certificate, key or trust store.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unusable(pub String);
 
-/// A certificate that is shown, and what is asked of clients.
+/// The server certificate and the client authentication policy.
 #[derive(Clone, Debug)]
 pub struct TlsConfig(Arc<ServerConfig>);
 
 impl TlsConfig {
-    /// All three are PEM: the certificate with its chain, its key, and the certificates that are trusted.
+    /// Builds a configuration from the PEM-encoded certificate chain, private key and trust store.
+    ///
+    /// # Errors
+    /// Fails if any of them cannot be parsed, or the key is unsupported or does not match the certificate.
     pub fn new(
         certificate: &[u8],
         key: &[u8],
@@ -39,32 +42,36 @@ impl TlsConfig {
         let provider = Arc::new(provider());
         let builder = ServerConfig::builder_with_provider(Arc::clone(&provider))
             .with_protocol_versions(&[&version::TLS13, &version::TLS12])
-            .map_err(|why| Unusable(why.to_string()))?;
+            .map_err(|error| Unusable(error.to_string()))?;
         let builder = match (client_auth, trusted) {
             (ClientAuth::Want | ClientAuth::Need, Some(trusted)) => {
-                let is_needed = client_auth == ClientAuth::Need;
-                let trusted = certificates(trusted, "the CA's file")?;
+                let is_required = client_auth == ClientAuth::Need;
+                let trusted = certificates(trusted, "the CA file")?;
                 let algorithms = provider.signature_verification_algorithms;
-                let verifier = ClientVerifier::new(trusted, algorithms, is_needed)?;
+                let verifier = ClientVerifier::new(trusted, algorithms, is_required)?;
                 builder.with_client_cert_verifier(Arc::new(verifier))
             }
             _ => builder.with_no_client_auth(),
         };
-        let shown = load_certificate(&provider, certificate, key)?;
-        let mut config = builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(shown)));
-        // No session is resumed: whoever is not trusted any more must not come in by an old ticket.
+        let certified_key = load_certificate(&provider, certificate, key)?;
+        let mut config =
+            builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(certified_key)));
+        // Disable session resumption, so that a client that is no longer trusted cannot reconnect with an old ticket.
         config.session_storage = Arc::new(NoServerSessionStorage {});
         config.send_tls13_tickets = 0;
         Ok(Self(Arc::new(config)))
     }
 
-    /// The server's side of a new connection.
+    /// Starts the server side of a new connection.
+    ///
+    /// # Errors
+    /// Fails if rustls rejects the configuration.
     pub fn accept(&self) -> Result<ServerConnection, rustls::Error> {
         ServerConnection::new(Arc::clone(&self.0))
     }
 }
 
-/// See ADR 12 for the choice. It is deprecated because it has no key exchange that resists quantum computers.
+/// Returns the `ring` provider (see ADR 12). rustls deprecates it because it has no post-quantum key exchange.
 #[allow(deprecated)]
 fn provider() -> CryptoProvider {
     ring::default_provider()
@@ -75,30 +82,33 @@ fn load_certificate(
     certificate: &[u8],
     key: &[u8],
 ) -> Result<CertifiedKey, Unusable> {
-    let chain = certificates(certificate, "the certificate's file")?;
-    let key = PrivateKeyDer::from_pem_slice(key).map_err(|why| match why {
+    let chain = certificates(certificate, "the certificate file")?;
+    let key = PrivateKeyDer::from_pem_slice(key).map_err(|error| match error {
         PemError::NoItemsFound => {
-            Unusable("the key's file has no private key without a password".into())
+            Unusable("the key file contains no unencrypted private key".into())
         }
-        other => Unusable(format!("the key cannot be read: {other}")),
+        other => Unusable(format!("cannot parse the private key: {other}")),
     })?;
     let key = provider.key_provider.load_private_key(key).map_err(|_| {
-        Unusable("the key is of no type that is supported: RSA of 2048 to 4096 bits, P-256, P-384, Ed25519".into())
+        Unusable(
+            "unsupported private key type: use RSA (2048 to 4096 bits), P-256, P-384 or Ed25519"
+                .into(),
+        )
     })?;
-    let Some(Ok(own)) = chain.first().map(|own| Certificate::parse(own)) else {
-        return Err(Unusable("the certificate cannot be read".into()));
+    let Some(Ok(leaf)) = chain.first().map(|leaf| Certificate::parse(leaf)) else {
+        return Err(Unusable("cannot parse the certificate".into()));
     };
-    if key.public_key().is_some_and(|public| *public != *own.public_key) {
-        return Err(Unusable("the key does not belong to the certificate".into()));
+    if key.public_key().is_some_and(|public| *public != *leaf.public_key) {
+        return Err(Unusable("the private key does not match the certificate".into()));
     }
     Ok(CertifiedKey::new(chain, key))
 }
 
 fn certificates(pem: &[u8], file: &str) -> Result<Vec<CertificateDer<'static>>, Unusable> {
     let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
-    let found = found.map_err(|why| Unusable(format!("{file} is no PEM file: {why}")))?;
+    let found = found.map_err(|error| Unusable(format!("{file} is not valid PEM: {error}")))?;
     if found.is_empty() {
-        return Err(Unusable(format!("{file} has no certificate in it")));
+        return Err(Unusable(format!("{file} contains no certificate")));
     }
     Ok(found)
 }

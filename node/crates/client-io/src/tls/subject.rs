@@ -1,7 +1,7 @@
-//! The subject of a certificate as text, the way ZooKeeper's x509 scheme has it in ACLs.
+//! Formats a certificate subject as the ID of ZooKeeper's `x509` ACL scheme.
 //!
-//! That is RFC 2253 as Java writes it: `CN=reader,OU=data,O=Example`. ACLs made with a ZooKeeper hold such texts, so
-//! the form is copied to the letter.
+//! The format is Java's rendering of RFC 2253, such as `CN=reader,OU=data,O=Example`. It must match exactly, because
+//! ACLs migrated from ZooKeeper contain these strings.
 
 use std::fmt::Write as _;
 
@@ -10,7 +10,7 @@ use x509_cert::der::asn1::{BmpString, Ia5StringRef};
 use x509_cert::der::{Any, AnyRef, Encode, Error, Tag, Tagged};
 use x509_cert::name::Name;
 
-/// Attributes with a name in RFC 2253. All others are written as their number and their bytes.
+/// Attribute types that have a keyword in RFC 2253. Others are written as an OID and a hex value.
 const KEYWORDS: [(&str, &str); 9] = [
     ("2.5.4.3", "CN"),
     ("2.5.4.6", "C"),
@@ -23,7 +23,7 @@ const KEYWORDS: [(&str, &str); 9] = [
     ("0.9.2342.19200300.100.1.1", "UID"),
 ];
 
-/// The text of a subject: the content of its field in the certificate.
+/// Formats a subject, given the DER contents of its field.
 pub fn describe(subject: &[u8]) -> Result<String, Error> {
     let subject: Name = AnyRef::new(Tag::Sequence, subject)?.decode_as()?;
     let mut names = Vec::new();
@@ -52,7 +52,7 @@ fn attribute(
     Ok(out)
 }
 
-/// The text of a string; `None` where it is of another type.
+/// Decodes a string value, or returns `None` if it is not a string type.
 fn text(value: &Any) -> Result<Option<String>, Error> {
     Ok(Some(match value.tag() {
         Tag::Utf8String => value.decode_as()?,

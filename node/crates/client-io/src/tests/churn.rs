@@ -1,4 +1,4 @@
-//! Clients that come and go, over TLS and without, on all I/O threads, until the node drains.
+//! Connection churn over plaintext and TLS on all I/O threads, followed by a drain.
 
 use std::io;
 use std::net::SocketAddr;
@@ -17,27 +17,27 @@ use crate::tls::{ClientAuth, TlsConfig};
 
 const IO_THREADS: usize = 3;
 const CLIENTS: usize = 8;
-/// Connections of each client before the one that stays until the end.
-const VISITS: usize = 12;
-/// Requests that are sent at once.
+/// Short-lived connections per client, before the one that stays until the drain.
+const SHORT_CONNECTIONS: usize = 12;
+/// Requests per pipelined burst.
 const PIPELINED: i32 = 50;
 const NAME: &str = "node";
-/// Visitors write to it, and everybody watches it.
+/// Written by the short-lived connections and watched by all.
 const SHARED: &str = "/shared";
 
-/// The znode that only the last connection of this client writes to.
-fn last_of(number: usize) -> String {
+/// Returns the path that only this client's final connection writes to.
+fn final_path(number: usize) -> String {
     format!("/last-{number}")
 }
 
-/// How clients get in.
-struct Door {
+/// The node's addresses and the client TLS configuration.
+struct Endpoints {
     plain: SocketAddr,
     tls: SocketAddr,
     trust: Arc<ClientConfig>,
 }
 
-impl Door {
+impl Endpoints {
     fn connect(&self, is_tls: bool) -> io::Result<Client> {
         if is_tls {
             Client::connect_tls(self.tls, Arc::clone(&self.trust), NAME)
@@ -52,7 +52,7 @@ fn trust(authority: &Made) -> Arc<ClientConfig> {
     assert!(roots.add(authority.read()).is_ok());
     let config = ClientConfig::builder_with_provider(Arc::new(provider()));
     let config = config.with_safe_default_protocol_versions();
-    let config = config.unwrap_or_else(|why| unreachable!("{why}"));
+    let config = config.unwrap_or_else(|error| unreachable!("{error}"));
     Arc::new(config.with_root_certificates(roots).with_no_client_auth())
 }
 
@@ -60,10 +60,10 @@ fn certificate(authority: &Made) -> TlsConfig {
     let (certificate, key) =
         authority.sign("/CN=node", Some(&format!("subjectAltName=DNS:{NAME}\n"))).pem();
     let config = TlsConfig::new(&certificate, &key, None, ClientAuth::None);
-    config.unwrap_or_else(|why| unreachable!("{why:?}"))
+    config.unwrap_or_else(|error| unreachable!("{error:?}"))
 }
 
-/// Writes to a znode, and reads and watches the shared one.
+/// Returns a burst that alternates writes to `path` with watched reads of the shared znode.
 fn requests(path: &str) -> Vec<u8> {
     let one = |xid: i32| match xid % 2 {
         0 => request(xid, GET_DATA, SHARED, b"", true),
@@ -72,91 +72,101 @@ fn requests(path: &str) -> Vec<u8> {
     (1..=PIPELINED).flat_map(one).collect()
 }
 
-/// Counts the writes that are answered.
-fn read_answers(client: &mut Client, answered: &mut i32) -> io::Result<()> {
+/// Reads the responses to one burst, and counts the acknowledged writes.
+fn read_responses(client: &mut Client, acknowledged: &mut i32) -> io::Result<()> {
     let mut expected = 1;
     while expected <= PIPELINED {
         let reply = client.read()?;
         if reply.xid != EVENT_XID {
             assert_eq!((reply.xid, reply.error), (expected, 0));
-            *answered += reply.xid % 2;
+            *acknowledged += reply.xid % 2;
             expected += 1;
         }
     }
     Ok(())
 }
 
-/// Comes in, and leaves either in order or while answers are under way.
-fn visit(door: &Door, is_tls: bool, is_orderly: bool) -> io::Result<()> {
-    let mut client = door.connect(is_tls)?;
+/// Sends one burst, then either closes the session or disconnects with responses in flight.
+fn run_short_connection(endpoints: &Endpoints, is_tls: bool, is_orderly: bool) -> io::Result<()> {
+    let mut client = endpoints.connect(is_tls)?;
     client.send(&requests(SHARED))?;
     if is_orderly {
-        read_answers(&mut client, &mut 0)?;
+        read_responses(&mut client, &mut 0)?;
         client.send(&request(0, CLOSE_SESSION, "", b"", false))?;
         while client.read()?.xid != 0 {}
     }
     Ok(())
 }
 
-/// Writes until the node ends the connection. Returns how many writes were answered.
-fn stay(mut client: Client, path: &str, staying: &AtomicUsize) -> i32 {
-    let mut answered = 0;
-    while client.send(&requests(path)).is_ok() && read_answers(&mut client, &mut answered).is_ok() {
-        if answered == PIPELINED / 2 {
-            staying.fetch_add(1, Ordering::SeqCst);
+/// Writes until the node closes the connection. Returns the number of acknowledged writes.
+fn write_until_closed(mut client: Client, path: &str, writing: &AtomicUsize) -> i32 {
+    let mut acknowledged = 0;
+    while client.send(&requests(path)).is_ok()
+        && read_responses(&mut client, &mut acknowledged).is_ok()
+    {
+        if acknowledged == PIPELINED / 2 {
+            writing.fetch_add(1, Ordering::SeqCst);
         }
     }
-    answered
+    acknowledged
 }
 
-/// Whoever is there when the node drains has an answer for each write that was done, and for no other one.
 #[test]
-fn clients_come_and_go_until_the_node_drains() {
+fn drain_acknowledges_exactly_the_writes_that_were_applied() {
     let node = Node::start(IO_THREADS, None, settings());
     let authority = Made::root("/CN=root");
     node.server.set_tls(certificate(&authority));
-    let door = Door { plain: node.address, tls: node.tls_address, trust: trust(&authority) };
-    let staying = AtomicUsize::new(0);
-    let mut first = Client::connect(node.address).unwrap_or_else(|why| unreachable!("{why}"));
-    for path in (0..CLIENTS).map(last_of).chain([SHARED.to_owned()]) {
+    let endpoints =
+        Endpoints { plain: node.address, tls: node.tls_address, trust: trust(&authority) };
+    let writing = AtomicUsize::new(0);
+    let mut first = Client::connect(node.address).unwrap_or_else(|error| unreachable!("{error}"));
+    for path in (0..CLIENTS).map(final_path).chain([SHARED.to_owned()]) {
         assert!(first.send(&request(0, CREATE, &path, b"", false)).is_ok());
         assert!(first.read().is_ok());
     }
     let one_client = |number: usize| -> io::Result<i32> {
-        for round in 0..VISITS {
-            visit(&door, (number + round).is_multiple_of(2), round.is_multiple_of(3))?;
+        for round in 0..SHORT_CONNECTIONS {
+            run_short_connection(
+                &endpoints,
+                (number + round).is_multiple_of(2),
+                round.is_multiple_of(3),
+            )?;
         }
-        Ok(stay(door.connect(number.is_multiple_of(2))?, &last_of(number), &staying))
+        Ok(write_until_closed(
+            endpoints.connect(number.is_multiple_of(2))?,
+            &final_path(number),
+            &writing,
+        ))
     };
-    let answered: Vec<_> = thread::scope(|scope| {
+    let acknowledged: Vec<_> = thread::scope(|scope| {
         let one_client = &one_client;
         let clients: Vec<_> =
             (0..CLIENTS).map(|number| scope.spawn(move || one_client(number))).collect();
-        let are_there = wait_until(|| {
+        let all_writing = wait_until(|| {
             node.server.set_tls(certificate(&authority));
-            (staying.load(Ordering::SeqCst) == CLIENTS).then_some(())
+            (writing.load(Ordering::SeqCst) == CLIENTS).then_some(())
         });
         drain(&node);
-        assert!(are_there.is_some());
+        assert!(all_writing.is_some());
         clients.into_iter().map(|client| client.join().ok().and_then(Result::ok)).collect()
     });
     let versions = node.with(|served| {
         let store = served.front.machine().store();
-        let version = |number| Some(store.meta(store.lookup(&last_of(number))?).version);
+        let version = |number| Some(store.meta(store.lookup(&final_path(number))?).version);
         (0..CLIENTS).map(version).collect()
     });
-    assert_eq!(versions, Some(answered));
+    assert_eq!(versions, Some(acknowledged));
     let left = wait_until(|| node.with(|served| served.connected()).filter(|left| *left == 0));
     assert_eq!(left, Some(0));
     assert_eq!(node.server.metrics().handshakes.load(Ordering::SeqCst), 0);
 }
 
-/// As a node does that is told to stop.
+/// Runs the node's shutdown sequence.
 fn drain(node: &Node) {
     node.server.order(ForAll::StopAccepting);
     node.with(Served::stop_reading);
     node.server.order(ForAll::StopReading);
-    // Everything that was taken before is applied and answered by then.
+    // Wait until all earlier writes are applied and their responses delivered.
     node.with(|_| ());
     node.server.order(ForAll::Close);
 }
