@@ -1,4 +1,4 @@
-"""Fixtures for all tests of the operator."""
+"""Fixtures shared by all operator tests."""
 
 from collections.abc import AsyncIterator, Iterator
 
@@ -8,7 +8,7 @@ from tests.fake_api.server import FakeApi
 
 from raftkeeper_operator.clients.kube import Kube
 
-# A busy machine may stop for a moment, and this is not the fault of the tested code.
+# Disable Hypothesis's timing checks, which fail spuriously on a busy machine.
 settings.register_profile(
     "any_machine", deadline=None, suppress_health_check=[HealthCheck.too_slow]
 )
@@ -17,14 +17,14 @@ settings.load_profile("any_machine")
 
 @pytest.fixture
 def api() -> Iterator[FakeApi]:
-    """A fake API server without objects."""
+    """Provide an empty fake API server."""
     with FakeApi() as running:
         yield running
 
 
 @pytest.fixture
 async def kube(api: FakeApi) -> AsyncIterator[Kube]:
-    """The client of `api`."""
+    """Provide a client for the fake API server."""
     client = Kube(api.access())
     yield client
     await client.close()

@@ -1,4 +1,4 @@
-"""The operator's Python package: it has its own name, and is independent of the node."""
+"""Tests for the packaging of the operator."""
 
 import importlib.metadata
 import operator
@@ -8,14 +8,12 @@ import sys
 import raftkeeper_operator
 
 
-def test_installed_version_is_the_packages_own() -> None:
-    """The same version is reported by pip and by the package."""
+def test_installed_version_matches_package_version() -> None:
     installed = importlib.metadata.version("raftkeeper-operator")
     assert installed == raftkeeper_operator.__version__
 
 
-def test_importing_it_brings_in_nothing_of_the_node() -> None:
-    """The images are separate, so the node's package is not there."""
+def test_importing_the_operator_does_not_import_the_node() -> None:
     program = (
         "import raftkeeper_operator, sys; print([n for n in sys.modules if n == 'raftkeeper'])"
     )
@@ -23,6 +21,5 @@ def test_importing_it_brings_in_nothing_of_the_node() -> None:
     assert found.stdout.strip() == b"[]"
 
 
-def test_folder_name_does_not_shadow_the_standard_library() -> None:
-    """The folder is called operator/, and `import operator` still finds the module of the standard library."""
+def test_directory_name_does_not_shadow_the_standard_library() -> None:
     assert operator.add(1, 1) == 2

@@ -1,4 +1,4 @@
-"""Actions: each can be carried out twice, and each is refused when its precondition no longer holds."""
+"""Tests that actions are idempotent and fail when their precondition no longer holds."""
 
 from collections.abc import AsyncIterator
 from dataclasses import replace
@@ -30,8 +30,8 @@ from raftkeeper_operator.tls.rotation import PROPAGATION_MS
 DONE, STALE, REJECTED, FAILED = Result.DONE, Result.STALE, Result.REJECTED, Result.FAILED
 
 
-class Stage:
-    """A running cluster, with an observer and an executor."""
+class Harness:
+    """A fake cluster with an observer and an executor."""
 
     def __init__(self, controllers: Controllers, kube: Kube, keeper: KeeperClient) -> None:
         self.controllers = controllers
@@ -49,40 +49,40 @@ class Stage:
         )
         self.executor = Executor(Clients(kube, keeper, applied, clock), Failpoints())
 
-    async def look(self) -> Observation:
-        seen = await self.observer.observe(SPACE, "zoo")
-        assert seen is not None
-        return seen
+    async def observe(self) -> Observation:
+        observed = await self.observer.observe(SPACE, "zoo")
+        assert observed is not None
+        return observed
 
-    async def act(self, action: Action, seen: Observation | None = None) -> Report:
-        return await self.executor.act(seen or await self.look(), action)
+    async def act(self, action: Action, observed: Observation | None = None) -> Report:
+        return await self.executor.act(observed or await self.observe(), action)
 
     async def settle(self) -> None:
-        """Runs steps until the cluster is as the spec has it."""
+        """Reconcile until the cluster matches its spec."""
         for _ in range(120):
-            seen = await self.look()
-            plan = decide(seen.state)
+            observed = await self.observe()
+            plan = decide(observed.state)
             if plan.action is None:
                 await self.controllers.tick()
                 if plan.reason == "Reconciled":
                     return
             else:
-                assert (await self.act(plan.action, seen)).result is DONE, plan
+                assert (await self.act(plan.action, observed)).result is DONE, plan
         raise AssertionError(plan)
 
-    def of(self, plural: str, name: str) -> dict[str, Any]:
+    def get(self, plural: str, name: str) -> dict[str, Any]:
         return self.api.objects.get((plural, SPACE, name))
 
     def version(self, plural: str, name: str) -> str:
-        return str(self.of(plural, name)["metadata"]["resourceVersion"])
+        return str(self.get(plural, name)["metadata"]["resourceVersion"])
 
     def uid(self, plural: str, name: str) -> str:
-        return str(self.of(plural, name)["metadata"]["uid"])
+        return str(self.get(plural, name)["metadata"]["uid"])
 
 
 @pytest.fixture
-async def bare(api: FakeApi, kube: Kube, tmp_path: Path) -> AsyncIterator[Stage]:
-    """A RaftKeeperCluster has been created, and nothing else exists."""
+async def empty(api: FakeApi, kube: Kube, tmp_path: Path) -> AsyncIterator[Harness]:
+    """Provide a newly created RaftKeeperCluster with no other objects."""
     servers = KeeperServers(Keepers(), tmp_path)
     api.put(
         {
@@ -93,19 +93,18 @@ async def bare(api: FakeApi, kube: Kube, tmp_path: Path) -> AsyncIterator[Stage]
         }
     )
     async with open_session() as session:
-        yield Stage(Controllers(api, servers), kube, KeeperClient(session))
+        yield Harness(Controllers(api, servers), kube, KeeperClient(session))
         await servers.stop_all()
 
 
 @pytest.fixture
-async def stage(bare: Stage) -> Stage:
-    """The cluster runs."""
-    await bare.settle()
-    return bare
+async def env(empty: Harness) -> Harness:
+    """Provide a running, fully reconciled cluster."""
+    await empty.settle()
+    return empty
 
 
-def test_every_action_has_its_effect() -> None:
-    """An action without a function would be decided again for ever."""
+def test_every_action_has_an_implementation() -> None:
     kinds = {kind for union in get_args(plans.Action) for kind in (get_args(union) or (union,))}
     assert kinds == set(EFFECTS)
 
@@ -113,334 +112,323 @@ def test_every_action_has_its_effect() -> None:
 # ---- ordinary objects ------------------------------------------------------------------------------
 
 
-async def test_an_object_of_somebody_else_is_left_alone(bare: Stage) -> None:
-    """If a name is taken, the operator reports it and does not change that object."""
+async def test_foreign_object_is_not_modified(empty: Harness) -> None:
     meta = {"namespace": SPACE, "name": "zoo", "labels": {"app": "theirs"}}
-    bare.api.put({"kind": "Service", "metadata": meta, "spec": {"theirs": True}})
-    report = await bare.act(plans.ApplyObject("Service", "zoo"))
+    empty.api.put({"kind": "Service", "metadata": meta, "spec": {"theirs": True}})
+    report = await empty.act(plans.ApplyObject("Service", "zoo"))
     assert report.result is REJECTED
     assert "does not belong" in report.message
-    assert bare.of("services", "zoo")["spec"] == {"theirs": True}
+    assert empty.get("services", "zoo")["spec"] == {"theirs": True}
 
 
 @pytest.mark.parametrize("kind", ["StatefulSet", "ConfigMap", "PodDisruptionBudget"])
-async def test_name_conflict_is_reported(bare: Stage, kind: str) -> None:
-    """It may belong to another cluster whose name ends like a zone of this one."""
-    revision = (await bare.look()).template.revision
+async def test_name_conflict_is_reported(empty: Harness, kind: str) -> None:
+    """The conflicting object may belong to another cluster whose name looks like one of this cluster's zones."""
+    revision = (await empty.observe()).template.revision
     name, action = {
         "StatefulSet": ("zoo", plans.CreateStatefulSet("zoo", "", 3, revision, 1)),
         "ConfigMap": ("zoo-bootstrap", plans.CreateBootstrapConfig(((1, "a:1"),))),
         "PodDisruptionBudget": ("zoo", plans.SetDisruptionBudget(2)),
     }[kind]
     for cluster, result, foreign in (("other", REJECTED, True), ("zoo", STALE, False)):
-        marks = {labels.CLUSTER: cluster, labels.CLUSTER_UID: "another"}
-        meta = {"namespace": SPACE, "name": name, "labels": marks}
-        theirs = bare.api.put({"kind": kind, "metadata": meta, "spec": {}})
-        theirs["metadata"]["labels"] = marks
-        report = await bare.act(action)
+        object_labels = {labels.CLUSTER: cluster, labels.CLUSTER_UID: "another"}
+        meta = {"namespace": SPACE, "name": name, "labels": object_labels}
+        theirs = empty.api.put({"kind": kind, "metadata": meta, "spec": {}})
+        theirs["metadata"]["labels"] = object_labels
+        report = await empty.act(action)
         assert (report.result, report.foreign) == (result, foreign)
         assert f"{kind} {name} exists and does not belong" in report.message
 
 
-async def test_a_token_is_made_once(bare: Stage) -> None:
-    """The second action changes nothing, because members know the first token."""
+async def test_admin_token_is_generated_once(empty: Harness) -> None:
     action = plans.ApplyObject("Secret", "zoo-admin")
-    seen = await bare.look()
-    assert (await bare.act(action, seen)).result is DONE
-    first = decode(bare.of("secrets", "zoo-admin"))
+    observed = await empty.observe()
+    assert (await empty.act(action, observed)).result is DONE
+    first = decode(empty.get("secrets", "zoo-admin"))
     assert [len(first[key]) for key in ("token", "members-secret")] == [43, 43]
-    assert (await bare.act(action, seen)).result is DONE
-    assert decode(bare.of("secrets", "zoo-admin")) == first
+    assert (await empty.act(action, observed)).result is DONE
+    assert decode(empty.get("secrets", "zoo-admin")) == first
 
 
 @pytest.mark.parametrize("lost", ["token", "members-secret"])
-async def test_missing_secret_is_added_beside_the_token(stage: Stage, lost: str) -> None:
-    """An older release has created no members' secret. It is added, and the token that pods use stays."""
-    secret = stage.of("secrets", "zoo-admin")
+async def test_missing_secret_key_is_regenerated_without_changing_the_other(
+    env: Harness, lost: str
+) -> None:
+    secret = env.get("secrets", "zoo-admin")
     data = secret["data"]
     kept = secret["data"] = data | {lost: ""}
-    stage.api.objects.touch(("secrets", SPACE, "zoo-admin"))
-    assert decide((await stage.look()).state).target == "zoo-admin"
-    await stage.act(plans.ApplyObject("Secret", "zoo-admin"))
-    made = stage.of("secrets", "zoo-admin")["data"]
-    assert made[lost] not in {"", data[lost]}
-    assert made | {lost: ""} == kept
+    env.api.objects.touch(("secrets", SPACE, "zoo-admin"))
+    assert decide((await env.observe()).state).target == "zoo-admin"
+    await env.act(plans.ApplyObject("Secret", "zoo-admin"))
+    updated = env.get("secrets", "zoo-admin")["data"]
+    assert updated[lost] not in {"", data[lost]}
+    assert updated | {lost: ""} == kept
 
 
-async def test_of_two_operators_one_makes_the_ca(bare: Stage) -> None:
-    """Both see no CA. The second one gets a conflict, and the certificates come from the first CA."""
+async def test_concurrent_ca_creation_keeps_the_first_ca(empty: Harness) -> None:
     action = plans.RenewCertificate("zoo-ca")
-    seen = await bare.look()
-    assert (await bare.act(action, seen)).result is DONE
-    first = decode(bare.of("secrets", "zoo-ca"))
-    bare.api.faults.append(_hide_once("/secrets/zoo-ca"))
-    assert (await bare.act(action, seen)).result is STALE
-    assert decode(bare.of("secrets", "zoo-ca")) == first
+    observed = await empty.observe()
+    assert (await empty.act(action, observed)).result is DONE
+    first = decode(empty.get("secrets", "zoo-ca"))
+    empty.api.faults.append(_hide_once("/secrets/zoo-ca"))
+    assert (await empty.act(action, observed)).result is STALE
+    assert decode(empty.get("secrets", "zoo-ca")) == first
 
 
-async def test_a_lost_ca_is_followed_by_one_that_signs_later(stage: Stage) -> None:
-    """Members keep their certificate until all of them trust the new CA. Until then they trust both."""
-    first = decode(stage.of("secrets", "zoo-tls"))
-    stage.api.objects.delete(("secrets", SPACE, "zoo-ca"), {})
-    await stage.settle()
-    second = decode(stage.of("secrets", "zoo-tls"))
-    authority = decode(stage.of("secrets", "zoo-ca"))
+async def test_replacement_ca_signs_only_after_members_trust_it(env: Harness) -> None:
+    first = decode(env.get("secrets", "zoo-tls"))
+    env.api.objects.delete(("secrets", SPACE, "zoo-ca"), {})
+    await env.settle()
+    second = decode(env.get("secrets", "zoo-tls"))
+    authority = decode(env.get("secrets", "zoo-ca"))
     assert second["tls.crt"] == first["tls.crt"]
     assert second["ca.crt"] == authority["tls.crt"] + first["ca.crt"]
-    assert stage.of("configmaps", "zoo-ca-bundle")["data"]["ca.crt"] == second["ca.crt"]
-    await stage.controllers.tick(PROPAGATION_MS / 1000)
-    await stage.settle()
-    third = decode(stage.of("secrets", "zoo-tls"))
+    assert env.get("configmaps", "zoo-ca-bundle")["data"]["ca.crt"] == second["ca.crt"]
+    await env.controllers.tick(PROPAGATION_MS / 1000)
+    await env.settle()
+    third = decode(env.get("secrets", "zoo-tls"))
     assert is_signed_by(third["tls.crt"], authority["tls.crt"])
     assert third["ca.crt"] == second["ca.crt"]
 
 
 def _hide_once(path: str) -> Any:
-    """The first reader does not find the object."""
-    seen = []
+    """Return a fault that responds with 404 to the first GET of a path."""
+    observed = []
 
-    def fault(method: str, asked: str) -> Refusal | None:
-        if method == "GET" and asked.endswith(path) and not seen:
-            seen.append(asked)
+    def fault(method: str, requested: str) -> Refusal | None:
+        if method == "GET" and requested.endswith(path) and not observed:
+            observed.append(requested)
             return Refusal(404, "NotFound", "not yet")
         return None
 
     return fault
 
 
-async def test_manual_change_is_reverted(stage: Stage) -> None:
-    """A changed Service is noticed although its annotation has the right digest."""
-    stage.of("services", "zoo")["spec"]["selector"] = {"app": "nothing"}
-    stage.api.objects.touch(("services", SPACE, "zoo"))
-    plan = decide((await stage.look()).state)
+async def test_manual_change_is_reverted(env: Harness) -> None:
+    """Drift is detected even though the digest annotation is unchanged."""
+    env.get("services", "zoo")["spec"]["selector"] = {"app": "nothing"}
+    env.api.objects.touch(("services", SPACE, "zoo"))
+    plan = decide((await env.observe()).state)
     assert plan.action == plans.ApplyObject("Service", "zoo")
-    await stage.act(plan.action)
-    assert stage.of("services", "zoo")["spec"]["selector"][labels.CLUSTER] == "zoo"
+    await env.act(plan.action)
+    assert env.get("services", "zoo")["spec"]["selector"][labels.CLUSTER] == "zoo"
 
 
-async def test_value_that_the_server_rewrites_is_applied_once(stage: Stage) -> None:
-    """If the server writes a value in another way than we do, one apply is enough."""
-    service = stage.of("services", "zoo")
-    assert stage.api.objects.applied
+async def test_server_normalized_value_is_not_treated_as_drift(env: Harness) -> None:
+    service = env.get("services", "zoo")
+    assert env.api.objects.applied
     service["spec"]["ports"] = [{**p, "port": str(p["port"])} for p in service["spec"]["ports"]]
-    seen = await stage.look()
-    assert [r.name for r in seen.state.drifted] == []
-    stage.api.objects.touch(("services", SPACE, "zoo"))
-    seen = await stage.look()
-    assert [r.name for r in seen.state.drifted] == ["zoo"]
+    observed = await env.observe()
+    assert [r.name for r in observed.state.drifted] == []
+    env.api.objects.touch(("services", SPACE, "zoo"))
+    observed = await env.observe()
+    assert [r.name for r in observed.state.drifted] == ["zoo"]
 
 
-async def test_an_unwanted_object_goes_if_it_is_ours(stage: Stage) -> None:
-    """Deleting it twice is no error."""
+async def test_deleting_unwanted_object_is_idempotent(env: Harness) -> None:
     action = plans.ApplyObject("Service", "zoo", unwanted=True)
-    assert (await stage.act(action)).result is DONE
-    assert ("services", SPACE, "zoo") not in stage.api.objects.by_key
-    assert (await stage.act(action)).result is DONE
+    assert (await env.act(action)).result is DONE
+    assert ("services", SPACE, "zoo") not in env.api.objects.by_key
+    assert (await env.act(action)).result is DONE
 
 
 # ---- bootstrap -------------------------------------------------------------------------------------
 
 
-async def test_bootstrap_is_created_and_never_overwritten(bare: Stage) -> None:
-    """The second operator gets a conflict."""
-    seen = await bare.look()
-    assert (await bare.act(plans.CreateBootstrapConfig(((1, "a:1"),)), seen)).result is DONE
-    assert (await bare.act(plans.CreateBootstrapConfig(((1, "b:1"),)), seen)).result is STALE
-    assert bare.of("configmaps", "zoo-bootstrap")["data"]["members"] == "1=a:1"
+async def test_bootstrap_config_is_never_overwritten(empty: Harness) -> None:
+    observed = await empty.observe()
+    assert (await empty.act(plans.CreateBootstrapConfig(((1, "a:1"),)), observed)).result is DONE
+    assert (await empty.act(plans.CreateBootstrapConfig(((1, "b:1"),)), observed)).result is STALE
+    assert empty.get("configmaps", "zoo-bootstrap")["data"]["members"] == "1=a:1"
 
 
-def recovery(stage: Stage, seen: Observation) -> plans.StartRecovery:
-    """The action as the rule would decide it from this observation."""
+def recovery(env: Harness, observed: Observation) -> plans.StartRecovery:
+    """Build the StartRecovery action that the rule would produce for this observation."""
     return plans.StartRecovery(
         1,
         "zoo-2.zoo-members:2888",
         "c" * 32,
-        tuple(pod.uid for pod in seen.state.pods),
-        tuple(volume.uid for volume in seen.state.volumes),
-        stage.version("configmaps", "zoo-bootstrap"),
+        tuple(pod.uid for pod in observed.state.pods),
+        tuple(volume.uid for volume in observed.state.volumes),
+        env.version("configmaps", "zoo-bootstrap"),
     )
 
 
-async def lose_two(stage: Stage) -> None:
-    """Two of the three members lose their volumes, and the operator observes that."""
+async def lose_two(env: Harness) -> None:
+    """Delete the volumes of two of the three members."""
     for pod in ("zoo-0", "zoo-1"):
-        await stage.controllers.lose_disk(pod)
+        await env.controllers.lose_disk(pod)
     for _ in range(4):
-        await stage.controllers.tick()
+        await env.controllers.tick()
 
 
-async def test_recovery_is_ordered_when_a_majority_is_lost(stage: Stage) -> None:
-    """The order is added to the bootstrap ConfigMap, with the pods that started before it."""
-    await lose_two(stage)
-    seen = await stage.look()
-    assert (await stage.act(recovery(stage, seen), seen)).result is DONE
-    data = stage.of("configmaps", "zoo-bootstrap")["data"]
+async def test_recovery_is_recorded_when_a_majority_is_lost(env: Harness) -> None:
+    await lose_two(env)
+    observed = await env.observe()
+    assert (await env.act(recovery(env, observed), observed)).result is DONE
+    data = env.get("configmaps", "zoo-bootstrap")["data"]
     assert data["recovery"] == "1@zoo-2.zoo-members:2888"
-    assert set(data["recovery-outdated-pods"].split(",")) == {pod.uid for pod in seen.state.pods}
+    assert set(data["recovery-outdated-pods"].split(",")) == {
+        pod.uid for pod in observed.state.pods
+    }
     assert (data["cluster-id"], data["bootstrap"], data["join"]) == ("c" * 32, "false", "true")
-    assert (await stage.act(recovery(stage, seen), seen)).result is DONE, "again"
+    assert (await env.act(recovery(env, observed), observed)).result is DONE, "again"
 
 
-async def test_recovery_is_not_ordered_on_an_old_look(stage: Stage) -> None:
-    """There is a leader or a majority by now, a pod has appeared, or the bootstrap ConfigMap has been replaced."""
-    well = await stage.look()
-    report = await stage.act(recovery(stage, well), well)
+async def test_recovery_is_not_started_from_a_stale_observation(env: Harness) -> None:
+    healthy = await env.observe()
+    report = await env.act(recovery(env, healthy), healthy)
     assert (report.result, report.message) == (STALE, "there is a leader")
-    stage.keepers.leader_id = 0
-    report = await stage.act(recovery(stage, well), well)
+    env.keepers.leader_id = 0
+    report = await env.act(recovery(env, healthy), healthy)
     assert (report.result, report.message) == (STALE, "a majority of the voters can come back")
-    await lose_two(stage)
-    report = await stage.act(recovery(stage, well), well)
+    await lose_two(env)
+    report = await env.act(recovery(env, healthy), healthy)
     assert report.result is STALE
     assert "zoo-0, zoo-1 appeared since the observation" in report.message
-    seen = await stage.look()
-    old = replace(recovery(stage, seen), resource_version="1")
-    assert (await stage.act(old, seen)).result is STALE
-    assert stage.of("configmaps", "zoo-bootstrap")["data"]["recovery"] == ""
+    observed = await env.observe()
+    old = replace(recovery(env, observed), resource_version="1")
+    assert (await env.act(old, observed)).result is STALE
+    assert env.get("configmaps", "zoo-bootstrap")["data"]["recovery"] == ""
 
 
-async def test_bootstrap_is_opened_only_as_it_was_seen(stage: Stage) -> None:
-    """If the ConfigMap was closed since the observation, it stays closed."""
-    report = await stage.act(plans.OpenBootstrap(((1, "a:1"),), "1"))
+async def test_opening_bootstrap_requires_the_observed_version(env: Harness) -> None:
+    report = await env.act(plans.OpenBootstrap(((1, "a:1"),), "1"))
     assert report.result is STALE
-    assert stage.of("configmaps", "zoo-bootstrap")["data"]["bootstrap"] == "false"
+    assert env.get("configmaps", "zoo-bootstrap")["data"]["bootstrap"] == "false"
 
 
 # ---- StatefulSets ----------------------------------------------------------------------------------
 
 
-async def test_a_stateful_set_is_changed_only_as_it_was_seen(stage: Stage) -> None:
-    """Replicas, template, other fields and deletion all require the observed version."""
-    revision = (await stage.look()).template.revision
+async def test_stateful_set_changes_require_the_observed_version(env: Harness) -> None:
+    revision = (await env.observe()).template.revision
     for action in (
         plans.ScaleStatefulSet("zoo", 5, "1"),
         plans.SetPodTemplate("zoo", revision, "1"),
         plans.UpdateStatefulSet("zoo", "1"),
-        plans.DeleteStatefulSet("zoo", stage.uid("statefulsets", "zoo"), "1"),
+        plans.DeleteStatefulSet("zoo", env.uid("statefulsets", "zoo"), "1"),
         plans.OrphanStatefulSet("zoo", "another"),
     ):
-        assert (await stage.act(action)).result is STALE, action
-    assert stage.of("statefulsets", "zoo")["spec"]["replicas"] == 3
+        assert (await env.act(action)).result is STALE, action
+    assert env.get("statefulsets", "zoo")["spec"]["replicas"] == 3
 
 
-async def test_replicas_are_set_and_nothing_else(stage: Stage) -> None:
-    """Fields that others have added to the StatefulSet stay."""
-    stateful_set = stage.of("statefulsets", "zoo")
+async def test_scaling_preserves_other_stateful_set_fields(env: Harness) -> None:
+    stateful_set = env.get("statefulsets", "zoo")
     stateful_set["metadata"]["annotations"]["theirs"] = "yes"
-    stage.api.objects.touch(("statefulsets", SPACE, "zoo"))
-    action = plans.ScaleStatefulSet("zoo", 4, stage.version("statefulsets", "zoo"))
-    assert (await stage.act(action)).result is DONE
-    stateful_set = stage.of("statefulsets", "zoo")
+    env.api.objects.touch(("statefulsets", SPACE, "zoo"))
+    action = plans.ScaleStatefulSet("zoo", 4, env.version("statefulsets", "zoo"))
+    assert (await env.act(action)).result is DONE
+    stateful_set = env.get("statefulsets", "zoo")
     assert stateful_set["spec"]["replicas"] == 4
     assert stateful_set["metadata"]["annotations"]["theirs"] == "yes"
-    assert (await stage.act(action)).result is STALE
+    assert (await env.act(action)).result is STALE
 
 
-async def test_a_template_is_kept_before_a_stateful_set_has_it(stage: Stage) -> None:
-    """Otherwise a rollback could not find it."""
+async def test_template_is_recorded_before_the_stateful_set_is_updated(env: Harness) -> None:
+    """Otherwise a rollback could not find the template."""
     spec = {"replicas": 3, "version": "1.0.1"}
-    stage.api.put({**stage.of("raftkeeperclusters", "zoo"), "spec": spec})
-    seen = await stage.look()
-    version = stage.version("statefulsets", "zoo")
-    action = plans.SetPodTemplate("zoo", seen.template.revision, version)
-    stage.api.faults.append(
+    env.api.put({**env.get("raftkeeperclusters", "zoo"), "spec": spec})
+    observed = await env.observe()
+    version = env.version("statefulsets", "zoo")
+    action = plans.SetPodTemplate("zoo", observed.template.revision, version)
+    env.api.faults.append(
         lambda method, path: (
             Refusal(503, "Down", "down") if method == "PUT" and "statefulsets" in path else None
         )
     )
-    assert (await stage.act(action, seen)).result is FAILED
-    assert f"template-{seen.template.revision}" in stage.of("configmaps", "zoo-revisions")["data"]
-    stage.api.faults.clear()
-    assert (await stage.act(action, seen)).result is DONE
+    assert (await env.act(action, observed)).result is FAILED
+    assert (
+        f"template-{observed.template.revision}" in env.get("configmaps", "zoo-revisions")["data"]
+    )
+    env.api.faults.clear()
+    assert (await env.act(action, observed)).result is DONE
 
 
-async def test_a_template_that_was_not_kept_cannot_be_used(stage: Stage) -> None:
-    """The operator never invents a template."""
-    action = plans.SetPodTemplate("zoo", "lost", stage.version("statefulsets", "zoo"))
-    report = await stage.act(action)
+async def test_unrecorded_template_is_rejected(env: Harness) -> None:
+    action = plans.SetPodTemplate("zoo", "lost", env.version("statefulsets", "zoo"))
+    report = await env.act(action)
     assert (report.result, "was not recorded" in report.message) == (STALE, True)
 
 
-async def test_records_are_safe_to_repeat(stage: Stage) -> None:
-    """This is about good and rejected revisions. The second action fails its precondition and writes nothing."""
-    revision = (await stage.look()).template.revision
+async def test_repeated_revision_update_writes_nothing(env: Harness) -> None:
+    revision = (await env.observe()).template.revision
     for action in (plans.RejectRevision("bad"), plans.RecordGoodRevision(revision, "bad", 1)):
-        seen = stage.version("configmaps", "zoo-revisions")
-        once = replace(action, resource_version=seen)
-        assert (await stage.act(once)).result is DONE
-        version = stage.version("configmaps", "zoo-revisions")
-        assert (await stage.act(once)).result is STALE
-        assert (await stage.act(action)).result is STALE
-        assert stage.version("configmaps", "zoo-revisions") == version
-    state = (await stage.look()).state
+        observed = env.version("configmaps", "zoo-revisions")
+        once = replace(action, resource_version=observed)
+        assert (await env.act(once)).result is DONE
+        version = env.version("configmaps", "zoo-revisions")
+        assert (await env.act(once)).result is STALE
+        assert (await env.act(action)).result is STALE
+        assert env.version("configmaps", "zoo-revisions") == version
+    state = (await env.observe()).state
     assert (state.revisions.good, state.revisions.rejected) == (revision, "bad")
 
 
-async def test_a_record_of_a_former_cluster_is_not_written_to(bare: Stage) -> None:
-    """Kubernetes will delete that ConfigMap, and the template with it."""
-    marks = {labels.CLUSTER: "zoo", labels.CLUSTER_UID: "former"}
-    meta = {"namespace": SPACE, "name": "zoo-revisions", "labels": marks}
-    bare.api.put({"kind": "ConfigMap", "metadata": meta, "data": {"good": "theirs"}})
-    seen = await bare.look()
-    revision = seen.template.revision
+async def test_revisions_of_a_previous_cluster_are_not_modified(empty: Harness) -> None:
+    """Kubernetes is about to garbage-collect that ConfigMap, along with anything written to it."""
+    object_labels = {labels.CLUSTER: "zoo", labels.CLUSTER_UID: "former"}
+    meta = {"namespace": SPACE, "name": "zoo-revisions", "labels": object_labels}
+    empty.api.put({"kind": "ConfigMap", "metadata": meta, "data": {"good": "theirs"}})
+    observed = await empty.observe()
+    revision = observed.template.revision
     for action in (
         plans.CreateStatefulSet("zoo", "", 3, revision, 1),
         plans.RecordGoodRevision(revision, ""),
         plans.RejectRevision(revision),
     ):
-        report = await bare.act(action, seen)
+        report = await empty.act(action, observed)
         assert (report.result, "does not belong" in report.message) == (STALE, True), action
-    assert bare.of("configmaps", "zoo-revisions")["data"] == {"good": "theirs"}
-    assert ("statefulsets", SPACE, "zoo") not in bare.api.objects.by_key
+    assert empty.get("configmaps", "zoo-revisions")["data"] == {"good": "theirs"}
+    assert ("statefulsets", SPACE, "zoo") not in empty.api.objects.by_key
 
 
-async def test_a_lost_record_is_made_anew_with_its_template(stage: Stage) -> None:
-    """Without the template the next rollout could not be rolled back."""
-    stage.api.objects.delete(("configmaps", SPACE, "zoo-revisions"), {})
-    await stage.settle()
-    revision = (await stage.look()).template.revision
-    data = stage.of("configmaps", "zoo-revisions")["data"]
+async def test_deleted_revisions_config_map_is_recreated_with_its_template(env: Harness) -> None:
+    env.api.objects.delete(("configmaps", SPACE, "zoo-revisions"), {})
+    await env.settle()
+    revision = (await env.observe()).template.revision
+    data = env.get("configmaps", "zoo-revisions")["data"]
     assert (data["good"], f"template-{revision}" in data) == (revision, True)
     del data[f"template-{revision}"]
-    stage.api.objects.touch(("configmaps", SPACE, "zoo-revisions"))
-    await stage.settle()
-    assert f"template-{revision}" in stage.of("configmaps", "zoo-revisions")["data"]
+    env.api.objects.touch(("configmaps", SPACE, "zoo-revisions"))
+    await env.settle()
+    assert f"template-{revision}" in env.get("configmaps", "zoo-revisions")["data"]
 
 
-async def test_a_budget_is_set_only_in_the_place_of_the_one_that_was_seen(stage: Stage) -> None:
-    """A budget from an old decision could let two voters go."""
-    version = stage.version("poddisruptionbudgets", "zoo")
-    for asked in ((0, ""), (0, "1"), (None, "1")):
-        assert (await stage.act(plans.SetDisruptionBudget(*asked))).result is STALE, asked
-    assert stage.of("poddisruptionbudgets", "zoo")["spec"]["minAvailable"] == 2
-    assert (await stage.act(plans.SetDisruptionBudget(1, version))).result is DONE
-    assert stage.of("poddisruptionbudgets", "zoo")["spec"]["minAvailable"] == 1
-    assert (await stage.act(plans.SetDisruptionBudget(0, version))).result is STALE
-    version = stage.version("poddisruptionbudgets", "zoo")
-    assert (await stage.act(plans.SetDisruptionBudget(None, version))).result is DONE
-    assert (await stage.act(plans.SetDisruptionBudget(2))).result is DONE
+async def test_disruption_budget_update_requires_the_observed_version(env: Harness) -> None:
+    """A budget computed from stale state could allow two voters to be evicted."""
+    version = env.version("poddisruptionbudgets", "zoo")
+    for requested in ((0, ""), (0, "1"), (None, "1")):
+        assert (await env.act(plans.SetDisruptionBudget(*requested))).result is STALE, requested
+    assert env.get("poddisruptionbudgets", "zoo")["spec"]["minAvailable"] == 2
+    assert (await env.act(plans.SetDisruptionBudget(1, version))).result is DONE
+    assert env.get("poddisruptionbudgets", "zoo")["spec"]["minAvailable"] == 1
+    assert (await env.act(plans.SetDisruptionBudget(0, version))).result is STALE
+    version = env.version("poddisruptionbudgets", "zoo")
+    assert (await env.act(plans.SetDisruptionBudget(None, version))).result is DONE
+    assert (await env.act(plans.SetDisruptionBudget(2))).result is DONE
 
 
-async def test_a_stateful_set_that_is_orphaned_leaves_its_pods(stage: Stage) -> None:
-    """The pods stay, and belong to the new StatefulSet later."""
-    stage.of("pods", "zoo-0")["metadata"]["ownerReferences"] = [
-        {"uid": stage.uid("statefulsets", "zoo")}
+async def test_orphaning_a_stateful_set_keeps_its_pods(env: Harness) -> None:
+    env.get("pods", "zoo-0")["metadata"]["ownerReferences"] = [
+        {"uid": env.uid("statefulsets", "zoo")}
     ]
-    action = plans.OrphanStatefulSet("zoo", stage.uid("statefulsets", "zoo"))
-    assert (await stage.act(action)).result is DONE
-    assert stage.of("pods", "zoo-0")
-    assert (await stage.act(action)).result is DONE
+    action = plans.OrphanStatefulSet("zoo", env.uid("statefulsets", "zoo"))
+    assert (await env.act(action)).result is DONE
+    assert env.get("pods", "zoo-0")
+    assert (await env.act(action)).result is DONE
 
 
-async def test_stateful_set_that_is_deleted_leaves_the_volumes_that_it_owns(stage: Stage) -> None:
-    """With whenDeleted: Delete the StatefulSet owns its volumes, and some may be in quarantine."""
-    stage.of("persistentvolumeclaims", "data-zoo-2")["metadata"]["ownerReferences"] = [
-        {"uid": stage.uid("statefulsets", "zoo"), "kind": "StatefulSet", "name": "zoo"}
+async def test_deleting_a_stateful_set_keeps_the_volumes_it_owns(env: Harness) -> None:
+    """With `whenDeleted: Delete`, the StatefulSet owns its volumes, including quarantined ones."""
+    env.get("persistentvolumeclaims", "data-zoo-2")["metadata"]["ownerReferences"] = [
+        {"uid": env.uid("statefulsets", "zoo"), "kind": "StatefulSet", "name": "zoo"}
     ]
-    uid, version = stage.uid("statefulsets", "zoo"), stage.version("statefulsets", "zoo")
-    assert (await stage.act(plans.DeleteStatefulSet("zoo", uid, version))).result is DONE
-    assert ("statefulsets", SPACE, "zoo") not in stage.api.objects.by_key
-    claim = stage.of("persistentvolumeclaims", "data-zoo-2")
+    uid, version = env.uid("statefulsets", "zoo"), env.version("statefulsets", "zoo")
+    assert (await env.act(plans.DeleteStatefulSet("zoo", uid, version))).result is DONE
+    assert ("statefulsets", SPACE, "zoo") not in env.api.objects.by_key
+    claim = env.get("persistentvolumeclaims", "data-zoo-2")
     assert claim["metadata"]["ownerReferences"] == []
     assert "deletionTimestamp" not in claim["metadata"]
 
@@ -448,87 +436,82 @@ async def test_stateful_set_that_is_deleted_leaves_the_volumes_that_it_owns(stag
 # ---- pods and volumes ------------------------------------------------------------------------------
 
 
-async def test_a_pod_is_meant_by_its_uid(stage: Stage) -> None:
-    """A new pod with the same name is not touched."""
-    stage.of("poddisruptionbudgets", "zoo")["status"] = {"disruptionsAllowed": 1}
-    assert (await stage.act(plans.DeletePod("zoo-0", "another"))).result is STALE
-    assert (await stage.act(plans.EvictPod("zoo-0", "another"))).result is STALE
-    assert stage.of("pods", "zoo-0")
-    action = plans.DeletePod("zoo-0", stage.uid("pods", "zoo-0"))
-    assert (await stage.act(action)).result is DONE
-    assert (await stage.act(action)).result is DONE
+async def test_pod_deletion_and_eviction_require_a_matching_uid(env: Harness) -> None:
+    env.get("poddisruptionbudgets", "zoo")["status"] = {"disruptionsAllowed": 1}
+    assert (await env.act(plans.DeletePod("zoo-0", "another"))).result is STALE
+    assert (await env.act(plans.EvictPod("zoo-0", "another"))).result is STALE
+    assert env.get("pods", "zoo-0")
+    action = plans.DeletePod("zoo-0", env.uid("pods", "zoo-0"))
+    assert (await env.act(action)).result is DONE
+    assert (await env.act(action)).result is DONE
 
 
-async def test_an_eviction_waits_for_the_budget(stage: Stage) -> None:
-    """The report says that the budget forbids it now."""
-    stage.of("poddisruptionbudgets", "zoo")["status"] = {"disruptionsAllowed": 0}
-    report = await stage.act(plans.EvictPod("zoo-0", stage.uid("pods", "zoo-0")))
+async def test_eviction_is_rejected_by_the_disruption_budget(env: Harness) -> None:
+    env.get("poddisruptionbudgets", "zoo")["status"] = {"disruptionsAllowed": 0}
+    report = await env.act(plans.EvictPod("zoo-0", env.uid("pods", "zoo-0")))
     assert (report.result, "budget" in report.message) == (REJECTED, True)
 
 
-async def test_a_volume_of_a_member_is_never_deleted(stage: Stage) -> None:
-    """The member is found by the volume's slot or by its label. If no member can be asked, nothing is deleted."""
-    action = plans.DeleteVolume("data-zoo-0", stage.uid("persistentvolumeclaims", "data-zoo-0"))
-    assert (await stage.act(action)).result is STALE
-    moved = stage.keepers.rows[0]
+async def test_volume_of_a_member_is_never_deleted(env: Harness) -> None:
+    """The member is identified by the volume's slot or label. Without a leader, no volume is deleted."""
+    action = plans.DeleteVolume("data-zoo-0", env.uid("persistentvolumeclaims", "data-zoo-0"))
+    assert (await env.act(action)).result is STALE
+    moved = env.keepers.rows[0]
     moved.address = "elsewhere.example:2888"
-    stage.of("persistentvolumeclaims", "data-zoo-0")["metadata"]["labels"][labels.MEMBER] = "1"
-    report = await stage.act(action)
+    env.get("persistentvolumeclaims", "data-zoo-0")["metadata"]["labels"][labels.MEMBER] = "1"
+    report = await env.act(action)
     assert (report.result, "holds member 1" in report.message) == (STALE, True)
-    stage.keepers.rows.remove(moved)
-    seen = await stage.look()
-    stage.keepers.leader_id = 0
-    report = await stage.act(action, seen)
+    env.keepers.rows.remove(moved)
+    observed = await env.observe()
+    env.keepers.leader_id = 0
+    report = await env.act(action, observed)
     assert (report.result, "there is no leader" in report.message) == (STALE, True)
-    assert stage.of("persistentvolumeclaims", "data-zoo-0")
+    assert env.get("persistentvolumeclaims", "data-zoo-0")
 
 
-async def test_volumes_are_kept_from_going_with_their_stateful_set(stage: Stage) -> None:
-    """The policy and the owner are removed, each twice. Other owners stay."""
-    stateful_set = stage.of("statefulsets", "zoo")
+async def test_retaining_volumes_removes_only_the_stateful_set_owner(env: Harness) -> None:
+    stateful_set = env.get("statefulsets", "zoo")
     stateful_set["spec"]["persistentVolumeClaimRetentionPolicy"]["whenDeleted"] = "Delete"
-    stage.api.objects.touch(("statefulsets", SPACE, "zoo"))
-    version = stage.version("statefulsets", "zoo")
-    assert (await stage.act(plans.RetainVolumes("zoo", "1"))).result is STALE
-    assert (await stage.act(plans.RetainVolumes("zoo", version))).result is DONE
-    policy = stage.of("statefulsets", "zoo")["spec"]["persistentVolumeClaimRetentionPolicy"]
+    env.api.objects.touch(("statefulsets", SPACE, "zoo"))
+    version = env.version("statefulsets", "zoo")
+    assert (await env.act(plans.RetainVolumes("zoo", "1"))).result is STALE
+    assert (await env.act(plans.RetainVolumes("zoo", version))).result is DONE
+    policy = env.get("statefulsets", "zoo")["spec"]["persistentVolumeClaimRetentionPolicy"]
     assert policy == {"whenDeleted": "Retain", "whenScaled": "Retain"}
     other = {"kind": "Other", "uid": "other", "name": "other"}
-    tie = {"kind": "StatefulSet", "uid": stage.uid("statefulsets", "zoo"), "name": "zoo"}
-    stage.of("persistentvolumeclaims", "data-zoo-2")["metadata"]["ownerReferences"] = [other, tie]
-    uid = stage.uid("persistentvolumeclaims", "data-zoo-2")
-    assert (await stage.act(plans.RemoveVolumeOwner("data-zoo-2", "another"))).result is STALE
+    owner = {"kind": "StatefulSet", "uid": env.uid("statefulsets", "zoo"), "name": "zoo"}
+    env.get("persistentvolumeclaims", "data-zoo-2")["metadata"]["ownerReferences"] = [other, owner]
+    uid = env.uid("persistentvolumeclaims", "data-zoo-2")
+    assert (await env.act(plans.RemoveVolumeOwner("data-zoo-2", "another"))).result is STALE
     for _ in range(2):
-        assert (await stage.act(plans.RemoveVolumeOwner("data-zoo-2", uid))).result is DONE
-    owners = stage.of("persistentvolumeclaims", "data-zoo-2")["metadata"]["ownerReferences"]
+        assert (await env.act(plans.RemoveVolumeOwner("data-zoo-2", uid))).result is DONE
+    owners = env.get("persistentvolumeclaims", "data-zoo-2")["metadata"]["ownerReferences"]
     assert owners == [other]
 
 
-async def test_a_free_volume_is_deleted_once(stage: Stage) -> None:
-    """A new volume with the same name is not deleted."""
-    stage.keepers.rows = [row for row in stage.keepers.rows if row.id != 3]
-    await stage.controllers.tick()
-    assert (await stage.act(plans.DeleteVolume("data-zoo-2", "another"))).result is STALE
-    uid = stage.uid("persistentvolumeclaims", "data-zoo-2")
-    assert (await stage.act(plans.DeleteVolume("data-zoo-2", uid))).result is DONE
-    claim = stage.of("persistentvolumeclaims", "data-zoo-2")
+async def test_unused_volume_deletion_requires_a_matching_uid(env: Harness) -> None:
+    env.keepers.rows = [row for row in env.keepers.rows if row.id != 3]
+    await env.controllers.tick()
+    assert (await env.act(plans.DeleteVolume("data-zoo-2", "another"))).result is STALE
+    uid = env.uid("persistentvolumeclaims", "data-zoo-2")
+    assert (await env.act(plans.DeleteVolume("data-zoo-2", uid))).result is DONE
+    claim = env.get("persistentvolumeclaims", "data-zoo-2")
     assert claim["metadata"]["deletionTimestamp"]
 
 
-async def test_volumes_are_labelled_and_grown(stage: Stage) -> None:
-    """Volumes are retired, adopted and expanded, each twice."""
-    uid = stage.uid("persistentvolumeclaims", "data-zoo-2")
+async def test_retire_adopt_and_expand_are_idempotent(env: Harness) -> None:
+    uid = env.uid("persistentvolumeclaims", "data-zoo-2")
     for action in (
         plans.RetireVolume("data-zoo-2", uid),
         plans.AdoptVolume("data-zoo-2", uid),
         plans.ExpandVolume("data-zoo-2", uid, 20 << 30),
     ):
         for _ in range(2):
-            assert (await stage.act(action)).result is DONE, action
-        volume = next(v for v in (await stage.look()).state.volumes if v.name == "data-zoo-2")
+            assert (await env.act(action)).result is DONE, action
+        volume = next(v for v in (await env.observe()).state.volumes if v.name == "data-zoo-2")
         assert bool(volume.retired_ms) is isinstance(action, plans.RetireVolume)
         other = replace(action, uid="another")
-        assert (await stage.act(other)).result is STALE
+        assert (await env.act(other)).result is STALE
     assert volume.requested_bytes == 20 << 30
     assert volume.owned
 
@@ -536,21 +519,19 @@ async def test_volumes_are_labelled_and_grown(stage: Stage) -> None:
 # ---- the ensemble ----------------------------------------------------------------------------------
 
 
-async def test_membership_changes_compare_and_repeat(stage: Stage) -> None:
-    """The change is refused if the membership is another one. Repeating the same change has no effect."""
-    seen = await stage.look()
-    index = stage.keepers.config_index
-    assert (await stage.act(plans.RemoveMember(3, index - 1), seen)).result is STALE
-    assert len(stage.keepers.rows) == 3
+async def test_membership_change_is_conditional_and_idempotent(env: Harness) -> None:
+    observed = await env.observe()
+    index = env.keepers.config_index
+    assert (await env.act(plans.RemoveMember(3, index - 1), observed)).result is STALE
+    assert len(env.keepers.rows) == 3
     for _ in range(2):
-        assert (await stage.act(plans.RemoveMember(3, index), seen)).result is DONE
-    assert [row.id for row in stage.keepers.rows] == [1, 2]
-    assert stage.keepers.config_index == index + 1
+        assert (await env.act(plans.RemoveMember(3, index), observed)).result is DONE
+    assert [row.id for row in env.keepers.rows] == [1, 2]
+    assert env.keepers.config_index == index + 1
 
 
-async def test_nothing_is_changed_without_a_leader(stage: Stage) -> None:
-    """The observation has no leader, so there is nobody to ask."""
-    stage.keepers.leader_id = 0
+async def test_membership_actions_fail_without_a_leader(env: Harness) -> None:
+    env.keepers.leader_id = 0
     for action in (
         plans.PromoteLearner(1, 1),
         plans.ReplaceMember(1, 2, 1),
@@ -558,40 +539,37 @@ async def test_nothing_is_changed_without_a_leader(stage: Stage) -> None:
         plans.TransferLeadership(1, 2, 1),
         plans.AddLearner("zoo-0", "a:1", "00", "z", 1),
     ):
-        assert (await stage.act(action)).result is STALE, action
+        assert (await env.act(action)).result is STALE, action
 
 
-async def test_a_transfer_back_and_forth_is_two_transfers(stage: Stage) -> None:
-    """The term makes their operation ids different."""
+async def test_repeated_transfer_in_a_later_term_is_not_deduplicated(env: Harness) -> None:
+    """The term is part of the operation ID."""
     for leaving, to in ((1, 2), (2, 1), (1, 2)):
-        seen = await stage.look()
-        assert seen.state.ensemble is not None
-        action = plans.TransferLeadership(leaving, to, seen.state.ensemble.term)
-        assert (await stage.act(action, seen)).result is DONE
-        assert stage.keepers.leader_id == to
+        observed = await env.observe()
+        assert observed.state.ensemble is not None
+        action = plans.TransferLeadership(leaving, to, observed.state.ensemble.term)
+        assert (await env.act(action, observed)).result is DONE
+        assert env.keepers.leader_id == to
 
 
-async def test_that_very_pod_is_drained(stage: Stage) -> None:
-    """The same pod can be undrained. A new pod with its name is not touched."""
-    uid = stage.uid("pods", "zoo-1")
-    assert (await stage.act(plans.DrainMember("zoo-1", "another", 2))).result is STALE
-    assert (await stage.act(plans.DrainMember("zoo-1", uid, 2))).result is DONE
-    assert stage.keepers.nodes["zoo-1"].draining
-    assert (await stage.act(plans.UndrainMember("zoo-1", uid, 2))).result is DONE
-    assert not stage.keepers.nodes["zoo-1"].draining
+async def test_drain_requires_a_matching_pod_uid(env: Harness) -> None:
+    uid = env.uid("pods", "zoo-1")
+    assert (await env.act(plans.DrainMember("zoo-1", "another", 2))).result is STALE
+    assert (await env.act(plans.DrainMember("zoo-1", uid, 2))).result is DONE
+    assert env.keepers.nodes["zoo-1"].draining
+    assert (await env.act(plans.UndrainMember("zoo-1", uid, 2))).result is DONE
+    assert not env.keepers.nodes["zoo-1"].draining
 
 
-async def test_a_member_that_vanishes_meanwhile_is_an_unknown_outcome(stage: Stage) -> None:
-    """Without an answer the action may have been carried out."""
-    seen = await stage.look()
-    await stage.controllers.servers.stop("zoo-0")
-    report = await stage.act(plans.PromoteLearner(2, stage.keepers.config_index), seen)
+async def test_action_fails_when_the_member_is_unreachable(env: Harness) -> None:
+    observed = await env.observe()
+    await env.controllers.servers.stop("zoo-0")
+    report = await env.act(plans.PromoteLearner(2, env.keepers.config_index), observed)
     assert (report.result, "UNREACHABLE" in report.message) == (FAILED, True)
 
 
-async def test_an_unreachable_api_server_is_an_unknown_outcome(stage: Stage) -> None:
-    """The next observation shows whether the action was carried out."""
-    seen = await stage.look()
-    stage.api.faults.append(lambda _method, _path: Refusal(503, "Down", "down"))
-    report = await stage.act(plans.DeletePod("zoo-0", stage.uid("pods", "zoo-0")), seen)
+async def test_action_fails_when_the_api_server_is_unavailable(env: Harness) -> None:
+    observed = await env.observe()
+    env.api.faults.append(lambda _method, _path: Refusal(503, "Down", "down"))
+    report = await env.act(plans.DeletePod("zoo-0", env.uid("pods", "zoo-0")), observed)
     assert report.result is FAILED

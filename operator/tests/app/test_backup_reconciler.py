@@ -1,4 +1,4 @@
-"""Backups against a fake API server, from the resource to the file. Each step is also repeated."""
+"""Tests for reconciling backups and schedules against the fake API server."""
 
 import json
 from collections.abc import Callable
@@ -32,10 +32,10 @@ def observation(
     change: Callable[[ClusterContext], ClusterContext] = lambda it: it,
 ) -> Observation:
     cluster = change(make_cluster())
-    seen = state or well()
-    # The time is fixed, and fits the times of the objects.
-    seen = replace(seen, now_ms=1_900_000_000_000)
-    return Observation(seen, {"metadata": {}}, cluster, build_pod_template(cluster), Objects())
+    observed = state or well()
+    # Use a fixed time that is consistent with the objects' timestamps.
+    observed = replace(observed, now_ms=1_900_000_000_000)
+    return Observation(observed, {"metadata": {}}, cluster, build_pod_template(cluster), Objects())
 
 
 def put_backup(api: FakeApi, name: str = "b", **metadata: Any) -> Object:
@@ -77,8 +77,9 @@ async def status(kube: Kube, name: str = "b") -> Object:
     return found
 
 
-async def test_a_backup_runs_and_succeeds(api: FakeApi, kube: Kube) -> None:
-    """The RaftKeeperBackup gets a Job, and the Job's termination message becomes its status."""
+async def test_backup_status_is_read_from_the_job_termination_message(
+    api: FakeApi, kube: Kube
+) -> None:
     put_backup(api)
     _, rest_s = await reconcile_backups(kube, observation())
     assert rest_s == 0
@@ -97,13 +98,13 @@ async def test_a_backup_runs_and_succeeds(api: FakeApi, kube: Kube) -> None:
     assert found["conditions"][0]["reason"] == "BackupSucceeded"
 
 
-async def test_a_backup_runs_as_members_that_are_well_do(api: FakeApi, kube: Kube) -> None:
-    """The Job uses the last good template. After a rollback the image in the spec may not work."""
+async def test_backup_job_uses_the_last_good_template(api: FakeApi, kube: Kube) -> None:
+    """After a rollback, the image in the spec may be broken."""
     put_backup(api)
     overlay = {"spec": {"nodeSelector": {"disk": "fast"}, "tolerations": [{"key": "dedicated"}]}}
     good = build_pod_template(make_cluster({"image": {"tag": "good"}, "podTemplate": overlay}))
-    seen = replace(observation(), last_good=good.template)
-    await reconcile_backups(kube, seen)
+    observed = replace(observation(), last_good=good.template)
+    await reconcile_backups(kube, observed)
     job = await kube.get(JOBS, "default", "b-backup")
     assert job is not None
     spec = job["spec"]["template"]["spec"]
@@ -112,8 +113,7 @@ async def test_a_backup_runs_as_members_that_are_well_do(api: FakeApi, kube: Kub
     assert spec["tolerations"] == [{"key": "dedicated"}]
 
 
-async def test_a_failed_job_is_told(api: FakeApi, kube: Kube) -> None:
-    """The status contains the Job's own message."""
+async def test_failed_job_is_reported_with_its_error(api: FakeApi, kube: Kube) -> None:
     put_backup(api)
     await reconcile_backups(kube, observation())
     await end_job(api, kube, "b-backup", '{"error": "the volume is full"}', "Failed")
@@ -122,8 +122,7 @@ async def test_a_failed_job_is_told(api: FakeApi, kube: Kube) -> None:
     assert (found["phase"], found["message"]) == ("Failed", "the volume is full")
 
 
-async def test_the_same_step_twice_writes_nothing_more(api: FakeApi, kube: Kube) -> None:
-    """When the status is complete, another step changes nothing."""
+async def test_repeated_reconcile_writes_nothing(api: FakeApi, kube: Kube) -> None:
     put_backup(api)
     await reconcile_backups(kube, observation())
     before = len(api.writes())
@@ -131,8 +130,7 @@ async def test_the_same_step_twice_writes_nothing_more(api: FakeApi, kube: Kube)
     assert len(api.writes()) == before
 
 
-async def test_a_job_of_a_lost_step_is_taken_up(api: FakeApi, kube: Kube) -> None:
-    """If the operator stopped between the Job and the status, it does not create a second Job."""
+async def test_existing_job_is_adopted_after_a_crash(api: FakeApi, kube: Kube) -> None:
     body = put_backup(api)
     await reconcile_backups(kube, observation())
     api.put(body, status={})
@@ -141,8 +139,7 @@ async def test_a_job_of_a_lost_step_is_taken_up(api: FakeApi, kube: Kube) -> Non
     assert len(await kube.list_objects(JOBS, "default")) == 1
 
 
-async def test_without_a_leader_it_waits(api: FakeApi, kube: Kube) -> None:
-    """The status says what the backup waits for."""
+async def test_backup_stays_pending_without_a_leader(api: FakeApi, kube: Kube) -> None:
     put_backup(api)
     await reconcile_backups(kube, observation(leaderless(well())))
     found = await status(kube)
@@ -151,8 +148,9 @@ async def test_without_a_leader_it_waits(api: FakeApi, kube: Kube) -> None:
     assert await kube.list_objects(JOBS, "default") == []
 
 
-async def test_a_schedule_makes_backups_and_says_when(api: FakeApi, kube: Kube) -> None:
-    """The backup has the label of its schedule. The schedule's status names it, and the time of the next one."""
+async def test_schedule_creates_one_backup_and_reports_the_next_time(
+    api: FakeApi, kube: Kube
+) -> None:
     api.put(
         {
             "apiVersion": "raftkeeper.io/v1",
@@ -163,22 +161,23 @@ async def test_a_schedule_makes_backups_and_says_when(api: FakeApi, kube: Kube) 
         status={"lastScheduledAt": "2030-03-15T00:00:00Z"},
     )
     await reconcile_backups(kube, observation())
-    (made,) = await kube.list_objects(BACKUPS, "default")
-    assert made["metadata"]["labels"]["raftkeeper.io/schedule"] == "nightly"
-    assert made["spec"]["destination"] == DESTINATION | {
+    (created,) = await kube.list_objects(BACKUPS, "default")
+    assert created["metadata"]["labels"]["raftkeeper.io/schedule"] == "nightly"
+    assert created["spec"]["destination"] == DESTINATION | {
         "volume": {"claimName": "backups", "path": ""}
     }
     body = await kube.get(SCHEDULES, "default", "nightly")
     assert body is not None
-    assert body["status"]["lastBackup"] == made["metadata"]["name"]
+    assert body["status"]["lastBackup"] == created["metadata"]["name"]
     assert body["status"]["nextScheduledAt"] > body["status"]["lastScheduledAt"]
     before = len(await kube.list_objects(BACKUPS, "default"))
     await reconcile_backups(kube, observation())
     assert len(await kube.list_objects(BACKUPS, "default")) == before
 
 
-async def test_backups_of_no_cluster_are_told_so(api: FakeApi, kube: Kube) -> None:
-    """No cluster's task reads them, so the regular list of all clusters reports it."""
+async def test_backup_of_a_missing_cluster_reports_cluster_not_found(
+    api: FakeApi, kube: Kube
+) -> None:
     put_backup(api)
     await report_orphans(kube, (), {("default", "other")})
     assert (await status(kube))["conditions"][0]["reason"] == "ClusterNotFound"
@@ -187,10 +186,7 @@ async def test_backups_of_no_cluster_are_told_so(api: FakeApi, kube: Kube) -> No
     assert len(api.writes()) == writes
 
 
-async def test_a_restore_finds_its_backup_until_the_ensemble_is_bootstrapped(
-    api: FakeApi, kube: Kube
-) -> None:
-    """The backup must have succeeded. After the bootstrap it is not read any more."""
+async def test_restore_source_is_resolved_only_before_bootstrap(api: FakeApi, kube: Kube) -> None:
     spec = ClusterSpec.model_validate({"bootstrap": {"restore": {"backupName": "b"}}})
     cluster = replace(make_cluster(), spec=spec)
     assert "is not there" in (await find_restore(kube, cluster, Objects()))[1]
@@ -206,17 +202,16 @@ async def test_a_restore_finds_its_backup_until_the_ensemble_is_bootstrapped(
     assert await find_restore(kube, cluster, objects) == (None, "")
 
 
-async def test_a_cluster_tells_of_its_newest_backup(api: FakeApi, kube: Kube) -> None:
-    """BackupHealthy and status.lastBackup show it. They stay as they are if backups cannot be read."""
-    seen, _ = await reconcile_backups(kube, observation())
-    assert backup_condition(seen.backups, {})[2] == "NoBackup"
+async def test_cluster_status_reports_the_latest_backup(api: FakeApi, kube: Kube) -> None:
+    observed, _ = await reconcile_backups(kube, observation())
+    assert backup_condition(observed.backups, {})[2] == "NoBackup"
     put_backup(api)
     await reconcile_backups(kube, observation())
     await end_job(api, kube, "b-backup", json.dumps(RESULT))
     await reconcile_backups(kube, observation())
-    seen, _ = await reconcile_backups(kube, observation())
-    assert backup_condition(seen.backups, {})[1:3] == ("True", "LastBackupSucceeded")
-    assert last_backup(seen.backups, {})["lastBackup"]["name"] == "b"
+    observed, _ = await reconcile_backups(kube, observation())
+    assert backup_condition(observed.backups, {})[1:3] == ("True", "LastBackupSucceeded")
+    assert last_backup(observed.backups, {})["lastBackup"]["name"] == "b"
     before = {"status": "True", "reason": "LastBackupSucceeded", "message": "b succeeded"}
     assert backup_condition(None, before) == (
         "BackupHealthy",

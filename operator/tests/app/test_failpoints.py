@@ -1,4 +1,4 @@
-"""Failpoints end the process at the named place, and nowhere else."""
+"""Tests for failpoints, which terminate the operator before or after a chosen action."""
 
 import pytest
 
@@ -6,17 +6,17 @@ from raftkeeper_operator.app.failpoints import Failpoints
 from raftkeeper_operator.app.settings import read_settings
 
 
-def passes(
-    everywhere: str, *visits: tuple[str, str], annotation: str = "", obeys: bool = True
+def triggered_at(
+    spec: str, *visits: tuple[str, str], annotation: str = "", honor_annotations: bool = True
 ) -> list[int]:
-    """The numbers of the calls at which the process would have ended."""
-    deaths: list[int] = []
+    """Return the indexes of the calls at which the process would have exited."""
+    exits: list[int] = []
     now = [0]
-    failpoints = Failpoints(everywhere, lambda: deaths.append(now[0]), honor_annotations=obeys)
-    for number, (place, action) in enumerate(visits):
+    failpoints = Failpoints(spec, lambda: exits.append(now[0]), honor_annotations=honor_annotations)
+    for number, (phase, action) in enumerate(visits):
         now[0] = number
-        failpoints.check(place, action, annotation)
-    return deaths
+        failpoints.check(phase, action, annotation)
+    return exits
 
 
 VISITS = [
@@ -27,30 +27,29 @@ VISITS = [
 ]
 
 
-def test_the_named_place_is_fatal_and_no_other() -> None:
-    """A failpoint names one kind of action or any, before or after it."""
-    assert passes("after:PromoteLearner", *VISITS) == [3]
-    assert passes("before:*", *VISITS) == [0]
-    assert passes("after:*#2", *VISITS) == [3]
-    assert passes("", *VISITS) == []
+def test_failpoint_triggers_only_at_the_named_action() -> None:
+    assert triggered_at("after:PromoteLearner", *VISITS) == [3]
+    assert triggered_at("before:*", *VISITS) == [0]
+    assert triggered_at("after:*#2", *VISITS) == [3]
+    assert triggered_at("", *VISITS) == []
 
 
-def test_an_annotation_counts_for_itself() -> None:
-    """The calls of an annotation are counted separately. An annotation that is no failpoint is ignored."""
-    assert passes("", *VISITS, annotation="before:PromoteLearner") == [2]
-    assert passes("", *VISITS, annotation="nonsense") == []
+def test_annotation_sets_a_failpoint_and_invalid_one_is_ignored() -> None:
+    assert triggered_at("", *VISITS, annotation="before:PromoteLearner") == [2]
+    assert triggered_at("", *VISITS, annotation="nonsense") == []
 
 
-def test_an_annotation_ends_no_operator_that_was_not_told_to_obey_it() -> None:
-    """Otherwise everybody who may edit one cluster could stop the operator of all."""
-    assert passes("", *VISITS, annotation="before:*", obeys=False) == []
-    assert passes("after:EvictPod", *VISITS, annotation="before:*", obeys=False) == [1]
+def test_annotations_are_ignored_unless_enabled() -> None:
+    """Otherwise anyone who can edit one cluster could stop the operator for all clusters."""
+    assert triggered_at("", *VISITS, annotation="before:*", honor_annotations=False) == []
+    assert triggered_at(
+        "after:EvictPod", *VISITS, annotation="before:*", honor_annotations=False
+    ) == [1]
     assert not read_settings([], {}).cluster_failpoints
-    told = {"RAFTKEEPER_OPERATOR_CLUSTER_FAILPOINTS": "true"}
-    assert read_settings([], told).cluster_failpoints
+    environment = {"RAFTKEEPER_OPERATOR_CLUSTER_FAILPOINTS": "true"}
+    assert read_settings([], environment).cluster_failpoints
 
 
-def test_a_wrong_one_on_the_command_line_is_refused() -> None:
-    """Otherwise a test with a typing error would wait for ever."""
+def test_invalid_failpoint_flag_is_rejected() -> None:
     with pytest.raises(ValueError, match="write after:PromoteLearner"):
         Failpoints("afterwards:PromoteLearner")

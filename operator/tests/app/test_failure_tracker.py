@@ -1,4 +1,4 @@
-"""Actions that do not help are repeated more and more slowly, then left out for a while, then tried again."""
+"""Tests for the delays and backoff applied to actions that fail or are reverted."""
 
 from raftkeeper_operator.act.executor import Report, Result
 from raftkeeper_operator.app import failure_tracker as module
@@ -28,112 +28,107 @@ class Clock:
 
 
 def started(clock: Clock) -> FailureTracker:
-    """A tracker that has seen the first step of a cluster."""
-    refusals = FailureTracker(clock)
-    assert refused(refusals) == []
-    return refusals
+    """Return a tracker that has seen one reconcile of the cluster."""
+    tracker = FailureTracker(clock)
+    assert backed_off(tracker) == []
+    return tracker
 
 
-def refused(refusals: FailureTracker, generation: int = 1) -> list[str]:
-    return [one.message for one in refusals.of(KEY, generation)]
+def backed_off(tracker: FailureTracker, generation: int = 1) -> list[str]:
+    return [one.message for one in tracker.of(KEY, generation)]
 
 
 def fail(
-    refusals: FailureTracker, times: int = module.ATTEMPTS_MAX, report: Report = FOREIGN
+    tracker: FailureTracker, times: int = module.ATTEMPTS_MAX, report: Report = FOREIGN
 ) -> None:
     for _ in range(times):
-        refusals.note(KEY, BUDGET, report)
+        tracker.note(KEY, BUDGET, report)
 
 
-def test_the_same_again_and_again_is_done_later_each_time() -> None:
-    """If somebody undoes the action each time, the API server must not be flooded."""
-    refusals = FailureTracker()
-    pauses = [refusals.note(KEY, BUDGET, DONE) for _ in range(12)]
+def test_delay_grows_when_the_same_action_repeats() -> None:
+    """An action that another controller keeps reverting must not flood the API server."""
+    tracker = FailureTracker()
+    pauses = [tracker.note(KEY, BUDGET, DONE) for _ in range(12)]
     assert pauses[: module.FREE_REPEATS] == [0.0] * module.FREE_REPEATS
     assert pauses[module.FREE_REPEATS] == module.REPEAT_FIRST_S
     assert pauses == sorted(pauses)
     assert pauses[-1] == module.REPEAT_MAX_S
 
 
-def test_anything_else_between_begins_anew() -> None:
-    """Different actions in turn are normal work, so there is no pause. A plan that waits is no action."""
-    refusals = FailureTracker()
+def test_different_action_resets_the_delay() -> None:
+    tracker = FailureTracker()
     for plan in [BUDGET, OTHER] * 10:
-        assert refusals.note(KEY, plan, DONE) == 0.0
+        assert tracker.note(KEY, plan, DONE) == 0.0
     for _ in range(10):
-        assert refusals.note(KEY, wait("MemberDown", "…"), None) == 0.0
+        assert tracker.note(KEY, wait("MemberDown", "…"), None) == 0.0
     for _ in range(module.FREE_REPEATS):
-        assert refusals.note(KEY, BUDGET, DONE) == 0.0
-    assert refusals.note(("ns", "other"), BUDGET, DONE) == 0.0
-    assert refused(refusals) == []
+        assert tracker.note(KEY, BUDGET, DONE) == 0.0
+    assert tracker.note(("ns", "other"), BUDGET, DONE) == 0.0
+    assert backed_off(tracker) == []
 
 
-def test_what_fails_again_and_again_is_left_out_for_a_while() -> None:
-    """The kind of failure does not matter, nor do other actions in between. The error message is kept."""
+def test_repeatedly_failing_action_is_backed_off() -> None:
     for result in (Result.REJECTED, Result.FAILED, Result.STALE):
-        refusals = started(Clock())
+        tracker = started(Clock())
         for _ in range(module.ATTEMPTS_MAX - 1):
-            fail(refusals, 1, Report(result, "no"))
-            refusals.note(KEY, OTHER, DONE)
-        assert refused(refusals) == []
-        fail(refusals, 1, Report(result, "no"))
-        assert refused(refusals) == ["no"]
-        (one,) = refusals.of(KEY, 1)
+            fail(tracker, 1, Report(result, "no"))
+            tracker.note(KEY, OTHER, DONE)
+        assert backed_off(tracker) == []
+        fail(tracker, 1, Report(result, "no"))
+        assert backed_off(tracker) == ["no"]
+        (one,) = tracker.of(KEY, 1)
         assert (one.key, one.foreign) == (key_of(BUDGET.action), False)
     assert BUDGET.action is not None
 
 
-def test_it_is_tried_once_more_and_then_left_out_for_longer() -> None:
-    """The back-off gets longer, up to a limit. When the action succeeds, all failures are forgotten."""
+def test_backoff_doubles_up_to_a_limit_and_resets_on_success() -> None:
     clock = Clock()
-    refusals = started(clock)
-    fail(refusals)
-    for aside_s in (
+    tracker = started(clock)
+    fail(tracker)
+    for backoff_s in (
         module.BACKOFF_FIRST_S,
         2 * module.BACKOFF_FIRST_S,
         *[module.BACKOFF_MAX_S] * 3,
     ):
-        clock.now += aside_s - 0.5
-        assert refused(refusals) == ["it is theirs"], aside_s
-        assert refusals.of(KEY, 1)[0].foreign
+        clock.now += backoff_s - 0.5
+        assert backed_off(tracker) == ["it is theirs"], backoff_s
+        assert tracker.of(KEY, 1)[0].foreign
         clock.now += 1.0
-        assert refused(refusals) == []
-        fail(refusals, 1)
+        assert backed_off(tracker) == []
+        fail(tracker, 1)
     clock.now += module.BACKOFF_MAX_S
-    refusals.note(KEY, BUDGET, DONE)
-    fail(refusals, module.ATTEMPTS_MAX - 1)
-    assert refused(refusals) == []
+    tracker.note(KEY, BUDGET, DONE)
+    fail(tracker, module.ATTEMPTS_MAX - 1)
+    assert backed_off(tracker) == []
 
 
-def test_what_is_done_and_undone_is_left_out_too() -> None:
-    """Such an action would also keep later rules from acting."""
-    refusals = started(Clock())
+def test_repeatedly_reverted_action_is_backed_off() -> None:
+    """Such an action would otherwise starve lower-priority rules."""
+    tracker = started(Clock())
     for _ in range(module.REVERTS_MAX - 1):
-        refusals.note(KEY, BUDGET, DONE)
-    assert refused(refusals) == []
-    refusals.note(KEY, BUDGET, DONE)
-    assert "undone each time" in refused(refusals)[0]
+        tracker.note(KEY, BUDGET, DONE)
+    assert backed_off(tracker) == []
+    tracker.note(KEY, BUDGET, DONE)
+    assert "undone each time" in backed_off(tracker)[0]
 
 
-def test_another_spec_is_another_chance() -> None:
-    """A change of the spec ends the back-off. So does a long time without failures, or a new cluster."""
+def test_spec_change_or_inactivity_resets_failures() -> None:
     clock = Clock()
-    refusals = started(clock)
-    fail(refusals)
-    assert refused(refusals) == ["it is theirs"]
-    assert refused(refusals, generation=2) == []
-    fail(refusals, module.ATTEMPTS_MAX - 1)
+    tracker = started(clock)
+    fail(tracker)
+    assert backed_off(tracker) == ["it is theirs"]
+    assert backed_off(tracker, generation=2) == []
+    fail(tracker, module.ATTEMPTS_MAX - 1)
     clock.now += module.FORGET_S + 1
-    fail(refusals, 1)
-    assert refused(refusals, generation=2) == []
-    fail(refusals)
-    assert refused(refusals, generation=2) == ["it is theirs"]
-    refusals.forget(KEY)
-    assert refused(refusals) == []
+    fail(tracker, 1)
+    assert backed_off(tracker, generation=2) == []
+    fail(tracker)
+    assert backed_off(tracker, generation=2) == ["it is theirs"]
+    tracker.forget(KEY)
+    assert backed_off(tracker) == []
 
 
-def test_an_action_is_known_by_what_it_does() -> None:
-    """The key does not contain the observed version or the message. Another object is another action."""
+def test_action_key_ignores_the_resource_version() -> None:
     assert (
         key_of(SetDisruptionBudget(2, "7"))
         == key_of(SetDisruptionBudget(2, "8"))
@@ -143,13 +138,12 @@ def test_an_action_is_known_by_what_it_does() -> None:
     assert key_of(ApplyObject("Service", "x")) != key_of(ApplyObject("NetworkPolicy", "x"))
 
 
-def test_no_more_than_some_are_remembered() -> None:
-    """When there are too many failures, the oldest ones are forgotten first."""
-    refusals = started(Clock())
+def test_oldest_failures_are_evicted_at_the_limit() -> None:
+    tracker = started(Clock())
     for number in range(module.FAILURES_MAX + 5):
         plan = Plan(DeletePod(f"zoo-{number}", "uid"), "…", "…")
         for _ in range(module.ATTEMPTS_MAX):
-            refusals.note(KEY, plan, Report(Result.FAILED, str(number)))
-    found = refused(refusals)
+            tracker.note(KEY, plan, Report(Result.FAILED, str(number)))
+    found = backed_off(tracker)
     assert len(found) == module.FAILURES_MAX
     assert found[-1] == str(module.FAILURES_MAX + 4)

@@ -1,4 +1,4 @@
-"""The operator counts as alive while it makes progress. Also: the three pages of the health server."""
+"""Tests for the operator's liveness checks and its health and metrics server."""
 
 import errno
 import socket
@@ -23,7 +23,7 @@ KEY = ("ns", "c")
 
 
 class Clock:
-    """A clock that only the test moves."""
+    """A manually advanced clock."""
 
     def __init__(self) -> None:
         self.now = 1000.0
@@ -37,15 +37,13 @@ def clock() -> Clock:
     return Clock()
 
 
-def test_a_replica_that_waits_is_alive(clock: Clock) -> None:
-    """Before the event loop starts, no heartbeat is expected."""
+def test_standby_replica_is_healthy(clock: Clock) -> None:
     progress = Progress(clock)
     clock.now += 10 * LOOP_STALL_S
     assert progress.unhealthy_reason() == ""
 
 
-def test_a_loop_that_stands_still_is_dead(clock: Clock) -> None:
-    """Its heartbeat is missing."""
+def test_stalled_event_loop_is_unhealthy(clock: Clock) -> None:
     progress = Progress(clock)
     progress.beat()
     clock.now += LOOP_STALL_S - 1
@@ -54,8 +52,7 @@ def test_a_loop_that_stands_still_is_dead(clock: Clock) -> None:
     assert "event loop" in progress.unhealthy_reason()
 
 
-def test_a_step_that_does_not_end_is_dead(clock: Clock) -> None:
-    """A step that has ended does not count, however long ago it began."""
+def test_hung_reconcile_is_unhealthy_until_it_ends(clock: Clock) -> None:
     progress = Progress(clock)
     progress.reconcile_started(KEY)
     clock.now += RECONCILE_HUNG_S + 1
@@ -64,8 +61,7 @@ def test_a_step_that_does_not_end_is_dead(clock: Clock) -> None:
     assert progress.unhealthy_reason() == ""
 
 
-def test_cluster_without_a_task_is_noticed(clock: Clock) -> None:
-    """The time since its first listing counts. A task, or the end of the cluster, ends it."""
+def test_cluster_without_a_task_is_unhealthy(clock: Clock) -> None:
     progress = Progress(clock)
     progress.clusters_listed({KEY})
     clock.now += WITHOUT_TASK_S / 2
@@ -82,8 +78,7 @@ def test_cluster_without_a_task_is_noticed(clock: Clock) -> None:
     assert progress.unhealthy_reason() == ""
 
 
-def test_pages_are_served_from_a_thread_of_their_own(clock: Clock) -> None:
-    """/health says why the operator counts as dead, /metrics is text, and other pages are not found."""
+def test_server_exposes_health_and_metrics(clock: Clock) -> None:
     progress, metrics = Progress(clock), Metrics("1.2.3")
     metrics.actions.labels("PromoteLearner", "done").inc()
     server = HealthServer(("127.0.0.1", 0), progress, metrics.page)
@@ -92,8 +87,8 @@ def test_pages_are_served_from_a_thread_of_their_own(clock: Clock) -> None:
 
     def get(path: str) -> tuple[int, str]:
         try:
-            with urllib.request.urlopen(base + path, timeout=5) as answer:
-                return answer.status, answer.read().decode()
+            with urllib.request.urlopen(base + path, timeout=5) as response:
+                return response.status, response.read().decode()
         except urllib.error.HTTPError as error:
             with error:
                 return error.code, error.read().decode()
@@ -111,33 +106,32 @@ def test_pages_are_served_from_a_thread_of_their_own(clock: Clock) -> None:
     server.stop()
 
 
-@pytest.mark.parametrize("has_version_6", [True, False])
-def test_pages_are_served_on_every_version_of_ip(
-    monkeypatch: pytest.MonkeyPatch, has_version_6: bool
+@pytest.mark.parametrize("has_ipv6", [True, False])
+def test_server_listens_on_ipv4_and_on_ipv6_if_available(
+    monkeypatch: pytest.MonkeyPatch, has_ipv6: bool
 ) -> None:
-    """The server listens on IPv4 and IPv6, or on IPv4 alone where there is no IPv6."""
-    if not has_version_6:
+    if not has_ipv6:
         real = socket.socket
 
-        class WithoutVersion6(real):
+        class WithoutIpv6(real):
             def __init__(self, family: int = socket.AF_INET, *rest: Any, **named: Any) -> None:
                 if family == socket.AF_INET6:
                     raise OSError(errno.EAFNOSUPPORT, "Address family not supported by protocol")
                 super().__init__(family, *rest, **named)
 
-        monkeypatch.setattr(health.socket, "socket", WithoutVersion6)
+        monkeypatch.setattr(health.socket, "socket", WithoutIpv6)
     listen = read_settings([], {}).listen
     server = HealthServer((listen, 0), Progress(), lambda: b"")
     monkeypatch.undo()
     server.start()
     hosts = ["127.0.0.1"]
-    if has_version_6 and _has_loopback_6():
+    if has_ipv6 and _has_loopback_6():
         hosts.append("[::1]")
     for host in hosts:
         with urllib.request.urlopen(
             f"http://{host}:{server.port}/health/live", timeout=5
-        ) as answer:
-            assert answer.status == 200
+        ) as response:
+            assert response.status == 200
     server.stop()
 
 
@@ -149,8 +143,7 @@ def _has_loopback_6() -> bool:
         return False
 
 
-def test_a_clusters_series_go_with_it() -> None:
-    """Metrics of a deleted cluster are removed."""
+def test_metrics_of_a_deleted_cluster_are_removed() -> None:
     metrics = Metrics("1")
     metrics.ready.labels("ns", "c").set(1)
     metrics.ready.labels("ns", "other").set(1)

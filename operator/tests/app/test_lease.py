@@ -1,4 +1,4 @@
-"""The Lease: it has one holder, another replica takes over when it has expired, and a holder gives up in time."""
+"""Tests for leader election with a Kubernetes Lease."""
 
 import threading
 from collections.abc import Callable
@@ -39,17 +39,16 @@ def holder(api: FakeApi) -> str:
 
 
 def acquire_within(lease: Lease, seconds: float) -> bool:
-    given_up = threading.Event()
-    timer = threading.Timer(seconds, given_up.set)
+    canceled = threading.Event()
+    timer = threading.Timer(seconds, canceled.set)
     timer.start()
     try:
-        return lease.acquire(given_up)
+        return lease.acquire(canceled)
     finally:
         timer.cancel()
 
 
-def test_the_first_gets_it_and_renews_it(api: FakeApi) -> None:
-    """The Lease is created, and its renewal time changes."""
+def test_first_replica_acquires_and_renews_the_lease(api: FakeApi) -> None:
     lease = make(api, "one")
     assert acquire_within(lease, DEADLINE_S)
     assert holder(api) == "one"
@@ -59,8 +58,7 @@ def test_the_first_gets_it_and_renews_it(api: FakeApi) -> None:
     assert holder(api) == ""
 
 
-def test_a_second_waits_and_takes_over_at_once_after_a_release(api: FakeApi) -> None:
-    """After a release the second replica does not wait until the Lease has expired."""
+def test_standby_acquires_a_released_lease_immediately(api: FakeApi) -> None:
     one, two = make(api, "one"), make(api, "two")
     assert acquire_within(one, DEADLINE_S)
     assert not acquire_within(two, 0.3)
@@ -70,13 +68,12 @@ def test_a_second_waits_and_takes_over_at_once_after_a_release(api: FakeApi) -> 
     two.release()
 
 
-def test_one_that_is_not_renewed_runs_out(api: FakeApi, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The Lease of a dead holder is taken after its duration, measured by the clock of the waiting replica."""
+def test_expired_lease_is_taken_over(api: FakeApi, monkeypatch: pytest.MonkeyPatch) -> None:
     api.put(
         {
             "kind": "Lease",
             "metadata": {"namespace": "ns", "name": "operator"},
-            # A time long ago. It does not count, because clocks of other machines are not compared.
+            # The old timestamp must be ignored: expiry is measured with the local clock.
             "spec": {"holderIdentity": "dead", "leaseDurationSeconds": 1, "renewTime": "1999"},
         }
     )
@@ -89,8 +86,7 @@ def test_one_that_is_not_renewed_runs_out(api: FakeApi, monkeypatch: pytest.Monk
     lease.release()
 
 
-def test_own_one_is_taken_again_at_once(api: FakeApi) -> None:
-    """A restarted container with the same identity does not wait until its own Lease has expired."""
+def test_restarted_holder_reacquires_its_lease_immediately(api: FakeApi) -> None:
     spec = {"holderIdentity": "one", "leaseDurationSeconds": 3600}
     meta = {"namespace": "ns", "name": "operator"}
     api.put({"apiVersion": LEASES.api_version, "kind": "Lease", "metadata": meta, "spec": spec})
@@ -99,29 +95,27 @@ def test_own_one_is_taken_again_at_once(api: FakeApi) -> None:
     lease.release()
 
 
-def test_it_is_lost_when_nobody_answers_for_too_long(api: FakeApi) -> None:
-    """A process that cannot renew the Lease gives up before another one may take over."""
+def test_lease_is_lost_after_the_renew_deadline(api: FakeApi) -> None:
     lost = threading.Event()
     now = [0.0]
     lease = make(api, "one", lost.set, lambda: now[0])
     assert acquire_within(lease, DEADLINE_S)
     api.faults.append(lambda _method, _path: Refusal(503, "ServiceUnavailable", "down"))
     now[0] = lease_module.RENEW_DEADLINE_S - 0.1
-    asked = len(api.requests)
-    wait_until(lambda: len(api.requests) > asked + 2)
+    request_count = len(api.requests)
+    wait_until(lambda: len(api.requests) > request_count + 2)
     assert not lost.is_set()
     now[0] = lease_module.RENEW_DEADLINE_S + 0.1
     assert lost.wait(DEADLINE_S)
 
 
-def test_a_short_silence_is_survived(api: FakeApi) -> None:
-    """The API server may be away for a moment."""
+def test_lease_survives_a_short_api_outage(api: FakeApi) -> None:
     lost = threading.Event()
     lease = make(api, "one", lost.set)
     assert acquire_within(lease, DEADLINE_S)
     api.faults.append(lambda _method, _path: Refusal(503, "ServiceUnavailable", "down"))
-    asked = len(api.requests)
-    wait_until(lambda: len(api.requests) > asked + 2)
+    request_count = len(api.requests)
+    wait_until(lambda: len(api.requests) > request_count + 2)
     api.faults.clear()
     first = api.objects.get(KEY)["spec"]["renewTime"]
     wait_until(lambda: api.objects.get(KEY)["spec"]["renewTime"] != first)
@@ -129,8 +123,7 @@ def test_a_short_silence_is_survived(api: FakeApi) -> None:
     lease.release()
 
 
-def test_it_is_lost_at_once_when_another_has_it(api: FakeApi) -> None:
-    """Two holders would both act, so the old one gives up at once."""
+def test_lease_is_lost_when_another_replica_holds_it(api: FakeApi) -> None:
     lost = threading.Event()
     lease = make(api, "one", lost.set)
     assert acquire_within(lease, DEADLINE_S)
@@ -140,22 +133,21 @@ def test_it_is_lost_at_once_when_another_has_it(api: FakeApi) -> None:
     assert lost.wait(DEADLINE_S)
 
 
-def test_of_two_that_see_it_run_out_one_gets_it(api: FakeApi) -> None:
-    """The resource version lets only one of them succeed."""
+def test_only_one_concurrent_candidate_acquires_the_lease(api: FakeApi) -> None:
     spec = {"holderIdentity": "", "leaseDurationSeconds": 15}
     meta = {"namespace": "ns", "name": "operator"}
     api.put({"apiVersion": LEASES.api_version, "kind": "Lease", "metadata": meta, "spec": spec})
     leases = [make(api, f"replica-{n}") for n in range(4)]
-    given_up, got = threading.Event(), []
+    canceled, got = threading.Event(), []
     threads = [
-        threading.Thread(target=lambda one=one: got.append(one) if one.acquire(given_up) else None)
+        threading.Thread(target=lambda one=one: got.append(one) if one.acquire(canceled) else None)
         for one in leases
     ]
     for thread in threads:
         thread.start()
     wait_until(lambda: len(got) == 1)
     assert not [thread for thread in threads if thread.join(0.1) or not thread.is_alive()][1:]
-    given_up.set()
+    canceled.set()
     for thread in threads:
         thread.join(DEADLINE_S)
     assert len(got) == 1
@@ -163,7 +155,7 @@ def test_of_two_that_see_it_run_out_one_gets_it(api: FakeApi) -> None:
 
 
 class BadCredentials:
-    """An API server that works at first, and then causes an unexpected exception."""
+    """An API client that starts raising an unexpected exception once `broken` is set."""
 
     def __init__(self, api: FakeApi) -> None:
         self.access = api.access()
@@ -175,8 +167,7 @@ class BadCredentials:
         return self.access.request(call, deadline_s)
 
 
-def test_it_is_lost_when_its_thread_fails(api: FakeApi) -> None:
-    """If the thread ends for any reason, the Lease is not renewed. So the process must not go on."""
+def test_lease_is_lost_when_the_renewal_thread_fails(api: FakeApi) -> None:
     lost = threading.Event()
     access: Any = BadCredentials(api)
     lease = Lease(access, LeaseName("ns", "operator", "one"), lost=lost.set)

@@ -1,4 +1,4 @@
-"""The operator as a process, against the fake API server, from its start to its end."""
+"""Tests that run the operator as a subprocess against the fake API server."""
 
 import os
 import signal
@@ -20,7 +20,7 @@ from raftkeeper_operator.app.lease import EXIT_LOST
 LEASE = ("leases", "operators", "raftkeeper-operator")
 CLUSTER = ("raftkeeperclusters", "ns", "zoo")
 DEADLINE_S = 40.0
-"""Starting Python with all its modules takes a second, or ten on a busy machine."""
+"""A generous timeout, because the operator can take ten seconds to start on a busy machine."""
 AS_INSTALLED = ("-m", "raftkeeper_operator")
 WITHOUT_FALLBACK_TIMERS = (
     "-c",
@@ -31,11 +31,11 @@ reconciler.IDLE_S = supervisor.SHUTDOWN_GRACE_S = 3600
 runpy.run_module("raftkeeper_operator", run_name="__main__")
 """,
 )
-"""An operator that waits for one of these timers instead of reacting to an event misses every deadline."""
+"""Arguments that disable the periodic timers, so that tests fail unless the operator reacts to events."""
 
 
 class Operator:
-    """One process."""
+    """An operator subprocess."""
 
     def __init__(
         self, directory: Path, api: FakeApi, *flags: str, program: tuple[str, str]
@@ -70,7 +70,7 @@ class Operator:
             )
 
     def wait_for(self, condition: Callable[[], bool]) -> None:
-        """Waits until the condition holds, while the process runs."""
+        """Wait for a condition, and fail if the process exits first."""
 
         def check() -> bool:
             if condition():
@@ -84,32 +84,32 @@ class Operator:
             error.add_note(self.log.read_text())
             raise
 
-    def ends_with(self) -> int:
+    def wait_for_exit(self) -> int:
         return self.process.wait(DEADLINE_S)
 
 
 @pytest.fixture
 def start(tmp_path: Path, api: FakeApi) -> Iterator[Callable[..., Operator]]:
-    """Starts operators, and ends those that still run after the test."""
+    """Provide a function that starts operators, and kill them after the test."""
     started: list[Operator] = []
 
-    def begin(*flags: str, program: tuple[str, str] = AS_INSTALLED) -> Operator:
+    def launch(*flags: str, program: tuple[str, str] = AS_INSTALLED) -> Operator:
         started.append(Operator(tmp_path, api, *flags, program=program))
         return started[-1]
 
-    yield begin
+    yield launch
     for operator in started:
         operator.process.kill()
         operator.process.wait(DEADLINE_S)
 
 
-def ask_for_cluster(api: FakeApi) -> None:
+def create_cluster(api: FakeApi) -> None:
     meta = {"namespace": "ns", "name": "zoo"}
     kind = {"apiVersion": "raftkeeper.io/v1", "kind": "RaftKeeperCluster"}
     api.put({**kind, "metadata": meta, "spec": {"replicas": 3}})
 
 
-def there(api: FakeApi, *key: str) -> bool:
+def exists(api: FakeApi, *key: str) -> bool:
     return key in api.objects.by_key
 
 
@@ -122,12 +122,13 @@ def holder(api: FakeApi) -> str:
     return str(lease["spec"].get("holderIdentity") or "")
 
 
-def test_life_of_a_process(api: FakeApi, start: Callable[..., Operator]) -> None:
-    """One process takes the Lease, creates a cluster, changes it, deletes it, and ends in time."""
+def test_operator_manages_a_cluster_lifecycle_and_exits_on_sigterm(
+    api: FakeApi, start: Callable[..., Operator]
+) -> None:
     operator = start("--identity=one", program=WITHOUT_FALLBACK_TIMERS)
     operator.wait_for(lambda: holder(api) == "one")
-    ask_for_cluster(api)
-    operator.wait_for(lambda: there(api, "statefulsets", "ns", "zoo"))
+    create_cluster(api)
+    operator.wait_for(lambda: exists(api, "statefulsets", "ns", "zoo"))
     operator.wait_for(
         lambda: cluster(api)["metadata"].get("finalizers") == ["raftkeeper.io/finalizer"]
     )
@@ -144,63 +145,62 @@ def test_life_of_a_process(api: FakeApi, start: Callable[..., Operator]) -> None
     api.objects.get(stateful_set)["status"] = {"observedGeneration": 1}
     api.objects.touch(stateful_set)
     api.objects.delete(CLUSTER, {})
-    operator.wait_for(lambda: not there(api, *CLUSTER))
+    operator.wait_for(lambda: not exists(api, *CLUSTER))
 
     operator.process.send_signal(signal.SIGTERM)
-    assert operator.ends_with() == 0, operator.log.read_text()
+    assert operator.wait_for_exit() == 0, operator.log.read_text()
     assert holder(api) == ""
     assert "Traceback" not in operator.log.read_text()
 
 
 @pytest.mark.slow
-def test_it_annotates_nothing_on_the_cluster(api: FakeApi, start: Callable[..., Operator]) -> None:
-    """The library kopf stores nothing in the annotations of RaftKeeperClusters."""
-    ask_for_cluster(api)
+def test_kopf_stores_no_state_on_the_cluster(api: FakeApi, start: Callable[..., Operator]) -> None:
+    create_cluster(api)
     operator = start()
-    operator.wait_for(lambda: there(api, "statefulsets", "ns", "zoo"))
+    operator.wait_for(lambda: exists(api, "statefulsets", "ns", "zoo"))
     assert not cluster(api)["metadata"].get("annotations")
     assert set(cluster(api).get("status", {})) & {"kopf"} == set()
 
 
 @pytest.mark.slow
-def test_a_standby_takes_over_and_goes_on(api: FakeApi, start: Callable[..., Operator]) -> None:
-    """When the first operator is killed, the other one continues its work."""
-    ask_for_cluster(api)
+def test_standby_resumes_work_after_a_crash(api: FakeApi, start: Callable[..., Operator]) -> None:
+    create_cluster(api)
     one = start("--identity=one", "--failpoint=after:CreateBootstrapConfig")
-    assert one.ends_with() == EXIT_FAILPOINT
-    assert there(api, "configmaps", "ns", "zoo-bootstrap")
-    assert not there(api, "statefulsets", "ns", "zoo")
+    assert one.wait_for_exit() == EXIT_FAILPOINT
+    assert exists(api, "configmaps", "ns", "zoo-bootstrap")
+    assert not exists(api, "statefulsets", "ns", "zoo")
     two = start("--identity=two")
     two.wait_for(lambda: holder(api) == "two")
-    two.wait_for(lambda: there(api, "statefulsets", "ns", "zoo"))
+    two.wait_for(lambda: exists(api, "statefulsets", "ns", "zoo"))
 
 
 @pytest.mark.slow
-def test_a_lost_lease_ends_the_process(api: FakeApi, start: Callable[..., Operator]) -> None:
-    """The new holder must be the only one that acts."""
+def test_process_exits_when_the_lease_is_lost(api: FakeApi, start: Callable[..., Operator]) -> None:
     operator = start("--identity=one")
     operator.wait_for(lambda: holder(api) == "one")
     api.objects.merge(LEASE, {"spec": {"holderIdentity": "two"}}, status=False)
-    assert operator.ends_with() == EXIT_LOST
+    assert operator.wait_for_exit() == EXIT_LOST
     assert holder(api) == "two"
 
 
 @pytest.mark.slow
-def test_a_standby_ends_when_it_is_told(api: FakeApi, start: Callable[..., Operator]) -> None:
-    """A process that waits for the Lease ends on a signal, and does not touch the Lease of the other one."""
+def test_standby_exits_on_sigterm_without_touching_the_lease(
+    api: FakeApi, start: Callable[..., Operator]
+) -> None:
     meta = {"namespace": "operators", "name": "raftkeeper-operator"}
     spec = {"holderIdentity": "two", "leaseDurationSeconds": 3600}
     api.put({"kind": "Lease", "metadata": meta, "spec": spec})
     operator = start("--identity=one")
     operator.wait_for(lambda: b"lease.waiting" in operator.log.read_bytes())
     operator.process.send_signal(signal.SIGTERM)
-    assert operator.ends_with() == 0
+    assert operator.wait_for_exit() == 0
     assert holder(api) == "two"
 
 
 @pytest.mark.slow
-def test_wrong_settings_end_the_process(api: FakeApi, start: Callable[..., Operator]) -> None:
-    """There is one line in the log, and an exit code that means that a restart does not help."""
+def test_invalid_settings_exit_with_a_configuration_error(
+    api: FakeApi, start: Callable[..., Operator]
+) -> None:
     operator = start("--failpoint=sometimes")
-    assert operator.ends_with() == 78
+    assert operator.wait_for_exit() == 78
     assert "is no failpoint" in operator.log.read_text()

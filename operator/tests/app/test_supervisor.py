@@ -1,4 +1,4 @@
-"""The regular list of all clusters: which of them need a task."""
+"""Tests for the supervisor's check that every cluster has a reconcile task."""
 
 from typing import Any
 
@@ -19,7 +19,7 @@ def put_cluster(api: FakeApi, name: str, **meta: Any) -> Object:
     return api.put({**kind, "metadata": {"namespace": "ns", "name": name, **meta}, "spec": {}})
 
 
-async def why_dead_after_looking(api: FakeApi, kube: Kube) -> str:
+async def unhealthy_reason(api: FakeApi, kube: Kube) -> str:
     now = [1000.0]
     progress = Progress(lambda: now[0])
     supervisor = Supervisor(
@@ -31,20 +31,18 @@ async def why_dead_after_looking(api: FakeApi, kube: Kube) -> str:
     return progress.unhealthy_reason()
 
 
-async def test_cluster_that_waits_for_a_foreign_finalizer_needs_no_task(
+async def test_deleted_cluster_with_only_foreign_finalizers_needs_no_task(
     api: FakeApi, kube: Kube
 ) -> None:
-    """The operator has finished with this cluster, which may still exist for any time."""
-    going = {"deletionTimestamp": "2026-01-01T00:00:00Z"}
-    put_cluster(api, "going", finalizers=["foregroundDeletion"], **going)
-    assert await why_dead_after_looking(api, kube) == ""
+    deleting = {"deletionTimestamp": "2026-01-01T00:00:00Z"}
+    put_cluster(api, "going", finalizers=["foregroundDeletion"], **deleting)
+    assert await unhealthy_reason(api, kube) == ""
 
 
-async def test_cluster_with_our_finalizer_needs_a_task(api: FakeApi, kube: Kube) -> None:
-    """A cluster with our finalizer needs a task, and so does one that is not being deleted."""
-    going = {"deletionTimestamp": "2026-01-01T00:00:00Z"}
-    put_cluster(api, "ours", finalizers=[labels.FINALIZER, "foregroundDeletion"], **going)
-    assert "ns/ours" in await why_dead_after_looking(api, kube)
+async def test_new_or_unfinalized_cluster_needs_a_task(api: FakeApi, kube: Kube) -> None:
+    deleting = {"deletionTimestamp": "2026-01-01T00:00:00Z"}
+    put_cluster(api, "ours", finalizers=[labels.FINALIZER, "foregroundDeletion"], **deleting)
+    assert "ns/ours" in await unhealthy_reason(api, kube)
     api.objects.by_key.clear()
     put_cluster(api, "new")
-    assert "ns/new" in await why_dead_after_looking(api, kube)
+    assert "ns/new" in await unhealthy_reason(api, kube)

@@ -1,4 +1,4 @@
-"""Wakeups: the label of a changed object leads to its cluster, even after a watch was interrupted."""
+"""Tests for the watches that wake a cluster's reconcile loop."""
 
 import asyncio
 
@@ -18,10 +18,9 @@ def pod(name: str, cluster: str | None) -> dict[str, object]:
     return {"kind": "Pod", "metadata": {"namespace": "ns", "name": name, "labels": labels}}
 
 
-async def test_a_change_of_an_owned_object_wakes_its_cluster(
+async def test_owned_object_change_wakes_its_cluster_across_watch_restarts(
     api: FakeApi, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """A watch that breaks is started again. Pods without our label are not even sent."""
     monkeypatch.setattr(wakeups_module, "PAUSE_S", 0.01)
     metrics = Metrics("1")
     wakeups = Wakeups(metrics)
@@ -48,8 +47,7 @@ async def test_a_change_of_an_owned_object_wakes_its_cluster(
         watches.stop()
 
 
-async def test_status_writes_start_no_step() -> None:
-    """An event with the same generation and the same annotations starts no step."""
+async def test_status_update_does_not_trigger_a_reconcile() -> None:
     wakeups = Wakeups(Metrics("1"))
     event = wakeups.event(KEY)
     wakeups.wake_if_new(KEY, "clusters", (1, "a"))
@@ -62,7 +60,6 @@ async def test_status_writes_start_no_step() -> None:
 
 
 async def test_events_without_a_task_are_ignored() -> None:
-    """Events of a cluster without a task are ignored."""
     wakeups = Wakeups(Metrics("1"))
     wakeups.wake(KEY, "pods")
     wakeups.event(KEY)

@@ -1,4 +1,4 @@
-"""The client of the members' admin API, against a real node. TLS is tested against a server of the tests."""
+"""Tests for the admin API client, against a real node and, for TLS, a fake one."""
 
 import asyncio
 import socket
@@ -31,14 +31,13 @@ START_S = 40.0
 
 @pytest.fixture
 async def client() -> AsyncIterator[KeeperClient]:
-    """A client with its own session."""
     async with open_session() as session:
         yield KeeperClient(session)
 
 
 @pytest.fixture(scope="module")
 def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
-    """A real node that runs alone, with its admin API on the loopback address. Gives its endpoint."""
+    """Start a single-member ensemble, and yield its admin endpoint."""
     pytest.importorskip("raftkeeper._engine", reason="the node is not built in this environment")
     peer_port = free_port()
     with cluster.Node(
@@ -52,8 +51,8 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
         yield f"127.0.0.1:{started.admin_port}"
 
 
-async def refusal(request: object) -> str:
-    """The error code of a refused request."""
+async def error_code(request: object) -> str:
+    """Await a request that must fail, and return its error code."""
     with pytest.raises(KeeperError) as caught:
         await request  # type: ignore[misc]
     return caught.value.code
@@ -62,8 +61,9 @@ async def refusal(request: object) -> str:
 ACCESS = KeeperAccess(TOKEN)
 
 
-async def test_a_real_members_word_is_understood(client: KeeperClient, node: str) -> None:
-    """The observer can read the status and the membership of a real node."""
+async def test_observer_parses_a_real_nodes_status_and_membership(
+    client: KeeperClient, node: str
+) -> None:
     async with asyncio.timeout(START_S):
         while True:
             responses = await query_members(client, ACCESS, {"zoo-0": node})
@@ -85,10 +85,9 @@ async def test_a_real_members_word_is_understood(client: KeeperClient, node: str
     assert ensemble.next_id == 2
 
 
-async def test_every_request_is_one_that_a_real_member_knows(
+async def test_real_node_accepts_the_format_of_every_request(
     client: KeeperClient, node: str
 ) -> None:
-    """The node refuses each request for its own reason, and never because of its form."""
     async with asyncio.timeout(START_S):
         while True:
             if (await client.status(ACCESS, node)).get("leader_id"):
@@ -108,32 +107,34 @@ async def test_every_request_is_one_that_a_real_member_knows(
     assert added == again
     index = added["config_index"]
     learner = added["member_id"]
-    assert await refusal(client.promote(ACCESS, node, fresh("p"), learner)) == "NOT_CAUGHT_UP"
-    assert await refusal(client.replace(ACCESS, node, fresh("x"), 1, learner)) == "NOT_CAUGHT_UP"
+    assert await error_code(client.promote(ACCESS, node, fresh("p"), learner)) == "NOT_CAUGHT_UP"
+    assert await error_code(client.replace(ACCESS, node, fresh("x"), 1, learner)) == "NOT_CAUGHT_UP"
     index = (await client.remove(ACCESS, node, fresh("r"), learner))["config_index"]
-    assert await refusal(client.remove(ACCESS, node, fresh("s"), 1)) == "LAST_VOTER"
-    assert await refusal(client.remove(ACCESS, node, fresh("u"), 99)) == "UNKNOWN_MEMBER"
+    assert await error_code(client.remove(ACCESS, node, fresh("s"), 1)) == "LAST_VOTER"
+    assert await error_code(client.remove(ACCESS, node, fresh("u"), 99)) == "UNKNOWN_MEMBER"
     stale = Change(index - 1, "uid/1/Test/stale")
     update = client.update(ACCESS, node, stale, 1, {"zone": "z"})
-    assert await refusal(update) == "CONFIG_INDEX_STALE"
+    assert await error_code(update) == "CONFIG_INDEX_STALE"
     done = await client.update(ACCESS, node, fresh("zone"), 1, {"zone": "zone-1"})
     assert done["changed"]
     transfer = client.transfer(ACCESS, node, leaving=1, to=99, operation_id="uid/1/Test/t")
-    assert await refusal(transfer) in {"TRANSFER_REJECTED", "UNKNOWN_MEMBER"}
+    assert await error_code(transfer) in {"TRANSFER_REJECTED", "UNKNOWN_MEMBER"}
     assert (await client.drain(ACCESS, node))["operation"] == "drain"
     assert (await client.undrain(ACCESS, node))["operation"] == "undrain"
     assert "index" in await client.snapshot(ACCESS, node)
 
 
-async def test_a_wrong_token_is_refused(client: KeeperClient, node: str) -> None:
-    """The token does not appear in the text form of the credentials."""
+async def test_wrong_token_is_rejected_and_hidden_from_repr(
+    client: KeeperClient, node: str
+) -> None:
     wrong = KeeperAccess("wrong")
-    assert await refusal(client.status(wrong, node)) == "UNAUTHENTICATED"
+    assert await error_code(client.status(wrong, node)) == "UNAUTHENTICATED"
     assert "wrong" not in repr(wrong)
 
 
-async def test_members_are_known_by_the_clusters_ca(client: KeeperClient, tmp_path: Path) -> None:
-    """The certificate is checked for the name of the headless Service, and another CA is refused."""
+async def test_member_certificate_must_match_the_ca_and_service_name(
+    client: KeeperClient, tmp_path: Path
+) -> None:
     now_ms = time.time_ns() // 1_000_000
     name = "zoo-members.ns.svc"
     ca = renew_authority({}, {}, "zoo", now_ms)
@@ -145,26 +146,25 @@ async def test_members_are_known_by_the_clusters_ca(client: KeeperClient, tmp_pa
     try:
         good = KeeperAccess(TOKEN, trust(ca["tls.crt"]), name)
         assert (await client.status(good, endpoint))["role"] == "waiting"
-        stranger = renew_authority({}, {}, "zoo", now_ms)
+        other_ca = renew_authority({}, {}, "zoo", now_ms)
         for bad in (
-            KeeperAccess(TOKEN, trust(stranger["tls.crt"]), name),
+            KeeperAccess(TOKEN, trust(other_ca["tls.crt"]), name),
             KeeperAccess(TOKEN, trust(ca["tls.crt"]), "other.ns.svc"),
             KeeperAccess(TOKEN),
         ):
-            assert await refusal(client.status(bad, endpoint)) == "UNREACHABLE"
+            assert await error_code(client.status(bad, endpoint)) == "UNREACHABLE"
     finally:
         await servers.stop_all()
 
 
-async def test_silence_and_nonsense_are_no_answers(
+async def test_timeout_or_invalid_response_is_reported_as_unreachable(
     client: KeeperClient, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The client gives up within the deadline, whatever answers at the address."""
     monkeypatch.setattr(keeper_module, "STATUS_DEADLINE_S", 0.2)
     with socket.create_server(("127.0.0.1", 0)) as unresponsive:
         host, port = unresponsive.getsockname()
-        assert await refusal(client.status(ACCESS, f"{host}:{port}")) == "UNREACHABLE"
-    assert await refusal(client.status(ACCESS, "127.0.0.1:9")) == "UNREACHABLE"
+        assert await error_code(client.status(ACCESS, f"{host}:{port}")) == "UNREACHABLE"
+    assert await error_code(client.status(ACCESS, "127.0.0.1:9")) == "UNREACHABLE"
 
     async def page(request: web.Request) -> web.Response:
         return web.Response(text="<html>" * (keeper_module.RESPONSE_BYTES_MAX // 3))
@@ -176,11 +176,10 @@ async def test_silence_and_nonsense_are_no_answers(
     await web.TCPSite(runner, "127.0.0.1", 0).start()
     host, port = runner.addresses[0]
     monkeypatch.setattr(keeper_module, "STATUS_DEADLINE_S", 10)
-    assert await refusal(client.status(ACCESS, f"{host}:{port}")) == "UNREACHABLE"
+    assert await error_code(client.status(ACCESS, f"{host}:{port}")) == "UNREACHABLE"
     await runner.cleanup()
 
 
-def test_a_ca_that_is_none_is_an_error_at_once() -> None:
-    """The error does not wait for the first connection."""
+def test_invalid_ca_certificate_is_rejected_immediately() -> None:
     with pytest.raises(ssl.SSLError):
         trust("no certificate")

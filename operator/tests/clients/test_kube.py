@@ -1,4 +1,4 @@
-"""The client of the API server, against the fake one."""
+"""Tests for the Kubernetes API client, against the fake API server."""
 
 import asyncio
 import socket
@@ -26,13 +26,11 @@ def config_map(name: str, **data: str) -> dict[str, object]:
     return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": meta, "data": data}
 
 
-async def test_what_is_not_there_is_none(kube: Kube) -> None:
-    """A missing object is a normal answer, not an error."""
+async def test_get_returns_none_for_a_missing_object(kube: Kube) -> None:
     assert await kube.get(CONFIG_MAPS, "ns", "a") is None
 
 
-async def test_apply_creates_then_changes_then_removes_what_is_left_out(kube: Kube) -> None:
-    """A whole object is applied. Fields that the last apply had and this one lacks are removed."""
+async def test_apply_removes_omitted_fields(kube: Kube) -> None:
     await kube.apply(config_map("a", x="1", y="2"))
     await kube.apply(config_map("a", x="3"))
     found = await kube.get(CONFIG_MAPS, "ns", "a")
@@ -40,22 +38,19 @@ async def test_apply_creates_then_changes_then_removes_what_is_left_out(kube: Ku
     assert found["data"] == {"x": "3"}
 
 
-async def test_an_apply_without_a_change_changes_no_version(kube: Kube) -> None:
-    """So a repetition causes no event."""
+async def test_unchanged_apply_keeps_the_resource_version(kube: Kube) -> None:
     first = await kube.apply(config_map("a", x="1"))
     second = await kube.apply(config_map("a", x="1"))
     assert first["metadata"]["resourceVersion"] == second["metadata"]["resourceVersion"]
 
 
 async def test_create_does_not_overwrite(kube: Kube) -> None:
-    """If two clients create the same object, one of them gets a conflict."""
     await kube.create(config_map("a", x="1"))
     with pytest.raises(Conflict):
         await kube.create(config_map("a", x="2"))
 
 
-async def test_lists_go_on_page_after_page(kube: Kube, monkeypatch: pytest.MonkeyPatch) -> None:
-    """All matching objects are found, even if they do not fit on one page."""
+async def test_list_follows_pagination(kube: Kube, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(kube_module, "PAGE_OBJECTS", 2)
     for number in range(5):
         await kube.create(config_map(f"a{number}"))
@@ -64,36 +59,34 @@ async def test_lists_go_on_page_after_page(kube: Kube, monkeypatch: pytest.Monke
     assert await kube.list_objects(CONFIG_MAPS, "elsewhere") == []
 
 
-async def test_replace_is_refused_on_an_old_version(kube: Kube) -> None:
-    """Changes that somebody else has made in between are not lost."""
-    seen = await kube.create(config_map("a", x="1"))
+async def test_replace_rejects_a_stale_resource_version(kube: Kube) -> None:
+    observed = await kube.create(config_map("a", x="1"))
     await kube.apply(config_map("a", x="2"))
     with pytest.raises(Conflict):
-        await kube.replace(seen)
-    del seen["metadata"]["resourceVersion"]
+        await kube.replace(observed)
+    del observed["metadata"]["resourceVersion"]
     with pytest.raises(ValueError, match="resourceVersion"):
-        await kube.replace(seen)
+        await kube.replace(observed)
 
 
-async def test_delete_spares_a_successor_of_the_same_name(kube: Kube) -> None:
-    """An object is deleted by its UID, not by its name. If it is gone already, that is no error."""
-    seen = await kube.create(config_map("a"))
+async def test_delete_requires_a_matching_uid(kube: Kube) -> None:
+    observed = await kube.create(config_map("a"))
     with pytest.raises(Conflict):
         await kube.delete(CONFIG_MAPS, "ns", "a", uid="another")
-    assert await kube.delete(CONFIG_MAPS, "ns", "a", uid=seen["metadata"]["uid"])
-    assert not await kube.delete(CONFIG_MAPS, "ns", "a", uid=seen["metadata"]["uid"])
+    assert await kube.delete(CONFIG_MAPS, "ns", "a", uid=observed["metadata"]["uid"])
+    assert not await kube.delete(CONFIG_MAPS, "ns", "a", uid=observed["metadata"]["uid"])
 
 
-async def test_delete_spares_what_has_changed(kube: Kube) -> None:
-    """With a resource version the object is deleted only in that version."""
-    seen = (await kube.create(config_map("a", x="1")))["metadata"]
+async def test_delete_rejects_a_stale_resource_version(kube: Kube) -> None:
+    observed = (await kube.create(config_map("a", x="1")))["metadata"]
     await kube.apply(config_map("a", x="2"))
     with pytest.raises(Conflict):
-        await kube.delete(CONFIG_MAPS, "ns", "a", uid=seen["uid"], version=seen["resourceVersion"])
+        await kube.delete(
+            CONFIG_MAPS, "ns", "a", uid=observed["uid"], version=observed["resourceVersion"]
+        )
 
 
-async def test_evict_obeys_the_budget(api: FakeApi, kube: Kube) -> None:
-    """The pod stays while the budget allows no disruption, and goes when it does."""
+async def test_evict_respects_the_disruption_budget(api: FakeApi, kube: Kube) -> None:
     pod = api.put({"apiVersion": "v1", "kind": "Pod", "metadata": {"namespace": "ns", "name": "p"}})
     budget = {"kind": "PodDisruptionBudget", "metadata": {"namespace": "ns", "name": "b"}}
     api.put(budget, status={"disruptionsAllowed": 0})
@@ -112,18 +105,16 @@ async def test_evict_obeys_the_budget(api: FakeApi, kube: Kube) -> None:
     ("status", "error"),
     [(403, Rejected), (422, Rejected), (429, TooManyRequests), (503, Unreachable)],
 )
-async def test_answers_have_their_exceptions(
+async def test_http_status_maps_to_exception_type(
     api: FakeApi, kube: Kube, status: int, error: type[KubeError]
 ) -> None:
-    """Each kind of refusal has its own exception, which names the request."""
     api.faults.append(lambda _method, _path: Refusal(status, "Because", "of this"))
     with pytest.raises(error, match=r"GET /api/v1/.*: of this") as caught:
         await kube.get(CONFIG_MAPS, "ns", "a")
     assert caught.value.reason == "Because"
 
 
-async def test_nobody_there_is_unreachable() -> None:
-    """A refused connection is reported in time, and the library does not repeat the request."""
+async def test_refused_connection_raises_unreachable() -> None:
     client = Kube(KubeAccess.to_address("http://127.0.0.1:9"))
     async with asyncio.timeout(2):
         with pytest.raises(Unreachable):
@@ -131,8 +122,7 @@ async def test_nobody_there_is_unreachable() -> None:
     await client.close()
 
 
-async def test_a_silent_server_is_given_up(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A call has a deadline even if the connection was accepted."""
+async def test_unresponsive_server_times_out(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(kube_module, "DEADLINE_S", 0.2)
     with socket.create_server(("127.0.0.1", 0)) as never_accepts:
         host, port = never_accepts.getsockname()
@@ -142,9 +132,7 @@ async def test_a_silent_server_is_given_up(monkeypatch: pytest.MonkeyPatch) -> N
         await client.close()
 
 
-async def test_what_is_no_json_is_shown(monkeypatch: pytest.MonkeyPatch) -> None:
-    """If a proxy answers with a page, the error message quotes it."""
-
+async def test_error_quotes_a_non_json_response(monkeypatch: pytest.MonkeyPatch) -> None:
     async def page(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         await reader.readuntil(b"\r\n\r\n")
         writer.write(b"HTTP/1.1 502 Bad\r\nContent-Length: 9\r\nConnection: close\r\n\r\nSorry, no")
@@ -168,21 +156,19 @@ def test_watch_streams_objects_until_the_server_closes_it(api: FakeApi) -> None:
     assert list(objects) == []
 
 
-def test_unknown_kinds_are_errors_of_ours() -> None:
-    """A kind that the operator's role does not cover is refused before the request is sent."""
+def test_unknown_kind_is_rejected() -> None:
     with pytest.raises(ValueError, match="Ingress"):
         resource_of("Ingress")
 
 
-async def test_credentials_that_cannot_be_read_are_no_answer(api: FakeApi) -> None:
-    """The library's exception becomes Unreachable, so the caller tries again."""
+async def test_unreadable_credentials_raise_unreachable(api: FakeApi) -> None:
     access = api.access()
 
-    def refuse(_configuration: object) -> None:
+    def fail(_configuration: object) -> None:
         raise ConfigException("Service token file does not exist.")
 
     configuration = access._client.configuration
     configuration.api_key = {"authorization": "Bearer old"}
-    configuration.refresh_api_key_hook = refuse
+    configuration.refresh_api_key_hook = fail
     with pytest.raises(Unreachable, match="token file"):
         access.request(Call("GET", "/api/v1/pods"), 5)

@@ -1,4 +1,4 @@
-"""What is released beside the images: charts, install.yaml, examples, alerts, dashboard."""
+"""Tests for the Helm charts, install.yaml, examples, alerts and dashboard."""
 
 import importlib.util
 import os
@@ -27,7 +27,9 @@ ROOT = Path(__file__).parents[3]
 CHARTS = ROOT / "charts"
 OPERATOR_CHART = CHARTS / "raftkeeper-operator"
 HELM = shutil.which("helm", path=f"{os.environ['PATH']}:{Path.home()}/.cache/raftkeeper/e2e/bin")
-needs_helm = pytest.mark.skipif(HELM is None, reason="Helm is not there; make e2e builds it")
+needs_helm = pytest.mark.skipif(
+    HELM is None, reason="Helm is not installed; `make e2e` installs it"
+)
 
 
 def documents(text: str) -> list[dict[str, Any]]:
@@ -38,13 +40,13 @@ def render(chart: str, *settings: str) -> list[dict[str, Any]]:
     command = [str(HELM), "template", "rk", str(CHARTS / chart), "--namespace", "sys"]
     for setting in settings:
         command += ["--set", setting]
-    made = subprocess.run(command, check=False, capture_output=True, text=True, timeout=60)
-    assert made.returncode == 0, made.stderr
-    return documents(made.stdout)
+    rendered = subprocess.run(command, check=False, capture_output=True, text=True, timeout=60)
+    assert rendered.returncode == 0, rendered.stderr
+    return documents(rendered.stdout)
 
 
 def tool(name: str) -> ModuleType:
-    """A script of tools/, which is not a package."""
+    """Import a script from tools/, which is not a package."""
     spec = importlib.util.spec_from_file_location(name, ROOT / "tools" / f"{name}.py")
     assert spec is not None
     assert spec.loader is not None
@@ -54,7 +56,7 @@ def tool(name: str) -> ModuleType:
 
 
 def unknown_fields(schema: dict[str, Any], value: Any, path: str = "") -> Iterator[str]:
-    """Fields that the API server would remove, and values whose type it would refuse."""
+    """Yield the fields that the API server would prune, and enum values that it would reject."""
     if isinstance(value, dict):
         fields = schema.get("properties", {})
         for name, child in value.items():
@@ -81,8 +83,7 @@ def schema_of_kind(kind: str) -> dict[str, Any] | None:
 
 
 @pytest.mark.parametrize("path", sorted((ROOT / "examples").glob("*.yaml")), ids=lambda p: p.stem)
-def test_examples_are_of_the_api(path: Path) -> None:
-    """The examples contain only known fields and valid values, and the models can read them."""
+def test_examples_match_the_crd_schema(path: Path) -> None:
     found = 0
     for document in documents(path.read_text(encoding="utf-8")):
         schema = schema_of_kind(document["kind"])
@@ -95,15 +96,13 @@ def test_examples_are_of_the_api(path: Path) -> None:
     assert found
 
 
-def test_versions_of_charts_are_the_operators() -> None:
-    """Chart, image and operator are released together."""
+def test_chart_versions_match_the_operator_version() -> None:
     for name in ("raftkeeper-crds", "raftkeeper-operator", "raftkeeper"):
         chart = yaml.safe_load((CHARTS / name / "Chart.yaml").read_text(encoding="utf-8"))
         assert chart["version"] == chart["appVersion"] == raftkeeper_operator.__version__
 
 
-def test_roles_name_what_the_operator_deals_with() -> None:
-    """The roles contain every kind that the operator uses, and no other one."""
+def test_roles_cover_exactly_the_resources_in_use() -> None:
     roles = granted("operator.rules") | granted("operator.clusterRules")
     # Leases have their own role, in the operator's namespace.
     known = {f"{each.group}/{each.plural}" for each in resources.ALL} - {
@@ -113,8 +112,7 @@ def test_roles_name_what_the_operator_deals_with() -> None:
     assert plain == known
 
 
-def test_roles_give_no_more_than_is_needed() -> None:
-    """There is no wildcard, and no permission for roles or for the deletion of whole collections."""
+def test_roles_grant_no_wildcard_or_escalating_permissions() -> None:
     for name in ("operator.rules", "operator.clusterRules"):
         for resource, verbs in granted(name).items():
             assert "*" not in resource
@@ -124,22 +122,20 @@ def test_roles_give_no_more_than_is_needed() -> None:
         assert verbs <= {"get", "list", "watch"}
 
 
-def test_dashboard_is_what_its_table_makes() -> None:
-    """The committed dashboard is the output of tools/make_dashboard.py."""
-    made = tool("make_dashboard").written()
+def test_committed_dashboard_is_up_to_date() -> None:
+    rendered = tool("make_dashboard").written()
     committed = OPERATOR_CHART / "files" / "dashboard.json"
-    assert committed.read_text(encoding="utf-8") == made, "run make dashboard"
+    assert committed.read_text(encoding="utf-8") == rendered, "run make dashboard"
 
 
 def alerts() -> list[dict[str, Any]]:
     text = (OPERATOR_CHART / "files" / "alerts.yaml").read_text(encoding="utf-8")
-    of_operator: list[dict[str, Any]] = yaml.safe_load(text)
+    operator_rules: list[dict[str, Any]] = yaml.safe_load(text)
     (group,) = build_prometheus_rule(make_cluster())["spec"]["groups"]
-    return of_operator + list(group["rules"])
+    return operator_rules + list(group["rules"])
 
 
 def test_every_metric_in_alerts_and_dashboard_exists() -> None:
-    """Alerts and dashboard use only metrics of the node, the operator, the kubelet or Prometheus."""
     rows = tool("make_dashboard").ROWS.values()
     expressions = [query for row in rows for panel in row for query, _ in panel.queries]
     expressions += [alert["expr"] for alert in alerts()]
@@ -175,26 +171,23 @@ def test_every_metric_in_alerts_and_dashboard_exists() -> None:
     assert missing == set()
 
 
-def test_a_cluster_that_hibernates_raises_no_alert() -> None:
-    """A hibernated cluster serves nobody on purpose, so the alerts check for hibernation."""
+def test_hibernated_cluster_raises_no_alert() -> None:
     by_name = {alert["alert"]: " ".join(alert["expr"].split()) for alert in alerts()}
-    sleeping = "raftkeeper_operator_cluster_hibernated"
+    hibernated = "raftkeeper_operator_cluster_hibernated"
     assert by_name["RaftKeeperClusterNotReady"].endswith(
-        f"unless on (namespace, cluster) {sleeping} == 1"
+        f"unless on (namespace, cluster) {hibernated} == 1"
     )
     assert by_name["RaftKeeperNoLeader"].endswith(
-        f'unless on () max({sleeping}{{namespace="default",cluster="zoo"}}) == 1'
+        f'unless on () max({hibernated}{{namespace="default",cluster="zoo"}}) == 1'
     )
 
 
-def test_alerts_lead_to_pages_that_exist() -> None:
-    """Each alert links to an existing page of the runbook."""
+def test_alerts_link_to_existing_runbook_pages() -> None:
     for alert in alerts():
         assert (ROOT / alert["annotations"]["runbook"]).is_file(), alert["alert"]
 
 
-def test_the_runbook_has_each_alert_with_its_page() -> None:
-    """A person who gets an alert at night finds its name in the list."""
+def test_runbook_index_lists_every_alert() -> None:
     text = (ROOT / "docs/runbook/README.md").read_text(encoding="utf-8")
     rows = dict(re.findall(r"^\| (RaftKeeper\w+) \| \[[^]]*\]\(([^)]*)\) \|$", text, re.MULTILINE))
     pages = {name: (ROOT / "docs/runbook" / page).resolve() for name, page in rows.items()}
@@ -203,9 +196,8 @@ def test_the_runbook_has_each_alert_with_its_page() -> None:
     }
 
 
-def test_images_are_built_under_the_names_that_are_installed() -> None:
-    """After `make images` the pods of install.yaml find their images, and the documentation says so."""
-    made = subprocess.run(
+def test_built_image_names_match_install_yaml_and_docs() -> None:
+    rendered = subprocess.run(
         ["make", "--dry-run", "images"],
         cwd=ROOT,
         env={name: value for name, value in os.environ.items() if name not in {"REGISTRY", "BASE"}},
@@ -214,7 +206,7 @@ def test_images_are_built_under_the_names_that_are_installed() -> None:
         text=True,
         timeout=60,
     )
-    built = set(re.findall(r"--tag (\S+)", made.stdout))
+    built = set(re.findall(r"--tag (\S+)", rendered.stdout))
     objects = documents((ROOT / "install.yaml").read_text(encoding="utf-8"))
     (deployment,) = (item for item in objects if item["kind"] == "Deployment")
     (container,) = deployment["spec"]["template"]["spec"]["containers"]
@@ -226,19 +218,18 @@ def test_images_are_built_under_the_names_that_are_installed() -> None:
 
 
 @needs_helm
-def test_alerts_link_to_where_the_pages_can_be_read() -> None:
-    """A value of the chart gives the address. Then the alert has the usual annotation with a URL."""
+def test_runbook_base_adds_runbook_urls_to_alerts() -> None:
     base = "https://docs.example.test/0.1.0"
-    made = render("raftkeeper-operator", "metrics.prometheusRule=true", f"runbookBase={base}/")
-    (of_operator,) = (item for item in made if item["kind"] == "PrometheusRule")
-    (deployment,) = (item for item in made if item["kind"] == "Deployment")
+    rendered = render("raftkeeper-operator", "metrics.prometheusRule=true", f"runbookBase={base}/")
+    (operator_rules,) = (item for item in rendered if item["kind"] == "PrometheusRule")
+    (deployment,) = (item for item in rendered if item["kind"] == "Deployment")
     (container,) = deployment["spec"]["template"]["spec"]["containers"]
     variables = {each["name"]: each.get("value") for each in container["env"]}
     given = variables["RAFTKEEPER_OPERATOR_RUNBOOK_BASE"]
     cluster = make_cluster()
     cluster = replace(cluster, operator=replace(OPERATOR, runbook_base=given))
-    of_cluster = build_prometheus_rule(cluster)
-    for rule in (of_operator, of_cluster):
+    cluster_rules = build_prometheus_rule(cluster)
+    for rule in (operator_rules, cluster_rules):
         for alert in rule["spec"]["groups"][0]["rules"]:
             url = alert["annotations"]["runbook_url"]
             assert url.startswith(f"{base}/docs/"), url
@@ -246,8 +237,8 @@ def test_alerts_link_to_where_the_pages_can_be_read() -> None:
             assert "runbook" not in alert["annotations"]
 
 
-def test_alerts_of_a_clusters_volumes_are_of_no_other_cluster() -> None:
-    """The volumes of a cluster `zoo-x` begin with the same letters as those of `zoo`."""
+def test_volume_alert_matches_only_its_own_clusters_volumes() -> None:
+    """The volumes of cluster `zoo-x` share a name prefix with those of `zoo`."""
     for spec, ours, others in (
         ({}, ["data-zoo-0", "log-zoo-12"], ["data-zoo-x-0", "data-zoo-a-0", "backups-zoo-0"]),
         ({"placement": {"zones": ["a", "b"]}}, ["data-zoo-a-0", "log-zoo-b-1"], ["data-zoo-x-0"]),
@@ -278,8 +269,7 @@ def test_normal_reasons_are_listed_in_the_runbook_index_and_have_no_page() -> No
 
 @needs_helm
 @pytest.mark.parametrize("chart", ["raftkeeper-crds", "raftkeeper-operator", "raftkeeper"])
-def test_charts_lint(chart: str) -> None:
-    """`helm lint` reports no problem."""
+def test_charts_pass_helm_lint(chart: str) -> None:
     lint = subprocess.run(
         [str(HELM), "lint", "--strict", str(CHARTS / chart)],
         check=False,
@@ -292,26 +282,24 @@ def test_charts_lint(chart: str) -> None:
 
 @needs_helm
 def test_operator_chart_renders_restricted_pods() -> None:
-    """The operator runs in two replicas, and its pods comply with the restricted Pod Security Standard."""
-    made = {
+    rendered = {
         (item["kind"], item["metadata"]["name"]): item for item in render("raftkeeper-operator")
     }
-    deployment = made["Deployment", "rk"]["spec"]
+    deployment = rendered["Deployment", "rk"]["spec"]
     pod = deployment["template"]["spec"]
     assert deployment["replicas"] == 2
     assert pod["securityContext"]["runAsNonRoot"] is True
     assert pod["containers"][0]["securityContext"]["readOnlyRootFilesystem"] is True
-    assert ("PodDisruptionBudget", "rk") in made
+    assert ("PodDisruptionBudget", "rk") in rendered
 
 
 @needs_helm
-def test_failpoints_of_clusters_are_obeyed_only_by_a_chart_value() -> None:
-    """By default an annotation of a cluster cannot stop the operator. The end-to-end stories switch this on."""
+def test_cluster_failpoints_are_disabled_by_default() -> None:
     variable = "RAFTKEEPER_OPERATOR_CLUSTER_FAILPOINTS"
 
     def environment(*settings: str) -> dict[str, Any]:
-        made = render("raftkeeper-operator", *settings)
-        (deployment,) = (item for item in made if item["kind"] == "Deployment")
+        rendered = render("raftkeeper-operator", *settings)
+        (deployment,) = (item for item in rendered if item["kind"] == "Deployment")
         (container,) = deployment["spec"]["template"]["spec"]["containers"]
         return {each["name"]: each.get("value") for each in container["env"]}
 
@@ -320,44 +308,40 @@ def test_failpoints_of_clusters_are_obeyed_only_by_a_chart_value() -> None:
 
 
 @needs_helm
-def test_operator_chart_can_be_kept_to_namespaces() -> None:
-    """If namespaces are given, the operator has no permission in other ones."""
-    made = render("raftkeeper-operator", "namespaces={a,b}", "aggregateRoles=false")
-    cluster_roles = [item for item in made if item["kind"] == "ClusterRole"]
+def test_operator_chart_can_be_restricted_to_namespaces() -> None:
+    rendered = render("raftkeeper-operator", "namespaces={a,b}", "aggregateRoles=false")
+    cluster_roles = [item for item in rendered if item["kind"] == "ClusterRole"]
     verbs = {verb for role in cluster_roles for rule in role["rules"] for verb in rule["verbs"]}
     assert verbs == {"get", "list"}
-    roles = {item["metadata"]["namespace"] for item in made if item["kind"] == "Role"}
+    roles = {item["metadata"]["namespace"] for item in rendered if item["kind"] == "Role"}
     assert roles == {"a", "b", "sys"}
 
 
 @needs_helm
 def test_operator_chart_renders_monitoring() -> None:
-    """With all values set, alerts and dashboard are complete."""
     on = [f"metrics.{name}=true" for name in ("serviceMonitor", "prometheusRule", "dashboard")]
-    made = {item["kind"]: item for item in render("raftkeeper-operator", *on)}
-    assert len(made["PrometheusRule"]["spec"]["groups"][0]["rules"]) == 5
-    dashboard = yaml.safe_load(made["ConfigMap"]["data"]["raftkeeper.json"])
+    rendered = {item["kind"]: item for item in render("raftkeeper-operator", *on)}
+    assert len(rendered["PrometheusRule"]["spec"]["groups"][0]["rules"]) == 5
+    dashboard = yaml.safe_load(rendered["ConfigMap"]["data"]["raftkeeper.json"])
     assert dashboard["title"] == "RaftKeeper"
 
 
 @needs_helm
-def test_cluster_chart_renders_what_the_api_knows() -> None:
-    """The chart of a cluster creates valid objects, and a backup schedule if it is asked for."""
-    made = render(
+def test_cluster_chart_output_matches_the_crd_schema() -> None:
+    rendered = render(
         "raftkeeper",
         "spec.replicas=5",
         "backup.enabled=true",
         "backup.spec.destination.volume.claimName=backups",
     )
-    assert {item["kind"] for item in made} == {"RaftKeeperCluster", "RaftKeeperBackupSchedule"}
-    for item in made:
+    assert {item["kind"] for item in rendered} == {"RaftKeeperCluster", "RaftKeeperBackupSchedule"}
+    for item in rendered:
         schema = schema_of_kind(item["kind"])
         assert schema is not None
         assert list(unknown_fields(schema, item)) == []
 
 
 @needs_helm
-def test_install_yaml_is_what_the_charts_make() -> None:
-    """The committed install.yaml is the output of tools/make_install.py."""
-    made = tool("make_install").render(str(HELM))
-    assert (ROOT / "install.yaml").read_text(encoding="utf-8") == made, "run make install-yaml"
+def test_committed_install_yaml_is_up_to_date() -> None:
+    rendered = tool("make_install").render(str(HELM))
+    assert (ROOT / "install.yaml").read_text(encoding="utf-8") == rendered, "run make install-yaml"

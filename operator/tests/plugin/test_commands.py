@@ -1,4 +1,4 @@
-"""`kubectl raftkeeper`: what it shows, what it requests, and how it reports errors."""
+"""Tests for the `kubectl raftkeeper` commands."""
 
 import io
 from datetime import UTC, datetime
@@ -60,7 +60,7 @@ STATUS: Object = {
 
 
 class Resources:
-    """Resources in memory. `responses` are the statuses that the operator writes, one for each read."""
+    """An in-memory resource API. After an annotation, each read returns the next status in `responses`."""
 
     namespace = "default"
 
@@ -100,7 +100,7 @@ class Resources:
 
 
 class Clock:
-    """A clock that moves only when somebody sleeps."""
+    """A clock that advances only on `sleep`."""
 
     def __init__(self) -> None:
         self.seconds = 0.0
@@ -118,8 +118,8 @@ def context_of(api: Resources) -> tuple[CommandContext, Console]:
     return context, console
 
 
-def shown(api: Resources, *line: str) -> str:
-    """The output of a command line."""
+def output_of(api: Resources, *line: str) -> str:
+    """Run a command and return its output."""
     context, console = context_of(api)
     with console.capture() as captured:
         run(build_parser().parse_args(line), context)
@@ -127,8 +127,7 @@ def shown(api: Resources, *line: str) -> str:
 
 
 def test_status_shows_members_zones_conditions_and_plan() -> None:
-    """One page shows everything that is needed during an incident."""
-    text = shown(Resources(STATUS), "status", "zoo")
+    text = output_of(Resources(STATUS), "status", "zoo")
     for words in (
         "Upgrading",
         "3/3 ready",
@@ -151,30 +150,28 @@ def test_status_shows_members_zones_conditions_and_plan() -> None:
     ]
 
 
-def test_status_shows_who_is_left_of_a_lost_majority_and_the_last_recovery() -> None:
-    """A person can choose the survivor without reading JSON."""
+def test_status_shows_survivors_and_recovery_progress() -> None:
     evidence = [
         {"pod": "zoo-2", "memberId": 3, "term": 7, "lastIndex": 90, "reachable": True},
         {"pod": "zoo-0", "memberId": 1, "term": 0, "lastIndex": 0, "reachable": False},
     ]
     lost = {"recovery": {"proposedSurvivor": "zoo-2", "evidence": evidence}}
-    rows = shown(Resources(STATUS | lost), "status", "zoo").splitlines()
+    rows = output_of(Resources(STATUS | lost), "status", "zoo").splitlines()
     cells = {row.split()[0]: row.split()[1:] for row in rows if row.startswith(("zoo-2", "zoo-0"))}
     assert cells == {"zoo-2": ["3", "7", "90", "yes"], "zoo-0": ["1", "-", "-", "no"]}
     assert "knows most: zoo-2" in rows
     order = {"order": "2@zoo-2.zoo-members.ns.svc:2888", "observedEpoch": 1}
-    assert "recovery 2 of zoo-2: under way" in shown(
+    assert "recovery 2 of zoo-2: under way" in output_of(
         Resources(STATUS | {"recovery": order}), "status", "zoo"
     )
     order["observedEpoch"] = 2
-    assert "recovery 2 of zoo-2: done" in shown(
+    assert "recovery 2 of zoo-2: done" in output_of(
         Resources(STATUS | {"recovery": order}), "status", "zoo"
     )
 
 
-def test_what_is_wrong_comes_first() -> None:
-    """Conditions with a bad value are at the top."""
-    text = shown(Resources(STATUS), "status", "zoo")
+def test_status_lists_unhealthy_conditions_first() -> None:
+    text = output_of(Resources(STATUS), "status", "zoo")
     assert text.index("RollingOut") < text.index("QuorumAvailable")
     assert "docs/runbook" not in text, "normal states have no runbook page"
 
@@ -186,86 +183,76 @@ def test_problem_condition_links_to_its_runbook_page() -> None:
         "reason": "UpgradeStalled",
         "lastTransitionTime": "2026-01-01T00:00:00Z",
     }
-    text = shown(Resources(STATUS | {"conditions": [stalled]}), "status", "zoo")
+    text = output_of(Resources(STATUS | {"conditions": [stalled]}), "status", "zoo")
     assert "docs/runbook/upgrade-stalled.md" in text
 
 
-def test_status_of_a_cluster_that_nobody_saw() -> None:
-    """Without an operator the status is empty, and the output says so."""
-    assert "no operator has looked at it" in shown(Resources(None), "status", "zoo")
+def test_status_reports_an_unreconciled_cluster() -> None:
+    assert "no operator has looked at it" in output_of(Resources(None), "status", "zoo")
 
 
-def test_status_is_shown_of_a_spec_that_cannot_be_used() -> None:
-    """People look at the status because of such errors."""
+def test_status_works_with_an_invalid_spec() -> None:
     api = Resources(STATUS)
     api.clusters["zoo"]["spec"] = {"replicas": "many"}
-    text = shown(api, "status", "zoo")
+    text = output_of(api, "status", "zoo")
     assert "3/3 ready, many wanted" in text
     assert "RollingOut" in text
 
 
-def test_status_of_a_newer_operator_is_refused_in_a_sentence() -> None:
-    """The message names the unknown value, and there is no stack trace."""
+def test_unknown_status_value_gives_a_clear_error() -> None:
     with pytest.raises(
         RequestFailed, match=r"status of zoo is not understood at phase: .* plugin older"
     ):
-        shown(Resources(STATUS | {"phase": "Teleporting"}), "status", "zoo")
+        output_of(Resources(STATUS | {"phase": "Teleporting"}), "status", "zoo")
 
 
-def test_status_of_all_is_a_table() -> None:
-    """Without a name there is one line for each cluster."""
-    rows = shown(Resources(STATUS), "status").splitlines()
+def test_status_without_a_name_lists_all_clusters() -> None:
+    rows = output_of(Resources(STATUS), "status").splitlines()
     assert rows[1].split()[:4] == ["zoo", "3/3", "zoo-1", "0.1.0"]
 
 
 def test_members_are_listed_by_id() -> None:
-    """The order in the status does not matter."""
-    rows = shown(Resources(STATUS), "members", "zoo").splitlines()
+    rows = output_of(Resources(STATUS), "members", "zoo").splitlines()
     assert [row.split()[0] for row in rows[1:]] == ["1", "2"]
 
 
-def test_plan_is_shown_until_nothing_is_left() -> None:
-    """With --watch each plan is printed once, until nothing is left to do."""
+def test_plan_watch_prints_each_plan_once_until_reconciled() -> None:
     busy = STATUS | {"plan": {"action": "EvictPod", "reason": "RestartingPod", "message": "zoo-1"}}
     idle = STATUS | {
         "plan": {"reason": "Reconciled", "message": "everything is as the spec has it"}
     }
     api = Resources(STATUS, [STATUS, busy, busy, idle])
     api.annotated["x"] = "y"
-    text = shown(api, "plan", "zoo", "--watch")
+    text = output_of(api, "plan", "zoo", "--watch")
     assert text.count("EvictPod") == 1
     assert text.rstrip().endswith("everything is as the spec has it")
 
 
-def test_waiting_has_an_end() -> None:
-    """The command stops after its timeout, and the message says that the change may still happen."""
+def test_plan_watch_times_out() -> None:
     with pytest.raises(TimedOut, match="may still happen"):
-        shown(Resources(STATUS), "plan", "zoo", "--watch", "--timeout", "5")
+        output_of(Resources(STATUS), "plan", "zoo", "--watch", "--timeout", "5")
 
 
-def test_transfer_asks_once_and_tells_the_outcome() -> None:
-    """The annotation has a token, and the command waits for the answer to this token."""
+def test_transfer_waits_for_the_outcome_of_its_own_request() -> None:
     other = {"name": "transfer-leader", "token": "t0", "outcome": "an old answer"}
     mine = {"name": "transfer-leader", "token": "t1", "outcome": "zoo-0 leads"}
     api = Resources(STATUS, [STATUS | {"requests": [other]}, STATUS | {"requests": [mine]}])
-    assert shown(api, "transfer", "zoo", "--to", "zoo-0").strip() == "zoo-0 leads"
+    assert output_of(api, "transfer", "zoo", "--to", "zoo-0").strip() == "zoo-0 leads"
     assert api.annotated == {"raftkeeper.io/transfer-leader": "t1/zoo-0"}
 
 
-def test_transfer_to_a_stranger_is_refused() -> None:
-    """A pod that is no member cannot lead, so no request is sent."""
+def test_transfer_to_a_non_member_is_rejected() -> None:
     api = Resources(STATUS)
     with pytest.raises(
         RequestFailed, match=r"no member of zoo; its members: zoo-1 \(2\), zoo-0 \(1\)"
     ):
-        shown(api, "transfer", "zoo", "--to", "zoo-7")
+        output_of(api, "transfer", "zoo", "--to", "zoo-7")
     assert api.annotated == {}
 
 
-def test_restart_is_an_annotation() -> None:
-    """A new token gives the pods a new revision."""
+def test_restart_sets_the_restart_annotation() -> None:
     api = Resources(STATUS)
-    assert "one by one" in shown(api, "restart", "zoo")
+    assert "one by one" in output_of(api, "restart", "zoo")
     assert api.annotated == {"raftkeeper.io/restart": "t1"}
 
 
@@ -280,52 +267,46 @@ def test_restart_is_an_annotation() -> None:
         (["--from-schedule", "nightly"], {"s3": {"bucket": "b"}}),
     ],
 )
-def test_backup_is_a_resource(flags: list[str], destination: dict[str, Any]) -> None:
-    """The command creates a RaftKeeperBackup whose name contains the cluster and the time."""
+def test_backup_creates_a_backup_resource(flags: list[str], destination: dict[str, Any]) -> None:
     api = Resources(STATUS)
-    shown(api, "backup", "zoo", *flags, "--no-wait")
+    output_of(api, "backup", "zoo", *flags, "--no-wait")
     ((plural, body),) = api.created
     assert plural == "raftkeeperbackups"
     assert body["metadata"]["name"] == "zoo-20260501-120000"
     assert body["spec"] == {"cluster": "zoo", "destination": destination}
 
 
-def test_backup_waits_for_its_end() -> None:
-    """The command prints what was stored, or fails with the operator's reason."""
+def test_backup_waits_and_reports_the_result() -> None:
     api = Resources(STATUS)
     api.backup_status = {"phase": "Succeeded", "znodes": 5, "bytes": 100, "location": "s3://b/x"}
-    text = shown(api, "backup", "zoo", "--to-claim", "c")
+    text = output_of(api, "backup", "zoo", "--to-claim", "c")
     assert "5 znodes, 100 bytes at s3://b/x" in " ".join(text.split())
     api.backup_status = {"phase": "Failed", "message": "the bucket refused"}
     with pytest.raises(RequestFailed, match="the bucket refused"):
-        shown(api, "backup", "zoo", "--to-claim", "c")
+        output_of(api, "backup", "zoo", "--to-claim", "c")
 
 
-def test_backup_of_no_cluster_is_refused() -> None:
-    """If the cluster does not exist, no backup is created."""
+def test_backup_of_a_missing_cluster_is_rejected() -> None:
     api = Resources(STATUS)
     with pytest.raises(RequestFailed):
-        shown(api, "backup", "zo", "--to-claim", "c")
+        output_of(api, "backup", "zo", "--to-claim", "c")
     assert api.created == []
 
 
-def test_tokens_differ() -> None:
-    """So the operator can tell two requests of one person apart."""
+def test_request_tokens_are_unique() -> None:
     context = CommandContext(Resources(STATUS), Console())
     assert context.token() != context.token()
     assert commands.TRANSFER == "transfer-leader"
 
 
-def test_namespace_may_stand_before_or_behind() -> None:
-    """This is the same as with kubectl."""
+def test_namespace_flag_is_accepted_before_or_after_the_command() -> None:
     parser = build_parser()
     assert parser.parse_args(["-n", "a", "status"]).namespace == "a"
     assert parser.parse_args(["status", "zoo", "-n", "b"]).namespace == "b"
     assert parser.parse_args(["status"]).namespace is None
 
 
-def test_in_a_pipe_a_line_is_as_long_as_its_text() -> None:
-    """So `grep` finds whole messages."""
+def test_piped_output_is_not_wrapped() -> None:
     text, file = "a message of many words " * 20, io.StringIO()
     table = Table("MESSAGE")
     table.add_row(text)

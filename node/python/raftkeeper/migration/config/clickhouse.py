@@ -300,8 +300,10 @@ UNUSED: UnusedTable = (
     ),
     (
         "keeper_server.*disk* keeper_server.*path storage_configuration.* s3.*",
-        "the log and snapshots are stored locally in storage.data_dir; use `raftkeeper backup "
-        "create` for object storage",
+        (
+            "the log and snapshots are stored locally in storage.data_dir; use `raftkeeper backup "
+            "create` for object storage"
+        ),
     ),
     ("logger.*", "logs go to standard error; see [log]"),
     ("prometheus.*", "all metrics are at /metrics"),

@@ -34,5 +34,5 @@ def translate(file: Path, capsys: pytest.CaptureFixture[str]) -> Translated:
     output_file = file.with_name("translated.toml")
     output_file.write_text(text, encoding="utf-8")
     assert main(["config", "check", str(output_file)]) == 0, capsys.readouterr().err
-    assert capsys.readouterr().out == f"{output_file}: correct\n"
+    assert capsys.readouterr().out == f"{output_file}: valid\n"
     return Translated(text)
