@@ -709,12 +709,12 @@ class ClientServer:
     def take_notices(self) -> list[tuple[str, int, str, str]]:
         """Return (kind, command ID, peer, detail) for each event since the last call.
 
-        `refused`, `closed` and `accept_failed` are for logging. `command` requests the output of a
+        `rejected`, `closed` and `accept_failed` are for logging. `command` requests the output of a
         four-letter command, `command_continue` requests its next chunk, and `command_canceled`
         means that the client has disconnected.
         """
 
-    def send_command_output(self, command: int, piece: bytes) -> None:
+    def send_command_output(self, command: int, chunk: bytes) -> None:
         """Send a chunk of a four-letter command's output. An empty chunk ends it."""
 
     def metrics(self) -> dict[str, int]:

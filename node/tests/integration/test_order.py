@@ -1,6 +1,6 @@
 """Forty sessions that ask again before they have their answers, on all I/O threads of three nodes, which are killed.
 
-`crates/client-io/src/tests/order.rs` checks the same rules without Raft, and shows that they find deliberate bugs.
+`crates/client-io/src/tests/ordering.rs` checks the same rules without Raft, and shows that they find deliberate bugs.
 """
 
 import socket

@@ -10,8 +10,8 @@ use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 use pyo3::types::PyDict;
 use raftkeeper_client_io::{
-    Certificate, ClientAuth, CommandId, ForAll, LoopWakeups, Notice, Served, Server, Settings,
-    threads_for_this_machine,
+    Broadcast, Certificate, ClientAuth, CommandId, LoopWakeups, Notice, RoutedEngine, Server,
+    Settings, default_thread_count,
 };
 
 use crate::disk::notify;
@@ -50,10 +50,10 @@ pub struct ClientServer {
 }
 
 impl ClientServer {
-    fn with_served<T: Send>(
+    fn with_engine<T: Send>(
         &self,
         py: Python<'_>,
-        work: impl FnOnce(&mut Served) -> T + Send,
+        work: impl FnOnce(&mut RoutedEngine) -> T + Send,
     ) -> T {
         let mut engine = self.engine.borrow_mut(py);
         let Engine { shared, key } = &mut *engine;
@@ -103,7 +103,7 @@ impl ClientServer {
             settings,
             tls.map(|tls| tls.get().0.clone()),
             plain.into_iter().chain(secure).collect(),
-            if threads > 0 { threads } else { threads_for_this_machine() },
+            if threads > 0 { threads } else { default_thread_count() },
             clock,
             LoopWakeups {
                 work: Box::new(move || notify(work_fd)),
@@ -118,12 +118,12 @@ impl ClientServer {
     }
 
     fn admit(&self, py: Python<'_>) {
-        self.with_served(py, |served| served.admits = true);
+        self.with_engine(py, |routed| routed.is_admitting = true);
     }
 
     fn disconnect_all(&self, py: Python<'_>) {
-        self.with_served(py, |served| served.admits = false);
-        self.server.order(ForAll::Abort);
+        self.with_engine(py, |routed| routed.is_admitting = false);
+        self.server.broadcast(Broadcast::Abort);
     }
 
     fn deliver(&self, py: Python<'_>) {
@@ -134,15 +134,15 @@ impl ClientServer {
 
     #[getter]
     fn connected(&self, py: Python<'_>) -> usize {
-        self.with_served(py, |served| served.connected())
+        self.with_engine(py, |routed| routed.connected())
     }
 
     fn take_notices(&self) -> Vec<NoticeRow> {
         self.server.take_notices().into_iter().map(to_row).collect()
     }
 
-    fn send_command_output(&self, command: u64, piece: Vec<u8>) {
-        self.server.send_command_output(CommandId::unpack(command), piece);
+    fn send_command_output(&self, command: u64, chunk: Vec<u8>) {
+        self.server.send_command_output(CommandId::unpack(command), chunk);
     }
 
     fn metrics<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyDict>> {
@@ -164,17 +164,17 @@ impl ClientServer {
     }
 
     fn stop_accepting(&self) {
-        self.server.order(ForAll::StopAccepting);
+        self.server.broadcast(Broadcast::StopAccepting);
     }
 
     fn stop_reading(&self, py: Python<'_>) {
-        self.with_served(py, Served::stop_reading);
-        self.server.order(ForAll::StopReading);
+        self.with_engine(py, RoutedEngine::stop_reading);
+        self.server.broadcast(Broadcast::StopReading);
     }
 
     fn close_clients(&self, py: Python<'_>) {
         self.deliver(py);
-        self.server.order(ForAll::Close);
+        self.server.broadcast(Broadcast::Close);
     }
 
     fn stop(&mut self, py: Python<'_>) {
@@ -184,16 +184,18 @@ impl ClientServer {
 
 fn to_row(notice: Notice) -> NoticeRow {
     match notice {
-        Notice::Refused { address, reason } => ("refused", 0, address, reason),
+        Notice::Rejected { address, reason } => ("rejected", 0, address, reason),
         Notice::Closed { peer, reason } => ("closed", 0, peer, reason),
         Notice::AcceptFailed { reason } => ("accept_failed", 0, String::new(), reason),
         Notice::Command { id, peer, word } => {
             ("command", id.pack(), peer, word.iter().copied().map(char::from).collect())
         }
-        Notice::CommandGoesOn { id } => {
+        Notice::CommandContinue { id } => {
             ("command_continue", id.pack(), String::new(), String::new())
         }
-        Notice::CommandGone { id } => ("command_canceled", id.pack(), String::new(), String::new()),
+        Notice::CommandCanceled { id } => {
+            ("command_canceled", id.pack(), String::new(), String::new())
+        }
     }
 }
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyDict};
-use raftkeeper_client_io::{LoopKey, Served, SharedEngine};
+use raftkeeper_client_io::{LoopKey, RoutedEngine, SharedEngine};
 use raftkeeper_engine::front::limits::APPLY_STEPS_MAX;
 use raftkeeper_engine::front::{
     BatchError, Config, DigestAlgorithm, Front, SaslStep, SuperuserToken,
@@ -21,13 +21,13 @@ use crate::views;
 
 #[pyclass(unsendable, module = "raftkeeper._engine")]
 pub struct Engine {
-    pub shared: Arc<SharedEngine<Served>>,
+    pub shared: Arc<SharedEngine<RoutedEngine>>,
     pub key: LoopKey,
 }
 
 impl Engine {
     pub fn with<T: Send>(&mut self, work: impl FnOnce(&mut Front) -> T + Send) -> T {
-        self.shared.call(&mut self.key, |served| work(&mut served.front))
+        self.shared.call(&mut self.key, |routed| work(&mut routed.front))
     }
 }
 
@@ -100,7 +100,7 @@ impl Engine {
             read_only_mode,
             apply_steps_max,
         });
-        let (shared, key) = SharedEngine::new(Served::new(front));
+        let (shared, key) = SharedEngine::new(RoutedEngine::new(front));
         Ok(Self { shared: Arc::new(shared), key })
     }
 
@@ -492,9 +492,9 @@ impl Engine {
     }
 
     fn connections(slf: Py<Self>) -> Rows {
-        Rows::new(slf, |served, cursor| {
-            let view = served.front.next_connection(cursor)?;
-            let port = served.port(view.conn);
+        Rows::new(slf, |routed, cursor| {
+            let view = routed.front.next_connection(cursor)?;
+            let port = routed.port(view.conn);
             Some(Row::Connection(view, port))
         })
     }
@@ -504,23 +504,23 @@ impl Engine {
     }
 
     fn sessions(slf: Py<Self>) -> Rows {
-        Rows::new(slf, |served, cursor| served.front.next_session(cursor).map(Row::Session))
+        Rows::new(slf, |routed, cursor| routed.front.next_session(cursor).map(Row::Session))
     }
 
     fn ephemerals(slf: Py<Self>) -> Rows {
-        Rows::new(slf, |served, cursor| served.front.next_ephemerals(cursor).map(Row::Paths))
+        Rows::new(slf, |routed, cursor| routed.front.next_ephemerals(cursor).map(Row::Paths))
     }
 
     fn watches(slf: Py<Self>) -> Rows {
-        Rows::new(slf, |served, cursor| {
-            let (session, paths) = served.front.next_watches(cursor)?;
+        Rows::new(slf, |routed, cursor| {
+            let (session, paths) = routed.front.next_watches(cursor)?;
             Some(Row::Paths((session, paths.into_iter().map(Into::into).collect())))
         })
     }
 
     fn watched_paths(slf: Py<Self>) -> Rows {
-        Rows::new(slf, |served, cursor| {
-            let (path, sessions) = served.front.next_watched_path(cursor)?;
+        Rows::new(slf, |routed, cursor| {
+            let (path, sessions) = routed.front.next_watched_path(cursor)?;
             Some(Row::Watchers((path.into(), sessions)))
         })
     }

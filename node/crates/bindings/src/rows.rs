@@ -2,7 +2,7 @@
 
 use pyo3::IntoPyObjectExt;
 use pyo3::prelude::*;
-use raftkeeper_client_io::Served;
+use raftkeeper_client_io::RoutedEngine;
 use raftkeeper_engine::front::{ConnectionView, Cursor};
 
 use crate::engine::Engine;
@@ -19,7 +19,7 @@ pub enum Row {
 }
 
 /// Returns the next row, or `None` at the end.
-type Next = fn(&Served, &mut Cursor) -> Option<Row>;
+type Next = fn(&RoutedEngine, &mut Cursor) -> Option<Row>;
 
 #[pyclass(unsendable, module = "raftkeeper._engine")]
 pub struct Rows {
@@ -45,7 +45,7 @@ impl Rows {
         let row = {
             let mut engine = engine.borrow_mut(py);
             let Engine { shared, key } = &mut *engine;
-            shared.call(key, |served| next(served, cursor))
+            shared.call(key, |routed| next(routed, cursor))
         };
         match row {
             None => Ok(None),

@@ -15,7 +15,7 @@ use socket2::SockRef;
 use crate::connection_limits::Admitted;
 use crate::limits::{ACCEPT_RETRY, ACCEPTS_MAX, KERNEL_UNSENT_BYTES};
 use crate::notices::Notice;
-use crate::served::Mail;
+use crate::routed::Mail;
 use crate::server::Common;
 
 /// A new connection that is being handed to its I/O thread.
@@ -97,7 +97,7 @@ impl Acceptor {
                     Err(error) if error.kind() == ErrorKind::ConnectionAborted => {}
                     // Usually out of file descriptors. The connection stays in the kernel's backlog.
                     Err(error) => {
-                        common.tell(Notice::AcceptFailed { reason: error.to_string() });
+                        common.notify(Notice::AcceptFailed { reason: error.to_string() });
                         self.paused_until = Some(Instant::now() + ACCEPT_RETRY);
                         return;
                     }
@@ -123,7 +123,7 @@ fn admit(
         Ok(admitted) => admitted,
         Err(reason) => {
             common.metrics.rejected.fetch_add(1, Relaxed);
-            return common.tell(Notice::Refused { address: peer.ip().to_string(), reason });
+            return common.notify(Notice::Rejected { address: peer.ip().to_string(), reason });
         }
     };
     if let Some((thread, ticket)) = evicted {

@@ -7,7 +7,7 @@ use raftkeeper_engine::front::SocketReport;
 use crate::limits::{
     COMMAND_STALL_US_MAX, FIRST_BYTES_US_MAX, UNSENT_HIGH_BYTES, UNSENT_LOW_BYTES,
 };
-use crate::served::{Identity, Reason, Request};
+use crate::routed::{Identity, Reason, Request};
 use crate::stream::{Output, Stream};
 
 /// The first four bytes are either a four-letter command or the length of the first frame.
@@ -26,7 +26,7 @@ pub enum Stage {
     Command {
         serial: u32,
         /// Whether the next chunk has been requested from the event loop.
-        is_asked: bool,
+        is_chunk_requested: bool,
     },
     /// Waiting for the engine to register the connection.
     Connecting,
@@ -60,15 +60,15 @@ pub struct Connection {
     /// Whether it is in the thread's `watched` list.
     pub is_watched: bool,
     /// Whether the engine has paused reading.
-    pub is_stopped: bool,
+    pub is_paused: bool,
     /// Whether reading is paused because the client is not consuming its responses.
     pub is_slow: bool,
     /// Whether to close the socket once all output is sent.
     pub is_closing: bool,
     /// Whether data has arrived since the last read.
-    pub has_spoken: bool,
+    pub has_new_input: bool,
     /// Whether the peer has closed its end. This is remembered because the event fires only once.
-    pub has_ended: bool,
+    pub has_eof: bool,
     /// When the current stage began, or when the client last consumed output.
     pub since_us: i64,
     pub reason: Reason,
@@ -83,7 +83,7 @@ pub enum Next {
     /// The client has caught up. Resume reading.
     Read,
     /// Request the next chunk of a command's output.
-    Ask,
+    RequestChunk,
 }
 
 impl Connection {
@@ -106,11 +106,11 @@ impl Connection {
             is_listed: false,
             is_dirty: false,
             is_watched: false,
-            is_stopped: false,
+            is_paused: false,
             is_slow: false,
             is_closing: false,
-            has_spoken: false,
-            has_ended: false,
+            has_new_input: false,
+            has_eof: false,
             since_us: now_us,
             reason: Reason::default(),
         }
@@ -118,7 +118,7 @@ impl Connection {
 
     /// Returns whether the socket should be read.
     pub const fn wants_input(&self) -> bool {
-        !self.is_closing && !self.is_stopped && !self.is_slow
+        !self.is_closing && !self.is_paused && !self.is_slow
     }
 
     /// Returns the number of unsent bytes.
@@ -140,16 +140,16 @@ impl Connection {
             .then_some((conn, report))
     }
 
-    /// Updates the state after a write attempt, and appends any resulting engine requests. `has_moved` tells whether
+    /// Updates the state after a write attempt, and appends any resulting engine requests. `made_progress` tells whether
     /// the kernel accepted any bytes.
     pub fn after_write(
         &mut self,
-        has_moved: bool,
+        made_progress: bool,
         now_us: i64,
         requests: &mut Vec<Request>,
     ) -> Next {
         let unsent = self.unsent();
-        if has_moved {
+        if made_progress {
             self.since_us = now_us;
         }
         if self.is_closing {
@@ -159,23 +159,25 @@ impl Connection {
             return Next::Nothing;
         }
         match &mut self.stage {
-            Stage::Command { is_asked, .. } if unsent <= UNSENT_LOW_BYTES && !*is_asked => {
-                *is_asked = true;
-                Next::Ask
+            Stage::Command { is_chunk_requested, .. }
+                if unsent <= UNSENT_LOW_BYTES && !*is_chunk_requested =>
+            {
+                *is_chunk_requested = true;
+                Next::RequestChunk
             }
             &mut Stage::Client(conn) => {
-                self.follow_pressure(conn, unsent, has_moved, now_us, requests)
+                self.update_backpressure(conn, unsent, made_progress, now_us, requests)
             }
             _ => Next::Nothing,
         }
     }
 
     /// Pauses or resumes reading, depending on how much output is unsent.
-    fn follow_pressure(
+    fn update_backpressure(
         &mut self,
         conn: u64,
         unsent: usize,
-        has_moved: bool,
+        made_progress: bool,
         now_us: i64,
         requests: &mut Vec<Request>,
     ) -> Next {
@@ -184,7 +186,7 @@ impl Connection {
                 return Next::Nothing;
             }
             (self.is_slow, self.since_us) = (true, now_us);
-        } else if has_moved {
+        } else if made_progress {
             // Pings are not read while paused, so count consuming responses as session activity.
             requests.push(Request::Touch { conn });
         }

@@ -63,7 +63,7 @@ impl ConnectionLimits {
         } else {
             None
         };
-        let evicted = victim.and_then(|ticket| Some((self.leave(ticket)?, ticket)));
+        let evicted = victim.and_then(|ticket| Some((self.release(ticket)?, ticket)));
         self.last_ticket += 1;
         let ticket = self.last_ticket;
         self.slots.insert(ticket, Slot { address, thread, since_us: now_us });
@@ -80,7 +80,7 @@ impl ConnectionLimits {
     }
 
     /// Frees a slot. Returns the thread of its connection, or `None` if it was already evicted.
-    pub fn leave(&mut self, ticket: u64) -> Option<usize> {
+    pub fn release(&mut self, ticket: u64) -> Option<usize> {
         let slot = self.slots.remove(&ticket)?;
         self.all.update(slot.address, ticket, 1, 0);
         self.sessionless.update(slot.address, ticket, 1, 0);
@@ -129,7 +129,7 @@ mod tests {
             assert_eq!(evicted(&mut limits, address, 0), Ok(victim));
             limits.establish(ticket);
         }
-        assert_eq!(limits.leave(1), None, "an evicted connection frees no second slot");
+        assert_eq!(limits.release(1), None, "an evicted connection frees no second slot");
         assert!(evicted(&mut limits, A, SLOT_GRACE_US).is_err());
         assert!(evicted(&mut limits, B, SLOT_GRACE_US).is_err());
     }
@@ -151,7 +151,7 @@ mod tests {
         assert!(
             limits.admit(B, 0, 0).is_err_and(|reason| reason.contains("client.connections_max"))
         );
-        limits.leave(1);
+        limits.release(1);
         assert_eq!(evicted(&mut limits, B, 0), Ok(None));
     }
 
@@ -162,7 +162,7 @@ mod tests {
         let reason = limits.admit(A, 0, 0);
         assert!(reason.is_err_and(|reason| reason.contains("client.connections_per_address_max")));
         assert_eq!(evicted(&mut limits, B, 0), Ok(None));
-        limits.leave(1);
+        limits.release(1);
         assert_eq!(evicted(&mut limits, A, 0), Ok(None));
     }
 }

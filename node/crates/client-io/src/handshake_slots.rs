@@ -55,7 +55,7 @@ impl HandshakeSlots {
     }
 
     /// Removes closed sockets from the queue.
-    pub fn forget_closed(&mut self, is_open: impl Fn(u64) -> bool) {
+    pub fn remove_closed(&mut self, is_open: impl Fn(u64) -> bool) {
         self.waiting.retain(|&(ticket, _)| is_open(ticket));
     }
 
@@ -89,7 +89,7 @@ mod tests {
             assert_eq!(slots.evict(SLOT_GRACE_US), Some(evicted));
             assert_eq!(slots.grant(SLOT_GRACE_US), Some(granted));
         }
-        slots.forget_closed(|_| false);
+        slots.remove_closed(|_| false);
         assert_eq!(slots.evict(2 * SLOT_GRACE_US), None, "no socket is waiting");
     }
 }

@@ -22,7 +22,7 @@ mod handshake_slots;
 mod io_thread;
 mod limits;
 mod notices;
-mod served;
+mod routed;
 mod server;
 mod shared_engine;
 mod stream;
@@ -41,11 +41,11 @@ mod sync {
 }
 
 pub use notices::{CommandId, Notice};
-pub use served::{ForAll, Served};
-pub use server::{LoopWakeups, Metrics, Server, Settings, threads_for_this_machine};
+pub use routed::{Broadcast, RoutedEngine};
+pub use server::{LoopWakeups, Metrics, Server, Settings, default_thread_count};
 pub use shared_engine::{LoopKey, SharedEngine};
 pub use tls::certificate::Certificate;
-pub use tls::{ClientAuth, TlsConfig, Unusable};
+pub use tls::{ClientAuth, InvalidTlsConfig, TlsConfig};
 
 #[cfg(test)]
 mod tests;

@@ -74,7 +74,7 @@ pub const UNSENT_LOW_BYTES: usize = 4 * 1024;
 /// stall.
 pub const KERNEL_UNSENT_BYTES: u32 = 128 * 1024;
 /// The sent prefix of a buffer is dropped once it reaches this size and exceeds the unsent part.
-pub const SENT_KEPT_BYTES: usize = 64 * 1024;
+pub const SENT_PREFIX_BYTES_MAX: usize = 64 * 1024;
 
 // ---- notices for the event loop
 

@@ -35,7 +35,7 @@ impl CommandId {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Notice {
     /// A connection was rejected.
-    Refused { address: String, reason: String },
+    Rejected { address: String, reason: String },
     /// A client connection was closed abnormally.
     Closed { peer: String, reason: String },
     /// Accepting connections failed.
@@ -43,15 +43,15 @@ pub enum Notice {
     /// A client sent a four-letter command.
     Command { id: CommandId, peer: String, word: [u8; 4] },
     /// The client is ready for the next chunk of the command's output.
-    CommandGoesOn { id: CommandId },
+    CommandContinue { id: CommandId },
     /// The command's connection was closed or timed out.
-    CommandGone { id: CommandId },
+    CommandCanceled { id: CommandId },
 }
 
 impl Notice {
     /// Returns whether the notice is only logged, and may therefore be dropped.
     const fn is_log_line(&self) -> bool {
-        matches!(self, Self::Refused { .. } | Self::Closed { .. } | Self::AcceptFailed { .. })
+        matches!(self, Self::Rejected { .. } | Self::Closed { .. } | Self::AcceptFailed { .. })
     }
 }
 
@@ -88,13 +88,13 @@ mod tests {
     #[test]
     fn full_queue_drops_log_notices_but_not_command_notices() {
         let notices = Notices::default();
-        let rejected = Notice::Refused { address: "a".into(), reason: "b".into() };
+        let rejected = Notice::Rejected { address: "a".into(), reason: "b".into() };
         assert!(notices.push(rejected.clone()));
         for _ in 0..2 * NOTICES_MAX {
             assert!(!notices.push(rejected.clone()));
         }
         let id = CommandId { thread: 0, socket: 1, serial: 2 };
-        assert!(!notices.push(Notice::CommandGone { id }));
+        assert!(!notices.push(Notice::CommandCanceled { id }));
         assert_eq!(notices.take().len(), NOTICES_MAX + 1);
         assert!(notices.take().is_empty());
     }

@@ -13,11 +13,11 @@ use rustls::ServerConnection;
 
 use crate::accept::Acceptor;
 use crate::connection_limits::ConnectionLimits;
-use crate::io_thread::{BELL, FIRST_PORT, IoThread};
+use crate::io_thread::{FIRST_PORT, IoThread, WAKER_TOKEN};
 use crate::limits::THREADS_MAX;
 use crate::notices::{CommandId, Notice, Notices};
-use crate::served::{ForAll, Mail, Served};
-use crate::shared_engine::{Bell, SharedEngine};
+use crate::routed::{Broadcast, Mail, RoutedEngine};
+use crate::shared_engine::{SharedEngine, Wakeup};
 use crate::tls::TlsConfig;
 
 /// The node's client connection settings.
@@ -57,7 +57,7 @@ pub struct Common {
     limits: Mutex<ConnectionLimits>,
     tls: Mutex<Option<TlsConfig>>,
     notices: Notices,
-    pub notice_bell: Bell,
+    pub notice_wakeup: Wakeup,
     /// An instant, and the event loop's clock reading at that instant.
     pub clock: (Instant, i64),
 }
@@ -79,22 +79,22 @@ impl Common {
     }
 
     /// Sends a notice to the event loop.
-    pub fn tell(&self, notice: Notice) {
+    pub fn notify(&self, notice: Notice) {
         if self.notices.push(notice) {
-            (self.notice_bell)();
+            (self.notice_wakeup)();
         }
     }
 }
 
 /// The I/O threads of a node.
 pub struct Server {
-    engine: Arc<SharedEngine<Served>>,
+    engine: Arc<SharedEngine<RoutedEngine>>,
     common: Arc<Common>,
     threads: Vec<JoinHandle<()>>,
 }
 
 /// Returns the default number of I/O threads: one less than the CPU count, to leave a CPU for consensus.
-pub fn threads_for_this_machine() -> usize {
+pub fn default_thread_count() -> usize {
     let cpus = available_parallelism().map_or(1, usize::from);
     cpus.saturating_sub(1).clamp(1, THREADS_MAX)
 }
@@ -102,9 +102,9 @@ pub fn threads_for_this_machine() -> usize {
 /// Callbacks that wake the event loop.
 pub struct LoopWakeups {
     /// The engine has work for the driver.
-    pub work: Bell,
+    pub work: Wakeup,
     /// There are notices, or the last client has disconnected.
-    pub notices: Bell,
+    pub notices: Wakeup,
 }
 
 impl Server {
@@ -114,7 +114,7 @@ impl Server {
     /// # Errors
     /// Fails if polling or a thread cannot be set up, or if the engine already has I/O threads.
     pub fn start(
-        engine: Arc<SharedEngine<Served>>,
+        engine: Arc<SharedEngine<RoutedEngine>>,
         settings: Settings,
         tls: Option<TlsConfig>,
         listeners: Vec<(TcpListener, bool)>,
@@ -131,13 +131,13 @@ impl Server {
             limits: Mutex::new(limits),
             tls: Mutex::new(tls),
             notices: Notices::default(),
-            notice_bell: wakeups.notices,
+            notice_wakeup: wakeups.notices,
             clock,
         });
         let polls = (0..threads).map(|_| Poll::new()).collect::<io::Result<Vec<_>>>()?;
-        let bells = polls.iter().map(waker_for).collect::<io::Result<Vec<_>>>()?;
+        let wakers = polls.iter().map(waker_for).collect::<io::Result<Vec<_>>>()?;
         let mut acceptor = Some(Acceptor::new(polls[0].registry(), FIRST_PORT, listeners)?);
-        let keys = engine.add_threads(bells, wakeups.work);
+        let keys = engine.add_threads(wakers, wakeups.work);
         if keys.is_empty() {
             return Err(io::Error::other("the engine already has I/O threads"));
         }
@@ -170,23 +170,23 @@ impl Server {
     }
 
     /// Sends a chunk of a four-letter command's output. An empty chunk ends it.
-    pub fn send_command_output(&self, id: CommandId, piece: Vec<u8>) {
+    pub fn send_command_output(&self, id: CommandId, chunk: Vec<u8>) {
         let CommandId { thread, socket, serial } = id;
         if usize::from(thread) < self.threads.len() {
-            self.engine.send(thread.into(), Mail::CommandAnswer { socket, serial, piece });
+            self.engine.send(thread.into(), Mail::CommandOutput { socket, serial, chunk });
         }
     }
 
     /// Sends an instruction to all threads. It takes effect after all mail delivered so far.
-    pub fn order(&self, order: ForAll) {
+    pub fn broadcast(&self, broadcast: Broadcast) {
         for thread in 0..self.threads.len() {
-            self.engine.send(thread, Mail::All(order));
+            self.engine.send(thread, Mail::All(broadcast));
         }
     }
 
     /// Stops the threads and closes all sockets.
     pub fn stop(&mut self) {
-        self.order(ForAll::Quit);
+        self.broadcast(Broadcast::Quit);
         for thread in self.threads.drain(..) {
             // A panic would have aborted the process, so the result can be ignored.
             let _ = thread.join();
@@ -194,8 +194,8 @@ impl Server {
     }
 }
 
-fn waker_for(poll: &Poll) -> io::Result<Bell> {
-    let waker = Waker::new(poll.registry(), Token(BELL))?;
+fn waker_for(poll: &Poll) -> io::Result<Wakeup> {
+    let waker = Waker::new(poll.registry(), Token(WAKER_TOKEN))?;
     Ok(Box::new(move || {
         // This fails only if a wakeup is already pending.
         let _ = waker.wake();

@@ -53,7 +53,7 @@ pub trait Routing {
 }
 
 /// Wakes a thread that waits for events.
-pub type Bell = Box<dyn Fn() + Send + Sync>;
+pub type Wakeup = Box<dyn Fn() + Send + Sync>;
 
 /// The event loop's permission to lock the engine. Only one exists per engine.
 #[derive(Debug)]
@@ -72,13 +72,13 @@ impl IoKey {
 
 struct Mailbox<M> {
     mail: Mutex<Vec<M>>,
-    bell: Bell,
+    wakeup: Wakeup,
 }
 
 struct Threads<M> {
     mailboxes: Vec<Mailbox<M>>,
     /// Wakes the event loop.
-    loop_bell: Bell,
+    loop_wakeup: Wakeup,
 }
 
 struct State<E: Routing> {
@@ -101,7 +101,7 @@ pub struct SharedEngine<E: Routing> {
     /// A copy of the engine's pending work mask, readable without the lock.
     pending_work: AtomicU8,
     /// Set when an I/O thread must wake the event loop.
-    owes_wake: AtomicBool,
+    needs_loop_wakeup: AtomicBool,
     #[cfg(test)]
     pub bug: Option<bugs::Bug>,
 }
@@ -115,20 +115,22 @@ impl<E: Routing> SharedEngine<E> {
             io_turn: Mutex::new(()),
             threads: OnceLock::new(),
             pending_work: AtomicU8::new(0),
-            owes_wake: AtomicBool::new(false),
+            needs_loop_wakeup: AtomicBool::new(false),
             #[cfg(test)]
             bug: None,
         };
         (shared, LoopKey(()))
     }
 
-    /// Creates a mailbox and a key for each of the `bells`. Returns no keys if called again.
-    pub fn add_threads(&self, bells: Vec<Bell>, loop_bell: Bell) -> Vec<IoKey> {
-        let count = bells.len();
-        let mailboxes =
-            bells.into_iter().map(|bell| Mailbox { mail: Mutex::new(Vec::new()), bell }).collect();
+    /// Creates a mailbox and a key for each of the `wakeups`. Returns no keys if called again.
+    pub fn add_threads(&self, wakeups: Vec<Wakeup>, loop_wakeup: Wakeup) -> Vec<IoKey> {
+        let count = wakeups.len();
+        let mailboxes = wakeups
+            .into_iter()
+            .map(|wakeup| Mailbox { mail: Mutex::new(Vec::new()), wakeup })
+            .collect();
         let mut state = lock(&self.state);
-        if self.threads.set(Threads { mailboxes, loop_bell }).is_err() {
+        if self.threads.set(Threads { mailboxes, loop_wakeup }).is_err() {
             return Vec::new();
         }
         state.sorted.resize_with(count, Vec::new);
@@ -153,11 +155,11 @@ impl<E: Routing> SharedEngine<E> {
         let mut state = self.lock_engine();
         self.take_mail(key, mail);
         let result = work(&mut state.engine, mail);
-        let bells = self.deliver_from(&mut state, Some((key.0, mail)));
+        let wakeups = self.deliver_from(&mut state, Some((key.0, mail)));
         self.announce(&mut state);
         drop(state);
         drop(turn);
-        self.ring(bells);
+        self.wake(wakeups);
         result
     }
 
@@ -183,10 +185,10 @@ impl<E: Routing> SharedEngine<E> {
             return self.deliver_with(bug);
         }
         let mut state = self.lock_for_loop();
-        let bells = self.deliver_from(&mut state, None);
+        let wakeups = self.deliver_from(&mut state, None);
         self.note_pending(&mut state);
         drop(state);
-        self.ring(bells);
+        self.wake(wakeups);
     }
 
     /// Empties an I/O thread's mailbox without locking the engine.
@@ -205,7 +207,7 @@ impl<E: Routing> SharedEngine<E> {
         all.push(mail);
         drop(all);
         if was_empty {
-            (mailbox.bell)();
+            (mailbox.wakeup)();
         }
     }
 
@@ -215,16 +217,16 @@ impl<E: Routing> SharedEngine<E> {
     }
 
     /// Returns whether an I/O thread must call `wake_loop` before all of them sleep.
-    pub fn owes_wake(&self) -> bool {
-        self.owes_wake.load(Ordering::SeqCst)
+    pub fn needs_loop_wakeup(&self) -> bool {
+        self.needs_loop_wakeup.load(Ordering::SeqCst)
     }
 
     /// Wakes the event loop if there is work that it has not been woken for.
     pub fn wake_loop(&self) {
-        if self.owes_wake.swap(false, Ordering::SeqCst)
+        if self.needs_loop_wakeup.swap(false, Ordering::SeqCst)
             && let Some(threads) = self.threads.get()
         {
-            (threads.loop_bell)();
+            (threads.loop_wakeup)();
         }
     }
 
@@ -253,21 +255,21 @@ impl<E: Routing> SharedEngine<E> {
         if let Some((thread, mail)) = own {
             mail.append(&mut sorted[thread]);
         }
-        let mut bells = 0;
+        let mut wakeups = 0;
         for (thread, mail) in sorted.iter_mut().enumerate().filter(|(_, mail)| !mail.is_empty()) {
             let mut all = lock(&threads.mailboxes[thread].mail);
             // If the mailbox is not empty, its thread has already been woken.
-            bells |= u64::from(all.is_empty()) << thread;
+            wakeups |= u64::from(all.is_empty()) << thread;
             all.append(mail);
         }
-        bells
+        wakeups
     }
 
-    fn ring(&self, bells: u64) {
-        let Some(threads) = self.threads.get().filter(|_| bells != 0) else { return };
+    fn wake(&self, wakeups: u64) {
+        let Some(threads) = self.threads.get().filter(|_| wakeups != 0) else { return };
         for (thread, mailbox) in threads.mailboxes.iter().enumerate() {
-            if bells >> thread & 1 == 1 {
-                (mailbox.bell)();
+            if wakeups >> thread & 1 == 1 {
+                (mailbox.wakeup)();
             }
         }
     }
@@ -285,7 +287,7 @@ impl<E: Routing> SharedEngine<E> {
         self.pending_work.store(pending, Ordering::SeqCst);
         if pending & !state.announced != 0 {
             state.announced |= pending;
-            self.owes_wake.store(true, Ordering::SeqCst);
+            self.needs_loop_wakeup.store(true, Ordering::SeqCst);
         }
     }
 }

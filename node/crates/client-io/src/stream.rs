@@ -7,7 +7,7 @@ use mio::net::TcpStream;
 use rustls::ServerConnection;
 
 use crate::limits::{
-    KERNEL_UNSENT_BYTES, SENT_KEPT_BYTES, TLS_BUFFER_BYTES_MAX, TLS_BUFFER_STEP_BYTES,
+    KERNEL_UNSENT_BYTES, SENT_PREFIX_BYTES_MAX, TLS_BUFFER_BYTES_MAX, TLS_BUFFER_STEP_BYTES,
     TLS_RECORD_BYTES_MAX, TLS_STATE_BYTES,
 };
 
@@ -53,7 +53,7 @@ impl Output {
             (self.sent, self.frame_end) = (0, self.frame_end.saturating_sub(self.sent));
             return mem::take(&mut self.bytes);
         }
-        if self.sent >= SENT_KEPT_BYTES && self.sent > self.unsent() {
+        if self.sent >= SENT_PREFIX_BYTES_MAX && self.sent > self.unsent() {
             self.bytes.drain(..self.sent);
             self.frame_end = self.frame_end.saturating_sub(self.sent);
             self.sent = 0;
@@ -161,11 +161,11 @@ impl Stream {
 
     /// Writes as much as the kernel accepts. Returns whether it accepted anything, and a spare buffer.
     pub fn write(&mut self, output: &mut Output) -> io::Result<(bool, Vec<u8>)> {
-        let has_moved = match &mut self.tls {
+        let made_progress = match &mut self.tls {
             None => write_plain(&mut self.socket, output)?,
             Some(tls) => write_tls(&mut self.socket, tls, output)?,
         };
-        Ok((has_moved, output.trim()))
+        Ok((made_progress, output.trim()))
     }
 
     /// Returns whether rustls holds encrypted data that is not sent yet.
@@ -174,7 +174,7 @@ impl Stream {
     }
 
     /// Sends a TLS `close_notify` alert, if the socket uses TLS.
-    pub fn say_end(&mut self) {
+    pub fn send_close_notify(&mut self) {
         if let Some(tls) = &mut self.tls {
             tls.send_close_notify();
             // Best effort: the socket is closed next.
@@ -218,16 +218,16 @@ fn write_tls(
     tls: &mut ServerConnection,
     output: &mut Output,
 ) -> io::Result<bool> {
-    let mut has_moved = false;
+    let mut made_progress = false;
     loop {
         while tls.wants_write() {
             match unless_full(tls.write_tls(socket))? {
-                None => return Ok(has_moved),
-                Some(count) => has_moved |= count > 0,
+                None => return Ok(made_progress),
+                Some(count) => made_progress |= count > 0,
             }
         }
         if output.unsent() == 0 {
-            return Ok(has_moved);
+            return Ok(made_progress);
         }
         // rustls buffers about 64 KiB, then accepts nothing until that is sent.
         while output.unsent() > 0 {
@@ -296,7 +296,7 @@ mod tests {
     #[test]
     fn trim_drops_sent_bytes_and_keeps_frame_boundaries() {
         let mut output = Output::default();
-        output.push(frame(3 * SENT_KEPT_BYTES));
+        output.push(frame(3 * SENT_PREFIX_BYTES_MAX));
         output.push(frame(9));
         output.sent = output.next_frame().len() - 1;
         assert_eq!(output.trim().capacity(), 0);

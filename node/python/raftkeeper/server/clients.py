@@ -218,7 +218,7 @@ class Clients:
         try:
             output = self._commands.output(word.encode(), peer)
             if output is None:
-                self._log("refused", peer, f"{word!r} is not a four-letter command")
+                self._log("rejected", peer, f"{word!r} is not a four-letter command")
                 return
             yield from cut_answer((output,) if isinstance(output, str) else output)
         except Exception as error:  # ending the response closes the connection
@@ -247,7 +247,7 @@ class Clients:
     def _log(self, kind: str, peer: str, reason: str) -> None:
         if kind == "closed":
             log.info("client.closed", peer=peer, reason=reason)
-        elif kind == "refused":
+        elif kind == "rejected":
             log.warning("client.rejected", address=peer, reason=reason)
         else:
             log.error("accept.failed", port="client", reason=reason)

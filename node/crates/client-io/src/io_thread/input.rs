@@ -7,7 +7,7 @@ use super::IoThread;
 use crate::connection::{FIRST_BYTES, Stage, is_command};
 use crate::limits::READ_BYTES_MAX;
 use crate::notices::{CommandId, Notice};
-use crate::served::{Identity, Reason, Request};
+use crate::routed::{Identity, Reason, Request};
 use crate::stream::Input;
 use crate::tls::subject_of_client;
 
@@ -29,7 +29,7 @@ impl IoThread {
                 continue;
             }
             if matches!(connection.stage, Stage::Hello { .. }) {
-                self.follow_hello(socket);
+                self.check_client_hello(socket);
                 continue;
             }
             let buffer = &mut self.input[used..used + READ_BYTES_MAX];
@@ -41,9 +41,9 @@ impl IoThread {
                 }
             };
             // An EOF that arrives with the last bytes gets no separate event, so read again to see it.
-            let is_drained = input.is_drained && (input.is_closed || !connection.has_ended);
+            let is_drained = input.is_drained && (input.is_closed || !connection.has_eof);
             connection.is_readable = !is_drained;
-            connection.has_spoken = false;
+            connection.has_new_input = false;
             if !is_drained {
                 connection.is_listed = true;
                 self.readable.push(socket);
@@ -63,7 +63,7 @@ impl IoThread {
         let Some(connection) = self.sockets[socket as usize].as_deref_mut() else { return };
         let data = from..from + input.bytes;
         if connection.stage == Stage::Handshake {
-            self.follow_handshake(socket);
+            self.check_handshake(socket);
         }
         let Some(connection) = self.sockets[socket as usize].as_deref_mut() else { return };
         match &mut connection.stage {
@@ -74,7 +74,7 @@ impl IoThread {
                 first.extend_from_slice(&self.input[data]);
                 if first.len() >= FIRST_BYTES {
                     let data = mem::take(first);
-                    self.follow_first_bytes(socket, data);
+                    self.handle_first_bytes(socket, data);
                 }
             }
             _ => {}
@@ -85,9 +85,9 @@ impl IoThread {
     }
 
     /// Queues a socket for a handshake slot once its first TLS record has arrived.
-    fn follow_hello(&mut self, socket: u32) {
+    fn check_client_hello(&mut self, socket: u32) {
         let Some(connection) = self.sockets[socket as usize].as_deref_mut() else { return };
-        if connection.has_ended {
+        if connection.has_eof {
             return self.end_input(socket);
         }
         if connection.stage == (Stage::Hello { is_queued: false })
@@ -119,7 +119,7 @@ impl IoThread {
         }
     }
 
-    fn follow_handshake(&mut self, socket: u32) {
+    fn check_handshake(&mut self, socket: u32) {
         let Some(connection) = self.sockets[socket as usize].as_deref_mut() else { return };
         let Some(session) = connection.stream.tls().filter(|session| !session.is_handshaking())
         else {
@@ -143,7 +143,7 @@ impl IoThread {
         self.common.metrics.handshakes.fetch_sub(1, Relaxed);
     }
 
-    fn follow_first_bytes(&mut self, socket: u32, data: Vec<u8>) {
+    fn handle_first_bytes(&mut self, socket: u32, data: Vec<u8>) {
         let Some(connection) = self.sockets[socket as usize].as_deref_mut() else { return };
         self.handshakes.release(connection.ticket);
         let word: [u8; FIRST_BYTES] = data.first_chunk().copied().unwrap_or_default();
@@ -156,9 +156,9 @@ impl IoThread {
         self.commands = self.commands.wrapping_add(1);
         let serial = self.commands;
         (connection.stage, connection.since_us) =
-            (Stage::Command { serial, is_asked: true }, self.now_us);
+            (Stage::Command { serial, is_chunk_requested: true }, self.now_us);
         let peer = connection.peer.to_string();
-        self.common.tell(Notice::Command { id: self.command_id(socket, serial), peer, word });
+        self.common.notify(Notice::Command { id: self.command_id(socket, serial), peer, word });
     }
 
     pub(super) const fn command_id(&self, socket: u32, serial: u32) -> CommandId {

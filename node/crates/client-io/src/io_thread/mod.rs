@@ -31,19 +31,19 @@ use crate::limits::{
     BATCH_TURNS_MAX, BUDGET_BYTES_PER_HANDSHAKE, ENCRYPTED_BYTES_MAX, ENGINE_BYTES_MAX,
     ENGINE_STEPS_MAX, EVENTS_MAX, HANDSHAKES_MAX, INPUT_BYTES, READ_BYTES_MAX,
 };
-use crate::served::{Mail, Reason, Request, Served};
+use crate::routed::{Mail, Reason, Request, RoutedEngine};
 use crate::server::Common;
 use crate::shared_engine::{IoKey, SharedEngine};
 
 /// Poll tokens: the waker, then the listening ports, then the client sockets.
-pub const BELL: usize = 0;
+pub const WAKER_TOKEN: usize = 0;
 pub const FIRST_PORT: usize = 1;
 const FIRST_SOCKET: usize = 8;
 
 /// The state of one I/O thread.
 pub struct IoThread {
     pub common: Arc<Common>,
-    pub engine: Arc<SharedEngine<Served>>,
+    pub engine: Arc<SharedEngine<RoutedEngine>>,
     pub key: IoKey,
     pub poll: Poll,
     pub acceptor: Acceptor,
@@ -67,7 +67,7 @@ pub struct IoThread {
     /// Memory reports. They precede all requests, so that the engine decides on current figures.
     reports: Vec<(u64, SocketReport)>,
     /// Reports may have freed memory, and the connections that wait for it have not been resumed yet.
-    owes_resume: bool,
+    needs_resume: bool,
     mail: Vec<Mail>,
     /// Sent buffers, to return to the engine for reuse.
     spent: Vec<Vec<u8>>,
@@ -79,19 +79,19 @@ pub struct IoThread {
     commands: u32,
     /// False once the node is shutting down.
     reads_clients: bool,
-    is_ended: bool,
+    has_quit: bool,
 }
 
 impl IoThread {
     pub fn new(
         common: Arc<Common>,
-        engine: Arc<SharedEngine<Served>>,
+        engine: Arc<SharedEngine<RoutedEngine>>,
         mut key: IoKey,
         poll: Poll,
         acceptor: Acceptor,
     ) -> Self {
         let mut mail = Vec::new();
-        let budget = engine.enter(&mut key, &mut mail, |served, _| served.front.memory_bytes_max());
+        let budget = engine.enter(&mut key, &mut mail, |routed, _| routed.front.memory_bytes_max());
         let slots = (budget / BUDGET_BYTES_PER_HANDSHAKE).min(HANDSHAKES_MAX) / common.open.len();
         Self {
             common,
@@ -112,7 +112,7 @@ impl IoThread {
             sweep_at_us: 0,
             requests: Vec::new(),
             reports: Vec::new(),
-            owes_resume: false,
+            needs_resume: false,
             mail,
             spent: Vec::new(),
             input: vec![0; INPUT_BYTES].into(),
@@ -120,13 +120,13 @@ impl IoThread {
             batch_turns: 0,
             commands: 0,
             reads_clients: true,
-            is_ended: false,
+            has_quit: false,
         }
     }
 
     /// Runs until the thread receives `Quit`.
     pub fn run(mut self) {
-        while !self.is_ended {
+        while !self.has_quit {
             self.wait_for_events();
             self.accept();
             self.read_sockets();
@@ -152,9 +152,9 @@ impl IoThread {
         let has_work = !self.readable.is_empty()
             || !self.requests.is_empty()
             || !self.reports.is_empty()
-            || self.owes_resume
+            || self.needs_resume
             || self.acceptor.is_ready();
-        if self.engine.owes_wake() {
+        if self.engine.needs_loop_wakeup() {
             // Briefly delay waking the event loop, so that writes arriving now join the same batch.
             self.poll_events(Some(Duration::ZERO));
             self.batch_turns += 1;
@@ -193,8 +193,8 @@ impl IoThread {
             let Some(Some(connection)) = self.sockets.get_mut(socket) else { continue };
             if event.is_readable() || event.is_read_closed() || event.is_error() {
                 connection.is_readable = true;
-                connection.has_spoken = true;
-                connection.has_ended |= event.is_read_closed() || event.is_error();
+                connection.has_new_input = true;
+                connection.has_eof |= event.is_read_closed() || event.is_error();
                 if connection.wants_input() && !connection.is_listed {
                     connection.is_listed = true;
                     self.readable.push(socket as u32);
@@ -224,47 +224,47 @@ impl IoThread {
 
     /// Runs a bounded number of requests under the engine lock, and collects this thread's mail.
     fn use_engine(&mut self, requests: &mut Vec<Request>, round: &mut Round) {
-        self.owes_resume |= !self.reports.is_empty();
-        if requests.is_empty() && !self.owes_resume {
+        self.needs_resume |= !self.reports.is_empty();
+        if requests.is_empty() && !self.needs_resume {
             return self.engine.take_mail(&self.key, &mut self.mail);
         }
-        let resumes = !round.is_over() && mem::take(&mut self.owes_resume);
+        let resumes = !round.is_over() && mem::take(&mut self.needs_resume);
         let Self { engine, key, mail, spent, input, now_us, common, read_bytes, reports, .. } =
             self;
         let thread = key.thread();
-        let (done, has_emptied) = engine.enter(key, mail, |served, mail| {
-            served.clock = Some(common.clock);
-            *now_us = served.observe_time().unwrap_or(*now_us);
+        let (done, has_emptied) = engine.enter(key, mail, |routed, mail| {
+            routed.clock = Some(common.clock);
+            *now_us = routed.observe_time().unwrap_or(*now_us);
             for buffer in spent.drain(..) {
-                served.front.recycle(buffer);
+                routed.front.recycle(buffer);
             }
-            let connected = served.connected();
-            let steps = served.front.machine().steps();
+            let connected = routed.connected();
+            let steps = routed.front.machine().steps();
             for (conn, report) in reports.drain(..) {
-                served.front.report_socket(conn, report, *now_us);
+                routed.front.report_socket(conn, report, *now_us);
             }
             if resumes {
-                served.front.begin_turn();
-                served.front.resume_memory_waiters();
+                routed.front.begin_turn();
+                routed.front.resume_memory_waiters();
             }
             let (mut done, mut bytes) = (0, 0);
-            served.sharers = round.sharers(requests.len());
+            routed.sharers = round.sharers(requests.len());
             for request in requests.iter() {
-                bytes += served.run(thread, request, input, *now_us, mail);
+                bytes += routed.run(thread, request, input, *now_us, mail);
                 done += 1;
-                let steps = served.front.machine().steps().wrapping_sub(steps);
+                let steps = routed.front.machine().steps().wrapping_sub(steps);
                 if bytes >= ENGINE_BYTES_MAX || steps >= ENGINE_STEPS_MAX {
                     break;
                 }
             }
-            round.steps += served.front.machine().steps().wrapping_sub(steps);
-            *read_bytes = served.front.fair_share_bytes();
-            (done, connected > 0 && served.connected() == 0)
+            round.steps += routed.front.machine().steps().wrapping_sub(steps);
+            *read_bytes = routed.front.fair_share_bytes();
+            (done, connected > 0 && routed.connected() == 0)
         });
         requests.drain(..done);
         if has_emptied {
             // Shutdown waits for the last client to disconnect.
-            (self.common.notice_bell)();
+            (self.common.notice_wakeup)();
         }
     }
 
@@ -282,23 +282,23 @@ impl IoThread {
                 }
                 Mail::Connected { socket, conn } => self.begin_client(socket, conn),
                 Mail::NotServed { socket } => {
-                    self.forget_connecting(socket);
+                    self.cancel_connecting(socket);
                     self.remove(socket, "this node is not serving clients".into());
                 }
                 Mail::Accepted(accepted) => self.adopt(accepted),
                 Mail::Evict { ticket } => self.evict(ticket, output::LOST_CONNECTION_SLOT),
-                Mail::CommandAnswer { socket, serial, piece } => {
-                    let stage = Stage::Command { serial, is_asked: true };
+                Mail::CommandOutput { socket, serial, chunk } => {
+                    let stage = Stage::Command { serial, is_chunk_requested: true };
                     if !self.is_at(socket, &stage) {
                         continue;
                     }
-                    if piece.is_empty() {
+                    if chunk.is_empty() {
                         self.close(socket, Reason::default());
                     } else {
-                        self.queue(socket, &stage, piece);
+                        self.queue(socket, &stage, chunk);
                     }
                 }
-                Mail::All(order) => self.obey(order),
+                Mail::All(broadcast) => self.handle_broadcast(broadcast),
             }
         }
         self.mail = mail;

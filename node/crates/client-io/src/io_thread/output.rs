@@ -13,7 +13,7 @@ use crate::accept::Accepted;
 use crate::connection::{Connection, Next, Stage};
 use crate::limits::SWEEP_EVERY_US;
 use crate::notices::Notice;
-use crate::served::{ForAll, Reason, Request};
+use crate::routed::{Broadcast, Reason, Request};
 use crate::stream::Stream;
 
 pub const LOST_CONNECTION_SLOT: &str =
@@ -54,7 +54,7 @@ impl IoThread {
     }
 
     /// Leaves the `Connecting` stage after the engine rejected the connection.
-    pub(super) fn forget_connecting(&mut self, socket: u32) {
+    pub(super) fn cancel_connecting(&mut self, socket: u32) {
         if let Some(connection) = self.sockets[socket as usize].as_deref_mut() {
             connection.stage = Stage::FirstBytes(Vec::new());
         }
@@ -93,8 +93,8 @@ impl IoThread {
         if is_slow && unsent > self.common.settings.unsent_bytes_max {
             return self.remove(socket, "unsent responses exceed client.unsent_bytes_max".into());
         }
-        if let Stage::Command { is_asked, .. } = &mut connection.stage {
-            *is_asked = false;
+        if let Stage::Command { is_chunk_requested, .. } = &mut connection.stage {
+            *is_chunk_requested = false;
         }
         let left_over = connection.output.push(bytes);
         recycle(&mut self.spent, left_over);
@@ -116,9 +116,10 @@ impl IoThread {
             let Some(connection) = self.sockets[socket as usize].as_deref_mut() else { continue };
             connection.is_dirty = false;
             match connection.stream.write(&mut connection.output) {
-                Ok((has_moved, buffer)) => {
-                    self.reports.extend(connection.report(has_moved));
-                    let next = connection.after_write(has_moved, self.now_us, &mut self.requests);
+                Ok((made_progress, buffer)) => {
+                    self.reports.extend(connection.report(made_progress));
+                    let next =
+                        connection.after_write(made_progress, self.now_us, &mut self.requests);
                     recycle(&mut self.spent, buffer);
                     self.resume(socket, next);
                 }
@@ -134,12 +135,12 @@ impl IoThread {
             Next::Nothing => self.watch(socket),
             Next::Close => self.remove(socket, Reason::default()),
             Next::Read => self.read_again(socket),
-            Next::Ask => {
+            Next::RequestChunk => {
                 if let Some(connection) = self.sockets[socket as usize].as_deref()
                     && let Stage::Command { serial, .. } = connection.stage
                 {
                     let id = self.command_id(socket, serial);
-                    self.common.tell(Notice::CommandGoesOn { id });
+                    self.common.notify(Notice::CommandContinue { id });
                 }
             }
         }
@@ -153,7 +154,7 @@ impl IoThread {
             Action::Close => self.close(socket, reason),
             Action::Abort => self.remove(socket, reason),
             Action::StopReading => {
-                connection.is_stopped = true;
+                connection.is_paused = true;
                 // The engine may have paused only because it produced a lot of output. Resume it now, unless the client
                 // is slow; then `read_again` does so once the output is sent.
                 if !connection.is_slow {
@@ -161,7 +162,7 @@ impl IoThread {
                 }
             }
             Action::ResumeReading => {
-                connection.is_stopped = !self.reads_clients;
+                connection.is_paused = !self.reads_clients;
                 self.read_again(socket);
             }
         }
@@ -170,7 +171,7 @@ impl IoThread {
     /// Resumes a socket after one reason for pausing it has ended, unless another remains.
     pub(super) fn read_again(&mut self, socket: u32) {
         let Some(connection) = self.sockets[socket as usize].as_deref_mut() else { return };
-        if connection.is_stopped && !connection.is_slow {
+        if connection.is_paused && !connection.is_slow {
             if let Stage::Client(conn) = connection.stage {
                 self.requests.push(Request::Feed { socket, conn, data: 0..0 });
             }
@@ -180,22 +181,22 @@ impl IoThread {
         }
     }
 
-    pub(super) fn obey(&mut self, order: ForAll) {
-        match order {
-            ForAll::StopAccepting => return self.acceptor.close(),
-            ForAll::StopReading => self.reads_clients = false,
-            ForAll::Quit => self.is_ended = true,
+    pub(super) fn handle_broadcast(&mut self, broadcast: Broadcast) {
+        match broadcast {
+            Broadcast::StopAccepting => return self.acceptor.close(),
+            Broadcast::StopReading => self.reads_clients = false,
+            Broadcast::Quit => self.has_quit = true,
             _ => {}
         }
         for socket in 0..self.sockets.len() as u32 {
             let Some(connection) = self.sockets[socket as usize].as_deref_mut() else { continue };
             let is_client = matches!(connection.stage, Stage::Client(_) | Stage::Connecting);
-            match order {
+            match broadcast {
                 // Keep client sockets open for their outstanding responses.
-                ForAll::StopReading if is_client => connection.is_stopped = true,
-                ForAll::StopReading => self.close(socket, Reason::default()),
-                ForAll::Close if is_client => self.close(socket, Reason::default()),
-                ForAll::Abort if is_client => self.remove(socket, Reason::default()),
+                Broadcast::StopReading if is_client => connection.is_paused = true,
+                Broadcast::StopReading => self.close(socket, Reason::default()),
+                Broadcast::Close if is_client => self.close(socket, Reason::default()),
+                Broadcast::Abort if is_client => self.remove(socket, Reason::default()),
                 _ => {}
             }
         }
@@ -248,7 +249,7 @@ impl IoThread {
         self.free.push(socket);
         let common = &self.common;
         common.open[self.key.thread()].fetch_sub(1, Relaxed);
-        common.limits().leave(connection.ticket);
+        common.limits().release(connection.ticket);
         self.by_ticket.remove(&connection.ticket);
         self.handshakes.release(connection.ticket);
         let reason = if reason.is_empty() { connection.reason } else { reason };
@@ -258,9 +259,9 @@ impl IoThread {
                 self.requests.push(Request::Disconnect { conn });
                 if !reason.is_empty() {
                     let (peer, reason) = (peer.to_string(), reason.into_owned());
-                    common.tell(Notice::Closed { peer, reason });
+                    common.notify(Notice::Closed { peer, reason });
                 }
-                connection.stream.say_end();
+                connection.stream.send_close_notify();
                 return;
             }
             Stage::Hello { .. } | Stage::Handshake => {
@@ -268,14 +269,14 @@ impl IoThread {
                 self.end_handshake();
             }
             Stage::Command { serial, .. } => {
-                common.tell(Notice::CommandGone { id: self.command_id(socket, serial) });
-                connection.stream.say_end();
+                common.notify(Notice::CommandCanceled { id: self.command_id(socket, serial) });
+                connection.stream.send_close_notify();
             }
             Stage::FirstBytes(_) | Stage::Connecting => {}
         }
         if !reason.is_empty() {
             let (address, reason) = (peer.ip().to_string(), reason.into_owned());
-            self.common.tell(Notice::Refused { address, reason });
+            self.common.notify(Notice::Rejected { address, reason });
         }
     }
 
@@ -298,7 +299,7 @@ impl IoThread {
             return;
         }
         self.sweep_at_us = self.now_us + SWEEP_EVERY_US;
-        self.handshakes.forget_closed(|ticket| self.by_ticket.contains_key(&ticket));
+        self.handshakes.remove_closed(|ticket| self.by_ticket.contains_key(&ticket));
         while let Some(ticket) = self.handshakes.evict(self.now_us) {
             self.evict(ticket, LOST_HANDSHAKE_SLOT);
             self.start_handshakes();
@@ -324,7 +325,7 @@ impl IoThread {
                 continue;
             }
             if let Stage::Client(conn) = connection.stage
-                && mem::take(&mut connection.has_spoken)
+                && mem::take(&mut connection.has_new_input)
             {
                 // Reading is paused, but incoming data shows that the client is alive.
                 self.requests.push(Request::Touch { conn });

@@ -4,7 +4,7 @@
 //! that list a large znode would delay every other request of their thread by a second.
 
 use crate::limits::{ROUND_FULL_TURNS, ROUND_STEPS_MAX};
-use crate::served::Request;
+use crate::routed::Request;
 
 /// The work of one thread since it last polled its sockets.
 #[derive(Debug, Default)]

@@ -46,9 +46,9 @@ impl<E: Routing> SharedEngine<E> {
         own: Option<(usize, &mut Vec<E::Mail>)>,
     ) {
         if bug != Bug::LateDelivery {
-            let bells = self.deliver_from(&mut state, own);
+            let wakeups = self.deliver_from(&mut state, own);
             drop(state);
-            return self.ring(bells);
+            return self.wake(wakeups);
         }
         let mut all = Vec::new();
         state.engine.take_mail(|thread, mail| all.push((thread, mail)));

@@ -6,7 +6,7 @@ use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::UnixTime;
 use rustls::server::danger::ClientCertVerifier;
 
-use super::openssl::{AUTHORITY, CLIENT, Made};
+use super::openssl::{AUTHORITY, CLIENT, TestCertificate};
 use crate::tls::{ClientVerifier, subject_of};
 
 const DAY: Duration = Duration::from_hours(24);
@@ -17,7 +17,12 @@ pub fn provider() -> CryptoProvider {
 }
 
 /// Returns whether the certificate `own`, sent with `chain`, is accepted by the trust store `trusted` at now + `later`.
-fn is_accepted(trusted: &[&Made], own: &Made, chain: &[&Made], later: Duration) -> bool {
+fn is_accepted(
+    trusted: &[&TestCertificate],
+    own: &TestCertificate,
+    chain: &[&TestCertificate],
+    later: Duration,
+) -> bool {
     let trusted = trusted.iter().map(|certificate| certificate.read()).collect();
     let algorithms = provider().signature_verification_algorithms;
     let Ok(verifier) = ClientVerifier::new(trusted, algorithms, true) else { return false };
@@ -30,7 +35,7 @@ fn is_accepted(trusted: &[&Made], own: &Made, chain: &[&Made], later: Duration) 
 /// Covers both version 3 certificates and the version 1 certificates that `openssl x509 -req` issues.
 #[test]
 fn certificate_signed_by_a_trusted_ca_is_accepted() {
-    let (root, other) = (Made::root("/CN=root"), Made::root("/CN=root"));
+    let (root, other) = (TestCertificate::root("/CN=root"), TestCertificate::root("/CN=root"));
     for extensions in [Some(CLIENT), None] {
         let client = root.sign("/CN=client", extensions);
         assert!(is_accepted(&[&other, &root], &client, &[], Duration::ZERO));
@@ -44,7 +49,7 @@ fn certificate_signed_by_a_trusted_ca_is_accepted() {
 
 #[test]
 fn intermediate_ca_can_be_trusted_directly_or_sent_by_the_client() {
-    let root = Made::root("/CN=root");
+    let root = TestCertificate::root("/CN=root");
     let intermediate = root.sign("/CN=middle", Some(AUTHORITY));
     for extensions in [Some(CLIENT), None] {
         let client = intermediate.sign("/CN=client", extensions);
@@ -56,7 +61,7 @@ fn intermediate_ca_can_be_trusted_directly_or_sent_by_the_client() {
 
 #[test]
 fn trusted_leaf_certificate_is_accepted_but_cannot_issue_others() {
-    let root = Made::root("/CN=root");
+    let root = TestCertificate::root("/CN=root");
     for extensions in [Some(CLIENT), None] {
         let member = root.sign("/CN=member", extensions);
         assert!(is_accepted(&[&member], &member, &[], Duration::ZERO));
@@ -71,7 +76,7 @@ fn trusted_leaf_certificate_is_accepted_but_cannot_issue_others() {
 /// An empty subject must not match an unset superuser subject.
 #[test]
 fn certificate_without_a_subject_gives_no_identity() {
-    let root = Made::root("/CN=root");
+    let root = TestCertificate::root("/CN=root");
     assert_eq!(subject_of(&root.sign("/", Some(CLIENT)).read()), Ok(None));
     let named = subject_of(&root.sign("/CN=somebody", Some(CLIENT)).read());
     assert_eq!(named, Ok(Some("CN=somebody".into())));
@@ -80,7 +85,7 @@ fn certificate_without_a_subject_gives_no_identity() {
 /// A CA that is restricted to one organization must not be able to issue the superuser's certificate.
 #[test]
 fn constraints_apply_to_every_certificate_version() {
-    let root = Made::root("/CN=root");
+    let root = TestCertificate::root("/CN=root");
     let names = "nameConstraints=critical,permitted;dirName:only\n[only]\nO=Tenant\n";
     let tenant = root.sign("/CN=tenant", Some(&format!("{AUTHORITY}{names}")));
     let last = root.sign("/CN=last", Some("basicConstraints=critical,CA:TRUE,pathlen:0\n"));
@@ -99,7 +104,7 @@ fn constraints_apply_to_every_certificate_version() {
 /// The signature must still cover every byte after the conversion to version 3.
 #[test]
 fn modified_version_1_certificate_is_rejected() {
-    let root = Made::root("/CN=root");
+    let root = TestCertificate::root("/CN=root");
     let client = root.sign("/CN=client", None).read().to_vec();
     let algorithms = provider().signature_verification_algorithms;
     let verifier = ClientVerifier::new(vec![root.read()], algorithms, true);

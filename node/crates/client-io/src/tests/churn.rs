@@ -10,9 +10,9 @@ use rustls::{ClientConfig, RootCertStore};
 
 use super::certificates::provider;
 use super::node::{Node, settings, wait_until};
-use super::openssl::Made;
+use super::openssl::TestCertificate;
 use super::wire::{CLOSE_SESSION, CREATE, Client, EVENT_XID, GET_DATA, SET_DATA, request};
-use crate::served::{ForAll, Served};
+use crate::routed::{Broadcast, RoutedEngine};
 use crate::tls::{ClientAuth, TlsConfig};
 
 const IO_THREADS: usize = 3;
@@ -47,7 +47,7 @@ impl Endpoints {
     }
 }
 
-fn trust(authority: &Made) -> Arc<ClientConfig> {
+fn trust(authority: &TestCertificate) -> Arc<ClientConfig> {
     let mut roots = RootCertStore::empty();
     assert!(roots.add(authority.read()).is_ok());
     let config = ClientConfig::builder_with_provider(Arc::new(provider()));
@@ -56,7 +56,7 @@ fn trust(authority: &Made) -> Arc<ClientConfig> {
     Arc::new(config.with_root_certificates(roots).with_no_client_auth())
 }
 
-fn certificate(authority: &Made) -> TlsConfig {
+fn certificate(authority: &TestCertificate) -> TlsConfig {
     let (certificate, key) =
         authority.sign("/CN=node", Some(&format!("subjectAltName=DNS:{NAME}\n"))).pem();
     let config = TlsConfig::new(&certificate, &key, None, ClientAuth::None);
@@ -114,7 +114,7 @@ fn write_until_closed(mut client: Client, path: &str, writing: &AtomicUsize) -> 
 #[test]
 fn drain_acknowledges_exactly_the_writes_that_were_applied() {
     let node = Node::start(IO_THREADS, None, settings());
-    let authority = Made::root("/CN=root");
+    let authority = TestCertificate::root("/CN=root");
     node.server.set_tls(certificate(&authority));
     let endpoints =
         Endpoints { plain: node.address, tls: node.tls_address, trust: trust(&authority) };
@@ -150,23 +150,23 @@ fn drain_acknowledges_exactly_the_writes_that_were_applied() {
         assert!(all_writing.is_some());
         clients.into_iter().map(|client| client.join().ok().and_then(Result::ok)).collect()
     });
-    let versions = node.with(|served| {
-        let store = served.front.machine().store();
+    let versions = node.with(|routed| {
+        let store = routed.front.machine().store();
         let version = |number| Some(store.meta(store.lookup(&final_path(number))?).version);
         (0..CLIENTS).map(version).collect()
     });
     assert_eq!(versions, Some(acknowledged));
-    let left = wait_until(|| node.with(|served| served.connected()).filter(|left| *left == 0));
+    let left = wait_until(|| node.with(|routed| routed.connected()).filter(|left| *left == 0));
     assert_eq!(left, Some(0));
     assert_eq!(node.server.metrics().handshakes.load(Ordering::SeqCst), 0);
 }
 
 /// Runs the node's shutdown sequence.
 fn drain(node: &Node) {
-    node.server.order(ForAll::StopAccepting);
-    node.with(Served::stop_reading);
-    node.server.order(ForAll::StopReading);
+    node.server.broadcast(Broadcast::StopAccepting);
+    node.with(RoutedEngine::stop_reading);
+    node.server.broadcast(Broadcast::StopReading);
     // Wait until all earlier writes are applied and their responses delivered.
     node.with(|_| ());
-    node.server.order(ForAll::Close);
+    node.server.broadcast(Broadcast::Close);
 }

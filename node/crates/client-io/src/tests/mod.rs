@@ -5,6 +5,6 @@ mod churn;
 mod model;
 mod node;
 pub mod openssl;
-mod order;
+mod ordering;
 mod sockets;
 mod wire;

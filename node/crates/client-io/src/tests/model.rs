@@ -64,7 +64,7 @@ struct Sleeper {
 }
 
 impl Sleeper {
-    fn ring(&self) {
+    fn wake(&self) {
         if let Ok(mut is_woken) = self.is_woken.lock() {
             *is_woken = true;
             self.wakes.notify_one();
@@ -87,9 +87,9 @@ fn check(body: impl Fn() + Sync + Send + 'static) {
     builder.check(body);
 }
 
-fn bell(sleeper: &Arc<Sleeper>) -> shared_engine::Bell {
+fn wakeup(sleeper: &Arc<Sleeper>) -> shared_engine::Wakeup {
     let sleeper = Arc::clone(sleeper);
-    Box::new(move || sleeper.ring())
+    Box::new(move || sleeper.wake())
 }
 
 /// Races a response produced by the event loop against one produced by the client's own thread.
@@ -99,7 +99,7 @@ fn check_response_order(bug: Option<Bug>) {
         engine.bug = bug;
         let engine = Arc::new(engine);
         let sleeper = Arc::new(Sleeper::default());
-        let mut keys = engine.add_threads(vec![bell(&sleeper)], Box::new(|| {}));
+        let mut keys = engine.add_threads(vec![wakeup(&sleeper)], Box::new(|| {}));
         let io_thread = {
             let engine = Arc::clone(&engine);
             thread::spawn(move || {
@@ -147,12 +147,12 @@ fn loop_is_woken_for_every_write() {
         let (engine, mut loop_key) = SharedEngine::new(Counter::default());
         let engine = Arc::new(engine);
         let sleeper = Arc::new(Sleeper::default());
-        let keys = engine.add_threads(vec![Box::new(|| {}), Box::new(|| {})], bell(&sleeper));
+        let keys = engine.add_threads(vec![Box::new(|| {}), Box::new(|| {})], wakeup(&sleeper));
         for mut key in keys {
             let engine = Arc::clone(&engine);
             thread::spawn(move || {
                 engine.enter(&mut key, &mut Vec::new(), |engine, _| engine.writes += 1);
-                if engine.owes_wake() {
+                if engine.needs_loop_wakeup() {
                     engine.wake_loop();
                 }
             });

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use raftkeeper_engine::front::{Config, DigestAlgorithm, Front};
 
 use crate::notices::Notice;
-use crate::served::Served;
+use crate::routed::RoutedEngine;
 use crate::server::{LoopWakeups, Server, Settings};
 use crate::shared_engine::bugs::Bug;
 use crate::shared_engine::{LoopKey, SharedEngine};
@@ -19,7 +19,7 @@ use crate::shared_engine::{LoopKey, SharedEngine};
 const DEADLINE: Duration = Duration::from_secs(20);
 
 /// Work for the event loop thread. `None` only wakes it.
-type Task = Option<Box<dyn FnOnce(&mut Served) + Send>>;
+type Task = Option<Box<dyn FnOnce(&mut RoutedEngine) + Send>>;
 
 pub struct Node {
     pub address: SocketAddr,
@@ -79,15 +79,15 @@ fn listen() -> (TcpListener, SocketAddr) {
 }
 
 /// The fake event loop: runs tasks and applies all queued writes immediately.
-fn drive(engine: &SharedEngine<Served>, mut key: LoopKey, tasks: &Receiver<Task>) {
+fn drive(engine: &SharedEngine<RoutedEngine>, mut key: LoopKey, tasks: &Receiver<Task>) {
     let mut index = 1;
     while let Ok(task) = tasks.recv() {
         if let Some(task) = task {
             engine.call(&mut key, task);
         }
-        while let Some(batch) = engine.call(&mut key, |served| served.front.take_entry(1)) {
+        while let Some(batch) = engine.call(&mut key, |routed| routed.front.take_entry(1)) {
             index += 1;
-            let mut apply = || engine.call(&mut key, |served| served.front.apply(index, &batch, 1));
+            let mut apply = || engine.call(&mut key, |routed| routed.front.apply(index, &batch, 1));
             while apply() == Ok(false) {}
             engine.deliver(&mut key);
         }
@@ -100,17 +100,17 @@ impl Node {
         let mut front = Front::new(config());
         let first = front.bootstrap_entry(&[1; 16], &[2; 32], 100, 1);
         assert_eq!(front.apply(1, &first, 1), Ok(true));
-        let mut front = Served::new(front);
-        front.admits = true;
+        let mut front = RoutedEngine::new(front);
+        front.is_admitting = true;
         let (mut engine, key) = SharedEngine::new(front);
         engine.bug = bug;
         let engine = Arc::new(engine);
         let (tasks, received) = channel();
         let wakes = Arc::new(AtomicUsize::new(0));
-        let (bell, count) = (tasks.clone(), Arc::clone(&wakes));
-        let bell = move || {
+        let (wakeup, count) = (tasks.clone(), Arc::clone(&wakes));
+        let wakeup = move || {
             count.fetch_add(1, Ordering::SeqCst);
-            let _ = bell.send(None);
+            let _ = wakeup.send(None);
         };
         let (listener, address) = listen();
         let (tls_listener, tls_address) = listen();
@@ -122,7 +122,7 @@ impl Node {
             listeners,
             threads,
             (Instant::now(), 1),
-            LoopWakeups { work: Box::new(bell.clone()), notices: Box::new(bell) },
+            LoopWakeups { work: Box::new(wakeup.clone()), notices: Box::new(wakeup) },
         );
         let server = server.unwrap_or_else(|error| unreachable!("{error}"));
         thread::spawn(move || drive(&engine, key, &received));
@@ -132,10 +132,10 @@ impl Node {
     /// Runs `work` on the event loop thread.
     pub fn with<T: Send + 'static>(
         &self,
-        work: impl FnOnce(&mut Served) -> T + Send + 'static,
+        work: impl FnOnce(&mut RoutedEngine) -> T + Send + 'static,
     ) -> Option<T> {
         let (done, result) = channel();
-        let task = move |served: &mut Served| drop(done.send(work(served)));
+        let task = move |routed: &mut RoutedEngine| drop(done.send(work(routed)));
         self.tasks.send(Some(Box::new(task))).ok()?;
         result.recv_timeout(DEADLINE).ok()
     }
@@ -148,7 +148,7 @@ impl Node {
     }
 
     /// Opens a connection without sending a handshake.
-    pub fn stranger(&self) -> TcpStream {
+    pub fn raw_connection(&self) -> TcpStream {
         let socket =
             TcpStream::connect(self.address).unwrap_or_else(|error| unreachable!("{error}"));
         assert!(socket.set_read_timeout(Some(DEADLINE)).is_ok());

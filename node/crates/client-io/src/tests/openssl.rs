@@ -14,11 +14,11 @@ pub const CLIENT: &str = "basicConstraints=CA:FALSE\n";
 
 /// A certificate file, with its key in the same directory.
 #[derive(Clone, Debug)]
-pub struct Made {
+pub struct TestCertificate {
     file: PathBuf,
 }
 
-impl Made {
+impl TestCertificate {
     /// Creates a self-signed root CA.
     pub fn root(subject: &str) -> Self {
         let certificate = Self { file: new_file() };

@@ -9,7 +9,7 @@ use raftkeeper_engine::front::Value;
 use super::node::{Node, settings, wait_until};
 use super::wire::{ADD_WATCH, CLOSE_SESSION, CREATE, Client, GET_DATA, SET_DATA, request};
 use crate::notices::{CommandId, Notice};
-use crate::served::ForAll;
+use crate::routed::Broadcast;
 use crate::server::Settings;
 
 fn client(node: &Node) -> Client {
@@ -57,11 +57,11 @@ fn many_long_pipelines_get_all_responses_in_order() {
 fn close_session_response_is_sent_before_the_socket_closes() {
     let node = Node::start(2, None, settings());
     let mut client = client(&node);
-    assert_eq!(node.with(|served| served.connected()), Some(1));
+    assert_eq!(node.with(|routed| routed.connected()), Some(1));
     assert!(client.send(&request(7, CLOSE_SESSION, "", b"", false)).is_ok());
     assert_eq!(client.read().map(|reply| reply.xid).ok(), Some(7));
     assert!(client.read().is_err());
-    let gone = wait_until(|| node.with(|served| served.connected()).filter(|count| *count == 0));
+    let gone = wait_until(|| node.with(|routed| routed.connected()).filter(|count| *count == 0));
     assert_eq!(gone, Some(0), "the engine was notified of the disconnect");
 }
 
@@ -69,13 +69,13 @@ fn close_session_response_is_sent_before_the_socket_closes() {
 fn eof_arriving_with_the_last_bytes_is_detected() {
     let node = Node::start(1, None, settings());
     for _ in 0..100 {
-        let mut socket = node.stranger();
+        let mut socket = node.raw_connection();
         // A partial connect request, enough to register the socket as a client.
         assert!(socket.write_all(&[0, 0, 0, 45, 0, 0]).is_ok());
         assert!(socket.shutdown(Shutdown::Write).is_ok());
         assert_eq!(socket.read(&mut [0]).ok(), Some(0));
     }
-    let left = wait_until(|| node.with(|served| served.connected()).filter(|left| *left == 0));
+    let left = wait_until(|| node.with(|routed| routed.connected()).filter(|left| *left == 0));
     assert_eq!(left, Some(0));
 }
 
@@ -83,15 +83,15 @@ fn eof_arriving_with_the_last_bytes_is_detected() {
 fn abort_disconnects_clients_and_rejects_new_ones_until_readmitted() {
     let node = Node::start(2, None, settings());
     let mut clients: Vec<Client> = (0..5).map(|_| client(&node)).collect();
-    node.with(|served| served.admits = false);
-    node.server.order(ForAll::Abort);
+    node.with(|routed| routed.is_admitting = false);
+    node.server.broadcast(Broadcast::Abort);
     assert!(clients.iter_mut().all(|client| client.read().is_err()));
     assert!(Client::connect(node.address).is_err());
     node.wait_for(|notice| match notice {
-        Notice::Refused { reason, .. } => reason.contains("is not serving clients").then_some(()),
+        Notice::Rejected { reason, .. } => reason.contains("is not serving clients").then_some(()),
         _ => None,
     });
-    node.with(|served| served.admits = true);
+    node.with(|routed| routed.is_admitting = true);
     assert!(Client::connect(node.address).is_ok());
 }
 
@@ -139,8 +139,8 @@ fn unread_responses_are_charged_until_they_are_read() {
     let mut client = client(&node);
     let charged = || {
         // The gauge is only updated by a request or a tick.
-        node.with(|served| served.front.tick(1))?;
-        let metrics = node.with(|served| served.front.metrics())?;
+        node.with(|routed| routed.front.tick(1))?;
+        let metrics = node.with(|routed| routed.front.metrics())?;
         metrics.into_iter().find_map(|metric| match metric {
             ("held_responses_bytes", Value::Count(bytes)) => Some(bytes),
             _ => None,
@@ -168,7 +168,7 @@ fn command(notice: &Notice) -> Option<(CommandId, [u8; 4])> {
 #[test]
 fn command_sent_byte_by_byte_gets_chunked_output() {
     let node = Node::start(2, None, settings());
-    let mut socket = node.stranger();
+    let mut socket = node.raw_connection();
     for byte in b"dump" {
         assert!(socket.write_all(&[*byte]).is_ok());
     }
@@ -177,14 +177,14 @@ fn command_sent_byte_by_byte_gets_chunked_output() {
     assert_eq!(&word, b"dump");
     for chunk in [b"one ", b"two "] {
         node.server.send_command_output(id, chunk.to_vec());
-        node.wait_for(|notice| (notice == Notice::CommandGoesOn { id }).then_some(()));
+        node.wait_for(|notice| (notice == Notice::CommandContinue { id }).then_some(()));
     }
     node.server.send_command_output(id, Vec::new());
     let mut output = Vec::new();
     assert!(socket.read_to_end(&mut output).is_ok());
     assert_eq!(output, b"one two ");
     assert_eq!(
-        node.with(|served| served.connected()),
+        node.with(|routed| routed.connected()),
         Some(0),
         "a command is not a client connection"
     );
@@ -193,7 +193,7 @@ fn command_sent_byte_by_byte_gets_chunked_output() {
 #[test]
 fn next_command_chunk_is_requested_only_after_the_client_reads() {
     let node = Node::start(1, None, settings());
-    let mut socket = node.stranger();
+    let mut socket = node.raw_connection();
     assert!(socket.write_all(b"dump").is_ok());
     let Some((id, _)) = node.wait_for(|notice| command(&notice)) else { return };
     let length = 30 << 20;
@@ -201,10 +201,10 @@ fn next_command_chunk_is_requested_only_after_the_client_reads() {
     // Half of the chunk is more than the kernel buffers, so no request is due yet.
     let mut part = vec![0; length / 2];
     assert!(socket.read_exact(&mut part).is_ok());
-    assert!(!node.server.take_notices().contains(&Notice::CommandGoesOn { id }));
+    assert!(!node.server.take_notices().contains(&Notice::CommandContinue { id }));
     assert!(socket.read_exact(&mut part).is_ok());
-    node.wait_for(|notice| (notice == Notice::CommandGoesOn { id }).then_some(()));
+    node.wait_for(|notice| (notice == Notice::CommandContinue { id }).then_some(()));
     drop(socket);
     node.server.send_command_output(id, vec![b'x'; length]);
-    node.wait_for(|notice| (notice == Notice::CommandGone { id }).then_some(()));
+    node.wait_for(|notice| (notice == Notice::CommandCanceled { id }).then_some(()));
 }

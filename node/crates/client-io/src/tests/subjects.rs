@@ -2,7 +2,7 @@
 
 use super::super::subject_of;
 use super::describe;
-use crate::tests::openssl::Made;
+use crate::tests::openssl::TestCertificate;
 
 /// Subjects, with the result of `getSubjectX500Principal().getName()` on `OpenJDK` 17.
 const SUBJECTS: [(&str, &str); 9] = [
@@ -23,14 +23,14 @@ const SUBJECTS: [(&str, &str); 9] = [
 #[test]
 fn subject_format_matches_java() {
     for (subject, expected) in SUBJECTS {
-        let encoded = Made::root(subject).read();
+        let encoded = TestCertificate::root(subject).read();
         assert_eq!(subject_of(&encoded), Ok(Some(expected.into())));
     }
 }
 
 #[test]
 fn truncated_certificate_is_rejected() {
-    let whole = Made::root("/CN=reader").read();
+    let whole = TestCertificate::root("/CN=reader").read();
     for length in 0..whole.len() {
         assert!(subject_of(&whole[..length]).is_err(), "{length} bytes");
     }

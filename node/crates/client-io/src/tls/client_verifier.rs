@@ -19,7 +19,7 @@ use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, 
 use webpki::{EndEntityCert, KeyUsage, anchor_from_trusted_cert};
 
 use super::certificate::Certificate;
-use super::config::Unusable;
+use super::config::InvalidTlsConfig;
 use super::version_1::ClientCertificate;
 
 /// A certificate that may sign others.
@@ -43,9 +43,10 @@ impl ClientVerifier {
         trusted: Vec<CertificateDer<'static>>,
         algorithms: WebPkiSupportedAlgorithms,
         is_required: bool,
-    ) -> Result<Self, Unusable> {
-        let invalid =
-            |error: &dyn Display| Unusable(format!("cannot parse a CA certificate: {error}"));
+    ) -> Result<Self, InvalidTlsConfig> {
+        let invalid = |error: &dyn Display| {
+            InvalidTlsConfig(format!("cannot parse a CA certificate: {error}"))
+        };
         let mut authorities = Vec::new();
         for encoded in &trusted {
             let parsed = Certificate::parse(encoded).map_err(|error| invalid(&error))?;

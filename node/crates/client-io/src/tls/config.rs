@@ -22,7 +22,7 @@ pub enum ClientAuth {
 
 /// An invalid certificate, key or trust store.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Unusable(pub String);
+pub struct InvalidTlsConfig(pub String);
 
 /// The server certificate and the client authentication policy.
 #[derive(Clone, Debug)]
@@ -38,11 +38,11 @@ impl TlsConfig {
         key: &[u8],
         trusted: Option<&[u8]>,
         client_auth: ClientAuth,
-    ) -> Result<Self, Unusable> {
+    ) -> Result<Self, InvalidTlsConfig> {
         let provider = Arc::new(provider());
         let builder = ServerConfig::builder_with_provider(Arc::clone(&provider))
             .with_protocol_versions(&[&version::TLS13, &version::TLS12])
-            .map_err(|error| Unusable(error.to_string()))?;
+            .map_err(|error| InvalidTlsConfig(error.to_string()))?;
         let builder = match (client_auth, trusted) {
             (ClientAuth::Want | ClientAuth::Need, Some(trusted)) => {
                 let is_required = client_auth == ClientAuth::Need;
@@ -81,34 +81,35 @@ fn load_certificate(
     provider: &CryptoProvider,
     certificate: &[u8],
     key: &[u8],
-) -> Result<CertifiedKey, Unusable> {
+) -> Result<CertifiedKey, InvalidTlsConfig> {
     let chain = certificates(certificate, "the certificate file")?;
     let key = PrivateKeyDer::from_pem_slice(key).map_err(|error| match error {
         PemError::NoItemsFound => {
-            Unusable("the key file contains no unencrypted private key".into())
+            InvalidTlsConfig("the key file contains no unencrypted private key".into())
         }
-        other => Unusable(format!("cannot parse the private key: {other}")),
+        other => InvalidTlsConfig(format!("cannot parse the private key: {other}")),
     })?;
     let key = provider.key_provider.load_private_key(key).map_err(|_| {
-        Unusable(
+        InvalidTlsConfig(
             "unsupported private key type: use RSA (2048 to 4096 bits), P-256, P-384 or Ed25519"
                 .into(),
         )
     })?;
     let Some(Ok(leaf)) = chain.first().map(|leaf| Certificate::parse(leaf)) else {
-        return Err(Unusable("cannot parse the certificate".into()));
+        return Err(InvalidTlsConfig("cannot parse the certificate".into()));
     };
     if key.public_key().is_some_and(|public| *public != *leaf.public_key) {
-        return Err(Unusable("the private key does not match the certificate".into()));
+        return Err(InvalidTlsConfig("the private key does not match the certificate".into()));
     }
     Ok(CertifiedKey::new(chain, key))
 }
 
-fn certificates(pem: &[u8], file: &str) -> Result<Vec<CertificateDer<'static>>, Unusable> {
+fn certificates(pem: &[u8], file: &str) -> Result<Vec<CertificateDer<'static>>, InvalidTlsConfig> {
     let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
-    let found = found.map_err(|error| Unusable(format!("{file} is not valid PEM: {error}")))?;
+    let found =
+        found.map_err(|error| InvalidTlsConfig(format!("{file} is not valid PEM: {error}")))?;
     if found.is_empty() {
-        return Err(Unusable(format!("{file} contains no certificate")));
+        return Err(InvalidTlsConfig(format!("{file} contains no certificate")));
     }
     Ok(found)
 }

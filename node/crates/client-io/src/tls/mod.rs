@@ -8,7 +8,7 @@ mod version_1;
 
 #[cfg(test)]
 pub use client_verifier::ClientVerifier;
-pub use config::{ClientAuth, TlsConfig, Unusable};
+pub use config::{ClientAuth, InvalidTlsConfig, TlsConfig};
 
 use rustls::ServerConnection;
 use webpki::EndEntityCert;

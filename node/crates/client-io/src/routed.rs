@@ -18,8 +18,8 @@ pub const PENDING_BATCH: u8 = 1;
 pub const PENDING_ACTIONS: u8 = 2;
 pub const PENDING_BARRIER: u8 = 4;
 pub const PENDING_RECONFIGS: u8 = 8;
-pub const PENDING_LOGINS: u8 = 16;
-pub const PENDING_WHOLE_BATCH: u8 = 32;
+pub const PENDING_SASL: u8 = 16;
+pub const PENDING_COMPLETE_BATCH: u8 = 32;
 pub const PENDING_PROMPT_BATCH: u8 = 64;
 
 /// Why a connection is closed. Empty for an orderly close.
@@ -40,14 +40,14 @@ pub enum Mail {
     /// The connection slot with this ticket was given to another client.
     Evict { ticket: u64 },
     /// A chunk of a four-letter command's output. An empty chunk ends it.
-    CommandAnswer { socket: u32, serial: u32, piece: Vec<u8> },
+    CommandOutput { socket: u32, serial: u32, chunk: Vec<u8> },
     /// An instruction for all sockets of this thread.
-    All(ForAll),
+    All(Broadcast),
 }
 
 /// An instruction for all sockets, used during shutdown or when the state is replaced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ForAll {
+pub enum Broadcast {
     /// Close the listening sockets.
     StopAccepting,
     /// Stop reading from clients, and close all other sockets.
@@ -88,13 +88,13 @@ struct Route {
 }
 
 /// The state that the engine lock protects.
-pub struct Served {
+pub struct RoutedEngine {
     pub front: Front,
     /// Indexed by connection slot, which is the lower half of the connection ID.
     routes: Vec<Route>,
     connected: usize,
     /// Whether new clients are accepted.
-    pub admits: bool,
+    pub is_admitting: bool,
     /// Whether client input is passed to the engine.
     is_reading: bool,
     /// Each feed gets this fraction (1/n) of a turn of the engine.
@@ -103,13 +103,13 @@ pub struct Served {
     pub clock: Option<(Instant, i64)>,
 }
 
-impl Served {
+impl RoutedEngine {
     pub const fn new(front: Front) -> Self {
         Self {
             front,
             routes: Vec::new(),
             connected: 0,
-            admits: false,
+            is_admitting: false,
             is_reading: true,
             sharers: 1,
             clock: None,
@@ -155,7 +155,7 @@ impl Served {
                 return self.feed(*socket, *conn, &input[data.clone()], now_us, mail);
             }
             Request::Connect { socket, peer, identity, data } => {
-                if !self.admits || !self.is_reading {
+                if !self.is_admitting || !self.is_reading {
                     mail.push(Mail::NotServed { socket: *socket });
                     return 0;
                 }
@@ -226,7 +226,7 @@ fn write_mail(
     Mail::Write { socket, conn, bytes, is_charged }
 }
 
-impl Routing for Served {
+impl Routing for RoutedEngine {
     type Mail = Mail;
 
     fn take_mail(&mut self, mut put: impl FnMut(usize, Mail)) {
@@ -251,11 +251,11 @@ impl Routing for Served {
         let bit = |is_pending: bool, bit: u8| if is_pending { bit } else { 0 };
         let front = &self.front;
         bit(front.wants_batch(), PENDING_BATCH)
-            | bit(front.wants_complete_batch(), PENDING_WHOLE_BATCH)
+            | bit(front.wants_complete_batch(), PENDING_COMPLETE_BATCH)
             | bit(front.wants_prompt_batch(), PENDING_PROMPT_BATCH)
             | bit(front.wants_actions() || front.wants_replies(), PENDING_ACTIONS)
             | bit(front.wants_barrier(), PENDING_BARRIER)
             | bit(front.wants_reconfigs(), PENDING_RECONFIGS)
-            | bit(front.wants_sasl_events(), PENDING_LOGINS)
+            | bit(front.wants_sasl_events(), PENDING_SASL)
     }
 }
