@@ -5,7 +5,7 @@ import sys
 from collections.abc import Sequence
 
 GC_ALLOCATIONS = 50_000
-"""Allocations between garbage collections. The default of 700 slows startup and costs `migrate` a quarter of its CPU."""
+"""Allocations between garbage collections. The default of 700 slows startup and takes 25% of `migrate`'s CPU."""
 
 
 def main(arguments: Sequence[str] | None = None) -> int:

@@ -1,14 +1,15 @@
-"""The znodes of a live ensemble come into a running RaftKeeper, with their metadata (ADR 19).
+"""Live migration: copies the znodes of a running ensemble into RaftKeeper, with their metadata (ADR 19).
 
-| part | what it does |
+| Module | Responsibility |
 |---|---|
-| `migration.py` | what happens when: copying, following, cutting over, and connections that are lost |
-| `tree_copy.py` | makes some znodes of the target what they are in the source |
-| `importer.py`, `import_format.py` | writes to the target through the import operation |
-| `walk.py` | the order of a tree's znodes, parents first |
-| `ledger.py` | what each znode was on both sides, so that a cut-over need not read them all |
-| `whole_source.py` | reads the source alone: for a dry run, and once more at the end |
-| `source_check.py` | rejects a RaftKeeper 2.x member that has clients |
-| `reading.py`, `session.py`, `wire.py` | many requests at once, from the source over many connections |
-| `findings.py` | the report |
+| `migration.py` | The phases (copy, follow, cutover) and reconnection |
+| `preparation.py` | Preflight checks, and the one-off copy used by subtree restores |
+| `tree_copy.py` | Makes a set of target znodes equal to the source |
+| `importer.py`, `import_format.py` | Write to the target with the import operation |
+| `walk.py` | Traverses a tree, parents first |
+| `ledger.py` | Per-znode digests, so that the cutover need not reread the trees |
+| `source_scan.py` | Read-only scans of the source, for dry runs and final verification |
+| `source_check.py` | Rejects a RaftKeeper 2.x member that has clients |
+| `reading.py` | Bulk reads |
+| `findings.py` | The report |
 """

@@ -1,4 +1,4 @@
-"""What a migration has found and done, for people and as JSON."""
+"""The report of a live migration, as text and as JSON."""
 
 from dataclasses import dataclass, field
 from typing import Any, Final
@@ -6,51 +6,50 @@ from typing import Any, Final
 from raftkeeper.server.reconciliation import Reconciliation
 
 NAMED_MAX: Final = 1000
-"""Paths that are remembered of each kind; all of them are counted."""
+"""Maximum number of paths listed per category. All paths are counted."""
 
 
 class Named:
-    """Znodes that a person should know of: all are counted, the first ones named."""
+    """A set of znodes to report. All are counted, but only the first `LISTED_PATHS_MAX` are listed."""
 
     def __init__(self) -> None:
-        self._known: set[int] = set()
+        self._hashes: set[int] = set()
         self.paths: dict[str, str] = {}
-        """With the reason."""
+        """The listed paths, each with a reason."""
 
     def __len__(self) -> int:
-        return len(self._known)
+        return len(self._hashes)
 
     def __contains__(self, path: str) -> bool:
-        return hash(path) in self._known
+        return hash(path) in self._hashes
 
     def add(self, path: str, reason: str = "") -> None:
-        self._known.add(hash(path))
+        self._hashes.add(hash(path))
         if path in self.paths or len(self.paths) < NAMED_MAX:
             self.paths[path] = reason
 
     def drop(self, path: str) -> None:
-        """It is no longer so."""
-        if self._known:
-            self._known.discard(hash(path))
+        if self._hashes:
+            self._hashes.discard(hash(path))
             self.paths.pop(path, None)
 
     def lines(self) -> list[str]:
-        shown = [f"  {path}{': ' if why else ''}{why}" for path, why in self.paths.items()]
+        shown = [f"  {path}{': ' if reason else ''}{reason}" for path, reason in self.paths.items()]
         more = len(self) - len(shown)
         return [*shown, f"  and {more} more"] if more > 0 else shown
 
 
 @dataclass(slots=True)
 class Findings:
-    """Counted while a migration runs."""
+    """Counters and problem paths collected during a migration."""
 
     seen: int = 0
-    """Znodes looked at in the source."""
+    """Number of znodes read from the source."""
     created: int = 0
     changed: int = 0
     deleted: int = 0
     data_bytes: int = 0
-    """Of all that was written."""
+    """Total size of the records written."""
     ephemerals: Named = field(default_factory=Named)
     unreadable: Named = field(default_factory=Named)
     unwritten: Named = field(default_factory=Named)
@@ -74,25 +73,25 @@ class Findings:
 
 @dataclass(slots=True)
 class Verdict:
-    """Of a cut-over."""
+    """The result of a cutover."""
 
     znodes: int
     source_digest: int
     target_digest: int
     pause_ms: int
-    """From the word that the writers had stopped until both digests were known."""
+    """Time from the cutover request until both digests were known."""
     amended: int = 0
-    """Znodes that were not the same when the source was read again at the end, and came along then."""
+    """Number of znodes that the final source scan found changed, and that were then copied."""
     late: Named = field(default_factory=Named)
-    """Those of them that were not quite so harmless, with the reason."""
+    """Znodes with late changes that need manual review, each with a reason."""
     gone: int = 0
-    """Znodes that the source no longer had at that time."""
+    """Number of copied znodes that no longer existed in the source at the final scan."""
     is_confirmed: bool = False
 
 
 @dataclass(slots=True)
 class Outcome:
-    """Of a whole migration, or of as much as there was of it."""
+    """The result of a complete or interrupted migration."""
 
     source: str
     target: str
@@ -103,7 +102,7 @@ class Outcome:
 
     @property
     def is_done(self) -> bool:
-        """Whether everything is there that can be, and nothing is in the way."""
+        """Whether the cutover finished and the target was verified to match the source."""
         verdict = self.verdict
         return (
             verdict is not None
@@ -139,7 +138,7 @@ class Outcome:
 
     def as_text(self) -> str:
         findings = self.findings
-        lines = [f"{self.top} of {self.source}, to {self.target}"]
+        lines = [f"Migration of {self.top} from {self.source} to {self.target}"]
         counted = COUNTED_DRY if self.is_dry else COUNTED
         lines += [f"{getattr(findings, name):>14,} {title}" for name, title in counted.items()]
         for name, title in NAMED.items():
@@ -152,49 +151,55 @@ class Outcome:
     def _conclusion(self) -> list[str]:
         verdict = self.verdict
         if self.is_dry:
-            return ["both sides have answered; nothing was written"]
+            return ["dry run: both ensembles are reachable; nothing was written"]
         if verdict is None:
-            return ["not cut over; the same command with --resume goes on"]
+            return ["interrupted before the cutover; rerun with --resume to continue"]
         digests = f"{verdict.source_digest:016x} and {verdict.target_digest:016x}"
         lines = [
-            f"{verdict.znodes:,} znodes, digests {digests}, writers waited {verdict.pause_ms / 1000:.2f} s"
+            f"{verdict.znodes:,} znodes, digests {digests}, write pause {verdict.pause_ms / 1000:.2f} s"
         ]
         if verdict.amended:
             lines.append(
-                f"{verdict.amended:,} were found changed afterwards, as by a new ACL, and copied then"
+                f"{verdict.amended:,} znodes had unreported changes (such as a new ACL) and "
+                "were copied again"
             )
         if verdict.gone:
             lines.append(
-                f"{verdict.gone:,} have gone from the source since, as empty containers do; the target has them"
+                f"{verdict.gone:,} znodes (such as empty containers) were since deleted from "
+                "the source but remain on the target"
             )
         if verdict.late:
             lines += [
-                "changed on both sides after the cut-over, and left alone:",
+                "changed on both sides after the cutover, and not copied:",
                 *verdict.late.lines(),
             ]
         if verdict.source_digest == verdict.target_digest and not verdict.is_confirmed:
             return [*lines, UNFINISHED]
-        lines.append("THE SAME" if self.is_done else "NOT THE SAME, or not all: see above")
+        lines.append(
+            "OK: the target matches the source"
+            if self.is_done
+            else "FAILED: the target differs or is incomplete; see above"
+        )
         return lines
 
 
 UNFINISHED: Final = (
-    "cut over; the last reading of the source is not finished. The new clients may stay at the target. Never use"
-    " --resume now: it takes back what they write"
+    "the cutover finished, but the final source scan did not. Clients can keep using the "
+    "target. Do not use --resume: it would revert their writes"
 )
 COUNTED: Final = {
     "created": "znodes created",
-    "changed": "changed afterwards",
-    "deleted": "deleted",
+    "changed": "znodes updated",
+    "deleted": "znodes deleted",
     "data_bytes": "bytes written",
 }
-COUNTED_DRY: Final = {"created": "znodes to copy", "data_bytes": "bytes of data in them"}
+COUNTED_DRY: Final = {"created": "znodes to copy", "data_bytes": "bytes of data to copy"}
 NAMED: Final = {
-    "ephemerals": "ephemeral znodes, which stay behind with their sessions",
-    "unreadable": "could not be read, so these and what is below them are missing",
+    "ephemerals": "ephemeral znodes skipped (sessions are not migrated)",
+    "unreadable": "could not be read; they and their descendants are missing",
     "unwritten": "could not be written",
     "reserved": "hold user data at paths that RaftKeeper reserves: move them in the source",
-    "foreign": "were changed by other clients of the target before the cut-over",
+    "foreign": "were changed by other clients of the target before the cutover",
 }
 
 

@@ -39,8 +39,10 @@ Result = tuple[int, int, int, int]
 def encode_znode(path: str, head: Head, content: bytes) -> Record:
     """Encode a znode from the responses to getACL (`head`) and to a later getData (`content`).
 
-    The ACL version comes from the same response as the ACL, so a change between the two reads alters the stamp later.
-    The counter comes from getData, because RaftKeeper 2.x omits deletions from the cversion in getACL.
+    The ACL version comes from the same response as the ACL, so a change between the two reads
+    alters the stamp later.
+    The counter comes from getData, because RaftKeeper 2.x omits deletions from the cversion in
+    getACL.
     """
     czxid, mzxid, ctime, mtime, version, cversion, _, _, _, children, pzxid = wire.STAT.unpack_from(
         content, len(content) - STAT_BYTES
@@ -60,7 +62,7 @@ def encode_deletion(path: str) -> Record:
 
 
 def encode_options(flags: int, stamp: int | None = None) -> bytes:
-    """Encode what precedes a record. With a stamp, the record applies only to that version; 0 means no znode."""
+    """Encode a record's options. With a stamp, the record applies only to that version (0: only if no znode exists)."""
     return bytes([flags]) if stamp is None else bytes([flags | CONDITIONAL]) + _STAMP.pack(stamp)
 
 

@@ -1,4 +1,7 @@
-"""Connects to a target as a superuser, and sends it import requests (ADR 19). Nothing else writes to a target."""
+"""Connects to the target as a superuser and sends import requests (ADR 19).
+
+All writes to the target go through here.
+"""
 
 import struct
 from collections.abc import Callable, Sequence
@@ -27,7 +30,7 @@ HEADER_BYTES: Final = 12
 """The xid, opcode and epoch of a request."""
 OPTIONS_BYTES_MAX: Final = 5
 SPLIT_BYTES_MAX: Final = 128 * 1024
-"""The longest value to which the target appends."""
+"""Maximum size of a value that the target can append to."""
 ATTEMPTS_MAX: Final = 10
 """Attempts to send a request while other migrations keep starting new epochs."""
 EPOCH_SHIFT: Final = 32
@@ -84,7 +87,7 @@ class Importer:
         self._request_bytes_max = request_bytes_max
         self._epoch = epoch
         self._writing: list[set[str]] = []
-        """The paths of each call of `write` that is in progress."""
+        """The paths of each `write` call in progress."""
 
     @classmethod
     async def begin(cls, session: SingleSession, source_zxid: int) -> Self:
@@ -115,7 +118,7 @@ class Importer:
         paths = {record.path for _, record in writes}
         self._writing.append(paths)
         results = await self._write(writes)
-        # Not on cancellation: the target still applies what was sent.
+        # Not in a `finally`: after a cancellation, the target still applies what was sent.
         self._writing.remove(paths)
         return results
 

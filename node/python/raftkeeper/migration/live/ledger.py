@@ -1,6 +1,7 @@
-"""What each znode was when it was last seen to be the same on both sides: 16 bytes for each.
+"""Tracks the digest of every znode that was verified to be equal on both sides, in 16 bytes per znode.
 
-So the digests of both trees are known at any moment, and a cut-over need not read them again while writers wait.
+The digests of both trees are therefore always available, and the cutover need not reread the trees
+while writes are paused.
 """
 
 from array import array
@@ -12,29 +13,29 @@ from typing import Final
 from raftkeeper.migration.live.import_format import STAMP_SHIFT
 
 CHANGED_MAX: Final = 200_000
-"""Changes are kept apart, at some hundred bytes each, until there are so many that looking at all znodes pays."""
+"""Number of pending changes (about 100 bytes each) at which they are merged into the arrays."""
 BUCKETS: Final = 1 << 16
-"""Sums by which two trees are compared when only one of them fits into memory."""
+"""Number of checksum buckets used to compare the ledger with a scan of the source."""
 SMALL_BYTES: Final = 2048
 """Znodes up to this size can be read in bulk without asking for their lengths first."""
 _MODULUS: Final = 1 << 64
 
 
 class Ledger:
-    """Digests by path. A path is kept as its hash, which Python makes anew in every process."""
+    """Digests by path. Paths are stored as `hash()` values, so a ledger is valid only within one process."""
 
     def __init__(self) -> None:
-        self._places = array("q")
+        self._hashes = array("q")
         self._digests = array("Q")
         self._changed: dict[int, int] = {}
         self._large: set[int] = set()
         self.differing: dict[str, tuple[int, int]] = {}
-        """Those that were not the same when they were read back: (source, target), 0 for none."""
+        """The (source, target) digests of znodes that differ. A digest of 0 means that the znode does not exist."""
 
     def note(
         self, path: str, source: int, target: int, *, size: int = 0, is_first: bool = False
     ) -> None:
-        """What both sides have now; 0 for none. `is_first`: this path was not noted before."""
+        """Record a znode's digest on both sides (0 if absent). Set `is_first` only if the path was never recorded."""
         if size > SMALL_BYTES:
             self._large.add(hash(path))
         elif self._large:
@@ -46,72 +47,76 @@ class Ledger:
             source = 0
         if is_first:
             if source:
-                self._places.append(hash(path))
+                self._hashes.append(hash(path))
                 self._digests.append(source)
             return
         self._changed[hash(path)] = source
         if len(self._changed) > CHANGED_MAX:
-            self._fold()
+            self._merge_changes()
 
     def is_large(self, path: str) -> bool:
         """Return whether the znode exceeded SMALL_BYTES when it was last copied."""
         return hash(path) in self._large
 
     def digests(self) -> tuple[int, int]:
-        """Of the source's tree and the target's."""
-        self._fold()
-        same = sum(self._digests)
+        """Return the digests of the source tree and the target tree."""
+        self._merge_changes()
+        common = sum(self._digests)
         pairs = self.differing.values()
         return (
-            (same + sum(source for source, _ in pairs)) % _MODULUS,
-            (same + sum(target for _, target in pairs)) % _MODULUS,
+            (common + sum(source for source, _ in pairs)) % _MODULUS,
+            (common + sum(target for _, target in pairs)) % _MODULUS,
         )
 
     def __len__(self) -> int:
-        self._fold()
-        return len(self._places)
+        self._merge_changes()
+        return len(self._hashes)
 
     def buckets(self) -> "array[int]":
-        """The sums of the stamps of groups of znodes: see `add_to_bucket`."""
-        self._fold()
+        """Return the sum of the stamps in each bucket. See `add_to_bucket`."""
+        self._merge_changes()
         sums = array("Q", bytes(8 * BUCKETS))
-        for place, digest in zip(self._places, self._digests, strict=True):
-            sums[place % BUCKETS] += digest >> STAMP_SHIFT
+        for path_hash, digest in zip(self._hashes, self._digests, strict=True):
+            sums[path_hash % BUCKETS] += digest >> STAMP_SHIFT
         return sums
 
     def find(self, paths: Sequence[str]) -> dict[str, int]:
-        """The digest of each; 0 where there was none."""
+        """Return each path's digest, or 0 if it has none."""
         wanted = {hash(path): path for path in paths}
-        found = {wanted[place]: digest for place, digest in self._entries() if place in wanted}
+        found = {
+            wanted[path_hash]: digest
+            for path_hash, digest in self._entries()
+            if path_hash in wanted
+        }
         return {path: found.get(path, 0) for path in paths}
 
     def stamps_in(self, buckets: set[int]) -> dict[int, int]:
         """Return the stamps in these buckets, by the hash of the path."""
         return {
-            place: digest >> STAMP_SHIFT
-            for place, digest in self._entries()
-            if place % BUCKETS in buckets
+            path_hash: digest >> STAMP_SHIFT
+            for path_hash, digest in self._entries()
+            if path_hash % BUCKETS in buckets
         }
 
     def _entries(self) -> Iterator[tuple[int, int]]:
-        self._fold()
-        return zip(self._places, self._digests, strict=True)
+        self._merge_changes()
+        return zip(self._hashes, self._digests, strict=True)
 
-    def _fold(self) -> None:
+    def _merge_changes(self) -> None:
         changed = self._changed
         if not changed:
             return
-        # Writers wait for this at the cut-over, so no Python code runs for each znode.
-        kept = bytes(map(not_, map(changed.__contains__, self._places)))
+        # This runs during the cutover's write pause, so avoid executing Python bytecode per znode.
+        kept = bytes(map(not_, map(changed.__contains__, self._hashes)))
         self._digests = array("Q", compress(self._digests, kept))
-        self._places = array("q", compress(self._places, kept))
-        for place, digest in changed.items():
+        self._hashes = array("q", compress(self._hashes, kept))
+        for path_hash, digest in changed.items():
             if digest:
-                self._places.append(place)
+                self._hashes.append(path_hash)
                 self._digests.append(digest)
         changed.clear()
 
 
 def add_to_bucket(sums: "array[int]", path: str, stamp: int) -> None:
-    """Add a stamp to the sum of its group."""
+    """Add a stamp to the sum of its path's bucket."""
     sums[hash(path) % BUCKETS] += stamp

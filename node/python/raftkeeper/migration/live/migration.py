@@ -1,6 +1,7 @@
-"""From the first znode to the cut-over: when what is copied, and what happens when a connection is lost.
+"""The phases of a live migration, and recovery from lost connections.
 
-copy everything ──► follow changes ──► (the writers have stopped) ──► the rest, digests ──► read the source again
+copy everything ──► follow changes ──► (writers stop) ──► drain changes, compare digests ──► rescan
+the source
       ▲                    │
       └── connection lost ◄┘
 """
@@ -36,89 +37,89 @@ from raftkeeper.migration.live.whole_source import count_all, find_late, reconci
 from raftkeeper.server.system_paths import is_reserved
 
 REACH_S: Final = 60.0
-"""How long a side may be away: longer than an election, or the restart of a server."""
+"""How long either ensemble may be unreachable. Longer than an election or a server restart."""
 FIRST_REACH_S: Final = 10.0
-"""The same before anything was read, where an address may be wrong."""
+"""The timeout before anything has been read. It is shorter because an address may be wrong."""
 LOSSES_MAX: Final = 20
-"""Connections lost without anything copied in between."""
+"""Maximum number of consecutive connection losses without progress."""
 WRITERS_END_S: Final = 30.0
-"""Changes that come later than this after the word that the writers had stopped are no rest."""
+"""The cutover fails if the source is still changing this long after it was requested."""
 PATHS_MAX: Final = 1_000_000
-"""Changes that wait, at some hundred bytes each. Where there are more, all znodes are looked at again."""
+"""Maximum number of queued changes (about 100 bytes each). On overflow, the whole tree is scanned again."""
 LOOK_S: Final = 5.0
-"""Between two looks at all znodes of a server without recursive watches."""
+"""Interval between scans of a source that has no recursive watches."""
 
 NOT_WRITTEN: Final = "the znode or an ancestor could not be written to the target"
 
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """What is to be done."""
+    """The parameters of a migration."""
 
     source: Server
     target: Server
     top: str = "/"
     is_resumed: bool = False
-    """What the target has already may be changed and deleted."""
+    """Allow existing znodes on the target to be changed and deleted."""
     is_dry: bool = False
-    """Both sides are looked at, and nothing is written."""
+    """Check both ensembles without writing anything."""
     cuts_over: bool = False
-    """The writers have stopped already."""
+    """Cut over as soon as the copy is complete, because the writers have already stopped."""
     checks_source: bool = True
     """Reject a RaftKeeper 2.x member that has clients."""
 
 
 class Changes:
-    """What the watch has told, and what a person has said."""
+    """The changes reported by the source watch, and the state of the cutover request."""
 
     def __init__(self) -> None:
         self.paths: dict[str, float] = {}
-        """Still to be copied, with the moment in which each was heard of; the oldest first."""
-        self.heard = 0
-        self.is_overfull = False
-        """Some of what was heard is forgotten."""
+        """Paths waiting to be copied, each with the loop time of its event, oldest first."""
+        self.event_count = 0
+        self.overflowed = False
+        """The queue overflowed and events were discarded, so a full scan is needed."""
         self.writers_stopped = False
         self.stopped_at_s = 0.0
-        """Loop time at which the cut-over was requested."""
-        self.woken = asyncio.Event()
+        """Loop time at which the cutover was requested."""
+        self.wakeup = asyncio.Event()
 
     def hear(self, _kind: int, path: str) -> None:
-        """An event of the watch."""
+        """Queue the path of a watch event."""
         if not is_reserved(path):
-            self.heard += 1
+            self.event_count += 1
             self.paths.setdefault(path, asyncio.get_running_loop().time())
             if len(self.paths) > PATHS_MAX:
                 self.paths.clear()
-                self.is_overfull = True
-            self.woken.set()
+                self.overflowed = True
+            self.wakeup.set()
 
     @property
     def is_far_behind(self) -> bool:
         """Whether more than one chunk is left to copy."""
-        return self.is_overfull or len(self.paths) > CHUNK_ZNODES
+        return self.overflowed or len(self.paths) > CHUNK_ZNODES
 
     def take(self) -> list[str]:
-        """The oldest ones, parents first."""
+        """Remove the oldest chunk of paths and return it sorted, parents first."""
         chunk = [path for path, _ in zip(self.paths, range(CHUNK_ZNODES), strict=False)]
         for path in chunk:
             del self.paths[path]
         return sorted(chunk)
 
     def cut_over(self) -> None:
-        """The writers of the source have stopped."""
+        """Request the cutover. The source's writers must have stopped."""
         if not self.writers_stopped:
             self.stopped_at_s = asyncio.get_running_loop().time()
         self.writers_stopped = True
-        self.woken.set()
+        self.wakeup.set()
 
 
 class Migration:
-    """Made within the loop that runs it."""
+    """One live migration. Must be created inside the event loop that runs it."""
 
-    def __init__(self, plan: Plan, tell: Callable[[str], None]) -> None:
+    def __init__(self, plan: Plan, notify: Callable[[str], None]) -> None:
         check_path(plan.top)
         self._plan = plan
-        self._tell = tell
+        self._notify = notify
         self.changes = Changes()
         if plan.cuts_over:
             self.changes.cut_over()
@@ -127,15 +128,15 @@ class Migration:
         )
         self._ledger = Ledger()
         self._importer: Importer | None = None
-        """That of the session which watches the target."""
+        """The importer of the session that watches the target."""
         self._since = 0
-        """Everything up to this zxid of the source is copied."""
+        """All changes up to this source zxid have been copied."""
         self._watched_since = 0
         """The zxid after which only the watch has reported changes."""
         self._can_watch = True
         self._dialect: Dialect | None = None
         self._watches_lost = 0
-        """Connections that ended when a watch was asked for, one after the other."""
+        """Number of consecutive connections that were closed in response to addWatch."""
         self._phase = "copying"
         self._must_check_source = plan.checks_source
         self._scan_s = 0.0
@@ -145,11 +146,11 @@ class Migration:
 
     @property
     def is_following(self) -> bool:
-        """Whether everything is copied, and the writers may stop."""
+        """Whether the initial copy is complete, so that the writers can be stopped."""
         return self._phase == "following"
 
     def state(self) -> str:
-        """A line for those who wait."""
+        """Return a one-line progress summary."""
         findings, paths = self.outcome.findings, self.changes.paths
         if not self.is_following:
             done = "to be copied" if self._plan.is_dry else "copied"
@@ -157,27 +158,33 @@ class Migration:
         if not self._can_watch:
             return f"following: {self._expected_pause()}"
         if not paths:
-            return "following: nothing is behind"
+            return "following: up to date"
         age = asyncio.get_running_loop().time() - next(iter(paths.values()))
-        return f"following: {len(paths):,} znodes are behind, by {age:.1f} s"
+        return f"following: {len(paths):,} znodes pending, lag {age:.1f} s"
 
     def _expected_pause(self) -> str:
-        return f"expected write pause at cut-over: about {self._scan_s:.1f} s, for one scan of the source"
+        return f"expected write pause at cutover: about {self._scan_s:.1f} s, for one scan of the source"
 
     async def run(self) -> Outcome:
-        """Returns after the cut-over. Before it, it may be cancelled at any moment, and begun again."""
+        """Run until the cutover is complete. Before the cutover, it is safe to cancel and resume later.
+
+        Raises:
+            MigrationError: The migration failed before the cutover.
+        """
         try:
             await self._run()
         except MigrationError as error:
             if self.outcome.verdict is not None:
-                self._tell(str(error))  # new clients are at work, so nothing may be begun again
+                self._notify(
+                    str(error)
+                )  # clients may be using the target, so never suggest --resume
             elif isinstance(error, CannotReach) and self.outcome.findings.created:
                 raise MigrationError(
-                    f"{error}. When it is there again, the same command with --resume goes on"
+                    f"{error}. Once it is reachable, rerun with --resume to continue"
                 ) from error
             elif isinstance(error, CannotWrite):
                 raise MigrationError(
-                    f"{error}. When it has room, the same command with --resume goes on"
+                    f"{error}. Free up space, then rerun with --resume to continue"
                 ) from error
             else:
                 raise
@@ -187,21 +194,23 @@ class Migration:
         losses = 0
         while True:
             seen = self.outcome.findings.seen
-            reach_s = REACH_S if seen else FIRST_REACH_S
+            timeout_s = REACH_S if seen else FIRST_REACH_S
             try:
                 if self._must_check_source:
                     await self._check_source()
-                self._dialect = self._dialect or await detect_dialect(self._plan.source, reach_s)
+                self._dialect = self._dialect or await detect_dialect(self._plan.source, timeout_s)
                 if not self._can_watch:
                     self._dialect = replace(self._dialect, has_multi_read=False)
                 async with (
-                    connected(self._plan.source, reach_s, self.changes.hear) as source,
+                    connected(self._plan.source, timeout_s, self.changes.hear) as source,
                     read_by_many(source, self._plan.source) as sessions,
-                    connected_as_superuser(self._plan.target, reach_s, self._hear_target) as target,
+                    connected_as_superuser(
+                        self._plan.target, timeout_s, self._on_target_event
+                    ) as target,
                 ):
                     readers = TreeReader(sessions, self._dialect)
                     if self._plan.is_dry:
-                        await self._try(readers, target)
+                        await self._dry_run(readers, target)
                         return
                     if self.outcome.verdict is None:
                         importer = await self._copy(source, readers, target)
@@ -212,16 +221,18 @@ class Migration:
             except ConnectionLost:
                 losses = losses + 1 if self.outcome.findings.seen == seen else 0
                 if losses > LOSSES_MAX:
-                    raise MigrationError("connections are lost again and again") from None
+                    raise MigrationError(
+                        f"the connection was lost {losses} times in a row without progress"
+                    ) from None
 
     async def _check_source(self) -> None:
         async with connected(self._plan.source, FIRST_REACH_S) as session:
             if notice := await check_source(self._plan.source, session):
-                self._tell(notice)
+                self._notify(notice)
         self._must_check_source = False
 
-    async def _try(self, readers: TreeReader, target: Session) -> None:
-        """Ends as the migration would, if it would end before anything is copied."""
+    async def _dry_run(self, readers: TreeReader, target: Session) -> None:
+        """Run the preflight checks and count what would be copied."""
         await check_sides(readers, target, self._plan.top, self._option)
         # Only the watch of a real run shows whether the source is recent enough for multiRead.
         readers = TreeReader(readers.session, replace(readers.dialect, has_multi_read=False))
@@ -230,7 +241,7 @@ class Migration:
 
     @property
     def _option(self) -> str:
-        """What a person has to add before znodes of the target are changed; '' where nothing is missing."""
+        """The flag that the user must add before existing target znodes may be changed, or '' if they already may."""
         may_replace = self._plan.is_resumed or self.outcome.findings.seen > 0
         return "" if may_replace else "--resume"
 
@@ -243,10 +254,10 @@ class Migration:
             )
         if self._can_watch:
             await self._watch(source)
-        if not self._since:  # the first time, or again after a connection was lost too early
+        if not self._since:  # no scan has completed yet
             await check_sides(readers, target, top, self._option)
         else:
-            self._tell("a connection was lost, so all znodes are copied again")
+            self._notify("a connection was lost; copying all znodes again")
         # Nothing that an earlier connection saw can be trusted. The target may have lost its data or been written to,
         # and the zxids of a RaftKeeper 2.x (C++) source decrease when it restarts.
         self._since, self._ledger = 0, Ledger()
@@ -254,44 +265,46 @@ class Migration:
         await self._watch_target(target, importer)
         await copy_ancestors(readers, importer, top)
         copy = TreeCopy(readers, importer, top, ledger=self._ledger, findings=self.outcome.findings)
-        await self._look_through(copy, source)
+        await self._scan(copy, source)
         self._watched_since = self._since
         self._phase = "following"
-        if self._can_watch:  # what has come meanwhile, or the writers would have to wait for it
+        if self._can_watch:  # catch up first, to keep the write pause short
             while self.changes.is_far_behind and not self.changes.writers_stopped:
                 await self._catch_up(copy, source)
         else:
             await self._rescan(copy, source)
         if not self.changes.writers_stopped:
             if not self._can_watch:
-                self._tell(self._expected_pause())
-            self._tell(
-                "everything is copied, and changes are followed; when the writers have stopped, press Enter, or:"
-                f" kill -USR1 {os.getpid()}"
+                self._notify(self._expected_pause())
+            self._notify(
+                "initial copy complete, following changes. Stop the writers, then press Enter "
+                f"or run: kill -USR1 {os.getpid()}"
             )
         now = asyncio.get_running_loop().time
         advanced = now()
         while not self.changes.writers_stopped:
-            self.changes.woken.clear()
+            self.changes.wakeup.clear()
             if source.is_lost or target.is_lost:
                 raise ConnectionLost
             await self._catch_up(copy, source)
-            if (
-                now() > advanced + LOOK_S
-            ):  # a leader that was restored from a snapshot learns of this import
+            if now() > advanced + LOOK_S:
+                # Tells a leader that was restored from a snapshot about this import.
                 await importer.advance(source.zxid)
                 advanced = now()
             with suppress(TimeoutError):
-                await asyncio.wait_for(self.changes.woken.wait(), LOOK_S)
+                await asyncio.wait_for(self.changes.wakeup.wait(), LOOK_S)
             if not self._can_watch:
                 await self._rescan(copy, source)
         self.outcome.verdict = await self._cut_over(copy, source, importer)
         return importer
 
     async def _watch(self, source: Session) -> None:
-        """ZooKeeper before 3.6 refuses, and ends the connection. One that is lost only once had another reason.
+        """Set a recursive watch on the source, or detect that it does not support them.
 
-        RaftKeeper 2.x (C++) gives no answer. We notice this when the next request is answered first.
+        ZooKeeper before 3.6 closes the connection. That counts only the second time, because one
+        loss may be unrelated.
+        RaftKeeper 2.x (C++) sends no response, which is detected when the next request's response
+        arrives first.
         """
         top = self._plan.top
         try:
@@ -306,9 +319,7 @@ class Migration:
                 raise
             self._can_watch = False
         if not self._can_watch:
-            self._tell(
-                "the source has no recursive watches: all its znodes are looked at again and again"
-            )
+            self._notify("the source has no recursive watches; scanning it periodically instead")
             raise ConnectionLost
 
     async def _watch_target(self, target: Session, importer: Importer) -> None:
@@ -320,80 +331,83 @@ class Migration:
                 f"cannot watch {self._plan.top} in the target: {wire.explain(error)}"
             )
 
-    def _hear_target(self, _kind: int, path: str) -> None:
+    def _on_target_event(self, _kind: int, path: str) -> None:
         is_ours = self._importer is None or self._importer.is_writing(path)
         if is_ours or self.outcome.verdict is not None or is_reserved(path):
             return
         foreign = self.outcome.findings.foreign
         if not foreign:
-            self._tell(
+            self._notify(
                 f"another client changed {path} in the target, so the trees differ. Stop that client. Then interrupt"
                 " this command and run it with --resume, which discards that client's changes"
             )
         foreign.add(path)
 
     async def _rescan(self, copy: TreeCopy, source: Session) -> None:
-        """Scan a source without watches. A cut-over abandons the scan, because it needs a complete one of its own."""
+        """Scan a source without watches. A cutover abandons the scan, because it needs a complete one of its own."""
         if not self.changes.writers_stopped:
-            await self._look_through(copy, source, lambda: self.changes.writers_stopped)
+            await self._scan(copy, source, lambda: self.changes.writers_stopped)
 
-    async def _look_through(
+    async def _scan(
         self, copy: TreeCopy, source: Session, is_abandoned: Callable[[], bool] = lambda: False
     ) -> None:
-        """All znodes, but only those are copied that have changed since the last time."""
+        """Scan the whole tree, and copy the znodes that changed since the last scan."""
         now = asyncio.get_running_loop().time
-        began, is_final = now(), self.changes.writers_stopped
+        started_at, is_final = now(), self.changes.writers_stopped
         await source.ask([wire.path_request(wire.SYNC, self._plan.top)])
         await TreeReader(source).heads([self._plan.top])
         reached = source.zxid
         await copy.copy_all(self._since, is_abandoned)
         if not is_abandoned():
             self._since = max(reached, 1)
-            self._scan_s, self._is_scan_final = now() - began, is_final
+            self._scan_s, self._is_scan_final = now() - started_at, is_final
 
     async def _catch_up(self, copy: TreeCopy, source: Session) -> None:
         """Copy the changes reported so far. Later ones are left for the next call: a busy source never runs out."""
-        if self.changes.is_overfull:
-            self.changes.is_overfull = False
-            await self._look_through(copy, source)
+        if self.changes.overflowed:
+            self.changes.overflowed = False
+            await self._scan(copy, source)
         for _ in range(0, len(self.changes.paths), CHUNK_ZNODES):
             await copy.follow(self.changes.take())
-        if self._can_watch and not (self.changes.paths or self.changes.is_overfull):
+        if self._can_watch and not (self.changes.paths or self.changes.overflowed):
             self._since = max(self._since, source.zxid)
 
     async def _cut_over(self, copy: TreeCopy, source: Session, importer: Importer) -> Verdict:
-        """The rest, until nothing more comes."""
+        """Copy the remaining changes until no more arrive, then compare the digests."""
         now = asyncio.get_running_loop().time
-        began = self.changes.stopped_at_s
+        started_at = self.changes.stopped_at_s
         self._phase = "cutting over"
         if not self._can_watch and not self._is_scan_final:
-            await self._look_through(copy, source)
-        looked = now()  # that took as long as there are znodes, whoever writes
-        heard = -1
-        while heard != self.changes.heard:
-            if now() - looked > WRITERS_END_S:
+            await self._scan(copy, source)
+        scanned_at = now()  # the scan's duration does not count against the deadline
+        event_count = -1
+        while event_count != self.changes.event_count:
+            if now() - scanned_at > WRITERS_END_S:
                 last = next(reversed(self.changes.paths), self._plan.top)
                 raise MigrationError(
-                    f"the source still changes, as {last} did: stop its writers first"
+                    f"the source is still changing (most recently {last}); stop its writers first"
                 )
-            heard = self.changes.heard
+            event_count = self.changes.event_count
             await self._catch_up(copy, source)
             await source.ask([wire.path_request(wire.SYNC, self._plan.top)])
-        await copy.try_again()
+        await copy.retry_differing()
         await importer.advance(source.zxid)
         self._since = source.zxid
-        ours, theirs = self._ledger.digests()
-        verdict = Verdict(len(self._ledger), ours, theirs, round((now() - began) * 1000))
+        source_digest, target_digest = self._ledger.digests()
+        verdict = Verdict(
+            len(self._ledger), source_digest, target_digest, round((now() - started_at) * 1000)
+        )
         if problem := self.outcome.findings.first_problem():
-            self._tell(f"do not start writers at the target before you read the report: {problem}")
-        elif ours == theirs:
-            self._tell(
-                f"both trees have the digest {ours:016x}: writers may start at the target. The source is read once more"
+            self._notify(f"read the report before starting writers on the target: {problem}")
+        elif source_digest == target_digest:
+            self._notify(
+                f"both trees have the digest {source_digest:016x}: writers may start on the "
+                "target. Rescanning the source to verify"
             )
         return verdict
 
     async def _confirm(self, readers: TreeReader, importer: Importer) -> None:
-        """Looks for what no watch tells, a change of an ACL alone, and for writers that had not stopped."""
+        """Rescan the source for changes that trigger no watch (ACL changes), and for writes made after the cutover."""
         verdict, findings = self.outcome.verdict, self.outcome.findings
         assert verdict is not None
         if verdict.source_digest != verdict.target_digest:
@@ -402,7 +416,7 @@ class Migration:
             missing = max(findings.reconciliation.copied - verdict.znodes, 0)
             findings.reconciliation.skip_copied(missing, NOT_WRITTEN)
             return
-        self._phase = "reading the source again"
+        self._phase = "rescanning the source"
         since = self._watched_since if self._can_watch else self._since
         found, verdict.gone, parents = await find_late(
             readers, self._plan.top, self._ledger, findings, since
@@ -410,7 +424,7 @@ class Migration:
         late = sorted({*found, *self.changes.paths})
         copy = TreeCopy(readers, importer, self._plan.top, ledger=self._ledger, findings=findings)
         for path in await copy.follow_late(list({*late, *parents})):
-            verdict.late.add(path, "its new clients had changed it too, so it was left alone")
+            verdict.late.add(path, "also changed by a client of the target, so not overwritten")
         for start in range(0, len(late), CHUNK_ZNODES):
             chunk = late[start : start + CHUNK_ZNODES]
             for path, head in zip(chunk, await readers.heads(chunk), strict=True):
@@ -419,7 +433,7 @@ class Migration:
                     and not head.stat.is_ephemeral
                     and head.stat.mzxid > self._since
                 ):
-                    verdict.late.add(path, "written in the source")
+                    verdict.late.add(path, "written on the source after the cutover")
         verdict.amended = sum(
             path not in verdict.late and path not in findings.unwritten for path in found
         )

@@ -1,4 +1,4 @@
-"""What comes before anything is copied, and a copy that is made once: of a backup into a running ensemble."""
+"""Preflight checks, and the one-off copy that restores a backup into a running ensemble."""
 
 from raftkeeper.client import wire
 from raftkeeper.client.session import AnswerSource, MigrationError, SingleSession
@@ -13,23 +13,25 @@ from raftkeeper.server.system_paths import RESERVED, ZOOKEEPER, is_reserved
 
 
 def check_path(path: str) -> None:
-    """MigrationError for what is no znode, or one that servers keep for themselves."""
+    """Raise MigrationError unless `path` is a valid znode path that is not reserved."""
     names = path.split("/")[1:]
     if path != "/" and (path[:1] != "/" or "" in names or is_reserved(path)):
-        own = ", ".join(RESERVED)
+        reserved = ", ".join(RESERVED)
         raise MigrationError(
-            f"{path!r} cannot be copied: name a znode, /like/this, not below {own}"
+            f"cannot copy {path!r}: expected an absolute znode path that is not under {reserved}"
         )
 
 
-async def check_free(source: AnswerSource, target: AnswerSource, top: str, option: str) -> None:
-    """MigrationError where the target has znodes below `top`, or other data in it. It may be there without any.
+async def check_target_empty(
+    source: AnswerSource, target: AnswerSource, top: str, option: str
+) -> None:
+    """Raise MigrationError if `top` has children on the target, or has data that differs from the source's.
 
-    `option` would allow that they are changed and deleted; '' where it was given.
+    `option` is the flag that would allow overwriting them, or '' if the user has already given it.
     """
     request = wire.read_request(wire.GET_DATA, top)
-    (wanted,), (held,) = await source.ask([request]), await target.ask([request])
-    differs = wire.parse_data(held.body) not in (b"", wire.parse_data(wanted.body))
+    (source_root,), (target_root,) = await source.ask([request]), await target.ask([request])
+    differs = wire.parse_data(target_root.body) not in (b"", wire.parse_data(source_root.body))
     listed = await TreeReader(target).names([top, ZOOKEEPER] if top == "/" else [top], Named())
     children = (
         f"{parent.rstrip('/')}/{name}" for parent, names in listed.items() for name in names
@@ -39,23 +41,23 @@ async def check_free(source: AnswerSource, target: AnswerSource, top: str, optio
         for path in children
         if path != ZOOKEEPER and not is_reserved(path)
     ]
-    found = f"znodes below {top} already, such as {others[0]}" if others else ""
+    found = f"znodes under {top}, such as {others[0]}" if others else ""
     if differs and not found:
-        found = f"{top} already, with other data"
+        found = f"{top} with different data"
     if found and option:
         raise MigrationError(
-            f"the target has {found}, and nothing was written. Name an ensemble"
-            " without them, or with --path only a part that this one does not have. To go on with a copy that was"
-            f" interrupted, add {option}: it changes what differs, and deletes what the source does not have"
+            f"the target already has {found}; nothing was written. Use an empty target, or "
+            f"select another subtree with --path. To resume an interrupted copy, add {option}, "
+            "which overwrites znodes that differ and deletes those that are not in the source"
         )
 
 
 async def check_sides(source: TreeReader, target: AnswerSource, top: str, option: str) -> None:
-    """Raise MigrationError unless `top` is readable in the source and passes `check_free`."""
+    """Raise MigrationError unless `top` is readable on the source and passes `check_target_empty`."""
     (head,) = await source.heads([top])
     if not isinstance(head, Head):
-        raise MigrationError(f"{top} cannot be read in the source: {wire.explain(head)}")
-    await check_free(source.session, target, top, option)
+        raise MigrationError(f"cannot read {top} on the source: {wire.explain(head)}")
+    await check_target_empty(source.session, target, top, option)
 
 
 async def copy_ancestors(source: TreeReader, target: Importer, top: str) -> None:
@@ -80,5 +82,5 @@ async def copy_once(
     await copy_ancestors(source, importer, top)
     copy = TreeCopy(source, importer, top, ledger=Ledger(), findings=findings, keeps_counters=True)
     await copy.copy_all(0)
-    await copy.try_again()
+    await copy.retry_differing()
     return findings

@@ -1,4 +1,4 @@
-"""Reads many znodes of a server at once, on either side of a migration."""
+"""Bulk reads of znodes, from the source or the target."""
 
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
@@ -18,15 +18,15 @@ from raftkeeper.migration.live.findings import Findings, Named
 from raftkeeper.server.system_paths import CONFIG, KEEPER, is_server_metadata
 
 PIECE_BYTES: Final = 4 * 1024 * 1024
-"""Data that are held at once, or those of one znode."""
+"""Maximum amount of znode data held in memory at a time. A larger znode is read alone."""
 MULTI_READ_BYTES: Final = 16 * 1024
 """The approximate size of a multiRead request: a few hundred paths, and far below any server's limit."""
 PART_BYTES: Final = 32
 """Counted for each path in addition to its length, which bounds the number of parts."""
 
-CLOSED: Final = "the given identities may not read it, nor what is below it"
+PERMISSION_DENIED: Final = "permission denied for the znode and its descendants"
 MASKED: Final = ":x"
-"""What ZooKeeper shows in place of a digest to those who may not administer the znode."""
+"""The placeholder that ZooKeeper returns instead of a digest to clients without the admin permission."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,34 +66,34 @@ class TreeReader:
     async def heads(self, paths: Sequence[str]) -> list[Head | int]:
         """Return the ACL and Stat of each znode, or an error code."""
         operation = wire.GET_ACL_AND_TYPE if self.dialect.reveals_types else wire.GET_ACL
-        found = await self._ask([wire.path_request(operation, path) for path in paths])
+        found = await self._read([wire.path_request(operation, path) for path in paths])
         return [
             body if isinstance(body, int) else Head(wire.parse_acl(body), wire.parse_stat(body))
             for body in found
         ]
 
-    async def contents(self, paths: Sequence[str], hidden: Named) -> dict[str, bytes]:
+    async def contents(self, paths: Sequence[str], unreadable: Named) -> dict[str, bytes]:
         """Return the getData response of each znode that still exists. The caller bounds their total size."""
-        found = await self._ask_in_multis(paths) if self.dialect.has_multi_read else None
+        found = await self._multi_read(paths) if self.dialect.has_multi_read else None
         if found is None:
-            found = await self._ask([wire.read_request(wire.GET_DATA, path) for path in paths])
-        return dict(_readable(paths, found, hidden))
+            found = await self._read([wire.read_request(wire.GET_DATA, path) for path in paths])
+        return dict(_readable(paths, found, unreadable))
 
-    async def names(self, paths: Sequence[str], hidden: Named) -> dict[str, list[str]]:
+    async def names(self, paths: Sequence[str], unreadable: Named) -> dict[str, list[str]]:
         """Return the children of each znode that still exists."""
-        found = await self._ask([wire.read_request(wire.GET_CHILDREN, path) for path in paths])
-        return {path: wire.parse_names(body) for path, body in _readable(paths, found, hidden)}
+        found = await self._read([wire.read_request(wire.GET_CHILDREN, path) for path in paths])
+        return {path: wire.parse_names(body) for path, body in _readable(paths, found, unreadable)}
 
-    async def _ask(self, requests: Sequence[bytes]) -> list[bytes | int]:
+    async def _read(self, requests: Sequence[bytes]) -> list[bytes | int]:
         found = [error or body for error, body in await self.session.ask(requests)]
         _check_served(found)
         return found
 
-    async def _ask_in_multis(self, paths: Sequence[str]) -> list[bytes | int] | None:
+    async def _multi_read(self, paths: Sequence[str]) -> list[bytes | int] | None:
         """Return None if the server rejects a multiRead as a whole."""
         parts = wire.cut([len(path) + PART_BYTES for path in paths], MULTI_READ_BYTES)
         found: list[bytes | int] = []
-        for body in await self._ask([wire.multi_data_request(paths[part]) for part in parts]):
+        for body in await self._read([wire.multi_data_request(paths[part]) for part in parts]):
             if isinstance(body, int):
                 return None
             found += wire.parse_multi_data(body)
@@ -102,39 +102,45 @@ class TreeReader:
 
 
 def _check_served(found: Sequence[bytes | int]) -> None:
-    """These errors say nothing about a znode. A copy that went on would lack it, and both digests would be equal."""
+    """Raise on errors that are unrelated to the znode. Ignoring them would skip it while the digests still match."""
     for error in (wire.CONNECTION_LOSS, wire.TIMED_OUT):
         if error in found:
-            raise CannotReach(f"a server does not serve reads: {wire.explain(error)}")
+            raise CannotReach(f"a server is not serving reads: {wire.explain(error)}")
 
 
 def _readable(
-    paths: Sequence[str], found: Sequence[bytes | int], hidden: Named
+    paths: Sequence[str], found: Sequence[bytes | int], unreadable: Named
 ) -> Iterator[tuple[str, bytes]]:
-    """ZooKeeper 3.4 shows the ACL of a znode to everybody, so only here it turns out that its data are closed."""
+    """Yield the successful reads and record the rest.
+
+    ZooKeeper 3.4 lets anyone read ACLs, so NO_AUTH first appears here.
+    """
     for path, body in zip(paths, found, strict=True):
         if not isinstance(body, int):
             yield path, body
         elif body != wire.NO_NODE:
-            hidden.add(path, CLOSED if body == wire.NO_AUTH else wire.explain(body))
+            unreadable.add(path, PERMISSION_DENIED if body == wire.NO_AUTH else wire.explain(body))
 
 
 def pick_copied(
     paths: Sequence[str], heads: Sequence[Head | int], findings: Findings
 ) -> dict[str, Head | None]:
-    """What the target is to have of the source: None for what is gone, and for an ephemeral, which stays behind.
-    What cannot be read is named and left out.
+    """Map each path to the head that the target should have, or to None if the znode is deleted or ephemeral.
+
+    Unreadable znodes are recorded in `findings` and omitted.
     """
     copied: dict[str, Head | None] = {}
     unreadable, ephemerals = findings.unreadable, findings.ephemerals
     for path, head in zip(paths, heads, strict=True):
         if isinstance(head, int):
             if head != wire.NO_NODE:
-                unreadable.add(path, CLOSED if head == wire.NO_AUTH else wire.explain(head))
+                unreadable.add(
+                    path, PERMISSION_DENIED if head == wire.NO_AUTH else wire.explain(head)
+                )
                 continue
             copied[path] = None
         elif head.acl != wire.OPEN_ACL and _is_masked(head.acl):
-            unreadable.add(path, "the given identities may not read the digests in its ACL")
+            unreadable.add(path, "no permission to read the digests in its ACL")
             continue
         elif head.stat.owner and head.stat.is_ephemeral:
             copied[path] = None
@@ -149,6 +155,6 @@ def pick_copied(
 
 
 def _is_masked(acl: bytes) -> bool:
-    """Whether digests were taken out: such a list would lock their owners out."""
+    """Return whether the ACL's digests are masked. Copying such an ACL would lock out its owners."""
     identities = wire.parse_identities(acl)
     return any(scheme == "digest" and name.endswith(MASKED) for scheme, name in identities)

@@ -32,7 +32,7 @@ class TreeCopy:
         findings: Findings,
         keeps_counters: bool = False,
     ) -> None:
-        """With `keeps_counters`, a sequence counter that is higher in the target stays as it is."""
+        """With `keeps_counters`, a sequence counter that is higher on the target is not lowered."""
         self._source = source
         self._target = target
         self._top = top
@@ -56,18 +56,22 @@ class TreeCopy:
         """Copy changed znodes, and their parents, whose counters change without an event."""
         await self.copy({*paths, *(parent_of(path) for path in paths if path != self._top)})
 
-    async def try_again(self) -> None:
+    async def retry_differing(self) -> None:
         """Copy the znodes whose digests differ once more, and report those that still do."""
         await self.follow(list(self._ledger.differing))
         for path in self._ledger.differing:
             if path not in self._findings.unwritten:
-                self._findings.unwritten.add(path, "the target stored other values than were sent")
+                self._findings.unwritten.add(
+                    path, "the target stored different values than were sent"
+                )
 
     async def follow_late(self, paths: Sequence[str]) -> list[str]:
-        """Copy znodes that changed after the cut-over. Return those that clients of the target have changed too.
+        """Copy znodes that changed after the cutover, and return those that the target's clients also changed.
 
-        These are left as they are. Nothing is deleted, because the target may have new children there.
-        A znode also counts as changed if its sequence counter is lower in the target, because ZooKeeper sends no
+        Such conflicting znodes are not overwritten. Nothing is deleted, because the target may have
+        new children there.
+        A znode also counts as changed if its sequence counter is lower on the target, because
+        ZooKeeper sends no
         events for children that the watcher may not read.
         """
         stamps = {
@@ -122,7 +126,10 @@ class TreeCopy:
         return pick_copied(paths, await self._source.heads(paths), self._findings)
 
     def _options(self, path: str, flags: int = 0) -> bytes:
-        """The parent of `top`, or of one of its ancestors, is not imported, so the target has to update it."""
+        """Encode a record's options.
+
+        The parents of `top` and its ancestors are not imported, so the target updates them.
+        """
         is_outermost = len(path) <= len(self._top)
         return bytes([flags | self._flags | (import_format.UPDATE_PARENT if is_outermost else 0)])
 
@@ -177,13 +184,13 @@ class TreeCopy:
         ]
         await self._delete_trees([path for path in others if not is_reserved(path)])
 
-    async def _delete_trees(self, tops: Sequence[str]) -> None:
+    async def _delete_trees(self, roots: Sequence[str]) -> None:
         """Delete subtrees from the target, children first."""
         found: set[str] = set()
-        waiting = list(tops)
-        while waiting:
-            chunk = waiting[-CHUNK_ZNODES:]
-            del waiting[-CHUNK_ZNODES:]
+        pending = list(roots)
+        while pending:
+            chunk = pending[-CHUNK_ZNODES:]
+            del pending[-CHUNK_ZNODES:]
             requests = [wire.read_request(wire.GET_CHILDREN2, path) for path in chunk]
             replies = await self._target.session.ask(requests)
             for path, (error, body) in zip(chunk, replies, strict=True):
@@ -191,7 +198,7 @@ class TreeCopy:
                     self._record_deletion(path, wire.OK)
                 elif path not in found:
                     found.add(path)
-                    waiting += _children_to_delete(path, body) if error == wire.OK else []
+                    pending += _children_to_delete(path, body) if error == wire.OK else []
         if ZOOKEEPER in found:  # the target always has it, but some sources do not
             found.remove(ZOOKEEPER)
             self._record_deletion(ZOOKEEPER, wire.OK)
@@ -208,7 +215,7 @@ class TreeCopy:
         if error == wire.OK:
             self._findings.unwritten.drop(path)
         else:
-            self._findings.unwritten.add(path, f"it cannot be deleted: {wire.explain(error)}")
+            self._findings.unwritten.add(path, f"deletion failed: {wire.explain(error)}")
         # Any digest but 0 makes the trees differ.
         self._ledger.note(path, 0, int(error != wire.OK))
 
@@ -220,8 +227,7 @@ def _chunks(paths: list[str]) -> Iterable[list[str]]:
 def _children_to_delete(path: str, listing: bytes) -> list[str]:
     if wire.parse_stat(listing).is_ephemeral:
         raise MigrationError(
-            f"a client of the target has made {path}: it is at work there already, so nothing"
-            " more is copied"
+            f"{path} is an ephemeral znode on the target, so clients are already using it; stopping the copy"
         )
     children = (f"{path}/{name}" for name in wire.parse_names(listing))
     return [child for child in children if not is_reserved(child)]
@@ -231,16 +237,16 @@ def _is_behind(copy: Head | int, original: Head) -> bool:
     """Return whether the target would assign a sequence number that the source has used."""
     if not isinstance(copy, Head):
         return False
-    ours, theirs = (
+    target_count, source_count = (
         wire.count_creations(h.stat.cversion, h.stat.children) for h in (copy, original)
     )
-    return ours < theirs
+    return target_count < source_count
 
 
 def _is_changed(head: Head | None, since: int) -> bool:
     """Return whether a znode may differ from its copy.
 
-    A change of the ACL leaves no zxid, nor does the deletion of a child in ClickHouse Keeper.
+    Neither an ACL change nor, in ClickHouse Keeper, the deletion of a child updates a zxid.
     """
     if head is None:
         return True

@@ -1,4 +1,4 @@
-"""The order in which a tree is visited: parents first, a chunk at a time, in memory that stays small."""
+"""Traverses a tree in chunks, parents first, using little memory."""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
@@ -7,21 +7,21 @@ from typing import Final, NamedTuple
 from raftkeeper.server.system_paths import KEEPER, ZOOKEEPER, is_reserved
 
 CHUNK_ZNODES: Final = 2048
-"""Asked for at once: enough that the way to the server costs little."""
-CHUNKS_AT_ONCE: Final = 4
-"""So that source and target work while the other one does."""
+"""Number of znodes requested together, to amortize the round trip."""
+CONCURRENT_CHUNKS: Final = 4
+"""Number of chunks in flight, so that the source and the target work in parallel."""
 
 
 class Visit(NamedTuple):
-    """A znode to be looked at."""
+    """A znode to visit."""
 
     path: str
     is_new: bool
-    """Its parent was made by this walk, so the target cannot have it."""
+    """The parent was created by this walk, so the znode cannot exist on the target."""
 
 
 class Walk:
-    """The znodes that are still to be visited, as the lists of names that their parents had."""
+    """The znodes that remain to be visited, stored as each parent's list of child names."""
 
     def __init__(self, top: str, *, visits_reserved: bool = False) -> None:
         self._visits_reserved = visits_reserved
@@ -29,14 +29,17 @@ class Walk:
         self._first: list[Visit] = [Visit(top, is_new=False)]
 
     def enter(self, parent: str, names: list[str], *, is_new: bool) -> None:
-        """These children come next."""
+        """Queue the children of `parent` to be visited next."""
         if parent in {ZOOKEEPER, KEEPER} and not self._visits_reserved:
             names = [name for name in names if not is_reserved(f"{parent}/{name}")]
         if names:
             self._lists.append((parent.rstrip("/"), names, is_new))
 
     def take(self) -> list[Visit]:
-        """The next chunk; it has no znode and its parent at once. Empty while others may still enter some."""
+        """Return the next chunk, which never contains both a znode and its parent.
+
+        It may be empty while chunks in flight can still add children.
+        """
         chunk, self._first = self._first, []
         while self._lists and len(chunk) < CHUNK_ZNODES:
             parent, names, is_new = self._lists[-1]
@@ -53,7 +56,7 @@ async def visit_all(
     visit: Callable[[Sequence[Visit]], Awaitable[None]],
     is_abandoned: Callable[[], bool] = lambda: False,
 ) -> None:
-    """Chunks are visited side by side. `visit` enters the children of what it was given.
+    """Visit chunks concurrently. `visit` must call `walk.enter` for the children of each znode.
 
     Once `is_abandoned` returns true, the chunks in flight are finished and no others are started.
     """
@@ -64,7 +67,9 @@ async def visit_all(
 
     try:
         while True:
-            while len(running) < CHUNKS_AT_ONCE and not is_abandoned() and (chunk := walk.take()):
+            while (
+                len(running) < CONCURRENT_CHUNKS and not is_abandoned() and (chunk := walk.take())
+            ):
                 running.add(asyncio.create_task(run(chunk)))
             if not running:
                 return

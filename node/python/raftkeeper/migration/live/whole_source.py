@@ -1,6 +1,6 @@
-"""Goes through the source alone: before a migration to see what there is, after it to see that nothing was missed.
+"""Read-only scans of the source: for a dry run, and to verify after the cutover that nothing was missed.
 
-The target is not asked at the end: its new writers may be at work by then.
+The verification does not read the target, because clients may already be writing to it.
 """
 
 from array import array
@@ -31,12 +31,12 @@ async def count_all(source: TreeReader, top: str, findings: Findings) -> None:
         findings.created += len(heads)
         findings.data_bytes += sum(head.stat.data_length for _, head in heads)
 
-    await _go_through(source, top, findings, count)
+    await _scan(source, top, findings, count)
 
 
 async def reconcile(source: TreeReader, top: str, findings: Findings) -> None:
     """Count the source's znodes into `findings.reconciliation`."""
-    await _go_through(source, top, findings, lambda _: None)
+    await _scan(source, top, findings, lambda _: None)
 
 
 async def find_late(
@@ -55,24 +55,24 @@ async def find_late(
             if head.stat.pzxid > since and head.stat.may_have_lost_children:
                 parents.append(path)
 
-    await _go_through(source, top, findings, add, ledger)
+    await _scan(source, top, findings, add, ledger)
     pairs = zip(sums, ledger.buckets(), strict=True)
-    differing = {bucket for bucket, (found, noted) in enumerate(pairs) if found != noted}
+    differing = {bucket for bucket, (found, recorded) in enumerate(pairs) if found != recorded}
     late: list[str] = []
     if not differing:
         return late, 0, parents
-    noted = ledger.stamps_in(differing)
+    recorded = ledger.stamps_in(differing)
 
     def compare(heads: Heads) -> None:
         late.extend(
             path
             for path, head in heads
             if hash(path) % BUCKETS in differing
-            and noted.pop(hash(path), 0) != stamp_of(path, head.stat)
+            and recorded.pop(hash(path), 0) != stamp_of(path, head.stat)
         )
 
-    await _go_through(source, top, findings, compare, ledger)
-    return late, len(noted), parents
+    await _scan(source, top, findings, compare, ledger)
+    return late, len(recorded), parents
 
 
 async def _read_heads(
@@ -95,14 +95,14 @@ async def _read_heads(
     return found
 
 
-async def _go_through(
+async def _scan(
     source: TreeReader,
     top: str,
     findings: Findings,
-    use: Callable[[Heads], None],
+    consume: Callable[[Heads], None],
     ledger: Ledger | None = None,
 ) -> None:
-    """Pass every znode that is copied to `use`, and account for all znodes in `findings.reconciliation`."""
+    """Pass every znode that is copied to `consume`, and account for all znodes in `findings.reconciliation`."""
     walk, account = Walk(top, visits_reserved=True), Reconciliation()
 
     async def visit(visits: Sequence[Visit]) -> None:
@@ -126,7 +126,7 @@ async def _go_through(
             walk.enter(path, names, is_new=False)
         if findings.unreadable:
             heads = {path: head for path, head in heads.items() if path not in findings.unreadable}
-        use(list(heads.items()))
+        consume(list(heads.items()))
         skipped = {p: head for p, head in found.items() if p not in heads and head != NO_NODE}
         account.source += len(heads) + len(skipped)
         account.copied += len(heads)

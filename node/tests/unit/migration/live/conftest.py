@@ -1,4 +1,4 @@
-"""Both sides of a migration, as servers in this process."""
+"""Fixtures for an in-process source and target."""
 
 from collections.abc import AsyncIterator
 
@@ -8,7 +8,7 @@ from tests.unit.migration.live.old_server import OldServer, begun, create
 
 @pytest.fixture
 async def source() -> AsyncIterator[OldServer]:
-    """With one znode."""
+    """A source that contains the znode /a."""
     async with OldServer(begun()).serving() as server:
         create(server.client, "/a", b"1")
         yield server
@@ -16,7 +16,7 @@ async def source() -> AsyncIterator[OldServer]:
 
 @pytest.fixture
 async def target() -> AsyncIterator[OldServer]:
-    """An empty one."""
+    """An empty target."""
     async with OldServer(begun()).serving() as server:
         server.watches = lambda: True
         yield server

@@ -1,4 +1,4 @@
-"""A server in this process that speaks as much of the protocol as a migration needs, and has no recursive watches."""
+"""A fake ZooKeeper server, backed by an in-process engine, that supports just the requests a migration needs."""
 
 import asyncio
 import struct
@@ -12,12 +12,12 @@ from raftkeeper.client.session import Reply, Server
 from raftkeeper.client.wire import OPEN_ACL, Znode
 
 SESSION = wire.buffer(struct.pack(">iiq", 0, 30_000, 1) + wire.buffer(bytes(16)))
-"""The answer to whoever connects."""
+"""The response to every connect request."""
 TOKEN = bytes(range(16))
 
 
 def begun() -> Engine:
-    """An engine with an empty tree."""
+    """Return a bootstrapped engine with an empty tree."""
     engine = empty_engine()
     first = engine.bootstrap_entry(
         cluster_id=bytes(16), secret=bytes(32), first_session=1, now_ms=1
@@ -29,7 +29,7 @@ def begun() -> Engine:
 
 
 def superuser(engine: Engine) -> EngineClient:
-    """Return a client that may import."""
+    """Return a client that is allowed to import."""
     client = EngineClient(engine)
     assert client.call(wire.auth_request("token", TOKEN)).error == wire.OK
     return client
@@ -44,15 +44,15 @@ def create_typed(client: EngineClient, path: str, *, ttl_ms: int = 0) -> None:
 
 def dump(client: EngineClient, top: str = "/") -> dict[str, tuple[bytes, bytes]]:
     """Return data, ACL, Stat and type of a subtree, as they are on the wire."""
-    found, waiting = {}, [top]
-    while waiting:
-        path = waiting.pop()
+    found, pending = {}, [top]
+    while pending:
+        path = pending.pop()
         found[path] = (
             client.call(wire.read_request(wire.GET_DATA, path)).body,
             client.call(wire.path_request(wire.GET_ACL_AND_TYPE, path)).body,
         )
         names = wire.parse_names(client.call(wire.read_request(wire.GET_CHILDREN, path)).body)
-        waiting += [f"{path.rstrip('/')}/{name}" for name in names]
+        pending += [f"{path.rstrip('/')}/{name}" for name in names]
     return found
 
 
@@ -77,25 +77,25 @@ def read(client: EngineClient, path: str) -> bytes:
 
 
 class OldServer:
-    """Serves an engine. Like ZooKeeper 3.4 it ends a connection that asks for what it does not know."""
+    """Serves an engine over TCP. Like ZooKeeper 3.4, it closes the connection on addWatch by default."""
 
     def __init__(self, engine: Engine) -> None:
         self.engine = engine
         self.client = superuser(engine)
         self.server = Server("")
-        """How it is reached."""
+        """The address to connect to."""
         self.delay_s = 0.0
-        """Of each answer."""
+        """Delay before each response."""
         self.watches: Callable[[], bool] = lambda: False
-        """Whether it knows recursive watches, asked each time. They tell nothing."""
+        """Called on each addWatch to decide whether to accept it. Accepted watches never fire."""
         self.call: Callable[[bytes], Reply] = self.client.call
-        """What answers a request for a znode."""
+        """The handler for znode requests."""
         self.ignores_watches = False
-        """Like RaftKeeper 2.x (C++), it gives no answer at all to such a request, and goes on with the next."""
+        """Ignore addWatch without responding, like RaftKeeper 2.x (C++)."""
         self.is_raftkeeper = False
-        """Whether it shows the znode by which a migration recognizes this server."""
+        """Expose the znode by which a migration detects RaftKeeper."""
         self.zxids_ahead = 0
-        """By how many its answers say more than the last transaction."""
+        """Offset added to the zxid in every response."""
         self.commands = {b"srvr": "Zookeeper version: 3.4.14\nConnections: 9\n", b"mntr": ""}
         """Responses to four-letter commands."""
         self._listener: asyncio.Server | None = None
@@ -103,7 +103,6 @@ class OldServer:
 
     @asynccontextmanager
     async def serving(self) -> AsyncIterator["OldServer"]:
-        """Until it is left, or stopped."""
         self._listener = await asyncio.start_server(self._serve, "127.0.0.1", 0)
         self.server = Server(f"127.0.0.1:{self._listener.sockets[0].getsockname()[1]}")
         try:
@@ -112,13 +111,12 @@ class OldServer:
             self.stop()
 
     def stop(self) -> None:
-        """As when it is switched off."""
+        """Stop listening and drop all connections."""
         assert self._listener is not None
         self._listener.close()
         self.hang_up()
 
     def hang_up(self) -> None:
-        """Ends all connections."""
         for writer in self._writers:
             writer.transport.abort()
 
@@ -132,12 +130,12 @@ class OldServer:
                 return
             await reader.readexactly(int.from_bytes(start))
             writer.write(SESSION)
-            while answer := self._answer(await self._take_request(reader)):
+            while response := self._respond(await self._read_request(reader)):
                 await asyncio.sleep(self.delay_s)
-                writer.write(wire.buffer(answer))
+                writer.write(wire.buffer(response))
         writer.close()
 
-    def _answer(self, frame: bytes) -> bytes:
+    def _respond(self, frame: bytes) -> bytes:
         xid, operation = struct.unpack_from(">ii", frame)
         error, body = wire.OK, b""
         if operation == wire.ADD_WATCH and not self.watches():
@@ -148,12 +146,12 @@ class OldServer:
             error, body = self.call(frame[4:])
         return struct.pack(">iqi", xid, self.engine.last_zxid + self.zxids_ahead, error) + body
 
-    async def _take_request(self, reader: asyncio.StreamReader) -> bytes:
-        frame = await self._take(reader)
+    async def _read_request(self, reader: asyncio.StreamReader) -> bytes:
+        frame = await self._read_frame(reader)
         if self.ignores_watches and int.from_bytes(frame[4:8]) == wire.ADD_WATCH:
-            return await self._take(reader)
+            return await self._read_frame(reader)
         return frame
 
     @staticmethod
-    async def _take(reader: asyncio.StreamReader) -> bytes:
+    async def _read_frame(reader: asyncio.StreamReader) -> bytes:
         return await reader.readexactly(int.from_bytes(await reader.readexactly(4), "big"))

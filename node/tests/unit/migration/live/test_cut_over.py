@@ -1,4 +1,4 @@
-"""Claims about the cut-over and what comes after it, between servers in this process."""
+"""Tests for the cutover and the final verification."""
 
 import asyncio
 from collections.abc import Sequence
@@ -17,63 +17,61 @@ from raftkeeper.migration.live.reading import TreeReader
 from raftkeeper.migration.live.tree_copy import TreeCopy
 
 
-async def test_a_source_that_is_switched_off_too_early_is_no_reason_to_resume(
+async def test_source_shutdown_after_cutover_does_not_suggest_resume(
     source: OldServer, target: OldServer, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """That would delete what the new clients have written since."""
+    """Resuming would delete what the target's clients have written since."""
     monkeypatch.setattr("raftkeeper.migration.live.migration.REACH_S", 0.1)
-    said = []
+    messages = []
 
-    def tell(line: str) -> None:
-        said.append(line)
-        if "writers may start at the target" in line:
+    def notify(line: str) -> None:
+        messages.append(line)
+        if "writers may start on the target" in line:
             source.stop()
 
     plan = Plan(source.server, target.server, cuts_over=True)
-    outcome = await Migration(plan, tell).run()
-    assert said[-1].startswith(f"cannot reach {source.server.addresses}")
-    assert "--resume" not in said[-1]
+    outcome = await Migration(plan, notify).run()
+    assert messages[-1].startswith(f"cannot reach {source.server.addresses}")
+    assert "--resume" not in messages[-1]
     assert not outcome.is_done
-    assert "cut over; the last reading of the source is not finished" in outcome.as_text()
+    assert "the cutover finished, but the final source scan did not" in outcome.as_text()
 
 
-async def test_the_last_look_at_a_source_without_watches_may_take_long(
+async def test_slow_final_scan_does_not_count_against_cutover_deadline(
     source: OldServer, target: OldServer, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Only what changes after it shows that writers go on."""
     monkeypatch.setattr("raftkeeper.migration.live.migration.WRITERS_END_S", 0.2)
 
-    def tell(line: str) -> None:
+    def notify(line: str) -> None:
         source.delay_s = 0.0
-        if "changes are followed" in line:
+        if "following changes" in line:
             source.delay_s = 0.3
             migration.changes.cut_over()
 
-    migration = Migration(Plan(source.server, target.server), tell)
+    migration = Migration(Plan(source.server, target.server), notify)
     outcome = await migration.run()
     assert outcome.is_done
     assert outcome.verdict is not None
     assert outcome.verdict.pause_ms > 200
 
 
-@pytest.mark.parametrize(("lost", "told"), [(1, False), (2, True)])
-async def test_one_lost_connection_does_not_mean_that_there_are_no_watches(
-    source: OldServer, target: OldServer, *, lost: int, told: bool
+@pytest.mark.parametrize(("losses", "warned"), [(1, False), (2, True)])
+async def test_missing_watch_support_is_assumed_only_after_two_connection_losses(
+    source: OldServer, target: OldServer, *, losses: int, warned: bool
 ) -> None:
-    """It may have ended for another reason than the request."""
-    answers = iter([False] * lost + [True])
-    source.watches = lambda: next(answers)
-    said: list[str] = []
+    supported = iter([False] * losses + [True])
+    source.watches = lambda: next(supported)
+    messages: list[str] = []
     plan = Plan(source.server, target.server, cuts_over=True)
-    assert (await Migration(plan, said.append).run()).is_done
-    assert any("no recursive watches" in line for line in said) == told
+    assert (await Migration(plan, messages.append).run()).is_done
+    assert any("no recursive watches" in line for line in messages) == warned
 
 
 class RacedClient(EngineClient):
-    """Another client writes just before one of our requests."""
+    """A client with a competing write injected before one of its requests."""
 
     at = -1
-    """Before which of them."""
+    """Number of requests to let through before the competing write."""
 
     def ask(self, requests: Sequence[bytes]) -> "asyncio.Future[list[Reply]]":
         if self.at == 0:
@@ -89,8 +87,7 @@ async def tree_copy(source: EngineClient, target: EngineClient) -> TreeCopy:
 
 
 @pytest.mark.parametrize("at", range(2))
-async def test_a_late_change_never_replaces_what_a_new_client_writes(at: int) -> None:
-    """Whenever it writes."""
+async def test_late_change_never_overwrites_concurrent_target_write(at: int) -> None:
     source, target = EngineClient(begun()), RacedClient(begun())
     create(source, "/a", b"1")
     copy = await tree_copy(source, target)
@@ -98,14 +95,13 @@ async def test_a_late_change_never_replaces_what_a_new_client_writes(at: int) ->
     write(source, "/a", b"late")
     target.at = at
     conflicts = await copy.follow_late(["/a"])
-    if target.at >= 0:  # it comes after all of our requests
+    if target.at >= 0:  # the competing write was never injected
         assert (conflicts, read(target, "/a")) == ([], b"late")
     else:
         assert (conflicts, read(target, "/a")) == (["/a"], b"theirs")
 
 
-async def test_late_change_keeps_the_counter_that_new_clients_advanced() -> None:
-    """New children are not a conflict, and their numbers are not used again."""
+async def test_late_change_keeps_counter_advanced_by_target_clients() -> None:
     source, target = EngineClient(begun()), EngineClient(begun())
     create(source, "/a", b"1")
     copy = await tree_copy(source, target)
@@ -117,8 +113,8 @@ async def test_late_change_keeps_the_counter_that_new_clients_advanced() -> None
     assert (read(target, "/a"), stat.version, stat.cversion) == (b"late", 1, 1)
 
 
-async def test_a_late_end_of_an_ephemeral_znode_is_no_change() -> None:
-    """Its old client was killed, and the new one has the same path by now."""
+async def test_late_ephemeral_deletion_is_not_copied() -> None:
+    """The old session expires after a client has created the same path on the target."""
     source, target = EngineClient(begun()), EngineClient(begun())
     create(target, "/member", b"new")
     assert await (await tree_copy(source, target)).follow_late(["/member"]) == []

@@ -1,4 +1,4 @@
-"""Claims about what a migration decides, without a server."""
+"""Tests for migration logic that needs no server."""
 
 import asyncio
 import gc
@@ -23,15 +23,15 @@ def acl_of(scheme: bytes, identity: bytes) -> bytes:
     return struct.pack(">i", 1) + entry
 
 
-def test_the_counter_is_the_number_of_creations() -> None:
-    """Of five children two are left, which ZooKeeper shows as eight changes. The cversion overflows first."""
+def test_creation_count_is_derived_from_cversion() -> None:
+    """Five creations and three deletions give cversion 8 with two children. The cversion can overflow."""
     assert wire.count_creations(8, 2) == 5
     assert wire.count_creations(-1, 1) == 0
     assert wire.count_creations(-(1 << 31), 2) == (1 << 30) + 1
 
 
-def test_ephemerals_and_hidden_znodes_are_not_copied() -> None:
-    """An ACL without its digests would lock its owners out, so it counts as hidden."""
+def test_ephemeral_and_unreadable_znodes_are_not_copied() -> None:
+    """An ACL with masked digests would lock out its owners, so it counts as unreadable."""
     findings = Findings()
     heads: dict[str, Head | int] = {
         "/plain": Head(OPEN_ACL, stat()),
@@ -52,16 +52,14 @@ def test_ephemerals_and_hidden_znodes_are_not_copied() -> None:
     assert list(findings.ephemerals.paths) == ephemerals
 
 
-def test_data_are_held_in_pieces() -> None:
-    """A znode that is longer than a piece has one to itself."""
+def test_reads_are_split_by_data_size() -> None:
     lengths = [PIECE_BYTES // 2, PIECE_BYTES // 2, 1, PIECE_BYTES + 1, 0]
     expected = [lengths[:2], [1], [PIECE_BYTES + 1], [0]]
     assert [lengths[piece] for piece in cut(lengths, PIECE_BYTES)] == expected
     assert list(cut([], PIECE_BYTES)) == []
 
 
-def test_a_walk_visits_parents_first_and_leaves_out_what_servers_keep() -> None:
-    """A chunk never has a znode and its parent at once."""
+def test_walk_visits_parents_first_and_skips_reserved_paths() -> None:
     walk = Walk("/")
     assert walk.take() == [Visit("/", is_new=False)]
     assert walk.take() == []
@@ -75,8 +73,7 @@ def test_a_walk_visits_parents_first_and_leaves_out_what_servers_keep() -> None:
     ]
 
 
-def test_digests_follow_every_change() -> None:
-    """The sum is that of the znodes that are there, in whatever order they came and went."""
+def test_ledger_digests_track_updates_and_deletions() -> None:
     ledger = Ledger()
     for number in range(50):
         digest = (number + 1) << 58
@@ -93,8 +90,8 @@ def test_digests_follow_every_change() -> None:
     assert sum(ledger.buckets()) == same >> 32
 
 
-async def test_a_walk_leaves_no_exception_for_asyncio_to_print() -> None:
-    """A lost connection fails all chunks at once."""
+async def test_failed_walk_retrieves_all_task_exceptions() -> None:
+    """A lost connection fails all chunks in flight."""
     unhandled: list[object] = []
     asyncio.get_running_loop().set_exception_handler(lambda _, error: unhandled.append(error))
     walk = Walk("/")
@@ -111,8 +108,7 @@ async def test_a_walk_leaves_no_exception_for_asyncio_to_print() -> None:
     assert unhandled == []
 
 
-def test_only_the_first_of_many_are_named() -> None:
-    """All are counted, each once."""
+def test_report_counts_all_paths_but_lists_only_the_first() -> None:
     named = Named()
     for _ in range(2):
         for number in range(NAMED_MAX + 5):
@@ -121,21 +117,19 @@ def test_only_the_first_of_many_are_named() -> None:
     assert named.lines()[-1] == "  and 5 more"
 
 
-def test_an_end_is_good_only_when_nothing_is_missing() -> None:
-    """Equal digests do not help where a znode could not be read."""
+def test_outcome_is_not_done_if_a_znode_was_unreadable() -> None:
     outcome = Outcome("a:1", "b:1", "/", Findings(), verdict=Verdict(1, 5, 5, 10))
     assert not outcome.is_done
     assert outcome.verdict is not None
     outcome.verdict.is_confirmed = True
     assert outcome.is_done
-    assert outcome.as_text().endswith("THE SAME")
+    assert outcome.as_text().endswith("OK: the target matches the source")
     outcome.findings.unreadable.add("/closed", "why")
     assert not outcome.is_done
     assert "/closed: why" in outcome.as_text()
 
 
-def test_a_dry_run_claims_no_copies() -> None:
-    """Its report counts what there is to copy."""
+def test_dry_run_report_does_not_claim_copies() -> None:
     text = Outcome("a:1", "b:1", "/", Findings(created=3, data_bytes=70), is_dry=True).as_text()
     assert "3 znodes to copy" in text
     assert "copied" not in text

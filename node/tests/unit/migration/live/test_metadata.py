@@ -46,7 +46,7 @@ def set_acl(client: EngineClient, path: str, acl: bytes) -> None:
     assert client.call(request).error == wire.OK
 
 
-def furnish(client: EngineClient) -> None:
+def populate(client: EngineClient) -> None:
     """Create versions, a counter, null and large values, and a read-only parent."""
     for path in ("/a/empty", "/a/gone", "/a/null", "/a/null/below", "/zookeeper/db"):
         create(client, path, b"")
@@ -58,11 +58,10 @@ def furnish(client: EngineClient) -> None:
 
 
 @pytest.mark.parametrize("is_raftkeeper", [False, True])
-async def test_every_field_is_preserved_and_the_source_is_only_read(
+async def test_all_fields_are_preserved_and_source_is_not_written(
     source: OldServer, target: OldServer, *, is_raftkeeper: bool
 ) -> None:
-    """With single reads, and with multiRead and types."""
-    furnish(source.client)
+    populate(source.client)
     source.is_raftkeeper, source.watches = is_raftkeeper, lambda: is_raftkeeper
     source.zxids_ahead = 5 << 32
     if is_raftkeeper:
@@ -78,11 +77,11 @@ async def test_every_field_is_preserved_and_the_source_is_only_read(
 
 
 @pytest.mark.parametrize("path", ["/a/empty", "/large"])
-async def test_acl_change_without_an_event_is_found(
+async def test_acl_change_without_watch_event_is_copied(
     source: OldServer, target: OldServer, path: str
 ) -> None:
-    """The last pass reads no ACLs of small znodes, only their versions."""
-    furnish(source.client)
+    """The final scan reads only the ACL versions of small znodes, not their ACLs."""
+    populate(source.client)
     source.is_raftkeeper, source.watches = True, lambda: True
     outcome = await migrate(source, target, lambda: set_acl(source.client, path, READ_ONLY))
     assert outcome.is_done
@@ -93,7 +92,7 @@ async def test_acl_change_without_an_event_is_found(
 async def test_verification_covers_every_field(
     source: OldServer, target: OldServer, offset: int
 ) -> None:
-    """One bit of each Stat field, of the data and of the ACL is flipped on the way."""
+    """Flip one bit in transit in each Stat field, in the data and in the ACL."""
 
     def corrupt(body: bytes) -> bytes:
         before, path, rest = body.partition(wire.buffer(b"/a"))
@@ -103,25 +102,25 @@ async def test_verification_covers_every_field(
     outcome = await migrate(source, target)
     assert not outcome.is_done
     assert outcome.findings.unwritten.paths == {
-        "/a": "the target stored other values than were sent"
+        "/a": "the target stored different values than were sent"
     }
 
 
 async def test_migration_resumes_after_any_request(source: OldServer) -> None:
     """The target applies one request without reporting success, and the source changes before the next run."""
-    furnish(source.client)
+    populate(source.client)
     source.watches = lambda: True
     for last in range(1, 100):
         async with OldServer(begun()).serving() as target:
             target.watches = lambda: True
-            left = last
+            remaining = last
 
             def call(request: bytes, client: EngineClient = target.client) -> Reply:
-                nonlocal left
+                nonlocal remaining
                 reply = client.call(request)
                 if request.startswith(wire.request(wire.IMPORT, b"")):
-                    left -= 1
-                    return reply if left > 0 else Reply(wire.SYSTEM_ERROR, b"")
+                    remaining -= 1
+                    return reply if remaining > 0 else Reply(wire.SYSTEM_ERROR, b"")
                 return reply
 
             target.call = call
@@ -134,7 +133,7 @@ async def test_migration_resumes_after_any_request(source: OldServer) -> None:
             target.call = target.client.call
             assert (await Migration(plan, print).run()).is_done
             assert dump(target.client) == dump(source.client)
-            if left > 0:
+            if remaining > 0:
                 assert last > 5
                 return
     pytest.fail("the migration never ran without interruption")
@@ -143,7 +142,7 @@ async def test_migration_resumes_after_any_request(source: OldServer) -> None:
 async def test_delayed_import_of_an_earlier_connection_is_rejected(
     source: OldServer, target: OldServer
 ) -> None:
-    """It may have waited at a partitioned follower."""
+    """Such a request may have been queued on a partitioned follower."""
     requests = record_requests(target)
     assert (await migrate(source, target)).is_done
     delayed = [request for request in requests if wire.buffer(b"/a") in request]
@@ -155,7 +154,6 @@ async def test_delayed_import_of_an_earlier_connection_is_rejected(
 
 
 async def test_concurrent_migrations_do_not_block_each_other() -> None:
-    """Each of them may copy another path."""
     target = superuser(begun())
     create(target, "/a", b"")
     first = await Importer.begin(target, 0)
@@ -167,8 +165,8 @@ async def test_concurrent_migrations_do_not_block_each_other() -> None:
     assert await first.write([deletion]) == [(wire.OK, import_format.DELETED, 0, 0)]
 
 
-async def test_value_that_fills_a_request_is_copied() -> None:
-    """A record is longer than the setData that wrote the value."""
+async def test_value_near_request_size_limit_is_copied() -> None:
+    """An import record is larger than the setData request that wrote the value."""
     source, target = EngineClient(begun()), superuser(begun())
     limit = 1000
     for length in range(limit - 130, limit):

@@ -1,4 +1,4 @@
-"""Claims about sources that answer otherwise than ZooKeeper: ClickHouse Keeper, and RaftKeeper 2.x (C++)."""
+"""Tests for sources that behave differently from ZooKeeper: ClickHouse Keeper and RaftKeeper 2.x (C++)."""
 
 import asyncio
 from collections.abc import Callable
@@ -12,8 +12,8 @@ from raftkeeper.migration.live.findings import Outcome
 from raftkeeper.migration.live.migration import Migration, Plan
 
 
-def change_heads(server: OldServer, change: Callable[[bytes, bytes], bytes]) -> None:
-    """Its answers to getACL are made of the true list and Stat."""
+def alter_get_acl(server: OldServer, change: Callable[[bytes, bytes], bytes]) -> None:
+    """Replace each getACL response with `change(acl, stat)`."""
 
     def call(request: bytes) -> Reply:
         error, body = server.client.call(request)
@@ -25,31 +25,31 @@ def change_heads(server: OldServer, change: Callable[[bytes, bytes], bytes]) -> 
 
 
 async def migrate(
-    source: OldServer, target: OldServer, meanwhile: Callable[[], object] = lambda: None
+    source: OldServer, target: OldServer, before_cutover: Callable[[], object] = lambda: None
 ) -> Outcome:
-    """`meanwhile` happens when all is copied, before the cut-over."""
+    """Run a migration, calling `before_cutover` once the initial copy is complete."""
 
-    def tell(line: str) -> None:
-        if "changes are followed" in line:
-            meanwhile()
+    def notify(line: str) -> None:
+        if "following changes" in line:
+            before_cutover()
             migration.changes.cut_over()
 
-    migration = Migration(Plan(source.server, target.server), tell)
+    migration = Migration(Plan(source.server, target.server), notify)
     return await migration.run()
 
 
-async def test_an_empty_acl_is_open_to_everybody(source: OldServer, target: OldServer) -> None:
-    """ClickHouse Keeper shows it for nearly every znode, and nothing can be created with it here."""
-    change_heads(source, lambda _, stat: bytes(4) + stat)
+async def test_empty_acl_is_copied_as_open_acl(source: OldServer, target: OldServer) -> None:
+    """ClickHouse Keeper returns an empty ACL for most znodes, which RaftKeeper would reject."""
+    alter_get_acl(source, lambda _, stat: bytes(4) + stat)
     assert (await migrate(source, target)).is_done
     assert read(target.client, "/a") == b"1"
 
 
-async def test_a_deletion_that_leaves_no_zxid_is_followed(
+async def test_deletion_without_pzxid_change_is_copied(
     source: OldServer, target: OldServer
 ) -> None:
-    """In ClickHouse Keeper the parent's pzxid stays as it was."""
-    change_heads(source, lambda acl, stat: acl + stat[:-8] + (1).to_bytes(8))
+    """ClickHouse Keeper does not update the parent's pzxid on deletion."""
+    alter_get_acl(source, lambda acl, stat: acl + stat[:-8] + (1).to_bytes(8))
     create(source.client, "/a/b", b"")
     outcome = await migrate(source, target, lambda: source.client.call(wire.delete_request("/a/b")))
     assert outcome.is_done
@@ -57,17 +57,17 @@ async def test_a_deletion_that_leaves_no_zxid_is_followed(
 
 
 @pytest.mark.parametrize("deleted", [1, 10])
-async def test_counters_are_not_taken_from_the_answer_to_get_acl(
+async def test_cversion_is_not_taken_from_get_acl(
     source: OldServer, target: OldServer, deleted: int
 ) -> None:
-    """There, and only there, RaftKeeper 2.x (C++) leaves deletions out of the version of the children."""
+    """RaftKeeper 2.x (C++) omits deletions from the cversion, but only in getACL responses."""
 
     def without_deletions(acl: bytes, stat: bytes) -> bytes:
         parsed = wire.parse_stat(stat)
         creations = wire.count_creations(parsed.cversion, parsed.children)
         return acl + wire.STAT.pack(*parsed._replace(cversion=creations))
 
-    change_heads(source, without_deletions)
+    alter_get_acl(source, without_deletions)
     for _ in range(deleted):
         create(source.client, "/a/item", b"")
         source.client.call(wire.delete_request("/a/item"))
@@ -76,34 +76,33 @@ async def test_counters_are_not_taken_from_the_answer_to_get_acl(
     assert wire.parse_stat(found.body).cversion == 2 * deleted
 
 
-async def test_a_request_for_a_watch_that_gets_no_answer_is_not_waited_for(
+async def test_ignored_watch_request_does_not_block_migration(
     source: OldServer, target: OldServer
 ) -> None:
-    """RaftKeeper 2.x (C++) drops what it does not know, and keeps the connection."""
+    """RaftKeeper 2.x (C++) ignores unknown requests and keeps the connection open."""
     source.ignores_watches = True
     async with asyncio.timeout(20):
         assert (await migrate(source, target)).is_done
 
 
 @pytest.mark.parametrize("has_watches", [False, True])
-async def test_a_target_that_lost_znodes_while_disconnected_is_copied_again(
+async def test_target_that_lost_data_while_disconnected_is_recopied(
     source: OldServer, target: OldServer, *, has_watches: bool
 ) -> None:
-    """For example, it restarted with an empty volume."""
     source.watches = lambda: has_watches
     create(source.client, "/a/b", b"2")
     create(source.client, "/c", b"3")
 
-    def damage() -> None:
+    def lose_data() -> None:
         target.hang_up()
         target.client.call(wire.delete_request("/a/b"))
         write(target.client, "/c", b"other")
 
-    assert (await migrate(source, target, damage)).is_done
+    assert (await migrate(source, target, lose_data)).is_done
     assert dump(target.client) == dump(source.client)
 
 
-async def test_children_that_no_event_reported_advance_the_counter(
+async def test_counter_includes_children_without_watch_events(
     source: OldServer, target: OldServer
 ) -> None:
     """ZooKeeper 3.9 sends no events for znodes that the watcher may not read."""
@@ -117,10 +116,10 @@ async def test_children_that_no_event_reported_advance_the_counter(
     assert dump(target.client) == dump(source.client)
 
 
-async def test_zxids_of_an_earlier_connection_are_not_relied_on(
+async def test_source_zxid_may_decrease_after_reconnect(
     source: OldServer, target: OldServer
 ) -> None:
-    """RaftKeeper 2.x (C++) gives one to each getACL. Its other members do not know that, nor it after a restart."""
+    """RaftKeeper 2.x (C++) consumes a zxid for each getACL, on one member only, and forgets it on restart."""
     source.zxids_ahead = 1000
 
     def restart() -> None:

@@ -1,4 +1,4 @@
-"""Claims about reading over several connections at once."""
+"""Tests for reads that are split across several sessions."""
 
 import asyncio
 from collections.abc import Sequence
@@ -12,7 +12,7 @@ SYNC = wire.path_request(wire.SYNC, "/")
 
 
 class Echo:
-    """Answers each request with itself; those that come later are answered earlier."""
+    """A session that echoes each request after a delay."""
 
     def __init__(self, delay_s: float, *, is_lost: bool = False) -> None:
         self.asked: list[bytes] = []
@@ -31,8 +31,7 @@ class Echo:
 
 
 @pytest.mark.parametrize("count", [0, 1, SHARE_MIN, SHARE_MIN + 1, 100])
-async def test_answers_come_in_the_order_of_the_requests(count: int) -> None:
-    """However they were shared out. Each connection is at the newest state before it reads."""
+async def test_replies_are_in_request_order_and_each_session_syncs_first(count: int) -> None:
     sessions = [Echo(0.003), Echo(0.002), Echo(0.001)]
     requests = [b"%d" % number for number in range(count)]
     replies = await Readers(sessions).ask(requests)
@@ -42,8 +41,7 @@ async def test_answers_come_in_the_order_of_the_requests(count: int) -> None:
     assert all(session.asked[0] == SYNC for session in busy)
 
 
-async def test_one_lost_connection_is_enough() -> None:
-    """Whoever asked begins anew, as with a session alone."""
+async def test_one_lost_session_fails_the_whole_read() -> None:
     readers = Readers([Echo(0), Echo(0, is_lost=True)])
     with pytest.raises(ConnectionLost):
         await readers.ask([b""] * 2 * SHARE_MIN)

@@ -34,7 +34,6 @@ def imitate_raftkeeper(server: OldServer, mode: str, clients: int) -> None:
 
 
 async def test_user_data_in_system_subtrees_is_copied(source: OldServer, target: OldServer) -> None:
-    """The report accounts for the server's own znodes and for quotas."""
     paths = ["/zookeeper/db", "/zookeeper/db/t", "/keeper", "/keeper/config"]
     for path in (*paths, "/zookeeper/gone"):
         create(source.client, path, b"mine")
@@ -50,7 +49,6 @@ async def test_user_data_in_system_subtrees_is_copied(source: OldServer, target:
 
 
 async def test_watch_events_in_system_subtrees_are_followed() -> None:
-    """Only reserved paths are ignored."""
     changes = Changes()
     for path in ("/zookeeper/config", "/zookeeper/quota/a", "/zookeeper/db", "/keeper/mine"):
         changes.hear(1, path)
@@ -61,7 +59,6 @@ async def test_watch_events_in_system_subtrees_are_followed() -> None:
 async def test_user_data_at_a_reserved_path_fails_the_migration(
     source: OldServer, target: OldServer, path: str
 ) -> None:
-    """The report lists it."""
     create(source.client, "/keeper", b"")
     create(source.client, path, b"mine")
     outcome = await migrate(source, target)
@@ -72,7 +69,6 @@ async def test_user_data_at_a_reserved_path_fails_the_migration(
 async def test_report_counts_descendants_of_a_rejected_znode(
     source: OldServer, target: OldServer
 ) -> None:
-    """The copy itself never visits them."""
     create(source.client, "/a/b", b"")
     alter_imports(target, lambda body: body.replace(wire.buffer(b"/a"), wire.buffer(b"/.")))
     assert (
@@ -83,7 +79,7 @@ async def test_report_counts_descendants_of_a_rejected_znode(
 async def test_source_without_the_zookeeper_znode_is_migrated(
     source: OldServer, target: OldServer
 ) -> None:
-    """ClickHouse Keeper has none. User data below the target's is deleted only with --resume."""
+    """ClickHouse Keeper has no /zookeeper. User data under the target's /zookeeper is deleted only with --resume."""
     listing, names = wire.read_request(wire.GET_CHILDREN, "/"), (1).to_bytes(4) + wire.buffer(b"a")
     source.call = lambda request: (
         Reply(wire.OK, names) if request == listing else source.client.call(request)
@@ -157,10 +153,10 @@ async def test_raftkeeper_member_is_read_if_harmless_or_forced(
 
 
 @pytest.mark.parametrize("moment", ["start", "idle", "scanning"])
-async def test_cut_over_scans_the_source_once(
+async def test_cutover_scans_the_source_once(
     source: OldServer, target: OldServer, monkeypatch: pytest.MonkeyPatch, moment: str
 ) -> None:
-    """A scan in progress is abandoned, and the last write before the cut-over is still copied."""
+    """A scan in progress is abandoned, and the last write before the cutover is still copied."""
     monkeypatch.setattr(
         "raftkeeper.migration.live.migration.LOOK_S", 0 if moment == "scanning" else 60
     )
@@ -187,13 +183,13 @@ async def test_cut_over_scans_the_source_once(
             stop_writers()
         return reply
 
-    def tell(line: str) -> None:
+    def notify(line: str) -> None:
         messages.append(line)
         if moment == "idle" and "press Enter" in line:
             asyncio.get_running_loop().call_soon(stop_writers)
 
     source.call = call
-    migration = Migration(Plan(source.server, target.server), tell)
+    migration = Migration(Plan(source.server, target.server), notify)
     if moment == "start":
         stop_writers()
     assert (await migration.run()).is_done
