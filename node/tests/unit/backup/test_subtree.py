@@ -6,7 +6,7 @@ from pathlib import Path
 from threading import Thread
 
 import pytest
-from tests.unit.migration.live.old_server import SESSION, begun, create_typed, dump, superuser
+from tests.unit.migration.live.fake_server import SESSION, begun, create_typed, dump, superuser
 
 from raftkeeper._engine import Engine
 from raftkeeper.backup.local_engine import EngineClient

@@ -31,9 +31,9 @@ from raftkeeper.migration.live.ledger import Ledger
 from raftkeeper.migration.live.preparation import check_path, check_sides, copy_ancestors
 from raftkeeper.migration.live.reading import Dialect, TreeReader, detect_dialect
 from raftkeeper.migration.live.source_check import check_source
+from raftkeeper.migration.live.source_scan import count_all, find_late, reconcile
 from raftkeeper.migration.live.tree_copy import TreeCopy
 from raftkeeper.migration.live.walk import CHUNK_ZNODES
-from raftkeeper.migration.live.whole_source import count_all, find_late, reconcile
 from raftkeeper.server.system_paths import is_reserved
 
 REACH_S: Final = 60.0

@@ -3,7 +3,7 @@
 from collections.abc import AsyncIterator
 
 import pytest
-from tests.unit.migration.live.old_server import OldServer, begun, create
+from tests.unit.migration.live.fake_server import OldServer, begun, create
 
 
 @pytest.fixture

@@ -4,7 +4,7 @@ import struct
 from contextlib import suppress
 
 import pytest
-from tests.unit.migration.live.old_server import (
+from tests.unit.migration.live.fake_server import (
     OldServer,
     alter_imports,
     begun,

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Callable
 
 import pytest
-from tests.unit.migration.live.old_server import OldServer, create, dump, read, write
+from tests.unit.migration.live.fake_server import OldServer, create, dump, read, write
 
 from raftkeeper.client import wire
 from raftkeeper.client.session import Reply

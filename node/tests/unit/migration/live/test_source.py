@@ -4,7 +4,7 @@ import asyncio
 import socket
 
 import pytest
-from tests.unit.migration.live.old_server import OldServer, alter_imports, create, read, write
+from tests.unit.migration.live.fake_server import OldServer, alter_imports, create, read, write
 from tests.unit.migration.live.test_other_servers import migrate
 
 from raftkeeper.client import wire

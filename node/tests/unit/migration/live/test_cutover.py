@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Sequence
 
 import pytest
-from tests.unit.migration.live.old_server import TOKEN, OldServer, begun, create, read, write
+from tests.unit.migration.live.fake_server import TOKEN, OldServer, begun, create, read, write
 
 from raftkeeper.backup.local_engine import EngineClient
 from raftkeeper.client import wire

@@ -1,7 +1,7 @@
 """Tests that a rejected request is never treated as a successful result."""
 
 import pytest
-from tests.unit.migration.live.old_server import OldServer, alter_imports, create
+from tests.unit.migration.live.fake_server import OldServer, alter_imports, create
 
 from raftkeeper.client import wire
 from raftkeeper.client.session import MigrationError, Reply
