@@ -139,13 +139,13 @@ def move(old: Server, new: Server, znodes: int) -> dict[str, Any]:
     try:
         began, cpu_before = time.monotonic(), os.times()
         with MigrationProcess(old.address, new.address) as migration:
-            copied = wait_for_line(migration, "changes are followed")
+            copied = wait_for_line(migration, "following changes")
             time.sleep(5)
             written, writers.longest_gap_s = writers.writes, 0.0
             writers.stop()
             stopped = time.monotonic()
             migration.process.send_signal(migration.CUT_OVER)
-            free = wait_for_line(migration, "writers may start at the target")
+            free = wait_for_line(migration, "writers may start on the target")
             writers.go_on_at(new.address)
             printed, _ = migration.process.communicate(timeout=DEADLINE_S)
             ended = time.monotonic()

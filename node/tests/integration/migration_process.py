@@ -49,9 +49,7 @@ class MigrationProcess:
 
     def follow(self) -> Self:
         """Returns when everything is copied."""
-        wait_until(
-            lambda: "changes are followed" in self.said() or self.ended(), timeout_s=DEADLINE_S
-        )
+        wait_until(lambda: "following changes" in self.said() or self.ended(), timeout_s=DEADLINE_S)
         return self
 
     def ended(self) -> bool:

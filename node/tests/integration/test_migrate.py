@@ -114,7 +114,7 @@ def test_it_goes_on_when_either_side_restarts_or_it_is_interrupted(
         old.create("/app/between", b"3")
         with MigrationProcess(address(source), address(target)) as refused:
             assert refused.process.wait(60) == 1
-            assert "the target has znodes below / already, such as app" in refused.said()
+            assert "the target already has znodes under /, such as app" in refused.said()
         with MigrationProcess(address(source), address(target), "--resume", "--cut-over") as last:
             assert last.report(0)["done"]
         with client_of(address(target)) as new:
@@ -248,9 +248,9 @@ async def test_a_source_that_stays_away_ends_it_with_the_way_on(
     source, target = lone
     with client_of(address(source)) as old:
         old.create("/app", b"1")
-    monkeypatch.setattr("raftkeeper.migration.live.migration.REACH_S", 1.0)
+    monkeypatch.setattr("raftkeeper.migration.live.migration.RECONNECT_TIMEOUT_S", 1.0)
     plan = Plan(Server(address(source)), Server(address(target)))
-    with pytest.raises(MigrationError, match=r"cannot reach .* with --resume goes on"):
+    with pytest.raises(MigrationError, match=r"cannot reach .* with --resume to continue"):
         await Migration(plan, lambda _: source.kill()).run()
 
 
@@ -265,7 +265,7 @@ def test_a_dry_run_looks_at_both_sides(lone: tuple[Node, Node]) -> None:
         before = new.get("/")[1]
         with MigrationProcess(address(source), address(target), "--dry-run") as refused:
             assert refused.process.wait(60) == 1
-            assert "znodes below / already, such as own, and nothing was written" in refused.said()
+            assert "znodes under /, such as own; nothing was written" in refused.said()
         assert new.get("/")[1] == before
     target.terminate()
     with MigrationProcess(address(source), address(target), "--dry-run") as refused:
@@ -296,7 +296,7 @@ async def test_cut_over_fails_while_the_source_is_written(
 ) -> None:
     """A write precedes every request of the tool, so no pause of the writer can look like its end."""
     source, target = lone
-    monkeypatch.setattr("raftkeeper.migration.live.migration.WRITERS_END_S", 0.5)
+    monkeypatch.setattr("raftkeeper.migration.live.migration.CUTOVER_TIMEOUT_S", 0.5)
     with client_of(address(source)) as old:
         old.create("/app", b"")
 
@@ -305,8 +305,8 @@ async def test_cut_over_fails_while_the_source_is_written(
 
         async with TcpProxy(("127.0.0.1", source.port)) as proxy:
             monkeypatch.setattr(proxy.there.open, "wait", write)
-            plan = Plan(Server(proxy.address), Server(address(target)), cuts_over=True)
-            with pytest.raises(MigrationError, match="the source still changes, as /app did"):
+            plan = Plan(Server(proxy.address), Server(address(target)), cut_over=True)
+            with pytest.raises(MigrationError, match=r"still changing \(most recently /app\)"):
                 await Migration(plan, print).run()
 
 
@@ -323,10 +323,10 @@ async def test_write_to_the_source_after_the_cut_over_fails_the_migration(
             if "writers may start" in message:
                 old.set("/app", b"still here")
 
-        plan = Plan(Server(address(source)), Server(address(target)), cuts_over=True)
+        plan = Plan(Server(address(source)), Server(address(target)), cut_over=True)
         outcome = await Migration(plan, write_late).run()
     assert not outcome.is_done
-    assert "written in the source" in outcome.as_text()
+    assert "written on the source" in outcome.as_text()
 
 
 @pytest.mark.slow

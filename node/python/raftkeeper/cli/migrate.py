@@ -103,16 +103,16 @@ def migrate(
     old = Server(source, parse_credentials(auth), build_tls(ca, certificate, key))
     credentials = parse_credentials(auth if target_auth is None else target_auth)
     new = Server(target, credentials, build_tls(target_ca, target_certificate, target_key))
-    plan = Plan(old, new, path, is_resumed=resume, is_dry=dry_run, cuts_over=cut_over)
-    outcome = asyncio.run(_run(replace(plan, checks_source=not skip_source_check)))
+    plan = Plan(old, new, path, resume=resume, dry_run=dry_run, cut_over=cut_over)
+    outcome = asyncio.run(_run(replace(plan, verify_source=not skip_source_check)))
     print_result(outcome.as_json(), outcome.as_text(), as_json=as_json)
     raise typer.Exit(_exit_code(outcome))
 
 
 def _exit_code(outcome: Outcome) -> int:
-    if outcome.is_dry:
+    if outcome.dry_run:
         return EXIT_FAILED if outcome.findings.unreadable or outcome.findings.reserved else EXIT_OK
-    if outcome.verdict is None:
+    if outcome.cutover is None:
         return EXIT_RESUMABLE
     return EXIT_OK if outcome.is_done else EXIT_FAILED
 
@@ -124,7 +124,7 @@ async def _run(plan: Plan) -> Outcome:
     for number in (signal.SIGINT, signal.SIGTERM):
         loop.add_signal_handler(number, work.cancel)
     loop.add_signal_handler(signal.SIGUSR1, migration.changes.cut_over)
-    is_interactive = os.isatty(0) and not plan.is_dry
+    is_interactive = os.isatty(0) and not plan.dry_run
     if is_interactive:
         loop.add_reader(0, _read_key, migration)
     progress = asyncio.create_task(_show_progress(migration))

@@ -6,7 +6,13 @@ from pathlib import Path
 from threading import Thread
 
 import pytest
-from tests.unit.migration.live.fake_server import SESSION, begun, create_typed, dump, superuser
+from tests.unit.migration.live.fake_server import (
+    SESSION,
+    bootstrapped_engine,
+    create_typed,
+    dump,
+    superuser,
+)
 
 from raftkeeper._engine import Engine
 from raftkeeper.backup.local_engine import EngineClient
@@ -37,7 +43,7 @@ def stat(client: EngineClient, path: str) -> Stat:
 @pytest.fixture
 def populated() -> Engine:
     """An engine in which five children were created under /app/queue and only the last remains."""
-    engine = begun()
+    engine = bootstrapped_engine()
     client = EngineClient(engine)
     create(client, "/app", "/app/queue", "/app-two", "/app-two/below", "/other")
     for number in range(5):
@@ -72,10 +78,10 @@ def test_invalid_or_missing_subtree_is_rejected(
 
 
 async def test_copy_does_not_overwrite_root_data_without_replace(populated: Engine) -> None:
-    source, target = EngineClient(populated), superuser(begun())
+    source, target = EngineClient(populated), superuser(bootstrapped_engine())
     create(target, "/other", data=b"2")
     create(target, "/app-two", data=b"")
-    with pytest.raises(MigrationError, match="has /other already, with other data"):
+    with pytest.raises(MigrationError, match="already has /other with different data"):
         await copy_once(source, target, "/other", "--replace")
     assert (await copy_once(source, target, "/other", "")).changed == 1
     assert (await copy_once(source, target, "/other", "--replace")).changed == 0
@@ -108,7 +114,7 @@ def test_connection_loss_does_not_suggest_replace(populated: Engine) -> None:
 
 async def test_restore_preserves_types_and_never_lowers_a_counter(populated: Engine) -> None:
     """The parent of the restored path is updated as by an ordinary create."""
-    source, target = EngineClient(populated), superuser(begun())
+    source, target = EngineClient(populated), superuser(bootstrapped_engine())
     create_typed(source, "/app/container")
     create_typed(source, "/app/ttl", ttl_ms=5000)
     root = stat(target, "/")
@@ -123,9 +129,9 @@ async def test_restore_preserves_types_and_never_lowers_a_counter(populated: Eng
 
 
 async def test_copy_with_replace_mirrors_only_the_subtree(populated: Engine) -> None:
-    source, target = EngineClient(populated), superuser(begun())
+    source, target = EngineClient(populated), superuser(bootstrapped_engine())
     create(target, "/own", "/app", "/app/other", "/app/other/below", data=b"2")
-    with pytest.raises(MigrationError, match=r"To go on .* add --replace"):
+    with pytest.raises(MigrationError, match=r"To resume .* add --replace"):
         await copy_once(source, target, "/app", "--replace")
     findings = await copy_once(source, target, "/app", "")
     assert (findings.created, findings.changed, findings.deleted) == (2, 1, 2)

@@ -5,11 +5,11 @@ from typing import Any, Final
 
 from raftkeeper.server.reconciliation import Reconciliation
 
-NAMED_MAX: Final = 1000
+LISTED_PATHS_MAX: Final = 1000
 """Maximum number of paths listed per category. All paths are counted."""
 
 
-class Named:
+class PathReport:
     """A set of znodes to report. All are counted, but only the first `LISTED_PATHS_MAX` are listed."""
 
     def __init__(self) -> None:
@@ -25,7 +25,7 @@ class Named:
 
     def add(self, path: str, reason: str = "") -> None:
         self._hashes.add(hash(path))
-        if path in self.paths or len(self.paths) < NAMED_MAX:
+        if path in self.paths or len(self.paths) < LISTED_PATHS_MAX:
             self.paths[path] = reason
 
     def drop(self, path: str) -> None:
@@ -50,11 +50,11 @@ class Findings:
     deleted: int = 0
     data_bytes: int = 0
     """Total size of the records written."""
-    ephemerals: Named = field(default_factory=Named)
-    unreadable: Named = field(default_factory=Named)
-    unwritten: Named = field(default_factory=Named)
-    reserved: Named = field(default_factory=Named)
-    foreign: Named = field(default_factory=Named)
+    ephemerals: PathReport = field(default_factory=PathReport)
+    unreadable: PathReport = field(default_factory=PathReport)
+    unwritten: PathReport = field(default_factory=PathReport)
+    reserved: PathReport = field(default_factory=PathReport)
+    foreign: PathReport = field(default_factory=PathReport)
     reconciliation: Reconciliation | None = None
     """From the last complete read-only pass over the source; None before that."""
 
@@ -72,7 +72,7 @@ class Findings:
 
 
 @dataclass(slots=True)
-class Verdict:
+class CutoverResult:
     """The result of a cutover."""
 
     znodes: int
@@ -82,7 +82,7 @@ class Verdict:
     """Time from the cutover request until both digests were known."""
     amended: int = 0
     """Number of znodes that the final source scan found changed, and that were then copied."""
-    late: Named = field(default_factory=Named)
+    late: PathReport = field(default_factory=PathReport)
     """Znodes with late changes that need manual review, each with a reason."""
     gone: int = 0
     """Number of copied znodes that no longer existed in the source at the final scan."""
@@ -95,85 +95,85 @@ class Outcome:
 
     source: str
     target: str
-    top: str
+    root: str
     findings: Findings
-    is_dry: bool = False
-    verdict: Verdict | None = None
+    dry_run: bool = False
+    cutover: CutoverResult | None = None
 
     @property
     def is_done(self) -> bool:
         """Whether the cutover finished and the target was verified to match the source."""
-        verdict = self.verdict
+        cutover = self.cutover
         return (
-            verdict is not None
-            and verdict.source_digest == verdict.target_digest
-            and verdict.is_confirmed
-            and not verdict.late
+            cutover is not None
+            and cutover.source_digest == cutover.target_digest
+            and cutover.is_confirmed
+            and not cutover.late
             and not self.findings.first_problem()
         )
 
     def as_json(self) -> dict[str, Any]:
-        findings, verdict = self.findings, self.verdict
+        findings, cutover = self.findings, self.cutover
         return {
             "source": self.source,
             "target": self.target,
-            "path": self.top,
-            "dry_run": self.is_dry,
+            "path": self.root,
+            "dry_run": self.dry_run,
             "done": self.is_done,
-            **{name: getattr(findings, name) for name in COUNTED},
-            **{name: _named_as_json(getattr(findings, name)) for name in NAMED},
+            **{name: getattr(findings, name) for name in COUNTERS},
+            **{name: _named_as_json(getattr(findings, name)) for name in PATH_CATEGORIES},
             "reconciliation": findings.reconciliation and findings.reconciliation.as_json(),
-            "cut_over": verdict is not None
+            "cut_over": cutover is not None
             and {
-                "znodes": verdict.znodes,
-                "source_digest": f"{verdict.source_digest:016x}",
-                "target_digest": f"{verdict.target_digest:016x}",
-                "pause_ms": verdict.pause_ms,
-                "confirmed": verdict.is_confirmed,
-                "amended": verdict.amended,
-                "gone": verdict.gone,
-                "late": _named_as_json(verdict.late),
+                "znodes": cutover.znodes,
+                "source_digest": f"{cutover.source_digest:016x}",
+                "target_digest": f"{cutover.target_digest:016x}",
+                "pause_ms": cutover.pause_ms,
+                "confirmed": cutover.is_confirmed,
+                "amended": cutover.amended,
+                "gone": cutover.gone,
+                "late": _named_as_json(cutover.late),
             },
         }
 
     def as_text(self) -> str:
         findings = self.findings
-        lines = [f"Migration of {self.top} from {self.source} to {self.target}"]
-        counted = COUNTED_DRY if self.is_dry else COUNTED
+        lines = [f"Migration of {self.root} from {self.source} to {self.target}"]
+        counted = DRY_RUN_COUNTERS if self.dry_run else COUNTERS
         lines += [f"{getattr(findings, name):>14,} {title}" for name, title in counted.items()]
-        for name, title in NAMED.items():
+        for name, title in PATH_CATEGORIES.items():
             if found := getattr(findings, name):
                 lines += [f"{len(found):>14,} {title}", *found.lines()]
         if findings.reconciliation is not None:
-            lines += findings.reconciliation.lines("to copy" if self.is_dry else "copied")
+            lines += findings.reconciliation.lines("to copy" if self.dry_run else "copied")
         return "\n".join([*lines, *self._conclusion()])
 
     def _conclusion(self) -> list[str]:
-        verdict = self.verdict
-        if self.is_dry:
+        cutover = self.cutover
+        if self.dry_run:
             return ["dry run: both ensembles are reachable; nothing was written"]
-        if verdict is None:
+        if cutover is None:
             return ["interrupted before the cutover; rerun with --resume to continue"]
-        digests = f"{verdict.source_digest:016x} and {verdict.target_digest:016x}"
+        digests = f"{cutover.source_digest:016x} and {cutover.target_digest:016x}"
         lines = [
-            f"{verdict.znodes:,} znodes, digests {digests}, write pause {verdict.pause_ms / 1000:.2f} s"
+            f"{cutover.znodes:,} znodes, digests {digests}, write pause {cutover.pause_ms / 1000:.2f} s"
         ]
-        if verdict.amended:
+        if cutover.amended:
             lines.append(
-                f"{verdict.amended:,} znodes had unreported changes (such as a new ACL) and "
+                f"{cutover.amended:,} znodes had unreported changes (such as a new ACL) and "
                 "were copied again"
             )
-        if verdict.gone:
+        if cutover.gone:
             lines.append(
-                f"{verdict.gone:,} znodes (such as empty containers) were since deleted from "
+                f"{cutover.gone:,} znodes (such as empty containers) were since deleted from "
                 "the source but remain on the target"
             )
-        if verdict.late:
+        if cutover.late:
             lines += [
                 "changed on both sides after the cutover, and not copied:",
-                *verdict.late.lines(),
+                *cutover.late.lines(),
             ]
-        if verdict.source_digest == verdict.target_digest and not verdict.is_confirmed:
+        if cutover.source_digest == cutover.target_digest and not cutover.is_confirmed:
             return [*lines, UNFINISHED]
         lines.append(
             "OK: the target matches the source"
@@ -187,14 +187,14 @@ UNFINISHED: Final = (
     "the cutover finished, but the final source scan did not. Clients can keep using the "
     "target. Do not use --resume: it would revert their writes"
 )
-COUNTED: Final = {
+COUNTERS: Final = {
     "created": "znodes created",
     "changed": "znodes updated",
     "deleted": "znodes deleted",
     "data_bytes": "bytes written",
 }
-COUNTED_DRY: Final = {"created": "znodes to copy", "data_bytes": "bytes of data to copy"}
-NAMED: Final = {
+DRY_RUN_COUNTERS: Final = {"created": "znodes to copy", "data_bytes": "bytes of data to copy"}
+PATH_CATEGORIES: Final = {
     "ephemerals": "ephemeral znodes skipped (sessions are not migrated)",
     "unreadable": "could not be read; they and their descendants are missing",
     "unwritten": "could not be written",
@@ -203,5 +203,5 @@ NAMED: Final = {
 }
 
 
-def _named_as_json(named: Named) -> dict[str, Any]:
+def _named_as_json(named: PathReport) -> dict[str, Any]:
     return {"count": len(named), "first": named.paths}

@@ -25,10 +25,14 @@ from raftkeeper.client.session import (
     read_by_many,
 )
 from raftkeeper.client.wire import Head
-from raftkeeper.migration.live.findings import Findings, Outcome, Verdict
+from raftkeeper.migration.live.findings import CutoverResult, Findings, Outcome
 from raftkeeper.migration.live.importer import Importer, connected_as_superuser
 from raftkeeper.migration.live.ledger import Ledger
-from raftkeeper.migration.live.preparation import check_path, check_sides, copy_ancestors
+from raftkeeper.migration.live.preparation import (
+    check_path,
+    check_source_and_target,
+    copy_ancestors,
+)
 from raftkeeper.migration.live.reading import Dialect, TreeReader, detect_dialect
 from raftkeeper.migration.live.source_check import check_source
 from raftkeeper.migration.live.source_scan import count_all, find_late, reconcile
@@ -36,17 +40,17 @@ from raftkeeper.migration.live.tree_copy import TreeCopy
 from raftkeeper.migration.live.walk import CHUNK_ZNODES
 from raftkeeper.server.system_paths import is_reserved
 
-REACH_S: Final = 60.0
+RECONNECT_TIMEOUT_S: Final = 60.0
 """How long either ensemble may be unreachable. Longer than an election or a server restart."""
-FIRST_REACH_S: Final = 10.0
+FIRST_CONNECT_TIMEOUT_S: Final = 10.0
 """The timeout before anything has been read. It is shorter because an address may be wrong."""
 LOSSES_MAX: Final = 20
 """Maximum number of consecutive connection losses without progress."""
-WRITERS_END_S: Final = 30.0
+CUTOVER_TIMEOUT_S: Final = 30.0
 """The cutover fails if the source is still changing this long after it was requested."""
 PATHS_MAX: Final = 1_000_000
 """Maximum number of queued changes (about 100 bytes each). On overflow, the whole tree is scanned again."""
-LOOK_S: Final = 5.0
+SCAN_INTERVAL_S: Final = 5.0
 """Interval between scans of a source that has no recursive watches."""
 
 NOT_WRITTEN: Final = "the znode or an ancestor could not be written to the target"
@@ -58,14 +62,14 @@ class Plan:
 
     source: Server
     target: Server
-    top: str = "/"
-    is_resumed: bool = False
+    root: str = "/"
+    resume: bool = False
     """Allow existing znodes on the target to be changed and deleted."""
-    is_dry: bool = False
+    dry_run: bool = False
     """Check both ensembles without writing anything."""
-    cuts_over: bool = False
+    cut_over: bool = False
     """Cut over as soon as the copy is complete, because the writers have already stopped."""
-    checks_source: bool = True
+    verify_source: bool = True
     """Reject a RaftKeeper 2.x member that has clients."""
 
 
@@ -83,7 +87,7 @@ class Changes:
         """Loop time at which the cutover was requested."""
         self.wakeup = asyncio.Event()
 
-    def hear(self, _kind: int, path: str) -> None:
+    def on_event(self, _kind: int, path: str) -> None:
         """Queue the path of a watch event."""
         if not is_reserved(path):
             self.event_count += 1
@@ -117,14 +121,18 @@ class Migration:
     """One live migration. Must be created inside the event loop that runs it."""
 
     def __init__(self, plan: Plan, notify: Callable[[str], None]) -> None:
-        check_path(plan.top)
+        check_path(plan.root)
         self._plan = plan
         self._notify = notify
         self.changes = Changes()
-        if plan.cuts_over:
+        if plan.cut_over:
             self.changes.cut_over()
         self.outcome = Outcome(
-            plan.source.addresses, plan.target.addresses, plan.top, Findings(), is_dry=plan.is_dry
+            plan.source.addresses,
+            plan.target.addresses,
+            plan.root,
+            Findings(),
+            dry_run=plan.dry_run,
         )
         self._ledger = Ledger()
         self._importer: Importer | None = None
@@ -138,7 +146,7 @@ class Migration:
         self._watches_lost = 0
         """Number of consecutive connections that were closed in response to addWatch."""
         self._phase = "copying"
-        self._must_check_source = plan.checks_source
+        self._must_check_source = plan.verify_source
         self._scan_s = 0.0
         """Duration of the last complete scan."""
         self._is_scan_final = False
@@ -153,7 +161,7 @@ class Migration:
         """Return a one-line progress summary."""
         findings, paths = self.outcome.findings, self.changes.paths
         if not self.is_following:
-            done = "to be copied" if self._plan.is_dry else "copied"
+            done = "to be copied" if self._plan.dry_run else "copied"
             return f"{self._phase}: {findings.seen:,} znodes read, {findings.created:,} {done}"
         if not self._can_watch:
             return f"following: {self._expected_pause()}"
@@ -174,7 +182,7 @@ class Migration:
         try:
             await self._run()
         except MigrationError as error:
-            if self.outcome.verdict is not None:
+            if self.outcome.cutover is not None:
                 self._notify(
                     str(error)
                 )  # clients may be using the target, so never suggest --resume
@@ -194,7 +202,7 @@ class Migration:
         losses = 0
         while True:
             seen = self.outcome.findings.seen
-            timeout_s = REACH_S if seen else FIRST_REACH_S
+            timeout_s = RECONNECT_TIMEOUT_S if seen else FIRST_CONNECT_TIMEOUT_S
             try:
                 if self._must_check_source:
                     await self._check_source()
@@ -202,17 +210,17 @@ class Migration:
                 if not self._can_watch:
                     self._dialect = replace(self._dialect, has_multi_read=False)
                 async with (
-                    connected(self._plan.source, timeout_s, self.changes.hear) as source,
+                    connected(self._plan.source, timeout_s, self.changes.on_event) as source,
                     read_by_many(source, self._plan.source) as sessions,
                     connected_as_superuser(
                         self._plan.target, timeout_s, self._on_target_event
                     ) as target,
                 ):
                     readers = TreeReader(sessions, self._dialect)
-                    if self._plan.is_dry:
+                    if self._plan.dry_run:
                         await self._dry_run(readers, target)
                         return
-                    if self.outcome.verdict is None:
+                    if self.outcome.cutover is None:
                         importer = await self._copy(source, readers, target)
                     else:
                         importer = await Importer.begin(target, self._since)
@@ -226,27 +234,27 @@ class Migration:
                     ) from None
 
     async def _check_source(self) -> None:
-        async with connected(self._plan.source, FIRST_REACH_S) as session:
+        async with connected(self._plan.source, FIRST_CONNECT_TIMEOUT_S) as session:
             if notice := await check_source(self._plan.source, session):
                 self._notify(notice)
         self._must_check_source = False
 
     async def _dry_run(self, readers: TreeReader, target: Session) -> None:
         """Run the preflight checks and count what would be copied."""
-        await check_sides(readers, target, self._plan.top, self._option)
+        await check_source_and_target(readers, target, self._plan.root, self._option)
         # Only the watch of a real run shows whether the source is recent enough for multiRead.
         readers = TreeReader(readers.session, replace(readers.dialect, has_multi_read=False))
         self.outcome.findings = Findings()
-        await count_all(readers, self._plan.top, self.outcome.findings)
+        await count_all(readers, self._plan.root, self.outcome.findings)
 
     @property
     def _option(self) -> str:
         """The flag that the user must add before existing target znodes may be changed, or '' if they already may."""
-        may_replace = self._plan.is_resumed or self.outcome.findings.seen > 0
+        may_replace = self._plan.resume or self.outcome.findings.seen > 0
         return "" if may_replace else "--resume"
 
     async def _copy(self, source: Session, readers: TreeReader, target: Session) -> Importer:
-        top = self._plan.top
+        root = self._plan.root
         if foreign := self.outcome.findings.foreign:
             raise MigrationError(
                 f"a connection was lost after another client changed {next(iter(foreign.paths))} in the target. To"
@@ -255,7 +263,7 @@ class Migration:
         if self._can_watch:
             await self._watch(source)
         if not self._since:  # no scan has completed yet
-            await check_sides(readers, target, top, self._option)
+            await check_source_and_target(readers, target, root, self._option)
         else:
             self._notify("a connection was lost; copying all znodes again")
         # Nothing that an earlier connection saw can be trusted. The target may have lost its data or been written to,
@@ -263,8 +271,10 @@ class Migration:
         self._since, self._ledger = 0, Ledger()
         importer = await Importer.begin(target, source.zxid)
         await self._watch_target(target, importer)
-        await copy_ancestors(readers, importer, top)
-        copy = TreeCopy(readers, importer, top, ledger=self._ledger, findings=self.outcome.findings)
+        await copy_ancestors(readers, importer, root)
+        copy = TreeCopy(
+            readers, importer, root, ledger=self._ledger, findings=self.outcome.findings
+        )
         await self._scan(copy, source)
         self._watched_since = self._since
         self._phase = "following"
@@ -287,15 +297,15 @@ class Migration:
             if source.is_lost or target.is_lost:
                 raise ConnectionLost
             await self._catch_up(copy, source)
-            if now() > advanced + LOOK_S:
+            if now() > advanced + SCAN_INTERVAL_S:
                 # Tells a leader that was restored from a snapshot about this import.
                 await importer.advance(source.zxid)
                 advanced = now()
             with suppress(TimeoutError):
-                await asyncio.wait_for(self.changes.wakeup.wait(), LOOK_S)
+                await asyncio.wait_for(self.changes.wakeup.wait(), SCAN_INTERVAL_S)
             if not self._can_watch:
                 await self._rescan(copy, source)
-        self.outcome.verdict = await self._cut_over(copy, source, importer)
+        self.outcome.cutover = await self._cut_over(copy, source, importer)
         return importer
 
     async def _watch(self, source: Session) -> None:
@@ -306,10 +316,10 @@ class Migration:
         RaftKeeper 2.x (C++) sends no response, which is detected when the next request's response
         arrives first.
         """
-        top = self._plan.top
+        root = self._plan.root
         try:
             reply, _ = await source.ask(
-                [wire.watch_request(top), wire.read_request(wire.EXISTS, top)]
+                [wire.watch_request(root), wire.read_request(wire.EXISTS, root)]
             )
             self._can_watch = reply.error == wire.OK
             self._watches_lost = 0
@@ -325,15 +335,15 @@ class Migration:
     async def _watch_target(self, target: Session, importer: Importer) -> None:
         """Watch for other writers. The ledger describes the target only if there are none."""
         self._importer = importer
-        ((error, _),) = await target.ask([wire.watch_request(self._plan.top)])
+        ((error, _),) = await target.ask([wire.watch_request(self._plan.root)])
         if error != wire.OK:
             raise MigrationError(
-                f"cannot watch {self._plan.top} in the target: {wire.explain(error)}"
+                f"cannot watch {self._plan.root} in the target: {wire.explain(error)}"
             )
 
     def _on_target_event(self, _kind: int, path: str) -> None:
         is_ours = self._importer is None or self._importer.is_writing(path)
-        if is_ours or self.outcome.verdict is not None or is_reserved(path):
+        if is_ours or self.outcome.cutover is not None or is_reserved(path):
             return
         foreign = self.outcome.findings.foreign
         if not foreign:
@@ -354,8 +364,8 @@ class Migration:
         """Scan the whole tree, and copy the znodes that changed since the last scan."""
         now = asyncio.get_running_loop().time
         started_at, is_final = now(), self.changes.writers_stopped
-        await source.ask([wire.path_request(wire.SYNC, self._plan.top)])
-        await TreeReader(source).heads([self._plan.top])
+        await source.ask([wire.path_request(wire.SYNC, self._plan.root)])
+        await TreeReader(source).heads([self._plan.root])
         reached = source.zxid
         await copy.copy_all(self._since, is_abandoned)
         if not is_abandoned():
@@ -372,7 +382,7 @@ class Migration:
         if self._can_watch and not (self.changes.paths or self.changes.overflowed):
             self._since = max(self._since, source.zxid)
 
-    async def _cut_over(self, copy: TreeCopy, source: Session, importer: Importer) -> Verdict:
+    async def _cut_over(self, copy: TreeCopy, source: Session, importer: Importer) -> CutoverResult:
         """Copy the remaining changes until no more arrive, then compare the digests."""
         now = asyncio.get_running_loop().time
         started_at = self.changes.stopped_at_s
@@ -382,19 +392,19 @@ class Migration:
         scanned_at = now()  # the scan's duration does not count against the deadline
         event_count = -1
         while event_count != self.changes.event_count:
-            if now() - scanned_at > WRITERS_END_S:
-                last = next(reversed(self.changes.paths), self._plan.top)
+            if now() - scanned_at > CUTOVER_TIMEOUT_S:
+                last = next(reversed(self.changes.paths), self._plan.root)
                 raise MigrationError(
                     f"the source is still changing (most recently {last}); stop its writers first"
                 )
             event_count = self.changes.event_count
             await self._catch_up(copy, source)
-            await source.ask([wire.path_request(wire.SYNC, self._plan.top)])
+            await source.ask([wire.path_request(wire.SYNC, self._plan.root)])
         await copy.retry_differing()
         await importer.advance(source.zxid)
         self._since = source.zxid
         source_digest, target_digest = self._ledger.digests()
-        verdict = Verdict(
+        cutover = CutoverResult(
             len(self._ledger), source_digest, target_digest, round((now() - started_at) * 1000)
         )
         if problem := self.outcome.findings.first_problem():
@@ -404,27 +414,27 @@ class Migration:
                 f"both trees have the digest {source_digest:016x}: writers may start on the "
                 "target. Rescanning the source to verify"
             )
-        return verdict
+        return cutover
 
     async def _confirm(self, readers: TreeReader, importer: Importer) -> None:
         """Rescan the source for changes that trigger no watch (ACL changes), and for writes made after the cutover."""
-        verdict, findings = self.outcome.verdict, self.outcome.findings
-        assert verdict is not None
-        if verdict.source_digest != verdict.target_digest:
-            await reconcile(readers, self._plan.top, findings)
+        cutover, findings = self.outcome.cutover, self.outcome.findings
+        assert cutover is not None
+        if cutover.source_digest != cutover.target_digest:
+            await reconcile(readers, self._plan.root, findings)
             assert findings.reconciliation is not None
-            missing = max(findings.reconciliation.copied - verdict.znodes, 0)
+            missing = max(findings.reconciliation.copied - cutover.znodes, 0)
             findings.reconciliation.skip_copied(missing, NOT_WRITTEN)
             return
         self._phase = "rescanning the source"
         since = self._watched_since if self._can_watch else self._since
-        found, verdict.gone, parents = await find_late(
-            readers, self._plan.top, self._ledger, findings, since
+        found, cutover.gone, parents = await find_late(
+            readers, self._plan.root, self._ledger, findings, since
         )
         late = sorted({*found, *self.changes.paths})
-        copy = TreeCopy(readers, importer, self._plan.top, ledger=self._ledger, findings=findings)
+        copy = TreeCopy(readers, importer, self._plan.root, ledger=self._ledger, findings=findings)
         for path in await copy.follow_late(list({*late, *parents})):
-            verdict.late.add(path, "also changed by a client of the target, so not overwritten")
+            cutover.late.add(path, "also changed by a client of the target, so not overwritten")
         for start in range(0, len(late), CHUNK_ZNODES):
             chunk = late[start : start + CHUNK_ZNODES]
             for path, head in zip(chunk, await readers.heads(chunk), strict=True):
@@ -433,11 +443,11 @@ class Migration:
                     and not head.stat.is_ephemeral
                     and head.stat.mzxid > self._since
                 ):
-                    verdict.late.add(path, "written on the source after the cutover")
-        verdict.amended = sum(
-            path not in verdict.late and path not in findings.unwritten for path in found
+                    cutover.late.add(path, "written on the source after the cutover")
+        cutover.amended = sum(
+            path not in cutover.late and path not in findings.unwritten for path in found
         )
         if found and findings.reconciliation is not None:
             missing = sum(not digest for digest in self._ledger.find(found).values())
             findings.reconciliation.skip_copied(missing, NOT_WRITTEN)
-        verdict.is_confirmed = True
+        cutover.is_confirmed = True

@@ -3,7 +3,7 @@
 from raftkeeper.client import wire
 from raftkeeper.client.session import AnswerSource, MigrationError, SingleSession
 from raftkeeper.client.wire import Head
-from raftkeeper.migration.live.findings import Findings, Named
+from raftkeeper.migration.live.findings import Findings, PathReport
 from raftkeeper.migration.live.importer import Importer
 from raftkeeper.migration.live.ledger import Ledger
 from raftkeeper.migration.live.reading import Dialect, TreeReader
@@ -23,27 +23,29 @@ def check_path(path: str) -> None:
 
 
 async def check_target_empty(
-    source: AnswerSource, target: AnswerSource, top: str, option: str
+    source: AnswerSource, target: AnswerSource, root: str, option: str
 ) -> None:
-    """Raise MigrationError if `top` has children on the target, or has data that differs from the source's.
+    """Raise MigrationError if `root` has children on the target, or has data that differs from the source's.
 
     `option` is the flag that would allow overwriting them, or '' if the user has already given it.
     """
-    request = wire.read_request(wire.GET_DATA, top)
+    request = wire.read_request(wire.GET_DATA, root)
     (source_root,), (target_root,) = await source.ask([request]), await target.ask([request])
     differs = wire.parse_data(target_root.body) not in (b"", wire.parse_data(source_root.body))
-    listed = await TreeReader(target).names([top, ZOOKEEPER] if top == "/" else [top], Named())
+    listed = await TreeReader(target).names(
+        [root, ZOOKEEPER] if root == "/" else [root], PathReport()
+    )
     children = (
         f"{parent.rstrip('/')}/{name}" for parent, names in listed.items() for name in names
     )
     others = [
-        path.removeprefix(top).lstrip("/")
+        path.removeprefix(root).lstrip("/")
         for path in children
         if path != ZOOKEEPER and not is_reserved(path)
     ]
-    found = f"znodes under {top}, such as {others[0]}" if others else ""
+    found = f"znodes under {root}, such as {others[0]}" if others else ""
     if differs and not found:
-        found = f"{top} with different data"
+        found = f"{root} with different data"
     if found and option:
         raise MigrationError(
             f"the target already has {found}; nothing was written. Use an empty target, or "
@@ -52,35 +54,37 @@ async def check_target_empty(
         )
 
 
-async def check_sides(source: TreeReader, target: AnswerSource, top: str, option: str) -> None:
-    """Raise MigrationError unless `top` is readable on the source and passes `check_target_empty`."""
-    (head,) = await source.heads([top])
+async def check_source_and_target(
+    source: TreeReader, target: AnswerSource, root: str, option: str
+) -> None:
+    """Raise MigrationError unless `root` is readable on the source and passes `check_target_empty`."""
+    (head,) = await source.heads([root])
     if not isinstance(head, Head):
-        raise MigrationError(f"cannot read {top} on the source: {wire.explain(head)}")
-    await check_target_empty(source.session, target, top, option)
+        raise MigrationError(f"cannot read {root} on the source: {wire.explain(head)}")
+    await check_target_empty(source.session, target, root, option)
 
 
-async def copy_ancestors(source: TreeReader, target: Importer, top: str) -> None:
-    """Copy the ancestors of `top` that the target lacks."""
-    ancestors, path = [], top
+async def copy_ancestors(source: TreeReader, target: Importer, root: str) -> None:
+    """Copy the ancestors of `root` that the target lacks."""
+    ancestors, path = [], root
     while path != "/":
         path = parent_of(path)
         ancestors.append(path)
     heads = zip(ancestors, await TreeReader(target.session).heads(ancestors), strict=True)
     missing = [path for path, found in heads if not isinstance(found, Head)]
-    await TreeCopy(source, target, top, ledger=Ledger(), findings=Findings()).copy(missing)
+    await TreeCopy(source, target, root, ledger=Ledger(), findings=Findings()).copy(missing)
 
 
 async def copy_once(
-    backup: SingleSession, target: SingleSession, top: str, option: str
+    backup: SingleSession, target: SingleSession, root: str, option: str
 ) -> Findings:
     """Copy a subtree of a backup into an ensemble that may have running clients."""
-    check_path(top)
+    check_path(root)
     source, findings = TreeReader(backup, Dialect(reveals_types=True)), Findings()
-    await check_sides(source, target, top, option)
+    await check_source_and_target(source, target, root, option)
     importer = await Importer.begin(target, backup.zxid)
-    await copy_ancestors(source, importer, top)
-    copy = TreeCopy(source, importer, top, ledger=Ledger(), findings=findings, keeps_counters=True)
+    await copy_ancestors(source, importer, root)
+    copy = TreeCopy(source, importer, root, ledger=Ledger(), findings=findings, keep_counters=True)
     await copy.copy_all(0)
     await copy.retry_differing()
     return findings

@@ -14,7 +14,7 @@ from raftkeeper.client.session import (
     connected,
 )
 from raftkeeper.client.wire import Head
-from raftkeeper.migration.live.findings import Findings, Named
+from raftkeeper.migration.live.findings import Findings, PathReport
 from raftkeeper.server.system_paths import CONFIG, KEEPER, is_server_metadata
 
 PIECE_BYTES: Final = 4 * 1024 * 1024
@@ -72,14 +72,14 @@ class TreeReader:
             for body in found
         ]
 
-    async def contents(self, paths: Sequence[str], unreadable: Named) -> dict[str, bytes]:
+    async def contents(self, paths: Sequence[str], unreadable: PathReport) -> dict[str, bytes]:
         """Return the getData response of each znode that still exists. The caller bounds their total size."""
         found = await self._multi_read(paths) if self.dialect.has_multi_read else None
         if found is None:
             found = await self._read([wire.read_request(wire.GET_DATA, path) for path in paths])
         return dict(_readable(paths, found, unreadable))
 
-    async def names(self, paths: Sequence[str], unreadable: Named) -> dict[str, list[str]]:
+    async def names(self, paths: Sequence[str], unreadable: PathReport) -> dict[str, list[str]]:
         """Return the children of each znode that still exists."""
         found = await self._read([wire.read_request(wire.GET_CHILDREN, path) for path in paths])
         return {path: wire.parse_names(body) for path, body in _readable(paths, found, unreadable)}
@@ -109,7 +109,7 @@ def _check_served(found: Sequence[bytes | int]) -> None:
 
 
 def _readable(
-    paths: Sequence[str], found: Sequence[bytes | int], unreadable: Named
+    paths: Sequence[str], found: Sequence[bytes | int], unreadable: PathReport
 ) -> Iterator[tuple[str, bytes]]:
     """Yield the successful reads and record the rest.
 
@@ -122,7 +122,7 @@ def _readable(
             unreadable.add(path, PERMISSION_DENIED if body == wire.NO_AUTH else wire.explain(body))
 
 
-def pick_copied(
+def select_for_copy(
     paths: Sequence[str], heads: Sequence[Head | int], findings: Findings
 ) -> dict[str, Head | None]:
     """Map each path to the head that the target should have, or to None if the znode is deleted or ephemeral.

@@ -8,10 +8,10 @@ from collections.abc import Callable, Sequence
 
 from raftkeeper.client import wire
 from raftkeeper.client.wire import NO_NODE, OPEN_ACL, Head
-from raftkeeper.migration.live.findings import Findings, Named
+from raftkeeper.migration.live.findings import Findings, PathReport
 from raftkeeper.migration.live.import_format import stamp_of
 from raftkeeper.migration.live.ledger import BUCKETS, Ledger, add_to_bucket
-from raftkeeper.migration.live.reading import PIECE_BYTES, TreeReader, pick_copied
+from raftkeeper.migration.live.reading import PIECE_BYTES, TreeReader, select_for_copy
 from raftkeeper.migration.live.walk import Visit, Walk, visit_all
 from raftkeeper.server.reconciliation import SERVER_METADATA, Reconciliation
 from raftkeeper.server.system_paths import QUOTA, is_reserved, is_server_metadata
@@ -24,23 +24,23 @@ RESERVED_PATH = "user data at a reserved path"
 Heads = list[tuple[str, Head]]
 
 
-async def count_all(source: TreeReader, top: str, findings: Findings) -> None:
+async def count_all(source: TreeReader, root: str, findings: Findings) -> None:
     """Count what a migration would copy."""
 
     def count(heads: Heads) -> None:
         findings.created += len(heads)
         findings.data_bytes += sum(head.stat.data_length for _, head in heads)
 
-    await _scan(source, top, findings, count)
+    await _scan(source, root, findings, count)
 
 
-async def reconcile(source: TreeReader, top: str, findings: Findings) -> None:
+async def reconcile(source: TreeReader, root: str, findings: Findings) -> None:
     """Count the source's znodes into `findings.reconciliation`."""
-    await _scan(source, top, findings, lambda _: None)
+    await _scan(source, root, findings, lambda _: None)
 
 
 async def find_late(
-    source: TreeReader, top: str, ledger: Ledger, findings: Findings, since: int
+    source: TreeReader, root: str, ledger: Ledger, findings: Findings, since: int
 ) -> tuple[list[str], int, list[str]]:
     """Return the znodes whose stamps differ from the ledger, and how many of the ledger's znodes are gone.
 
@@ -55,7 +55,7 @@ async def find_late(
             if head.stat.pzxid > since and head.stat.may_have_lost_children:
                 parents.append(path)
 
-    await _scan(source, top, findings, add, ledger)
+    await _scan(source, root, findings, add, ledger)
     pairs = zip(sums, ledger.buckets(), strict=True)
     differing = {bucket for bucket, (found, recorded) in enumerate(pairs) if found != recorded}
     late: list[str] = []
@@ -71,7 +71,7 @@ async def find_late(
             and recorded.pop(hash(path), 0) != stamp_of(path, head.stat)
         )
 
-    await _scan(source, top, findings, compare, ledger)
+    await _scan(source, root, findings, compare, ledger)
     return late, len(recorded), parents
 
 
@@ -88,7 +88,9 @@ async def _read_heads(
         skipped = {*filter(is_reserved, paths), *filter(ledger.is_large, paths)}
         for named in filter(None, (findings.unreadable, findings.ephemerals)):
             skipped.update(filter(named.__contains__, paths))
-        contents = await source.contents([path for path in paths if path not in skipped], Named())
+        contents = await source.contents(
+            [path for path in paths if path not in skipped], PathReport()
+        )
         found = {path: Head(OPEN_ACL, wire.parse_stat(body)) for path, body in contents.items()}
     others = [path for path in paths if path not in found]
     found.update(zip(others, await source.heads(others), strict=True))
@@ -97,19 +99,19 @@ async def _read_heads(
 
 async def _scan(
     source: TreeReader,
-    top: str,
+    root: str,
     findings: Findings,
     consume: Callable[[Heads], None],
     ledger: Ledger | None = None,
 ) -> None:
     """Pass every znode that is copied to `consume`, and account for all znodes in `findings.reconciliation`."""
-    walk, account = Walk(top, visits_reserved=True), Reconciliation()
+    walk, account = Walk(root, include_reserved=True), Reconciliation()
 
     async def visit(visits: Sequence[Visit]) -> None:
         findings.seen += len(visits)
         found = await _read_heads(source, [visit.path for visit in visits], findings, ledger)
         ordinary = {path: head for path, head in found.items() if not is_reserved(path)}
-        copied = pick_copied(list(ordinary), list(ordinary.values()), findings)
+        copied = select_for_copy(list(ordinary), list(ordinary.values()), findings)
         heads = {path: head for path, head in copied.items() if head is not None}
         # A readable ACL does not prove that the data is readable.
         protected = [path for path, head in heads.items() if head.acl != OPEN_ACL]

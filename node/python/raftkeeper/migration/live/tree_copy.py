@@ -10,39 +10,39 @@ from raftkeeper.client import wire
 from raftkeeper.client.session import MigrationError
 from raftkeeper.client.wire import Head
 from raftkeeper.migration.live import import_format
-from raftkeeper.migration.live.findings import Findings, Named
+from raftkeeper.migration.live.findings import Findings, PathReport
 from raftkeeper.migration.live.import_format import Result
 from raftkeeper.migration.live.importer import Importer, Write
 from raftkeeper.migration.live.ledger import Ledger
-from raftkeeper.migration.live.reading import PIECE_BYTES, TreeReader, pick_copied
+from raftkeeper.migration.live.reading import PIECE_BYTES, TreeReader, select_for_copy
 from raftkeeper.migration.live.walk import CHUNK_ZNODES, Visit, Walk, parent_of, visit_all
 from raftkeeper.server.system_paths import ZOOKEEPER, is_reserved
 
 
 class TreeCopy:
-    """Copies the subtree at `top`. The ledger and the findings outlive the sessions."""
+    """Copies the subtree at `root`. The ledger and the findings outlive the sessions."""
 
     def __init__(
         self,
         source: TreeReader,
         target: Importer,
-        top: str,
+        root: str,
         *,
         ledger: Ledger,
         findings: Findings,
-        keeps_counters: bool = False,
+        keep_counters: bool = False,
     ) -> None:
-        """With `keeps_counters`, a sequence counter that is higher on the target is not lowered."""
+        """With `keep_counters`, a sequence counter that is higher on the target is not lowered."""
         self._source = source
         self._target = target
-        self._top = top
+        self._root = root
         self._ledger = ledger
         self._findings = findings
-        self._flags = import_format.KEEP_COUNTER if keeps_counters else 0
+        self._flags = import_format.KEEP_COUNTER if keep_counters else 0
 
     async def copy_all(self, since: int, is_abandoned: Callable[[], bool] = lambda: False) -> None:
         """Copy all znodes that may have changed after the zxid `since`; 0 for all."""
-        walk = Walk(self._top)
+        walk = Walk(self._root)
         await visit_all(walk, lambda visits: self._visit(walk, visits, since), is_abandoned)
 
     async def copy(self, paths: Iterable[str]) -> None:
@@ -54,7 +54,7 @@ class TreeCopy:
 
     async def follow(self, paths: Sequence[str]) -> None:
         """Copy changed znodes, and their parents, whose counters change without an event."""
-        await self.copy({*paths, *(parent_of(path) for path in paths if path != self._top)})
+        await self.copy({*paths, *(parent_of(path) for path in paths if path != self._root)})
 
     async def retry_differing(self) -> None:
         """Copy the znodes whose digests differ once more, and report those that still do."""
@@ -123,14 +123,14 @@ class TreeCopy:
 
     async def _read_source(self, paths: Sequence[str]) -> dict[str, Head | None]:
         self._findings.seen += len(paths)
-        return pick_copied(paths, await self._source.heads(paths), self._findings)
+        return select_for_copy(paths, await self._source.heads(paths), self._findings)
 
     def _options(self, path: str, flags: int = 0) -> bytes:
         """Encode a record's options.
 
-        The parents of `top` and its ancestors are not imported, so the target updates them.
+        The parents of `root` and its ancestors are not imported, so the target updates them.
         """
-        is_outermost = len(path) <= len(self._top)
+        is_outermost = len(path) <= len(self._root)
         return bytes([flags | self._flags | (import_format.UPDATE_PARENT if is_outermost else 0)])
 
     async def _import(
@@ -176,7 +176,7 @@ class TreeCopy:
 
     async def _delete_others(self, parents: Sequence[str], names: dict[str, list[str]]) -> None:
         """Delete the children that only the target has."""
-        listed = await TreeReader(self._target.session).names(parents, Named())
+        listed = await TreeReader(self._target.session).names(parents, PathReport())
         others = [
             f"{parent.rstrip('/')}/{name}"
             for parent, found in listed.items()

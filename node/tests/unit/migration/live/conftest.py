@@ -3,20 +3,20 @@
 from collections.abc import AsyncIterator
 
 import pytest
-from tests.unit.migration.live.fake_server import OldServer, begun, create
+from tests.unit.migration.live.fake_server import FakeServer, bootstrapped_engine, create
 
 
 @pytest.fixture
-async def source() -> AsyncIterator[OldServer]:
+async def source() -> AsyncIterator[FakeServer]:
     """A source that contains the znode /a."""
-    async with OldServer(begun()).serving() as server:
+    async with FakeServer(bootstrapped_engine()).serving() as server:
         create(server.client, "/a", b"1")
         yield server
 
 
 @pytest.fixture
-async def target() -> AsyncIterator[OldServer]:
+async def target() -> AsyncIterator[FakeServer]:
     """An empty target."""
-    async with OldServer(begun()).serving() as server:
+    async with FakeServer(bootstrapped_engine()).serving() as server:
         server.watches = lambda: True
         yield server

@@ -16,7 +16,7 @@ SESSION = wire.buffer(struct.pack(">iiq", 0, 30_000, 1) + wire.buffer(bytes(16))
 TOKEN = bytes(range(16))
 
 
-def begun() -> Engine:
+def bootstrapped_engine() -> Engine:
     """Return a bootstrapped engine with an empty tree."""
     engine = empty_engine()
     first = engine.bootstrap_entry(
@@ -42,9 +42,9 @@ def create_typed(client: EngineClient, path: str, *, ttl_ms: int = 0) -> None:
     assert client.call(wire.request(operation, body + mode)).error == wire.OK
 
 
-def dump(client: EngineClient, top: str = "/") -> dict[str, tuple[bytes, bytes]]:
+def dump(client: EngineClient, root: str = "/") -> dict[str, tuple[bytes, bytes]]:
     """Return data, ACL, Stat and type of a subtree, as they are on the wire."""
-    found, pending = {}, [top]
+    found, pending = {}, [root]
     while pending:
         path = pending.pop()
         found[path] = (
@@ -56,7 +56,7 @@ def dump(client: EngineClient, top: str = "/") -> dict[str, tuple[bytes, bytes]]
     return found
 
 
-def alter_imports(server: "OldServer", alter: Callable[[bytes], bytes]) -> None:
+def alter_imports(server: "FakeServer", alter: Callable[[bytes], bytes]) -> None:
     """Change the body of each import before the server applies it."""
     start = wire.request(wire.IMPORT, b"")
     server.call = lambda request: server.client.call(
@@ -76,7 +76,7 @@ def read(client: EngineClient, path: str) -> bytes:
     return wire.parse_data(client.call(wire.read_request(wire.GET_DATA, path)).body)
 
 
-class OldServer:
+class FakeServer:
     """Serves an engine over TCP. Like ZooKeeper 3.4, it closes the connection on addWatch by default."""
 
     def __init__(self, engine: Engine) -> None:
@@ -102,7 +102,7 @@ class OldServer:
         self._writers: set[asyncio.StreamWriter] = set()
 
     @asynccontextmanager
-    async def serving(self) -> AsyncIterator["OldServer"]:
+    async def serving(self) -> AsyncIterator["FakeServer"]:
         self._listener = await asyncio.start_server(self._serve, "127.0.0.1", 0)
         self.server = Server(f"127.0.0.1:{self._listener.sockets[0].getsockname()[1]}")
         try:
@@ -114,9 +114,9 @@ class OldServer:
         """Stop listening and drop all connections."""
         assert self._listener is not None
         self._listener.close()
-        self.hang_up()
+        self.disconnect_all()
 
-    def hang_up(self) -> None:
+    def disconnect_all(self) -> None:
         for writer in self._writers:
             writer.transport.abort()
 

@@ -4,7 +4,14 @@ import asyncio
 from collections.abc import Sequence
 
 import pytest
-from tests.unit.migration.live.fake_server import TOKEN, OldServer, begun, create, read, write
+from tests.unit.migration.live.fake_server import (
+    TOKEN,
+    FakeServer,
+    bootstrapped_engine,
+    create,
+    read,
+    write,
+)
 
 from raftkeeper.backup.local_engine import EngineClient
 from raftkeeper.client import wire
@@ -18,10 +25,10 @@ from raftkeeper.migration.live.tree_copy import TreeCopy
 
 
 async def test_source_shutdown_after_cutover_does_not_suggest_resume(
-    source: OldServer, target: OldServer, monkeypatch: pytest.MonkeyPatch
+    source: FakeServer, target: FakeServer, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Resuming would delete what the target's clients have written since."""
-    monkeypatch.setattr("raftkeeper.migration.live.migration.REACH_S", 0.1)
+    monkeypatch.setattr("raftkeeper.migration.live.migration.RECONNECT_TIMEOUT_S", 0.1)
     messages = []
 
     def notify(line: str) -> None:
@@ -29,7 +36,7 @@ async def test_source_shutdown_after_cutover_does_not_suggest_resume(
         if "writers may start on the target" in line:
             source.stop()
 
-    plan = Plan(source.server, target.server, cuts_over=True)
+    plan = Plan(source.server, target.server, cut_over=True)
     outcome = await Migration(plan, notify).run()
     assert messages[-1].startswith(f"cannot reach {source.server.addresses}")
     assert "--resume" not in messages[-1]
@@ -38,9 +45,9 @@ async def test_source_shutdown_after_cutover_does_not_suggest_resume(
 
 
 async def test_slow_final_scan_does_not_count_against_cutover_deadline(
-    source: OldServer, target: OldServer, monkeypatch: pytest.MonkeyPatch
+    source: FakeServer, target: FakeServer, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("raftkeeper.migration.live.migration.WRITERS_END_S", 0.2)
+    monkeypatch.setattr("raftkeeper.migration.live.migration.CUTOVER_TIMEOUT_S", 0.2)
 
     def notify(line: str) -> None:
         source.delay_s = 0.0
@@ -51,18 +58,18 @@ async def test_slow_final_scan_does_not_count_against_cutover_deadline(
     migration = Migration(Plan(source.server, target.server), notify)
     outcome = await migration.run()
     assert outcome.is_done
-    assert outcome.verdict is not None
-    assert outcome.verdict.pause_ms > 200
+    assert outcome.cutover is not None
+    assert outcome.cutover.pause_ms > 200
 
 
 @pytest.mark.parametrize(("losses", "warned"), [(1, False), (2, True)])
 async def test_missing_watch_support_is_assumed_only_after_two_connection_losses(
-    source: OldServer, target: OldServer, *, losses: int, warned: bool
+    source: FakeServer, target: FakeServer, *, losses: int, warned: bool
 ) -> None:
     supported = iter([False] * losses + [True])
     source.watches = lambda: next(supported)
     messages: list[str] = []
-    plan = Plan(source.server, target.server, cuts_over=True)
+    plan = Plan(source.server, target.server, cut_over=True)
     assert (await Migration(plan, messages.append).run()).is_done
     assert any("no recursive watches" in line for line in messages) == warned
 
@@ -88,7 +95,7 @@ async def tree_copy(source: EngineClient, target: EngineClient) -> TreeCopy:
 
 @pytest.mark.parametrize("at", range(2))
 async def test_late_change_never_overwrites_concurrent_target_write(at: int) -> None:
-    source, target = EngineClient(begun()), RacedClient(begun())
+    source, target = EngineClient(bootstrapped_engine()), RacedClient(bootstrapped_engine())
     create(source, "/a", b"1")
     copy = await tree_copy(source, target)
     await copy.copy_all(0)
@@ -102,7 +109,7 @@ async def test_late_change_never_overwrites_concurrent_target_write(at: int) -> 
 
 
 async def test_late_change_keeps_counter_advanced_by_target_clients() -> None:
-    source, target = EngineClient(begun()), EngineClient(begun())
+    source, target = EngineClient(bootstrapped_engine()), EngineClient(bootstrapped_engine())
     create(source, "/a", b"1")
     copy = await tree_copy(source, target)
     await copy.copy_all(0)
@@ -115,7 +122,7 @@ async def test_late_change_keeps_counter_advanced_by_target_clients() -> None:
 
 async def test_late_ephemeral_deletion_is_not_copied() -> None:
     """The old session expires after a client has created the same path on the target."""
-    source, target = EngineClient(begun()), EngineClient(begun())
+    source, target = EngineClient(bootstrapped_engine()), EngineClient(bootstrapped_engine())
     create(target, "/member", b"new")
     assert await (await tree_copy(source, target)).follow_late(["/member"]) == []
     assert read(target, "/member") == b"new"

@@ -8,9 +8,15 @@ from itertools import chain
 
 from raftkeeper.client import wire
 from raftkeeper.client.wire import OPEN_ACL, Head, Stat, cut
-from raftkeeper.migration.live.findings import NAMED_MAX, Findings, Named, Outcome, Verdict
+from raftkeeper.migration.live.findings import (
+    LISTED_PATHS_MAX,
+    CutoverResult,
+    Findings,
+    Outcome,
+    PathReport,
+)
 from raftkeeper.migration.live.ledger import Ledger
-from raftkeeper.migration.live.reading import PIECE_BYTES, pick_copied
+from raftkeeper.migration.live.reading import PIECE_BYTES, select_for_copy
 from raftkeeper.migration.live.walk import CHUNK_ZNODES, Visit, Walk, visit_all
 
 
@@ -44,7 +50,7 @@ def test_ephemeral_and_unreadable_znodes_are_not_copied() -> None:
         "/masked": Head(acl_of(b"digest", b"owner:x"), stat()),
         "/owned": Head(acl_of(b"digest", b"owner:qy7="), stat()),
     }
-    copied = pick_copied(list(heads), list(heads.values()), findings)
+    copied = select_for_copy(list(heads), list(heads.values()), findings)
     ephemerals = ["/ephemeral", "/session-of-server-255"]
     assert [path for path in copied if copied[path]] == ["/plain", "/container", "/ttl", "/owned"]
     assert [path for path in copied if not copied[path]] == [*ephemerals, "/gone"]
@@ -109,19 +115,19 @@ async def test_failed_walk_retrieves_all_task_exceptions() -> None:
 
 
 def test_report_counts_all_paths_but_lists_only_the_first() -> None:
-    named = Named()
+    named = PathReport()
     for _ in range(2):
-        for number in range(NAMED_MAX + 5):
+        for number in range(LISTED_PATHS_MAX + 5):
             named.add(f"/{number}")
-    assert (len(named), len(named.paths)) == (NAMED_MAX + 5, NAMED_MAX)
+    assert (len(named), len(named.paths)) == (LISTED_PATHS_MAX + 5, LISTED_PATHS_MAX)
     assert named.lines()[-1] == "  and 5 more"
 
 
 def test_outcome_is_not_done_if_a_znode_was_unreadable() -> None:
-    outcome = Outcome("a:1", "b:1", "/", Findings(), verdict=Verdict(1, 5, 5, 10))
+    outcome = Outcome("a:1", "b:1", "/", Findings(), cutover=CutoverResult(1, 5, 5, 10))
     assert not outcome.is_done
-    assert outcome.verdict is not None
-    outcome.verdict.is_confirmed = True
+    assert outcome.cutover is not None
+    outcome.cutover.is_confirmed = True
     assert outcome.is_done
     assert outcome.as_text().endswith("OK: the target matches the source")
     outcome.findings.unreadable.add("/closed", "why")
@@ -130,6 +136,6 @@ def test_outcome_is_not_done_if_a_znode_was_unreadable() -> None:
 
 
 def test_dry_run_report_does_not_claim_copies() -> None:
-    text = Outcome("a:1", "b:1", "/", Findings(created=3, data_bytes=70), is_dry=True).as_text()
+    text = Outcome("a:1", "b:1", "/", Findings(created=3, data_bytes=70), dry_run=True).as_text()
     assert "3 znodes to copy" in text
     assert "copied" not in text

@@ -5,9 +5,9 @@ from contextlib import suppress
 
 import pytest
 from tests.unit.migration.live.fake_server import (
-    OldServer,
+    FakeServer,
     alter_imports,
-    begun,
+    bootstrapped_engine,
     create,
     create_typed,
     dump,
@@ -59,7 +59,7 @@ def populate(client: EngineClient) -> None:
 
 @pytest.mark.parametrize("is_raftkeeper", [False, True])
 async def test_all_fields_are_preserved_and_source_is_not_written(
-    source: OldServer, target: OldServer, *, is_raftkeeper: bool
+    source: FakeServer, target: FakeServer, *, is_raftkeeper: bool
 ) -> None:
     populate(source.client)
     source.is_raftkeeper, source.watches = is_raftkeeper, lambda: is_raftkeeper
@@ -78,7 +78,7 @@ async def test_all_fields_are_preserved_and_source_is_not_written(
 
 @pytest.mark.parametrize("path", ["/a/empty", "/large"])
 async def test_acl_change_without_watch_event_is_copied(
-    source: OldServer, target: OldServer, path: str
+    source: FakeServer, target: FakeServer, path: str
 ) -> None:
     """The final scan reads only the ACL versions of small znodes, not their ACLs."""
     populate(source.client)
@@ -90,7 +90,7 @@ async def test_acl_change_without_watch_event_is_copied(
 
 @pytest.mark.parametrize("offset", [7, 15, 23, 31, 35, 39, 51, 59, 64, 72])
 async def test_verification_covers_every_field(
-    source: OldServer, target: OldServer, offset: int
+    source: FakeServer, target: FakeServer, offset: int
 ) -> None:
     """Flip one bit in transit in each Stat field, in the data and in the ACL."""
 
@@ -106,12 +106,12 @@ async def test_verification_covers_every_field(
     }
 
 
-async def test_migration_resumes_after_any_request(source: OldServer) -> None:
+async def test_migration_resumes_after_any_request(source: FakeServer) -> None:
     """The target applies one request without reporting success, and the source changes before the next run."""
     populate(source.client)
     source.watches = lambda: True
     for last in range(1, 100):
-        async with OldServer(begun()).serving() as target:
+        async with FakeServer(bootstrapped_engine()).serving() as target:
             target.watches = lambda: True
             remaining = last
 
@@ -125,7 +125,7 @@ async def test_migration_resumes_after_any_request(source: OldServer) -> None:
 
             target.call = call
             create(source.client, "/doomed", b"")
-            plan = Plan(source.server, target.server, is_resumed=True, cuts_over=True)
+            plan = Plan(source.server, target.server, resume=True, cut_over=True)
             with suppress(MigrationError):
                 await Migration(plan, print).run()
             source.client.call(wire.delete_request("/doomed"))
@@ -140,21 +140,21 @@ async def test_migration_resumes_after_any_request(source: OldServer) -> None:
 
 
 async def test_delayed_import_of_an_earlier_connection_is_rejected(
-    source: OldServer, target: OldServer
+    source: FakeServer, target: FakeServer
 ) -> None:
     """Such a request may have been queued on a partitioned follower."""
     requests = record_requests(target)
     assert (await migrate(source, target)).is_done
     delayed = [request for request in requests if wire.buffer(b"/a") in request]
     write(source.client, "/a", b"newer")
-    plan = Plan(source.server, target.server, is_resumed=True, cuts_over=True)
+    plan = Plan(source.server, target.server, resume=True, cut_over=True)
     assert (await Migration(plan, print).run()).is_done
     assert {target.client.call(request).error for request in delayed} == {wire.BAD_VERSION}
     assert read(target.client, "/a") == b"newer"
 
 
 async def test_concurrent_migrations_do_not_block_each_other() -> None:
-    target = superuser(begun())
+    target = superuser(bootstrapped_engine())
     create(target, "/a", b"")
     first = await Importer.begin(target, 0)
     await Importer.begin(target, 9 << 32)
@@ -167,7 +167,7 @@ async def test_concurrent_migrations_do_not_block_each_other() -> None:
 
 async def test_value_near_request_size_limit_is_copied() -> None:
     """An import record is larger than the setData request that wrote the value."""
-    source, target = EngineClient(begun()), superuser(begun())
+    source, target = EngineClient(bootstrapped_engine()), superuser(bootstrapped_engine())
     limit = 1000
     for length in range(limit - 130, limit):
         create(source, f"/{length}", (bytes(range(250)) * 4)[:length])

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Callable
 
 import pytest
-from tests.unit.migration.live.fake_server import OldServer, create, dump, read, write
+from tests.unit.migration.live.fake_server import FakeServer, create, dump, read, write
 
 from raftkeeper.client import wire
 from raftkeeper.client.session import Reply
@@ -12,7 +12,7 @@ from raftkeeper.migration.live.findings import Outcome
 from raftkeeper.migration.live.migration import Migration, Plan
 
 
-def alter_get_acl(server: OldServer, change: Callable[[bytes, bytes], bytes]) -> None:
+def alter_get_acl(server: FakeServer, change: Callable[[bytes, bytes], bytes]) -> None:
     """Replace each getACL response with `change(acl, stat)`."""
 
     def call(request: bytes) -> Reply:
@@ -25,7 +25,7 @@ def alter_get_acl(server: OldServer, change: Callable[[bytes, bytes], bytes]) ->
 
 
 async def migrate(
-    source: OldServer, target: OldServer, before_cutover: Callable[[], object] = lambda: None
+    source: FakeServer, target: FakeServer, before_cutover: Callable[[], object] = lambda: None
 ) -> Outcome:
     """Run a migration, calling `before_cutover` once the initial copy is complete."""
 
@@ -38,7 +38,7 @@ async def migrate(
     return await migration.run()
 
 
-async def test_empty_acl_is_copied_as_open_acl(source: OldServer, target: OldServer) -> None:
+async def test_empty_acl_is_copied_as_open_acl(source: FakeServer, target: FakeServer) -> None:
     """ClickHouse Keeper returns an empty ACL for most znodes, which RaftKeeper would reject."""
     alter_get_acl(source, lambda _, stat: bytes(4) + stat)
     assert (await migrate(source, target)).is_done
@@ -46,7 +46,7 @@ async def test_empty_acl_is_copied_as_open_acl(source: OldServer, target: OldSer
 
 
 async def test_deletion_without_pzxid_change_is_copied(
-    source: OldServer, target: OldServer
+    source: FakeServer, target: FakeServer
 ) -> None:
     """ClickHouse Keeper does not update the parent's pzxid on deletion."""
     alter_get_acl(source, lambda acl, stat: acl + stat[:-8] + (1).to_bytes(8))
@@ -58,7 +58,7 @@ async def test_deletion_without_pzxid_change_is_copied(
 
 @pytest.mark.parametrize("deleted", [1, 10])
 async def test_cversion_is_not_taken_from_get_acl(
-    source: OldServer, target: OldServer, deleted: int
+    source: FakeServer, target: FakeServer, deleted: int
 ) -> None:
     """RaftKeeper 2.x (C++) omits deletions from the cversion, but only in getACL responses."""
 
@@ -77,7 +77,7 @@ async def test_cversion_is_not_taken_from_get_acl(
 
 
 async def test_ignored_watch_request_does_not_block_migration(
-    source: OldServer, target: OldServer
+    source: FakeServer, target: FakeServer
 ) -> None:
     """RaftKeeper 2.x (C++) ignores unknown requests and keeps the connection open."""
     source.ignores_watches = True
@@ -87,14 +87,14 @@ async def test_ignored_watch_request_does_not_block_migration(
 
 @pytest.mark.parametrize("has_watches", [False, True])
 async def test_target_that_lost_data_while_disconnected_is_recopied(
-    source: OldServer, target: OldServer, *, has_watches: bool
+    source: FakeServer, target: FakeServer, *, has_watches: bool
 ) -> None:
     source.watches = lambda: has_watches
     create(source.client, "/a/b", b"2")
     create(source.client, "/c", b"3")
 
     def lose_data() -> None:
-        target.hang_up()
+        target.disconnect_all()
         target.client.call(wire.delete_request("/a/b"))
         write(target.client, "/c", b"other")
 
@@ -103,7 +103,7 @@ async def test_target_that_lost_data_while_disconnected_is_recopied(
 
 
 async def test_counter_includes_children_without_watch_events(
-    source: OldServer, target: OldServer
+    source: FakeServer, target: FakeServer
 ) -> None:
     """ZooKeeper 3.9 sends no events for znodes that the watcher may not read."""
     source.watches = lambda: True
@@ -117,16 +117,16 @@ async def test_counter_includes_children_without_watch_events(
 
 
 async def test_source_zxid_may_decrease_after_reconnect(
-    source: OldServer, target: OldServer
+    source: FakeServer, target: FakeServer
 ) -> None:
     """RaftKeeper 2.x (C++) consumes a zxid for each getACL, on one member only, and forgets it on restart."""
     source.zxids_ahead = 1000
 
     def restart() -> None:
-        source.hang_up()
+        source.disconnect_all()
         source.zxids_ahead = 0
         write(source.client, "/a", b"2")
 
-    verdict = (await migrate(source, target, restart)).verdict
-    assert verdict is not None
-    assert (verdict.amended, read(target.client, "/a")) == (0, b"2")
+    cutover = (await migrate(source, target, restart)).cutover
+    assert cutover is not None
+    assert (cutover.amended, read(target.client, "/a")) == (0, b"2")

@@ -1,14 +1,14 @@
 """Tests that a rejected request is never treated as a successful result."""
 
 import pytest
-from tests.unit.migration.live.fake_server import OldServer, alter_imports, create
+from tests.unit.migration.live.fake_server import FakeServer, alter_imports, create
 
 from raftkeeper.client import wire
 from raftkeeper.client.session import MigrationError, Reply
 from raftkeeper.migration.live.migration import Migration, Plan
 
 
-def reject(server: OldServer, prefix: bytes, error: int) -> None:
+def reject(server: FakeServer, prefix: bytes, error: int) -> None:
     """Make the server reject every request that starts with `prefix`."""
     server.call = lambda request: (
         Reply(error, b"") if request.startswith(prefix) else server.client.call(request)
@@ -16,10 +16,10 @@ def reject(server: OldServer, prefix: bytes, error: int) -> None:
 
 
 async def test_full_target_disk_aborts_and_can_be_resumed(
-    source: OldServer, target: OldServer
+    source: FakeServer, target: FakeServer
 ) -> None:
     reject(target, wire.request(wire.IMPORT, b""), -1)
-    plan = Plan(source.server, target.server, is_resumed=True, cuts_over=True)
+    plan = Plan(source.server, target.server, resume=True, cut_over=True)
     with pytest.raises(MigrationError, match=r"cannot be written.*full disk.*--resume to continue"):
         await Migration(plan, print).run()
     target.call = target.client.call
@@ -27,7 +27,7 @@ async def test_full_target_disk_aborts_and_can_be_resumed(
 
 
 async def test_failed_deletion_is_reported_as_difference(
-    source: OldServer, target: OldServer
+    source: FakeServer, target: FakeServer
 ) -> None:
     create(target.client, "/left", b"")
 
@@ -38,7 +38,7 @@ async def test_failed_deletion_is_reported_as_difference(
 
     alter_imports(target, add_child)
     messages: list[str] = []
-    plan = Plan(source.server, target.server, is_resumed=True, cuts_over=True)
+    plan = Plan(source.server, target.server, resume=True, cut_over=True)
     outcome = await Migration(plan, messages.append).run()
     assert not outcome.is_done
     assert "/left: deletion failed" in outcome.as_text()
@@ -46,11 +46,11 @@ async def test_failed_deletion_is_reported_as_difference(
 
 
 async def test_read_timeout_is_not_treated_as_deletion(
-    source: OldServer, target: OldServer
+    source: FakeServer, target: FakeServer
 ) -> None:
     """ClickHouse Keeper and RaftKeeper 2.x (C++) return a timeout error where ZooKeeper closes the connection."""
     reject(source, wire.path_request(wire.GET_ACL, "/a"), -7)
     messages: list[str] = []
     with pytest.raises(MigrationError, match="not done it in time"):
-        await Migration(Plan(source.server, target.server, cuts_over=True), messages.append).run()
+        await Migration(Plan(source.server, target.server, cut_over=True), messages.append).run()
     assert not any("writers may start" in line for line in messages)

@@ -4,7 +4,7 @@ import asyncio
 import socket
 
 import pytest
-from tests.unit.migration.live.fake_server import OldServer, alter_imports, create, read, write
+from tests.unit.migration.live.fake_server import FakeServer, alter_imports, create, read, write
 from tests.unit.migration.live.test_other_servers import migrate
 
 from raftkeeper.client import wire
@@ -12,7 +12,7 @@ from raftkeeper.client.session import MigrationError, Reply, Server
 from raftkeeper.migration.live.migration import Changes, Migration, Plan
 
 
-def record_requests(server: OldServer) -> list[bytes]:
+def record_requests(server: FakeServer) -> list[bytes]:
     requests = []
 
     def call(request: bytes) -> Reply:
@@ -23,7 +23,7 @@ def record_requests(server: OldServer) -> list[bytes]:
     return requests
 
 
-def imitate_raftkeeper(server: OldServer, mode: str, clients: int) -> None:
+def imitate_raftkeeper(server: FakeServer, mode: str, clients: int) -> None:
     server.ignores_watches = True
     shown = "standalone" if mode == "learner" else mode
     server.commands = {
@@ -33,7 +33,9 @@ def imitate_raftkeeper(server: OldServer, mode: str, clients: int) -> None:
     }
 
 
-async def test_user_data_in_system_subtrees_is_copied(source: OldServer, target: OldServer) -> None:
+async def test_user_data_in_system_subtrees_is_copied(
+    source: FakeServer, target: FakeServer
+) -> None:
     paths = ["/zookeeper/db", "/zookeeper/db/t", "/keeper", "/keeper/config"]
     for path in (*paths, "/zookeeper/gone"):
         create(source.client, path, b"mine")
@@ -51,13 +53,13 @@ async def test_user_data_in_system_subtrees_is_copied(source: OldServer, target:
 async def test_watch_events_in_system_subtrees_are_followed() -> None:
     changes = Changes()
     for path in ("/zookeeper/config", "/zookeeper/quota/a", "/zookeeper/db", "/keeper/mine"):
-        changes.hear(1, path)
+        changes.on_event(1, path)
     assert changes.take() == ["/keeper/mine", "/zookeeper/db"]
 
 
 @pytest.mark.parametrize("path", ["/keeper/api_version", "/zookeeper/quota/mine"])
 async def test_user_data_at_a_reserved_path_fails_the_migration(
-    source: OldServer, target: OldServer, path: str
+    source: FakeServer, target: FakeServer, path: str
 ) -> None:
     create(source.client, "/keeper", b"")
     create(source.client, path, b"mine")
@@ -67,7 +69,7 @@ async def test_user_data_at_a_reserved_path_fails_the_migration(
 
 
 async def test_report_counts_descendants_of_a_rejected_znode(
-    source: OldServer, target: OldServer
+    source: FakeServer, target: FakeServer
 ) -> None:
     create(source.client, "/a/b", b"")
     alter_imports(target, lambda body: body.replace(wire.buffer(b"/a"), wire.buffer(b"/.")))
@@ -77,7 +79,7 @@ async def test_report_counts_descendants_of_a_rejected_znode(
 
 
 async def test_source_without_the_zookeeper_znode_is_migrated(
-    source: OldServer, target: OldServer
+    source: FakeServer, target: FakeServer
 ) -> None:
     """ClickHouse Keeper has no /zookeeper. User data under the target's /zookeeper is deleted only with --resume."""
     listing, names = wire.read_request(wire.GET_CHILDREN, "/"), (1).to_bytes(4) + wire.buffer(b"a")
@@ -87,18 +89,24 @@ async def test_source_without_the_zookeeper_znode_is_migrated(
     create(target.client, "/zookeeper/old", b"old")
     with pytest.raises(MigrationError, match="such as zookeeper/old"):
         await migrate(source, target)
-    plan = Plan(source.server, target.server, is_resumed=True, cuts_over=True)
+    plan = Plan(source.server, target.server, resume=True, cut_over=True)
     assert (await Migration(plan, print).run()).is_done
     assert not read(target.client, "/zookeeper/old")
 
 
-@pytest.mark.parametrize("is_dry", [False, True])
+@pytest.mark.parametrize("dry_run", [False, True])
 @pytest.mark.parametrize(
     ("mode", "clients", "addresses"),
     [("follower", 1, 1), ("learner", 1, 1), ("leader", 0, 2), ("", 0, 1)],
 )
 async def test_raftkeeper_member_that_may_have_clients_is_not_read(
-    source: OldServer, target: OldServer, *, mode: str, clients: int, addresses: int, is_dry: bool
+    source: FakeServer,
+    target: FakeServer,
+    *,
+    mode: str,
+    clients: int,
+    addresses: int,
+    dry_run: bool,
 ) -> None:
     """A single getACL would put its zxid ahead of the other members."""
     imitate_raftkeeper(source, mode, clients)
@@ -106,8 +114,8 @@ async def test_raftkeeper_member_that_may_have_clients_is_not_read(
     plan = Plan(
         Server(",".join([source.server.addresses] * addresses)),
         target.server,
-        is_dry=is_dry,
-        cuts_over=True,
+        dry_run=dry_run,
+        cut_over=True,
     )
     with pytest.raises(MigrationError, match="could no longer fail over"):
         await Migration(plan, print).run()
@@ -116,8 +124,8 @@ async def test_raftkeeper_member_that_may_have_clients_is_not_read(
 
 @pytest.mark.parametrize(("second", "is_one_host"), [("127.0.0.2", False), ("::1", True)])
 async def test_raftkeeper_name_must_resolve_to_one_member(
-    source: OldServer,
-    target: OldServer,
+    source: FakeServer,
+    target: FakeServer,
     monkeypatch: pytest.MonkeyPatch,
     *,
     second: str,
@@ -131,7 +139,7 @@ async def test_raftkeeper_name_must_resolve_to_one_member(
         "getaddrinfo",
         lambda _, *rest: resolve(host, *rest) + resolve(second, *rest),
     )
-    migration = Migration(Plan(Server(f"keepers:{port}"), target.server, cuts_over=True), print)
+    migration = Migration(Plan(Server(f"keepers:{port}"), target.server, cut_over=True), print)
     if is_one_host:
         assert (await migration.run()).is_done
     else:
@@ -144,21 +152,21 @@ async def test_raftkeeper_name_must_resolve_to_one_member(
     [("follower", 0, True), ("standalone", 5, True), ("leader", 5, False)],
 )
 async def test_raftkeeper_member_is_read_if_harmless_or_forced(
-    source: OldServer, target: OldServer, *, mode: str, clients: int, checks: bool
+    source: FakeServer, target: FakeServer, *, mode: str, clients: int, checks: bool
 ) -> None:
     """The clients of a standalone server have no other member to fail over to."""
     imitate_raftkeeper(source, mode, clients)
-    plan = Plan(source.server, target.server, cuts_over=True, checks_source=checks)
+    plan = Plan(source.server, target.server, cut_over=True, verify_source=checks)
     assert (await Migration(plan, print).run()).is_done
 
 
 @pytest.mark.parametrize("moment", ["start", "idle", "scanning"])
 async def test_cutover_scans_the_source_once(
-    source: OldServer, target: OldServer, monkeypatch: pytest.MonkeyPatch, moment: str
+    source: FakeServer, target: FakeServer, monkeypatch: pytest.MonkeyPatch, moment: str
 ) -> None:
     """A scan in progress is abandoned, and the last write before the cutover is still copied."""
     monkeypatch.setattr(
-        "raftkeeper.migration.live.migration.LOOK_S", 0 if moment == "scanning" else 60
+        "raftkeeper.migration.live.migration.SCAN_INTERVAL_S", 0 if moment == "scanning" else 60
     )
     create(source.client, "/a/leaf", b"")
     messages: list[str] = []
@@ -172,7 +180,7 @@ async def test_cutover_scans_the_source_once(
         nonlocal scans
         reply = source.client.call(request)
         if migration.changes.writers_stopped:
-            scans += not migration.outcome.verdict and request == wire.path_request(
+            scans += not migration.outcome.cutover and request == wire.path_request(
                 wire.GET_ACL, "/a/leaf"
             )
         elif (
@@ -193,6 +201,6 @@ async def test_cutover_scans_the_source_once(
     if moment == "start":
         stop_writers()
     assert (await migration.run()).is_done
-    assert migration.outcome.verdict is not None
-    assert (scans, migration.outcome.verdict.amended, read(target.client, "/a")) == (1, 0, b"last")
+    assert migration.outcome.cutover is not None
+    assert (scans, migration.outcome.cutover.amended, read(target.client, "/a")) == (1, 0, b"last")
     assert any("expected write pause" in line for line in messages) == (moment != "start")
