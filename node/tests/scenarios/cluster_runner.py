@@ -36,7 +36,7 @@ from collections.abc import Callable
 from copy import deepcopy
 
 from tests.scenarios.transcript import show_effects, show_followers, show_message, show_state
-from tests.unit.raft.cluster_member import Disk
+from tests.scenarios.fake_disk import Disk
 
 from raftkeeper.raft import (
     AddLearner,

@@ -8,6 +8,7 @@ import pytest
 
 from harness.sim.options import draw_options
 from harness.sim.run import LEVELS, run_seed
+from raftkeeper.raft import MESSAGES
 
 pytestmark = pytest.mark.slow
 
@@ -47,7 +48,7 @@ def test_different_seeds_produce_different_runs() -> None:
     assert run_seed(1, keep="all").digest != run_seed(2, keep="all").digest
 
 
-def test_seeds_cover_every_fault_kind() -> None:
+def test_seeds_cover_every_fault_and_message_kind() -> None:
     counts: dict[str, int] = {}
     for seed in range(1, 41):
         for what, count in run_seed(seed, keep="none").counts.items():
@@ -56,6 +57,8 @@ def test_seeds_cover_every_fault_kind() -> None:
         "crashes partition heals stalls wiped changes transfers restores snapshot fetches".split()
     )
     wanted += ["disk full", "disk freed", "steps down", "bit rot", "rejects data"]
+    wanted += ["spurious reset", "reconfigures", "overwrites"]
+    wanted += [message.__name__ for message in MESSAGES]
     assert [what for what in wanted if not counts.get(what)] == []
 
 

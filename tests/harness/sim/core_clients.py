@@ -31,6 +31,7 @@ class CoreClients:
         self._calm_writes = 0
         self._calm_reads = 0
         self._calming = False
+        self._last_token_under_faults = 0
 
     def start(self) -> None:
         self._write()
@@ -38,10 +39,16 @@ class CoreClients:
 
     def calm(self) -> None:
         self._calming = True
+        self._last_token_under_faults = self._token
 
     def pending(self) -> str:
         if self._calm_writes < CALM_WRITES:
             return "no writes are acknowledged"
+        for machine in self._world.running():
+            assert isinstance(machine.node, CoreNode)
+            oldest = min(machine.node.unresolved_reads, default=None)
+            if oldest is not None and oldest <= self._last_token_under_faults:
+                return f"read {oldest} on {machine.name} was neither granted nor failed"
         return "" if self._calm_reads else "no reads are granted"
 
     def node_gone(self, machine: "Machine") -> None:

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from harness.sim.disk import SimDisk, SimExecutor, SimWakeup
-from harness.sim.options import ELECTION_TICKS, TICK_US
+from harness.sim.options import ELECTION_TICKS, TICK_US, WINDOW_BYTES
 from harness.sim.snapshots import receive_snapshot
 from raftkeeper.raft import (
     Append,
@@ -72,6 +72,7 @@ def core_config(machine: "Machine") -> RaftConfig:
         cache_bytes_max=options.cache_bytes_max,
         append_bytes_max=options.append_bytes_max,
         window_count=options.window_count,
+        window_bytes=options.window_bytes if machine.world.level == "core" else WINDOW_BYTES,
         level_max=machine.feature_level,
         nonce=machine.rng.bits(62),
     )
@@ -93,6 +94,9 @@ class CoreNode:
         self.state = ChecksumState()
         self._messages_after_persist: deque[tuple[int, tuple[Message, ...]]] = deque()
         self._reads: list[tuple[int, int]] = []  # (index, token) granted and waiting
+        self.unresolved_reads: set[int] = set()
+        """The tokens that the core has neither granted nor failed. It must resolve each exactly once."""
+        self._last_written = 0
         self._snapshot_index = 0
         self._snapshot_busy = False
 
@@ -158,6 +162,7 @@ class CoreNode:
     def read(self, token: int) -> None:
         """Request a read, which completes in `clients.read_done`. Raise NotLeader if no leader is known."""
         self.core.read_index(token)
+        self.unresolved_reads.add(token)
         self.process_ready()
 
     # Ready processing
@@ -172,9 +177,11 @@ class CoreNode:
             self._persist(ready)
             self._apply_ready(ready)
             for grant in ready.reads:
+                self.unresolved_reads.remove(grant.token)
                 self.world.checks.granted(self.machine, grant.token, grant.index)
                 self._reads.append((grant.index, grant.token))
             for token in ready.reads_failed:
+                self.unresolved_reads.remove(token)
                 self.world.clients.read_done(token, None)
             for disk_read in ready.disk_reads:
                 self.loop.soon(self._read_from_disk, disk_read)
@@ -201,6 +208,10 @@ class CoreNode:
         if ready.snapshot or ready.hard_state or ready.entries:
             restart = (ready.snapshot.index, ready.snapshot.term) if ready.snapshot else None
             self.writer.write(ready.number, ready.hard_state, ready.entries, restart=restart)
+        if ready.entries:
+            if ready.entries[0].index <= self._last_written and not ready.snapshot:
+                self.machine.trace("overwrites", f"from entry {ready.entries[0].index}")
+            self._last_written = ready.entries[-1].index
         if ready.messages_after_persist:
             self._messages_after_persist.append((ready.number, ready.messages_after_persist))
 

@@ -15,6 +15,7 @@ from raftkeeper.storage import StorageOptions
 
 TICK_US = 25_000
 ELECTION_TICKS = 10
+WINDOW_BYTES = 4 * 1024 * 1024
 
 SEGMENT_BYTES = 8192
 RECORD_BYTES_MAX = 1500
@@ -51,6 +52,8 @@ class FaultIntervals:
     one_way_stall: int = 0
     size_loss: int = 0
     hung_disk: int = 0
+    disruption: int = 0
+    """A priority change, a demotion or a spurious connection reset. Core level only."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,6 +78,8 @@ class Options:
     cache_bytes_max: int
     append_bytes_max: int
     window_count: int
+    window_bytes: int
+    """The payload bytes in flight to one follower. Core level only."""
     clients: int
     """The number of client sessions. Node level only."""
     linearizable_reads: bool
@@ -114,6 +119,7 @@ def draw_options(seed: int) -> Options:
     catching_up = RandomStream(seed).stream("options of catching up")
     compare_every, divergence = _draw_comparing(RandomStream(seed).stream("toss of unequal state"))
     gray = RandomStream(seed).stream("options of gray faults")
+    disruptions = RandomStream(seed).stream("options of disruptions")
     voters = rng.pick([1, 3, 3, 3, 3, 5])
     return Options(
         seed=seed,
@@ -129,6 +135,7 @@ def draw_options(seed: int) -> Options:
             one_way_stall=gray.pick([0, 0, 0, 0, 2_000]),
             size_loss=gray.pick([0, 0, 0, 0, 2_000]),
             hung_disk=gray.pick([0, 0, 0, 0, 2_000]),
+            disruption=disruptions.pick([0, 0, 0, 0, 200]),
         ),
         write_pause_us=rng.pick([3_000, 10_000, 30_000]),
         read_pause_us=rng.pick([10_000, 40_000]),
@@ -141,6 +148,7 @@ def draw_options(seed: int) -> Options:
         cache_bytes_max=rng.pick([300, 3_000, 1 << 20]),
         append_bytes_max=rng.pick([500, 4_000, 1 << 18]),
         window_count=rng.pick([1, 3, 64]),
+        window_bytes=disruptions.pick([WINDOW_BYTES] * 4 + [600]),
         clients=rng.between(2, 6),
         linearizable_reads=rng.happens(250),
         mixed_releases=RandomStream(seed).stream("draw of neighbouring releases").happens(200),

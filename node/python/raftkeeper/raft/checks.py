@@ -2,7 +2,7 @@
 
 `check_core` is too slow to run on every message in production, where the core checks only what it
 is about to rely on.
-The simulator and the tests call it after every step.
+Core-level simulations and the tests call it after every step.
 
 The numbers are stable identifiers and imply no order. Invariants 12 to 15 concern only the log and
 are in

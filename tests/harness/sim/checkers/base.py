@@ -122,14 +122,17 @@ class CheckerDispatcher:
         self._read_served(token, index)
 
     def step(self, machine: "Machine") -> None:
-        """Check the core and emit events if its role, term or commit index changed in the last step."""
+        """Check the core's invariants, and emit events if its role, term or commit index changed.
+
+        To save time, the node level checks the invariants only after such a change.
+        """
         node = machine.node
         core = getattr(node, "core", None)
         if core is None:
             return
         now = (core.role, core.term, core.commit_index)
         before = self._seen.get(machine.number)
-        if now == before:
+        if now == before and self._world.level != "core":
             return
         self._seen[machine.number] = now
         try:

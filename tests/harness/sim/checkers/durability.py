@@ -140,6 +140,7 @@ class Durability(Checker):
             if (message.term, message.sequence) > heartbeat[:2]:
                 self._heartbeats[message.to] = (message.term, message.sequence, message.commit)
         elif isinstance(message, HeartbeatReply):
+            self._check_reply_term(machine, message)
             self._check_loss(machine, message)
 
     def leads(self, machine: "Machine", core: RaftCore) -> None:
@@ -194,6 +195,16 @@ class Durability(Checker):
             self.fail(
                 f"{machine.name} replied in term {reply.term}, but its disk has term {disk.vote[0]}"
             )
+
+    def _check_reply_term(self, machine: "Machine", reply: HeartbeatReply) -> None:
+        """Check that a read confirmation is for the latest term, and that a reported term is durable."""
+        term = self._disks[machine.member].vote[0]
+        if reply.sequence and term > reply.term:
+            self.fail(
+                f"{machine.name} confirmed the leader of term {reply.term}, but its disk has term {term}"
+            )
+        if not reply.sequence and term < reply.term:
+            self.fail(f"{machine.name} reported term {reply.term}, but its disk has term {term}")
 
     def _check_loss(self, machine: "Machine", reply: HeartbeatReply) -> None:
         """Check that a member stops replying once a heartbeat shows that it lost an acknowledged entry."""

@@ -1,9 +1,9 @@
-"""Checks election safety (Raft, figure 3): each term has at most one leader."""
+"""Checks election safety (Raft, figure 3): each term has at most one leader, and each member one vote."""
 
 from typing import TYPE_CHECKING, Any
 
 from harness.sim.checkers.base import Checker
-from raftkeeper.raft import PreVoteRequest, RaftCore
+from raftkeeper.raft import PreVoteRequest, RaftCore, VoteReply
 
 if TYPE_CHECKING:
     from harness.sim.machine import Machine
@@ -15,10 +15,21 @@ class ElectionSafety(Checker):
     def __init__(self) -> None:
         self._leaders: dict[int, tuple[int, int]] = {}
         self._counted_as_voters: set[int] = set()
+        self._votes: dict[int, dict[int, int]] = {}
+        """The votes that each member has sent, by term."""
+
+    def rollback(self, machine: "Machine") -> None:
+        self._votes.pop(machine.member, None)
 
     def sent(self, machine: "Machine", message: Any) -> None:
         if isinstance(message, PreVoteRequest) and message.last_index > 0:
             self._counted_as_voters.add(message.to)
+        elif isinstance(message, VoteReply) and message.granted:
+            first = self._votes.setdefault(message.sender, {}).setdefault(message.term, message.to)
+            if first != message.to:
+                self.fail(
+                    f"{machine.name} voted for members {first} and {message.to} in term {message.term}"
+                )
 
     def leads(self, machine: "Machine", core: RaftCore) -> None:
         me = (core.config.member_id, machine.runs)

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 from harness.faulty_files import Survival
 from harness.sim.faults.disk import DiskFaults
+from harness.sim.faults.disruptions import Disruptions
 from harness.sim.faults.gray import GrayFaults
 from harness.sim.faults.log_truncation import TruncationFaults
 from harness.sim.faults.stale_directory import RollbackFaults
@@ -67,6 +68,9 @@ class Faults:
         if intervals.rollback and self._world.level == "core":
             directories = RollbackFaults(self._world)
             self._schedule(directories.rng, intervals.rollback, directories.rollback)
+        if intervals.disruption and self._world.level == "core":
+            disruptions = Disruptions(self._world)
+            self._schedule(disruptions.rng, intervals.disruption, disruptions.inject)
         if intervals.lost_tail:
             truncations = TruncationFaults(self._world)
             self._schedule(truncations.rng, intervals.lost_tail, truncations.lose)

@@ -1,0 +1,56 @@
+"""An in-memory disk for the members in a scenario."""
+
+from raftkeeper.raft import Entry, EntryKind, HardState, InitialState, Membership, Ready, SnapshotMeta
+
+
+class Disk:
+    """A member's durable state."""
+
+    def __init__(self) -> None:
+        self.hard_state = HardState(0, 0)
+        self.log: dict[int, Entry] = {}
+        self.snapshot = SnapshotMeta(0, 0, Membership.of(()))
+        self.lost_tail = (0, 0)
+
+    @property
+    def last_index(self) -> int:
+        return max(self.log, default=self.snapshot.index)
+
+    def write(self, ready: Ready) -> None:
+        """Persist a Ready's hard state and entries."""
+        if ready.snapshot is not None:
+            self.log.clear()
+        self.hard_state = ready.hard_state or self.hard_state
+        for entry in ready.entries:
+            for index in range(entry.index, self.last_index + 1):
+                self.log.pop(index, None)
+            self.log[entry.index] = entry
+
+    def lose_from(self, index: int) -> None:
+        """Truncate the log from `index` on, and record where it used to end."""
+        self.lost_tail = (self.log[self.last_index].term, self.last_index)
+        self.log = {kept: entry for kept, entry in self.log.items() if kept < index}
+
+    def recover(self) -> InitialState:
+        """Return the initial state, discarding a log that does not continue the snapshot."""
+        at_snapshot = self.log.get(self.snapshot.index)
+        first = min(self.log, default=self.snapshot.index + 1)
+        conflicts = at_snapshot is not None and at_snapshot.term != self.snapshot.term
+        if conflicts or (at_snapshot is None and first != self.snapshot.index + 1):
+            self.log.clear()
+        runs: list[tuple[int, int]] = []
+        for index in sorted(self.log):
+            if not runs or runs[-1][1] != self.log[index].term:
+                runs.append((index, self.log[index].term))
+        configs = [entry for entry in self.log.values() if entry.kind == EntryKind.CONFIG]
+        return InitialState(
+            hard_state=self.hard_state,
+            snapshot_index=self.snapshot.index,
+            snapshot_term=self.snapshot.term,
+            membership=self.snapshot.membership if self.snapshot.index else None,
+            config_index=self.snapshot.config_index,
+            term_starts=tuple(runs),
+            last_index=self.last_index,
+            configs=tuple((entry.index, entry.payload) for entry in configs),
+            lost_tail=self.lost_tail,
+        )
