@@ -1,35 +1,38 @@
-"""Runs a scenario of several members: what they say to each other, step by step, for review.
+"""Runs a multi-member scenario one command at a time, and returns a transcript for review.
 
-Nothing happens by itself: messages wait in the network until they are delivered or dropped, and what
-a member hands to its disk is durable only after `persist` or `settle`. M is a member, `where` any of
-from=M to=M kind=Name.
+Nothing happens automatically: messages stay in the network until they are delivered or dropped, and
+writes are durable
+only after `persist` or `settle`. Below, M and X are member IDs, and FILTER is any of from=M to=M
+kind=Name.
 
-    nodes 3 learners=4         members that belong to one ensemble, their bootstrap durable
-    limits name=1              of RaftConfig, for all members to come
-    new 5                      a member with an empty disk, which belongs to nothing
-    elect M                    M stands, the others having forgotten their leader, and all settles
-    forget M                   M hears nothing for an election timeout, and does not stand either
-    campaign M / tick M 3      M stands for election / lives through three ticks
-    timeout M 7                its election timeout from now on
-    propose M text             an entry / read M 7: a linearizable read with token 7
-    change M add A | promote X | remove X | replace X Y | priority X P | raise L   at its present config
-    transfer M X               hands leadership over; X 0: to the best
-    ineligible M X why              M, which leads, hears that X should not; without why: that it may
-    preferred M                whom M, which leads, should hand over to
-    unreachable M X            M's connection to X broke
-    deliver where              what was sent before is delivered, in order
-    repeat where / drop where  delivered and kept / lost
-    cut M X / heal             between the two, or M and all, everything is lost / nothing is
-    persist M / apply M        what was handed over so far / all that is committed
-    read_disk M                what M is to read from its disk for others is read
-    settle                     all of the above for everybody, until nothing more happens
-    crash M / restart M        what was not persisted is gone
-    copy M / put_back M        of its disk / M, which has crashed, starts on that copy
-    lose M 7                   M's disk, while it is crashed, loses its entries from 7 on, and it knows
-    snapshot M keep=2          of the applied state; the log before goes, except for `keep` entries
-    fetch M                    the snapshot M was told to fetch arrives, is durable and offered to it
-    state M… / log M           the numbers / the entries
-    followers M                what M, which leads, knows of the others
+    nodes 3 learners=4            create a bootstrapped ensemble
+    limits name=1                 set RaftConfig fields for members created later
+    new 5                         create a member with an empty disk
+    elect M                       expire the others' leader, let M campaign, and settle
+    forget M                      let an election timeout pass on M without campaigning
+    campaign M / tick M 3         start an election / advance by three ticks
+    timeout M 7                   set the election timeout
+    propose M text / read M 7     propose an entry / request a linearizable read with token 7
+    change M add A | promote X | remove X | replace X Y | members V L | priority X P | raise L
+                                  change the membership
+    transfer M X                  transfer leadership to X, or to the best voter if X is 0
+    ineligible M X reason         tell leader M that X should not lead; without a reason, that it
+    may
+    preferred M                   show the member that leader M prefers to itself
+    unreachable M X               break M's connection to X
+    deliver FILTER                deliver pending messages in order
+    repeat FILTER / drop FILTER   deliver them and keep a copy / discard them
+    cut M X / heal                partition M from X, or from all members / end all partitions
+    persist M / apply M           persist pending writes / apply committed entries
+    read_disk M                   perform pending disk reads for followers
+    settle                        deliver, persist, apply and read until all members are idle
+    crash M / restart M           lose volatile state / recover from disk
+    copy M / rollback M           save a copy of the disk / restart from that copy
+    lose M 7                      truncate the log of crashed member M from entry 7, detectably
+    snapshot M keep=2             snapshot the applied state and purge all but `keep` entries
+    fetch M                       complete the pending snapshot fetch
+    state M… / log M              show the Raft state / the log entries
+    followers M                   show leader M's replication progress
 """
 
 from collections.abc import Callable
@@ -67,7 +70,7 @@ SETTLE_ROUNDS_MAX = 100
 
 
 class Node:
-    """One member's disk and core, and what is on the way from one to the other."""
+    """One member's disk and core, with the work that is pending between them."""
 
     def __init__(self, member_id: int, limits: dict[str, int]) -> None:
         self.id = member_id
@@ -91,7 +94,7 @@ class Node:
         self.fetch: SnapshotFetch | None = None
 
     def take(self) -> tuple[list[Message], list[str]]:
-        """All Readys there are: what to send at once, and what is worth telling."""
+        """Take all Readys, and return the messages to send immediately and the transcript lines."""
         messages: list[Message] = []
         lines: list[str] = []
         while self.alive.may_have_ready:
@@ -141,7 +144,7 @@ class ClusterScenario:
         self.limits: dict[str, int] = {}
 
     def do(self, line: str) -> str:
-        """One command; what it says. Refusals of a core are answers too."""
+        """Run one command and return its output. An error from the core is output too."""
         name, *words = line.split()
         command: Callable[[list[str]], list[str]] = getattr(self, f"do_{name}")
         try:
@@ -156,10 +159,10 @@ class ClusterScenario:
 
     def do_nodes(self, words: list[str]) -> list[str]:
         learners = [int(word) for word in _options(words).get("learners", "").split(",") if word]
-        founders = Membership.of(range(1, int(words[0]) + 1), learners)
-        for number in sorted(founders.member_ids):
+        membership = Membership.of(range(1, int(words[0]) + 1), learners)
+        for number in sorted(membership.member_ids):
             self.do_new([str(number)])
-            self.nodes[number].alive.bootstrap(founders)
+            self.nodes[number].alive.bootstrap(membership)
             self._take(self.nodes[number])
             self.nodes[number].persist()
         return []
@@ -173,7 +176,7 @@ class ClusterScenario:
         self.limits = {name: int(value) for name, value in _options(words).items()}
         return []
 
-    # -- one member
+    # Member commands
 
     def do_campaign(self, words: list[str]) -> list[str]:
         self._core(words).campaign()
@@ -239,7 +242,7 @@ class ClusterScenario:
         return []
 
     def do_preferred(self, words: list[str]) -> list[str]:
-        return [f"member {self._core(words).preferred_leader or 'nobody'}"]
+        return [f"member {self._core(words).preferred_leader or 'none'}"]
 
     def do_unreachable(self, words: list[str]) -> list[str]:
         self._core(words).leader_unreachable(int(words[1]))
@@ -270,7 +273,7 @@ class ClusterScenario:
     def do_lose(self, words: list[str]) -> list[str]:
         disk = self.nodes[int(words[0])].disk
         disk.lose_from(int(words[1]))
-        return [f"the log ends at {disk.last_index}, and ended at {disk.lost_tail[1]}"]
+        return [f"the log ends at {disk.last_index}, previously at {disk.lost_tail[1]}"]
 
     def do_restart(self, words: list[str]) -> list[str]:
         self.nodes[int(words[0])].start()
@@ -281,7 +284,7 @@ class ClusterScenario:
         node.copy = deepcopy(node.disk)
         return [f"entries up to {node.copy.last_index}"]
 
-    def do_put_back(self, words: list[str]) -> list[str]:
+    def do_rollback(self, words: list[str]) -> list[str]:
         node = self.nodes[int(words[0])]
         assert node.copy is not None, "copy first"
         node.disk = deepcopy(node.copy)
@@ -298,8 +301,8 @@ class ClusterScenario:
             core.memberships.index_at(index),
         )
         purged = index - int(_options(words).get("keep", "0"))
-        for gone in [kept for kept in node.disk.log if kept <= purged]:
-            del node.disk.log[gone]
+        for purged_index in [kept for kept in node.disk.log if kept <= purged]:
+            del node.disk.log[purged_index]
         core.compact(purged)
         return [f"of entry {index}; the log begins at {core.first_index}"]
 
@@ -313,7 +316,7 @@ class ClusterScenario:
         node.to_apply = []
         return [f"restored to entry {node.disk.snapshot.index}"]
 
-    # -- the network
+    # Network commands
 
     def do_deliver(self, words: list[str]) -> list[str]:
         return self._deliver(self._matching(words))
@@ -356,9 +359,9 @@ class ClusterScenario:
             if not self.network:
                 return lines
             lines += self._deliver(list(self.network))
-        raise AssertionError(f"no rest after {SETTLE_ROUNDS_MAX} rounds")
+        raise AssertionError(f"still not idle after {SETTLE_ROUNDS_MAX} rounds")
 
-    # -- looking
+    # Inspection commands
 
     def do_state(self, words: list[str]) -> list[str]:
         chosen = [int(word) for word in words] or sorted(self.nodes)

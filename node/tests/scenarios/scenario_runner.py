@@ -1,20 +1,21 @@
-"""Runs a scenario: a text file of commands and what the core answered, for people to review.
+"""Runs a scenario: a text file of commands and the core's expected output.
 
-A scenario is a row of paragraphs: comment lines (#), one command, `----`, the expected text. The
-harness plays disk and state machine of one member by hand, so that every order can be told:
+Each paragraph has optional comment lines (#), one command, `----`, and the output. These commands
+drive a single
+member's disk and state machine manually; cluster_runner.py has the commands for several members.
 
-    start election-ticks=10     the core on what the disk holds now
-    bootstrap voters=1,2        bootstraps an ensemble
-    tick 3                      that many ticks
-    propose text                an entry
-    read 7                      asks for a linearizable read with token 7
-    ready                       takes one Ready and shows it; nothing is done yet
-    persist                     all that Readys have brought reaches the disk; the core is told
-    apply                       all that Readys have brought as committed is applied; the core is told
-    run                         ready, persist and apply until nothing more comes up
-    crash                       memory is gone; what `persist` did not cover too
-    snapshot keep=2             of the applied state, durable; the log before it is purged except for `keep`
-    state                       the core's numbers
+    start election-ticks=10     start a core from the disk
+    bootstrap voters=1,2        bootstrap an ensemble
+    tick 3                      advance by three ticks
+    propose text                propose an entry
+    read 7                      request a linearizable read with token 7
+    ready                       take one Ready and show it, without processing it
+    persist                     persist the Readys taken so far and notify the core
+    apply                       apply their committed entries and notify the core
+    run                         repeat ready, persist and apply until the core is idle
+    crash                       lose everything that was not persisted
+    snapshot keep=2             snapshot the applied state and purge all but `keep` entries
+    state                       show the Raft state
 """
 
 from collections.abc import Callable
@@ -50,7 +51,7 @@ class Scenario:
         self.to_apply: list[Entry] = []
 
     def do(self, line: str) -> str:
-        """One command; what it says. Refusals of the core are answers too."""
+        """Run one command and return its output. An error from the core is output too."""
         name, *words = line.split()
         command: Callable[[list[str]], str] = getattr(self, f"do_{name}")
         try:
@@ -168,12 +169,12 @@ class Scenario:
 
 
 def is_empty(ready: Ready) -> bool:
-    """Whether it brings nothing."""
+    """Return whether a Ready contains no work."""
     return vars(ready).keys() <= {"number"}
 
 
 def show_ready(ready: Ready) -> str:
-    """A Ready as a person reads it; what is empty is left out."""
+    """Format the non-empty fields of a Ready."""
     lines = [f"Ready {ready.number}"]
     if ready.soft_state:
         lines.append(f"  now {ready.soft_state.role.value}, leader {ready.soft_state.leader_id}")
@@ -199,9 +200,9 @@ def _options(words: list[str]) -> dict[str, str]:
 
 
 def replay(path: Path) -> tuple[str, str]:
-    """The file's text as it is, and as it would be with today's answers."""
+    """Run a scenario file, and return its recorded text and the text with the actual output."""
     text = path.read_text()
-    # Scenarios of several members say so first; the others are told from inside one member.
+    # A `nodes` command marks a multi-member scenario.
     is_cluster = any(line.startswith("nodes ") for line in text.splitlines())
     scenario = ClusterScenario() if is_cluster else Scenario()
     paragraphs: list[str] = []
@@ -212,6 +213,6 @@ def replay(path: Path) -> tuple[str, str]:
         if not commands:
             paragraphs.append("\n".join(comments))
             continue
-        assert len(commands) == 1, f"one command to a paragraph: {commands}"
+        assert len(commands) == 1, f"expected one command per paragraph: {commands}"
         paragraphs.append("\n".join([*comments, *commands, "----", scenario.do(commands[0])]))
     return text, "\n\n".join(paragraphs) + "\n"

@@ -1,7 +1,7 @@
-"""The scenarios beside this file are what the core does, to the letter.
+"""Check that the core reproduces each transcript in scenarios/ exactly.
 
-`REWRITE=1 pytest tests/scenarios` writes today's answers into them: read the diff, and commit only what
-you can explain.
+`REWRITE=1 pytest tests/scenarios` regenerates the transcripts. Review the diff before committing
+it.
 """
 
 import os
@@ -14,15 +14,13 @@ SCENARIOS = sorted((Path(__file__).parent / "scenarios").glob("*.txt"))
 
 
 @pytest.mark.parametrize("path", SCENARIOS, ids=lambda path: path.stem)
-def test_the_core_answers_as_the_transcript_says(path: Path) -> None:
-    """Every answer of the core is the one that was reviewed."""
-    written, answered = replay(path)
+def test_scenario_matches_transcript(path: Path) -> None:
+    expected, actual = replay(path)
     if os.environ.get("REWRITE"):
-        path.write_text(answered)
+        path.write_text(actual)
         return
-    assert answered == written
+    assert actual == expected
 
 
-def test_there_are_scenarios() -> None:
-    """An empty folder would pass everything."""
+def test_scenarios_are_found() -> None:
     assert len(SCENARIOS) >= 5

@@ -1,4 +1,4 @@
-"""How messages, effects and states are written in a transcript: short, and the same for ever."""
+"""Formats messages, effects and states for scenario transcripts."""
 
 from raftkeeper.raft import (
     BASE_LEVEL,
@@ -17,7 +17,7 @@ from raftkeeper.raft import (
 
 
 def show_message(message: Message) -> str:
-    """Who to whom, in which term, what."""
+    """Format a message as its sender, receiver, type, term and fields."""
     head = f"{message.sender}→{message.to} {type(message).__name__} term {message.term}"
     if isinstance(message, Append):
         entries = "".join(f" {show_entry(entry)}," for entry in message.entries).rstrip(",")
@@ -26,7 +26,7 @@ def show_message(message: Message) -> str:
     if isinstance(message, AppendReply):
         if message.accepted:
             return f"{head}: has {message.match_index}"
-        return f"{head}: refused, look at {message.match_index}/{message.hint_term}"
+        return f"{head}: rejected, hint {message.match_index}/{message.hint_term}"
     if isinstance(message, Heartbeat):
         asks = f", sequence {message.sequence}" if message.sequence else ""
         return f"{head}, commit {message.commit}{asks}"
@@ -39,15 +39,15 @@ def show_message(message: Message) -> str:
 
 
 def show_effects(member: int, ready: Ready) -> list[str]:
-    """What is not a message: for disk, state machine, reader and driver."""
+    """Format everything in a Ready except its messages."""
     lines = []
     if ready.soft_state:
-        leader = ready.soft_state.leader_id or "nobody"
+        leader = ready.soft_state.leader_id or "none"
         lines.append(f"{ready.soft_state.role.value}, leader {leader}")
     if ready.membership:
         lines.append(show_membership(ready.membership))
     if ready.snapshot:
-        lines.append(f"the log begins anew after entry {ready.snapshot.index}")
+        lines.append(f"the log restarts after entry {ready.snapshot.index}")
     if ready.hard_state:
         lines.append(f"persist term {ready.hard_state.term}, vote {ready.hard_state.vote}")
     lines += [f"persist {show_entry(entry)}" for entry in ready.entries]
@@ -63,8 +63,8 @@ def show_effects(member: int, ready: Ready) -> list[str]:
 
 
 def show_state(core: RaftCore) -> list[str]:
-    """Two lines for each member."""
-    leader = core.leader_id or "nobody"
+    """Format a member's Raft state as two lines."""
+    leader = core.leader_id or "none"
     role = f"{core.role.value} in term {core.term}, vote {core.vote}, leader {leader}"
     log = f"log {core.first_index}..{core.last_index}, durable {core.persisted_index}"
     done = f"committed {core.commit_index}, applied {core.applied_index}"
@@ -75,10 +75,10 @@ def show_state(core: RaftCore) -> list[str]:
 
 
 def show_followers(core: RaftCore) -> list[str]:
-    """What a leader knows of the others."""
+    """Format the leader's progress for each follower."""
     return [
         f"{view.member}: {view.state.value}, has {view.match_index}, next {view.next_index},"
-        f" {view.in_flight} under way{', caught up' if view.caught_up else ''}"
+        f" {view.in_flight} in flight{', caught up' if view.caught_up else ''}"
         f"{'' if view.active else ', silent'}{f', {view.ineligible}' if view.ineligible else ''}"
         for view in core.followers()
     ]
@@ -96,7 +96,7 @@ def show_membership(membership: Membership) -> str:
 
 
 def show_entry(entry: Entry) -> str:
-    """A membership is shown when it begins to count."""
+    """Format an entry. Memberships are shown separately, when they take effect."""
     kind = EntryKind(entry.kind)
     text = f" {entry.payload.decode()}" if kind is EntryKind.BATCH else f" {kind.name}"
     return f"{entry.index}/{entry.term}{text}"

@@ -1,4 +1,4 @@
-"""An ensemble with a leader, for tests that look at one decision of one member."""
+"""Helpers that set up an ensemble with an elected leader."""
 
 from tests.scenarios.cluster_runner import ClusterScenario
 
@@ -6,7 +6,7 @@ from raftkeeper.raft import RaftCore
 
 
 def ensemble(first: str = "nodes 3", **limits: int) -> ClusterScenario:
-    """Some members, of which 1 leads."""
+    """Run the setup command `first` and elect member 1."""
     scenario = ClusterScenario()
     scenario.limits = limits
     scenario.do(first)

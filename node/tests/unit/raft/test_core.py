@@ -1,4 +1,4 @@
-"""One member's decisions, where the transcripts in tests/scenarios do not reach."""
+"""Single-member behavior that the transcripts in tests/scenarios do not cover."""
 
 import pytest
 from tests.scenarios.scenario_runner import is_empty
@@ -22,7 +22,7 @@ from raftkeeper.raft import (
 
 
 def leader() -> RaftCore:
-    """A sole voter that leads and has applied its no-op."""
+    """Return a sole voter that is the leader and has applied its no-op entry."""
     core = RaftCore(RaftConfig(1, cache_bytes_max=100, nonce=0), InitialState())
     core.bootstrap(Membership.of([1]))
     core.tick()
@@ -32,7 +32,7 @@ def leader() -> RaftCore:
 
 
 def settle(core: RaftCore) -> None:
-    """Does what the driver does, until nothing more comes up."""
+    """Process Readys until the core is idle."""
     while core.may_have_ready:
         ready = core.ready()
         core.persisted(ready.number)
@@ -41,8 +41,7 @@ def settle(core: RaftCore) -> None:
         check_core(core)
 
 
-def test_the_vote_is_durable_before_it_counts() -> None:
-    """A candidate leads only when its own vote of this very term is on disk."""
+def test_own_vote_counts_only_when_durable_in_current_term() -> None:
     core = RaftCore(RaftConfig(1, nonce=0), InitialState())
     core.bootstrap(Membership.of([1]))
     core.campaign()
@@ -56,8 +55,7 @@ def test_the_vote_is_durable_before_it_counts() -> None:
     assert core.role is Role.LEADER
 
 
-def test_an_entry_is_committed_only_when_it_is_durable() -> None:
-    """Handing it over is not enough."""
+def test_entry_commits_only_when_durable() -> None:
     core = leader()
     index = core.propose(b"x")
     ready = core.ready()
@@ -67,8 +65,7 @@ def test_an_entry_is_committed_only_when_it_is_durable() -> None:
     assert core.commit_index == index
 
 
-def test_one_word_about_the_disk_covers_all_readys_before() -> None:
-    """The writer gathers several under one fsync."""
+def test_persisted_covers_earlier_readys() -> None:
     core = leader()
     core.propose(b"a")
     first = core.ready()
@@ -80,8 +77,7 @@ def test_one_word_about_the_disk_covers_all_readys_before() -> None:
     assert [entry.payload for entry in core.ready().committed] == [b"a", b"b", b"c"]
 
 
-def test_old_payloads_leave_the_memory_and_come_back_as_a_range() -> None:
-    """What is not applied yet stays; what is on disk only is named by its indexes."""
+def test_uncached_committed_entries_are_returned_as_a_range() -> None:
     core = leader()
     for _ in range(10):
         core.propose(b"x" * 50)
@@ -101,8 +97,8 @@ def test_old_payloads_leave_the_memory_and_come_back_as_a_range() -> None:
     assert [(entry.index, entry.kind) for entry in ready.committed] == [(13, EntryKind.NOOP)]
 
 
-def test_the_bootstrap_entry_is_of_term_1_on_every_founder() -> None:
-    """Bootstrapped again in a later term it would look newer than a log of committed entries."""
+def test_bootstrap_entry_always_has_term_1() -> None:
+    """With a later term, it would appear newer than a log with committed entries."""
     for hard_state in HardState(0, 0), HardState(1, 2), HardState(7, 1):
         core = RaftCore(RaftConfig(1, nonce=0), InitialState(hard_state=hard_state))
         core.bootstrap(Membership.of([1, 2, 3]))
@@ -110,30 +106,27 @@ def test_the_bootstrap_entry_is_of_term_1_on_every_founder() -> None:
         assert core.term == max(hard_state.term, 1)
 
 
-def test_only_the_leader_proposes_and_grants_reads() -> None:
-    """Others say whom to ask."""
+def test_propose_and_read_without_leader_raise_not_leader() -> None:
     core = RaftCore(RaftConfig(1, nonce=0), InitialState())
-    for ask in (lambda: core.propose(b""), lambda: core.read_index(1)):
+    for call in (lambda: core.propose(b""), lambda: core.read_index(1)):
         with pytest.raises(NotLeader, match="unknown"):
-            ask()
+            call()
     assert str(NotLeader(3)).endswith("leader is 3")
 
 
-def test_the_driver_may_not_run_ahead() -> None:
-    """Numbers and indexes that were never handed over are broken invariants."""
+def test_driver_contract_violations_raise() -> None:
     core = leader()
     with pytest.raises(InvariantViolation, match="Ready 99 was issued"):
         core.persisted(99)
     with pytest.raises(InvariantViolation, match="is between"):
         core.applied(99)
-    with pytest.raises(InvariantViolation, match="is applied"):
+    with pytest.raises(InvariantViolation, match="is already applied"):
         core.compact(99)
     with pytest.raises(InvariantViolation, match="only voters"):
         RaftCore(RaftConfig(1, nonce=0), InitialState()).campaign()
 
 
-def test_a_member_of_many_asks_for_votes_in_vain() -> None:
-    """It does not even begin a new term; the timeout may be drawn anew."""
+def test_unanswered_pre_vote_does_not_advance_term() -> None:
     core = RaftCore(RaftConfig(1, election_ticks=50, nonce=0), InitialState())
     core.bootstrap(Membership.of([1, 2, 3]))
     core.set_election_timeout(2)
@@ -143,8 +136,7 @@ def test_a_member_of_many_asks_for_votes_in_vain() -> None:
     assert (core.role, core.term, core.commit_index) == (Role.PRE_CANDIDATE, 1, 0)
 
 
-def test_a_leader_does_not_campaign_against_itself() -> None:
-    """Ticks are for those without a leader."""
+def test_leader_does_not_campaign_on_tick() -> None:
     core = leader()
     for _ in range(100):
         core.tick()
@@ -152,8 +144,7 @@ def test_a_leader_does_not_campaign_against_itself() -> None:
     assert is_empty(core.ready())
 
 
-def test_what_can_be_read_agrees_with_what_happened() -> None:
-    """The views that the driver builds a snapshot from."""
+def test_index_term_and_membership_queries() -> None:
     core = leader()
     core.propose(b"x")
     settle(core)
@@ -165,8 +156,7 @@ def test_what_can_be_read_agrees_with_what_happened() -> None:
     assert core.membership_at(3) == Membership.of([1])
 
 
-def test_a_hard_state_older_than_the_log_is_refused() -> None:
-    """A member that forgot a term may have voted twice in it."""
+def test_hard_state_older_than_log_is_rejected() -> None:
     with pytest.raises(InvariantViolation, match="hard state"):
         RaftCore(
             RaftConfig(1, nonce=0),
@@ -174,8 +164,8 @@ def test_a_hard_state_older_than_the_log_is_refused() -> None:
         )
 
 
-def test_what_waits_to_be_applied_is_not_kept_in_memory() -> None:
-    """While a snapshot is loaded nothing is applied, and the leader goes on for as long as it takes."""
+def test_cache_is_bounded_while_nothing_is_applied() -> None:
+    """Nothing is applied while a snapshot loads, but the leader keeps sending entries."""
     core = RaftCore(RaftConfig(1, cache_bytes_max=1_000, nonce=0), InitialState())
     bootstrap = Entry(1, 1, EntryKind.CONFIG, Membership.of([1, 2, 3]).encode())
     core.step(Append(2, 1, 1, 0, 0, (bootstrap,), 0, 1))
@@ -190,8 +180,7 @@ def test_what_waits_to_be_applied_is_not_kept_in_memory() -> None:
     assert sum(len(entry.payload) for entry in cached) <= core.config.cache_bytes_max
 
 
-def test_configs_before_the_snapshot_do_not_count_again() -> None:
-    """The snapshot's membership is the newer one."""
+def test_memberships_before_snapshot_are_ignored() -> None:
     initial = InitialState(
         hard_state=HardState(2, 1),
         snapshot_index=5,
@@ -206,16 +195,15 @@ def test_configs_before_the_snapshot_do_not_count_again() -> None:
     assert core.membership == Membership.of([1], [4])
 
 
-def test_the_checks_see_a_broken_core() -> None:
-    """An invariant that cannot fail checks nothing."""
+def test_check_core_detects_violation() -> None:
     core = leader()
     core.commit_index = core.last_index + 1
     with pytest.raises(InvariantViolation, match="2: commit_index is within the log"):
         check_core(core)
 
 
-def test_an_entry_of_an_earlier_term_is_not_committed_by_counting() -> None:
-    """It is when the no-op of the own term is (Raft, section 5.4.2)."""
+def test_entry_from_earlier_term_commits_only_with_no_op() -> None:
+    """See Raft, section 5.4.2."""
     initial = InitialState(
         hard_state=HardState(1, 1),
         term_starts=((1, 1),),
@@ -232,8 +220,8 @@ def test_an_entry_of_an_earlier_term_is_not_committed_by_counting() -> None:
     assert core.ready().committed_on_disk == (1, 3)
 
 
-def hand_over(core: RaftCore, *indexes: int) -> Ready:
-    """The Ready behind these entries of term 1."""
+def append_and_take_ready(core: RaftCore, *indexes: int) -> Ready:
+    """Append entries in term 1 at these indexes, and return the next Ready."""
     for index in indexes:
         core.log.append(Entry(index, 1, 2, bytes(100)))
     return core.ready()
@@ -245,21 +233,19 @@ def follower() -> RaftCore:
     )
 
 
-def test_each_entry_is_handed_over_once() -> None:
-    """And what is truncated and written again, again."""
+def test_entries_are_emitted_once_unless_rewritten() -> None:
     core = follower()
-    assert [entry.index for entry in hand_over(core, 1, 2).entries] == [1, 2]
-    assert hand_over(core).entries == ()
+    assert [entry.index for entry in append_and_take_ready(core, 1, 2).entries] == [1, 2]
+    assert append_and_take_ready(core).entries == ()
     core.truncate_from(2)
-    assert [entry.index for entry in hand_over(core, 2).entries] == [2]
+    assert [entry.index for entry in append_and_take_ready(core, 2).entries] == [2]
 
 
-def test_durable_is_only_what_is_still_there() -> None:
-    """A late word about an entry that was replaced says nothing about its successor, even if that is the same again."""
+def test_persisting_truncated_entry_does_not_cover_its_replacement() -> None:
     core = follower()
-    first = hand_over(core, 1, 2, 3)
+    first = append_and_take_ready(core, 1, 2, 3)
     core.truncate_from(2)
-    second = hand_over(core, 2)
+    second = append_and_take_ready(core, 2)
     core.persisted(first.number)
     assert core.persisted_index == 1
     core.persisted(second.number)
@@ -268,10 +254,13 @@ def test_durable_is_only_what_is_still_there() -> None:
     assert core.persisted_index == 1
 
 
-def test_one_number_speaks_for_all_before_it() -> None:
-    """And for none of a log that was replaced."""
+def test_persisting_entries_of_replaced_log_is_ignored() -> None:
     core = follower()
-    _, second, third = hand_over(core, 1), hand_over(core, 2), hand_over(core, 3, 4, 5)
+    _, second, third = (
+        append_and_take_ready(core, 1),
+        append_and_take_ready(core, 2),
+        append_and_take_ready(core, 3, 4, 5),
+    )
     core.persisted(second.number)
     assert core.persisted_index == 2
     core.replace_log(SnapshotMeta(4, 4, Membership.of([1, 2, 3])))
@@ -279,10 +268,9 @@ def test_one_number_speaks_for_all_before_it() -> None:
     assert core.persisted_index == 4
 
 
-def test_what_is_not_durable_stays_in_memory() -> None:
-    """Even if it is committed, and the cache is full."""
+def test_entries_that_are_not_durable_are_not_evicted() -> None:
     core = follower()
-    first, _ = hand_over(core, 1), hand_over(core, 2, 3)
+    first, _ = append_and_take_ready(core, 1), append_and_take_ready(core, 2, 3)
     core.commit(3)
     core.persisted(first.number)
     assert [entry.index for entry in core.ready().committed] == [1]

@@ -1,4 +1,4 @@
-"""When to stand, and how votes are counted."""
+"""The election timer and vote counting."""
 
 from raftkeeper.raft import InitialState, Membership, RaftConfig, RaftCore, Role
 from raftkeeper.raft.candidate import Candidate
@@ -8,28 +8,24 @@ from raftkeeper.raft.quorum import VoteResult
 THREE = Membership.of([1, 2, 3])
 
 
-def test_a_member_stands_after_its_timeout() -> None:
-    """Not before, and again after a whole timeout more."""
+def test_timer_expires_after_each_full_timeout() -> None:
     timer = ElectionTimer(1, 3, Backoff())
     assert [timer.tick(Role.FOLLOWER, THREE) for _ in range(3)] == [False, False, True]
     timer.begin_campaign()
     assert [timer.tick(Role.CANDIDATE, THREE) for _ in range(3)] == [False, False, True]
 
 
-def test_the_timeout_can_be_drawn_anew() -> None:
-    """Randomness comes from outside."""
+def test_timeout_can_be_changed() -> None:
     timer = ElectionTimer(1, 3, Backoff())
     timer.timeout_ticks = 1
     assert timer.tick(Role.FOLLOWER, THREE)
 
 
-def test_the_longest_timeout_leaves_time_to_elect_within_two() -> None:
-    """Whatever the shortest is."""
+def test_longest_timeout_leaves_time_for_election() -> None:
     assert [longest_timeout_ticks(ticks) for ticks in (4, 10, 100)] == [7, 18, 180]
 
 
-def test_a_sole_voter_stands_at_once_and_only_once() -> None:
-    """A slow disk is no reason for another term."""
+def test_sole_voter_campaigns_immediately_and_only_once() -> None:
     timer = ElectionTimer(1, 3, Backoff())
     alone = Membership.of([1], learners=[2])
     assert timer.tick(Role.FOLLOWER, alone)
@@ -37,8 +33,7 @@ def test_a_sole_voter_stands_at_once_and_only_once() -> None:
     assert not any(timer.tick(Role.CANDIDATE, alone) for _ in range(10))
 
 
-def test_the_first_word_of_a_member_stands() -> None:
-    """A refusal that arrives twice, or turns around, counts once."""
+def test_only_first_vote_of_each_member_counts() -> None:
     core = RaftCore(RaftConfig(1, nonce=0), InitialState())
     core.bootstrap(THREE)
     candidate = Candidate(core)

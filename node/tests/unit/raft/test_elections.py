@@ -1,4 +1,4 @@
-"""Who stands, who votes, and when a vote counts."""
+"""Campaigning and voting."""
 
 import pytest
 from tests.scenarios.cluster_runner import ClusterScenario
@@ -25,8 +25,7 @@ from raftkeeper.raft import (
 from raftkeeper.raft.election_timer import STAGGER_TICKS
 
 
-def test_a_campaign_of_the_leader_is_nothing() -> None:
-    """It leads already; and only the leader's connection matters."""
+def test_leader_ignores_campaign_and_unreachable_follower() -> None:
     core = core_of(ensemble(), 1)
     core.campaign()
     core.leader_unreachable(2)
@@ -34,8 +33,8 @@ def test_a_campaign_of_the_leader_is_nothing() -> None:
     assert (core.role, core.term) == (Role.LEADER, 2)
 
 
-def test_the_votes_of_all_others_do_not_stand_in_for_the_own() -> None:
-    """Else a crash could make this member vote for another in the term it leads."""
+def test_candidate_does_not_lead_before_own_vote_is_durable() -> None:
+    """Otherwise it could crash and then vote for another member in the term that it led."""
     scenario = ClusterScenario()
     for line in ("nodes 3", "campaign 1", "deliver", "deliver", "deliver"):
         scenario.do(line)
@@ -46,8 +45,7 @@ def test_the_votes_of_all_others_do_not_stand_in_for_the_own() -> None:
     assert core_of(scenario, 1).role is Role.LEADER
 
 
-def test_learners_and_strangers_never_stand() -> None:
-    """However long they hear nothing."""
+def test_learners_and_non_members_never_campaign() -> None:
     for membership in ([1, 2, 3], [4]), ([1], [4]), ([1, 2, 3], []):
         core = RaftCore(RaftConfig(4, nonce=0), InitialState())
         core.bootstrap(Membership.of(*membership))
@@ -60,8 +58,8 @@ def test_learners_and_strangers_never_stand() -> None:
             core.campaign()
 
 
-def test_a_learner_that_hears_nobody_grants_its_vote() -> None:
-    """A membership that it has not read may need it; its shortest timeout is no excuse."""
+def test_learner_without_leader_grants_pre_vote() -> None:
+    """A membership that it has not received yet may need its vote."""
     core = core_of(ensemble("nodes 3 learners=4"), 4)
     core.set_election_timeout(core.config.election_ticks)
     core.step(Heartbeat(1, 4, 2, 2, 1))
@@ -72,21 +70,19 @@ def test_a_learner_that_hears_nobody_grants_its_vote() -> None:
     assert PreVoteReply(4, 2, core.term + 1, granted=True) in core.ready().messages
 
 
-def test_a_voter_of_the_committed_membership_stands_whatever_comes_behind_it() -> None:
-    """It may be needed until its leaving is committed, and may not disturb from then on."""
+def test_removed_voter_may_campaign_until_removal_commits() -> None:
     core = core_of(ensemble(), 2)
-    leaves = Entry(3, 2, EntryKind.CONFIG, Membership.of([1, 3]).encode())
-    core.step(Append(1, 2, 2, 2, 2, (leaves,), 2, 1))
+    removal = Entry(3, 2, EntryKind.CONFIG, Membership.of([1, 3]).encode())
+    core.step(Append(1, 2, 2, 2, 2, (removal,), 2, 1))
     assert core.may_campaign
     core.step(Heartbeat(1, 2, 2, 3, 1))
     assert not core.may_campaign
 
 
-def test_who_is_being_removed_lets_the_others_stand_first() -> None:
-    """They can do without it unless its log is longer."""
+def test_voter_being_removed_campaigns_last() -> None:
     core = core_of(ensemble(), 2)
-    leaves = Entry(3, 2, EntryKind.CONFIG, Membership.of([1, 3]).encode())
-    core.step(Append(1, 2, 2, 2, 2, (leaves,), 2, 1))
+    removal = Entry(3, 2, EntryKind.CONFIG, Membership.of([1, 3]).encode())
+    core.step(Append(1, 2, 2, 2, 2, (removal,), 2, 1))
     core.leader_unreachable(1)
     assert core.role is Role.FOLLOWER
     for _ in range(STAGGER_TICKS):
@@ -94,25 +90,23 @@ def test_who_is_being_removed_lets_the_others_stand_first() -> None:
     assert core.role is Role.PRE_CANDIDATE
 
 
-def test_only_who_is_gone_for_sure_is_told_that_it_was_removed() -> None:
-    """Not while the change may still be undone, nor a newer member that this one has not heard of."""
+def test_removal_notice_is_sent_only_after_removal_commits() -> None:
     scenario = ensemble()
     core = core_of(scenario, 1)
 
-    def is_told(member: int) -> bool:
+    def is_notified(member: int) -> bool:
         core.step(PreVoteRequest(member, 1, core.term + 1, 1, 1))
         return Removed(1, member, core.term) in core.messages
 
     core.change(Remove(3), core.config_index)
-    assert not is_told(3)
+    assert not is_notified(3)
     scenario.do("settle")
-    assert is_told(3)
-    assert not is_told(2)
-    assert not is_told(4)
+    assert is_notified(3)
+    assert not is_notified(2)
+    assert not is_notified(4)
 
 
-def test_who_was_told_of_its_removal_asks_nobody_any_more() -> None:
-    """Whatever its own log says."""
+def test_removed_member_does_not_campaign() -> None:
     core = core_of(ensemble(), 2)
     assert not core.is_removed
     core.step(Removed(1, 2, core.term))
@@ -123,8 +117,7 @@ def test_who_was_told_of_its_removal_asks_nobody_any_more() -> None:
     assert core.ready().messages == ()
 
 
-def test_a_new_member_that_reads_the_old_log_was_not_removed() -> None:
-    """The memberships from before it was added do not know it, committed as they are."""
+def test_new_member_replaying_old_memberships_is_not_removed() -> None:
     core = RaftCore(RaftConfig(4, nonce=0), InitialState())
     bootstrap = Entry(1, 1, EntryKind.CONFIG, Membership.of([1, 2, 3]).encode())
     core.step(Append(1, 4, 1, 0, 0, (bootstrap,), 1, 1))
@@ -138,13 +131,12 @@ def test_a_new_member_that_reads_the_old_log_was_not_removed() -> None:
     assert core.is_removed
 
 
-def test_who_refuses_a_shorter_log_stands_itself_at_once() -> None:
-    """Both miss the leader, and the asker can only wait for this one."""
+def test_member_that_rejects_stale_log_campaigns_early() -> None:
     core = core_of(ensemble(), 2)
     core.set_election_timeout(18)
     core.step(PreVoteRequest(3, 2, 3, 1, 1))
     core.tick()
-    assert core.role is Role.FOLLOWER, "the leader was just heard"
+    assert core.role is Role.FOLLOWER, "the leader is still active"
     for _ in range(9):
         core.tick()
     core.step(PreVoteRequest(3, 2, 3, 1, 1))
@@ -155,8 +147,7 @@ def test_who_refuses_a_shorter_log_stands_itself_at_once() -> None:
     assert core.role is Role.PRE_CANDIDATE
 
 
-def test_nobody_votes_for_a_log_that_lacks_something() -> None:
-    """Not even when the leader has asked for the election."""
+def test_forced_vote_request_with_stale_log_is_rejected() -> None:
     core = core_of(ensemble(), 2)
     for term, (last_index, last_term) in enumerate([(1, 1), (9, 1), (1, 2)], start=3):
         core.step(VoteRequest(3, 2, term, last_index, last_term, True))
@@ -168,7 +159,7 @@ def test_nobody_votes_for_a_log_that_lacks_something() -> None:
 
 
 def test_progress_of_a_large_message_counts_as_contact() -> None:
-    """Only between the leader and a follower."""
+    """This applies only between the leader and a follower."""
     scenario = ensemble()
     cores = [core_of(scenario, member) for member in (1, 2, 3)]
     for _ in range(50):

@@ -1,4 +1,4 @@
-"""What a follower takes, cuts off, commits and restores."""
+"""Follower behavior: appending, truncating, committing and installing snapshots."""
 
 import pytest
 from tests.scenarios.scenario_runner import is_empty
@@ -22,8 +22,7 @@ from raftkeeper.raft import (
 )
 
 
-def test_two_leaders_of_one_term_stop_the_process() -> None:
-    """Whoever says so: nothing that follows could be trusted."""
+def test_two_leaders_in_one_term_violate_invariant() -> None:
     scenario = ensemble()
     with pytest.raises(InvariantViolation, match="term 2 has one leader"):
         core_of(scenario, 1).step(Append(3, 1, 2, 2, 2, (), 0, 1))
@@ -31,8 +30,7 @@ def test_two_leaders_of_one_term_stop_the_process() -> None:
         core_of(scenario, 2).step(Heartbeat(3, 2, 2, 0, 1))
 
 
-def test_a_new_leader_lets_the_timeout_be_drawn_anew() -> None:
-    """Once: else who never stands keeps a long draw for ever."""
+def test_new_leader_resets_election_timeout_once() -> None:
     core = core_of(ensemble(), 2)
     core.ready()
     core.step(Heartbeat(3, 2, 3, 0, 1))
@@ -43,15 +41,13 @@ def test_a_new_leader_lets_the_timeout_be_drawn_anew() -> None:
     assert not core.ready().reset_election_timeout
 
 
-def test_a_committed_entry_is_never_cut_off() -> None:
-    """A leader that wants that is none of this ensemble."""
+def test_committed_entry_cannot_be_truncated() -> None:
     core = core_of(ensemble(), 2)
     with pytest.raises(InvariantViolation, match="truncation index 2 is not committed"):
         core.truncate_from(2)
 
 
-def test_a_snapshot_that_the_log_has_reached_only_commits() -> None:
-    """The log goes on; the state machine is not to be loaded."""
+def test_snapshot_already_in_log_only_advances_commit() -> None:
     scenario = ensemble()
     core = core_of(scenario, 3)
     scenario.do("cut 2")
@@ -66,8 +62,7 @@ def test_a_snapshot_that_the_log_has_reached_only_commits() -> None:
     assert not core_of(scenario, 1).install_snapshot(SnapshotMeta(9, 2, core.membership))
 
 
-def test_a_snapshot_of_a_newer_term_brings_the_term() -> None:
-    """It was taken by a leader that this member has not heard of."""
+def test_snapshot_from_newer_term_advances_term() -> None:
     core = RaftCore(RaftConfig(4, nonce=0), InitialState())
     assert core.install_snapshot(SnapshotMeta(9, 5, Membership.of([1, 2], [4])))
     ready = core.ready()
@@ -77,8 +72,7 @@ def test_a_snapshot_of_a_newer_term_brings_the_term() -> None:
     assert ready.messages == ready.messages_after_persist == ()
 
 
-def test_a_snapshot_does_not_change_what_stands_for_the_membership() -> None:
-    """Whether a member has started from one, fetched one, or neither, `config_index` is the same."""
+def test_config_index_is_the_same_with_or_without_snapshot() -> None:
     scenario = ensemble("nodes 3 learners=4")
     for line in ("change 1 priority 2 5", "settle", "cut 4", "propose 1 x", "settle", "snapshot 1"):
         scenario.do(line)
@@ -90,8 +84,7 @@ def test_a_snapshot_does_not_change_what_stands_for_the_membership() -> None:
     assert [core.first_index for core in cores] == [5, 1, 5]
 
 
-def test_the_snapshot_stands_for_a_membership_of_unknown_index() -> None:
-    """Earlier releases did not keep it."""
+def test_config_index_defaults_to_snapshot_index() -> None:
     old = SnapshotMeta(9, 5, Membership.of([1, 2], [4]))
     core = RaftCore(RaftConfig(4, nonce=0), InitialState())
     assert core.install_snapshot(old)
@@ -100,8 +93,7 @@ def test_the_snapshot_stands_for_a_membership_of_unknown_index() -> None:
     assert RaftCore(RaftConfig(4, nonce=0), found).config_index == 9
 
 
-def test_an_offer_of_what_is_there_is_answered() -> None:
-    """So the leader goes on; a fetch that was given up begins again with the next offer."""
+def test_snapshot_offer_is_acknowledged_or_starts_one_fetch() -> None:
     core = core_of(ensemble(), 3)
     core.step(SnapshotOffer(1, 3, 2, 2))
     assert [type(message) for message in core.ready().messages] == [AppendReply]
@@ -116,8 +108,7 @@ def test_an_offer_of_what_is_there_is_answered() -> None:
     assert fetch.covers_index == 10
 
 
-def test_a_follower_commits_only_what_its_leader_has_spoken_of() -> None:
-    """What it has behind that may be of another leader, and wrong."""
+def test_follower_commits_only_entries_that_match_leader() -> None:
     scenario = ensemble()
     core = core_of(scenario, 3)
     core.step(Append(1, 3, 2, 2, 2, (Entry(3, 2, 2, b"a"), Entry(4, 2, 2, b"b")), 2, 1))
@@ -127,8 +118,7 @@ def test_a_follower_commits_only_what_its_leader_has_spoken_of() -> None:
     assert (core.last_index, core.commit_index) == (4, 3)
 
 
-def test_an_entry_that_was_cut_off_before_it_was_written_is_not_acknowledged() -> None:
-    """Many messages may come between two Readys; the disk never gets to see that entry."""
+def test_entry_truncated_before_persisting_is_not_acknowledged() -> None:
     core = core_of(ensemble(), 3)
     core.step(Append(1, 3, 2, 2, 2, (Entry(3, 2, 2, b"a"),), 2, 1))
     core.step(Append(1, 3, 2, 3, 2, (Entry(4, 2, 2, b"b"),), 2, 1))
@@ -138,8 +128,8 @@ def test_an_entry_that_was_cut_off_before_it_was_written_is_not_acknowledged() -
     assert matches == [(1, 3), (2, 5)]
 
 
-def test_an_entry_that_comes_back_is_not_durable_by_an_old_promise() -> None:
-    """It was written, cut off and written again: only the last time counts."""
+def test_restored_entry_is_not_durable_from_earlier_write() -> None:
+    """The entry is written, truncated and written again. Only the last write counts."""
     core = core_of(ensemble(), 3)
     numbers = []
     for leader, term, entry in (
@@ -147,7 +137,7 @@ def test_an_entry_that_comes_back_is_not_durable_by_an_old_promise() -> None:
         (2, 3, Entry(3, 3, 2, b"b")),
         (1, 4, Entry(3, 2, 2, b"a")),
     ):
-        # The third leader has the first one's entry, and one of its own behind it.
+        # The third leader has the first leader's entry, followed by one of its own.
         own = (Entry(4, 4, 1, b""),) if term == 4 else ()
         core.step(Append(leader, 3, term, 2, 2, (entry, *own), 2, 1))
         numbers.append(core.ready().number)
@@ -157,8 +147,7 @@ def test_an_entry_that_comes_back_is_not_durable_by_an_old_promise() -> None:
     assert core.persisted_index == 4
 
 
-def test_a_level_that_this_member_does_not_speak_ends_it() -> None:
-    """By an entry, by a snapshot, or found on its disk: before anything behind it is taken."""
+def test_unsupported_feature_level_raises_from_entry_snapshot_or_disk() -> None:
     raised = Membership.of([1, 2, 3], level=2)
     core = core_of(ensemble(), 3)
     entry = Entry(3, 2, EntryKind.CONFIG, raised.encode())

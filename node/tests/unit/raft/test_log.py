@@ -1,4 +1,4 @@
-"""The core's view of the log: terms by runs, payloads while they are cached."""
+"""The core's in-memory log: term runs and cached payloads."""
 
 import pytest
 
@@ -10,7 +10,7 @@ from raftkeeper.raft.messages import Entry
 def log_of(
     *entries: tuple[int, int], snapshot: tuple[int, int] = (0, 0), cache_bytes_max: int = 1000
 ) -> RaftLog:
-    """A log with entries of these (index, term), all appended in memory."""
+    """Return a log with cached entries at these (index, term) positions."""
     log = RaftLog(
         snapshot=snapshot, term_starts=(), last_index=snapshot[0], cache_bytes_max=cache_bytes_max
     )
@@ -19,14 +19,12 @@ def log_of(
     return log
 
 
-def test_terms_are_known_for_every_index_of_the_log() -> None:
-    """And for the last compacted one; for no other."""
+def test_term_at_covers_log_and_last_compacted_entry() -> None:
     log = log_of((6, 3), (7, 3), (8, 5), snapshot=(5, 2))
     assert [log.term_at(index) for index in range(4, 10)] == [None, 2, 3, 3, 5, None]
 
 
-def test_a_log_that_starts_before_the_snapshot_keeps_its_tail() -> None:
-    """The tail is for followers that lag a little."""
+def test_log_may_overlap_snapshot() -> None:
     log = RaftLog(snapshot=(5, 2), term_starts=[(3, 1), (5, 2)], last_index=8, cache_bytes_max=9)
     assert (log.first_index, log.last_index) == (3, 8)
     assert [log.term_at(index) for index in (2, 3, 5, 8)] == [None, 1, 2, 2]
@@ -42,16 +40,15 @@ def test_a_log_that_starts_before_the_snapshot_keeps_its_tail() -> None:
         ((0, 0), [(1, 1), (6, 2)], 4),
     ],
 )
-def test_a_log_that_does_not_fit_the_snapshot_is_refused(
+def test_log_inconsistent_with_snapshot_is_rejected(
     snapshot: tuple[int, int], starts: list[tuple[int, int]], last: int
 ) -> None:
-    """A gap, another term, an end before it, falling terms, a run behind the end."""
+    """The cases: a gap, a term mismatch, a short log, decreasing terms, and a run past the end."""
     with pytest.raises(InvariantViolation):
         RaftLog(snapshot=snapshot, term_starts=starts, last_index=last, cache_bytes_max=9)
 
 
-def test_entries_are_appended_without_gap_and_in_terms_that_never_fall() -> None:
-    """Anything else is a broken invariant, not an input."""
+def test_append_rejects_gap_and_decreasing_term() -> None:
     log = log_of((1, 2))
     with pytest.raises(InvariantViolation, match="entry 3 directly follows"):
         log.append(Entry(3, 2, 2, b""))
@@ -59,8 +56,7 @@ def test_entries_are_appended_without_gap_and_in_terms_that_never_fall() -> None
         log.append(Entry(2, 1, 2, b""))
 
 
-def test_entries_come_as_far_as_they_fit_and_one_at_least() -> None:
-    """And only from memory."""
+def test_entries_honors_byte_limit_but_returns_at_least_one() -> None:
     log = log_of((6, 2), (7, 2), (8, 2), snapshot=(5, 2))
     counts = [len(log.entries(6, 8, bytes_max)) for bytes_max in (1, 199, 200, 300, 0)]
     assert counts == [1, 1, 2, 3, 3]
@@ -68,8 +64,7 @@ def test_entries_come_as_far_as_they_fit_and_one_at_least() -> None:
         log.entries(5, 8)
 
 
-def test_truncating_forgets_terms_and_payloads() -> None:
-    """Also when all that is in memory goes, and entries on disk with it."""
+def test_truncate_drops_terms_and_payloads() -> None:
     log = RaftLog(snapshot=(0, 0), term_starts=[(1, 1), (4, 2)], last_index=5, cache_bytes_max=9)
     log.append(Entry(6, 3, 2, b"x"))
     log.truncate_from(4)
@@ -81,8 +76,7 @@ def test_truncating_forgets_terms_and_payloads() -> None:
         log.truncate_from(0)
 
 
-def test_eviction_spares_what_is_not_handed_over() -> None:
-    """The bound is for the rest."""
+def test_eviction_keeps_entries_not_yet_applying() -> None:
     log = log_of(*((index, 1) for index in range(1, 21)), cache_bytes_max=1000)
     for applying_index, first_cached in ((0, 1), (8, 9), (20, 16), (20, 16)):
         log.evict(applying_index)
@@ -91,8 +85,7 @@ def test_eviction_spares_what_is_not_handed_over() -> None:
     log.check()
 
 
-def test_compaction_keeps_the_term_of_the_last_one() -> None:
-    """The next follower that asks needs it."""
+def test_compaction_keeps_term_of_last_compacted_entry() -> None:
     log = log_of((1, 1), (2, 2), (3, 2), (4, 3))
     log.compact(2)
     assert log.first_index == 3

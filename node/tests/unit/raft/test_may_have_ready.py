@@ -1,7 +1,6 @@
-"""When the driver is told that there is a Ready, and when not.
+"""Check when `may_have_ready` is set, in addition to invariant 27 of `check_core`.
 
-A Ready that nobody takes waits until the next tick. So each case that brings something has its claim here, beside
-invariant 27 of `check_core`.
+If it is not set although there is work, that work is delayed until the next tick.
 """
 
 from tests.unit.raft.ensemble import core_of, ensemble
@@ -10,7 +9,7 @@ from raftkeeper.raft import Append, AppendReply, Heartbeat, RaftCore, Ready, Tim
 
 
 def leader(**limits: int) -> RaftCore:
-    """Member 1 of three. All of its log is committed and applied."""
+    """Return the leader of three members, with its whole log committed and applied."""
     core = core_of(ensemble(**limits), 1)
     assert not core.may_have_ready
     assert core.applied_index == core.last_index
@@ -18,20 +17,19 @@ def leader(**limits: int) -> RaftCore:
 
 
 def acknowledge(core: RaftCore, follower: int, index: int, sequence: int = 0) -> None:
-    """The follower has everything up to `index` on disk."""
+    """Deliver a follower's acknowledgement of all entries up to `index`."""
     core.step(AppendReply(follower, 1, core.term, index - 1, True, index, 0, sequence))
 
 
 def take(core: RaftCore) -> Ready:
-    """The driver was told, and takes the Ready."""
+    """Assert that a Ready is announced, and take it."""
     assert core.may_have_ready
     ready = core.ready()
     assert not core.may_have_ready
     return ready
 
 
-def test_third_copy_of_an_entry_is_worth_no_ready() -> None:
-    """In a stream of writes it is one of three acknowledgements, whoever comes last."""
+def test_acknowledgement_after_commit_produces_no_ready() -> None:
     core = leader()
     index = core.propose(b"a", in_stream=True)
     core.persisted(take(core).number)
@@ -42,8 +40,7 @@ def test_third_copy_of_an_entry_is_worth_no_ready() -> None:
     assert not core.may_have_ready
 
 
-def test_own_disk_that_is_last_lets_the_entry_be_applied() -> None:
-    """It was committed before, by the others."""
+def test_local_persist_after_commit_produces_ready() -> None:
     core = leader()
     index = core.propose(b"a", in_stream=True)
     number = take(core).number
@@ -54,8 +51,7 @@ def test_own_disk_that_is_last_lets_the_entry_be_applied() -> None:
     assert [entry.payload for entry in take(core).committed] == [b"a"]
 
 
-def test_acknowledgement_makes_room_for_the_next_entry() -> None:
-    """The follower's window was full."""
+def test_acknowledgement_that_frees_window_produces_ready() -> None:
     core = leader(window_count=1)
     first = core.propose(b"a", in_stream=True)
     take(core)
@@ -67,8 +63,7 @@ def test_acknowledgement_makes_room_for_the_next_entry() -> None:
     assert [entry.payload for entry in message.entries] == [b"b"]
 
 
-def test_follower_whose_clients_wait_hears_of_the_commit_once_it_has_the_entry() -> None:
-    """It has the entry later than the majority."""
+def test_waiting_follower_gets_commit_notice_after_late_acknowledgement() -> None:
     core = leader()
     index = core.propose(b"a", [3], in_stream=True)
     core.persisted(take(core).number)
@@ -79,7 +74,6 @@ def test_follower_whose_clients_wait_hears_of_the_commit_once_it_has_the_entry()
 
 
 def test_acknowledgement_confirms_a_read() -> None:
-    """It brings the number of the round."""
     core = leader()
     core.read_index(7)
     (heartbeat, _) = take(core).messages
@@ -88,8 +82,7 @@ def test_acknowledgement_confirms_a_read() -> None:
     assert [grant.token for grant in take(core).reads] == [7]
 
 
-def test_transferee_that_has_every_entry_is_told_to_campaign() -> None:
-    """It had not when the transfer began."""
+def test_caught_up_transferee_gets_timeout_now() -> None:
     core = leader()
     index = core.propose(b"a", in_stream=True)
     take(core)
@@ -99,8 +92,7 @@ def test_transferee_that_has_every_entry_is_told_to_campaign() -> None:
     assert take(core).messages == (TimeoutNow(1, 2, core.term),)
 
 
-def test_follower_that_refuses_is_asked_again() -> None:
-    """Where its log and the leader's are the same as far as the leader knows."""
+def test_rejected_append_triggers_probe() -> None:
     core = leader()
     index = core.propose(b"a", in_stream=True)
     take(core)

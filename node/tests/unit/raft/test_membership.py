@@ -1,4 +1,4 @@
-"""The membership as a value, as bytes, and by index."""
+"""Membership values, encoding and history."""
 
 import pytest
 
@@ -10,8 +10,7 @@ from raftkeeper.raft.membership import (
 )
 
 
-def test_a_membership_survives_its_bytes() -> None:
-    """And equal ones have equal bytes."""
+def test_encoding_round_trips_and_is_deterministic() -> None:
     membership = Membership.of([3, 1], learners=[7], outgoing=[1, 2])
     assert Membership.decode(membership.encode()) == membership
     assert membership.encode() == Membership.of([1, 3], [7], [2, 1]).encode()
@@ -30,14 +29,12 @@ def test_a_membership_survives_its_bytes() -> None:
         b'{"version":1,"voters":[1],"learners":[],"outgoing":[],"next_id":2,"members":[[1,"x"]]}',
     ],
 )
-def test_bytes_that_are_no_membership_are_refused(payload: bytes) -> None:
-    """With a ValueError, whatever they are."""
+def test_malformed_payload_is_rejected(payload: bytes) -> None:
     with pytest.raises(ValueError, match="membership"):
         Membership.decode(payload)
 
 
-def test_who_may_vote() -> None:
-    """Voters of both halves; never learners."""
+def test_voters_and_outgoing_voters_may_vote_but_learners_may_not() -> None:
     membership = Membership.of([1, 2], learners=[4], outgoing=[3])
     assert [membership.may_vote(member) for member in (1, 2, 3, 4)] == [True, True, True, False]
     assert membership.is_joint
@@ -46,8 +43,7 @@ def test_who_may_vote() -> None:
     assert not Membership.of([1], outgoing=[2]).is_sole_voter(1)
 
 
-def test_history_answers_by_index_and_rolls_back() -> None:
-    """A membership counts from its entry on, until that entry is cut off."""
+def test_history_lookup_truncation_and_compaction() -> None:
     one, two, three = Membership.of([1]), Membership.of([1, 2]), Membership.of([1, 2, 3])
     history = MembershipHistory(5, one, level_max=1)
     history.append(8, two)
@@ -71,12 +67,11 @@ def test_history_answers_by_index_and_rolls_back() -> None:
     assert history.at(8) == history.current == two
 
 
-def test_a_member_bootstrapped_with_details_is_known_by_them() -> None:
-    """The first membership may say more than ids."""
-    founders = [Member(2, b"b", "host:2", "west", 3), Member(1, b"a", "host:1")]
-    membership = Membership.initial(founders)
+def test_initial_membership_keeps_member_details() -> None:
+    members = [Member(2, b"b", "host:2", "west", 3), Member(1, b"a", "host:1")]
+    membership = Membership.initial(members)
     assert membership.voters == {1, 2}
-    assert membership.members == (founders[1], founders[0])
+    assert membership.members == (members[1], members[0])
     assert Membership.decode(membership.encode()) == membership
 
 
@@ -91,25 +86,23 @@ def test_level_round_trips() -> None:
 
 
 def test_client_addresses_round_trip() -> None:
-    founder = Member(1, b"a", "host:2888", client_address="host:2181")
-    membership = Membership.initial([founder])
-    assert membership.members == (founder,)
+    member = Member(1, b"a", "host:2888", client_address="host:2181")
+    membership = Membership.initial([member])
+    assert membership.members == (member,)
     assert Membership.decode(membership.encode()) == membership
 
 
-def test_a_membership_of_a_later_release_is_told_apart_from_garbage() -> None:
-    """What to do about it is another thing."""
+def test_newer_encoding_version_raises_too_new() -> None:
     later = Membership.of([1], level=2).encode().replace(b'"version":1', b'"version":2')
     with pytest.raises(MembershipTooNew, match="start the version of RaftKeeper that wrote it"):
         Membership.decode(later)
 
 
-def test_a_level_that_is_not_spoken_has_no_place_in_the_history() -> None:
-    """At the start as little as later; what was there before still counts."""
+def test_history_rejects_unsupported_feature_level() -> None:
     low, high = Membership.of([1], level=2), Membership.of([1], level=3)
     with pytest.raises(MembershipTooNew, match="uses feature level 3"):
         MembershipHistory(5, high, level_max=2)
     history = MembershipHistory(5, low, level_max=2)
-    with pytest.raises(MembershipTooNew, match="this member speaks 2 at most"):
+    with pytest.raises(MembershipTooNew, match="this member supports up to 2"):
         history.append(6, high)
     assert (history.current, history.current_index) == (low, 5)

@@ -1,31 +1,29 @@
-"""What a leader keeps about one follower."""
+"""The leader's per-follower replication progress."""
 
 from raftkeeper.raft import Entry
 from raftkeeper.raft.progress import CAUGHT_UP_ROUNDS, FollowerState, Progress
 
 
-def has_room(progress: Progress) -> bool:
+def has_capacity(progress: Progress) -> bool:
     return progress.free_count > 0 and progress.available_bytes > 0
 
 
-def test_the_window_is_bounded_by_count_and_bytes() -> None:
-    """The first message may always go, however long it is."""
+def test_window_is_bounded_by_count_and_bytes() -> None:
     progress = Progress(1, 2, 100)
-    assert has_room(progress)
+    assert has_capacity(progress)
     progress.sent((Entry(1, 1, 2, bytes(1000)),), commit_index=0)
-    assert not has_room(progress)
+    assert not has_capacity(progress)
     assert progress.accepted(1)
     progress.sent((Entry(2, 1, 2, bytes(10)),), commit_index=0)
-    assert has_room(progress)
+    assert has_capacity(progress)
     progress.sent((Entry(3, 1, 2, bytes(10)),), commit_index=0)
-    assert not has_room(progress)
+    assert not has_capacity(progress)
     assert (progress.in_flight, progress.next_index) == (2, 4)
     progress.accepted(3)
     assert (progress.in_flight, progress.free_count, progress.available_bytes) == (0, 2, 100)
 
 
-def test_old_news_is_no_news() -> None:
-    """A match never goes back."""
+def test_stale_acknowledgement_does_not_lower_match_index() -> None:
     progress = Progress(1, 2, 100)
     assert progress.accepted(5)
     assert (progress.match_index, progress.next_index) == (5, 6)
@@ -34,8 +32,7 @@ def test_old_news_is_no_news() -> None:
     assert progress.match_index == 5
 
 
-def test_a_probe_never_asks_before_what_is_known() -> None:
-    """And forgets what was under way."""
+def test_become_probe_clears_window_and_stays_above_match_index() -> None:
     progress = Progress(9, 2, 100)
     progress.accepted(4)
     progress.become_replicate()
@@ -45,8 +42,7 @@ def test_a_probe_never_asks_before_what_is_known() -> None:
     assert (progress.in_flight, progress.free_count, progress.available_bytes) == (0, 2, 100)
 
 
-def test_what_is_stuck_is_asked_about_once_between_two_reminders() -> None:
-    """Not what moves, and not what has everything."""
+def test_probe_is_due_only_when_replication_stalls() -> None:
     progress = Progress(1, 2, 100)
     progress.become_replicate()
     progress.sent((Entry(3, 1, 2, bytes(10)),), commit_index=0)
@@ -61,8 +57,7 @@ def test_what_is_stuck_is_asked_about_once_between_two_reminders() -> None:
     assert not progress.probe_due
 
 
-def test_a_learner_has_caught_up_after_some_short_rounds() -> None:
-    """A long one begins the count anew, and so does one that takes too long already."""
+def test_catching_up_requires_consecutive_short_rounds() -> None:
     progress = Progress(11, 2, 100)
     assert not progress.is_caught_up(5)
     progress.accepted(10)
@@ -79,8 +74,7 @@ def test_a_learner_has_caught_up_after_some_short_rounds() -> None:
     assert not progress.is_caught_up(5)
 
 
-def test_who_is_silent_has_not_caught_up() -> None:
-    """Even if nothing was written meanwhile."""
+def test_silent_follower_is_not_caught_up() -> None:
     progress = Progress(11, 2, 100)
     progress.accepted(10)
     for _ in range(5):

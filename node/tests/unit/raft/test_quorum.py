@@ -1,4 +1,4 @@
-"""Majorities, plain and joint."""
+"""Quorums in simple and joint memberships."""
 
 import itertools
 
@@ -15,8 +15,7 @@ from raftkeeper.raft.quorum import (
 
 
 @pytest.mark.parametrize(("count", "enough"), [(1, 1), (2, 2), (3, 2), (4, 3), (5, 3), (7, 4)])
-def test_a_majority_is_more_than_half(count: int, enough: int) -> None:
-    """Two majorities always share a voter."""
+def test_majority_is_more_than_half(count: int, enough: int) -> None:
     assert majority(count) == enough
     assert 2 * enough > count
 
@@ -33,23 +32,20 @@ def test_a_majority_is_more_than_half(count: int, enough: int) -> None:
         ([], {1: 5}, 0),
     ],
 )
-def test_the_commit_index_is_on_a_majority(
+def test_commit_index_is_highest_index_on_majority(
     voters: list[int], match: dict[int, int], index: int
 ) -> None:
-    """Exactly the highest that a majority has."""
     assert decide_commit_index(Membership.of(voters), match) == index
 
 
 def test_learners_never_count() -> None:
-    """Neither for commits nor for votes nor for reads."""
     membership = Membership.of([1, 2, 3], learners=[4, 5])
     assert decide_commit_index(membership, {1: 9, 4: 9, 5: 9}) == 0
     assert decide_vote(membership, {1: True, 4: True, 5: True}) is VoteResult.PENDING
     assert not has_quorum(membership, [1, 4, 5])
 
 
-def test_a_joint_membership_needs_both_halves() -> None:
-    """One half alone decides nothing."""
+def test_joint_membership_needs_both_majorities() -> None:
     joint = Membership.of([1, 2, 3], outgoing=[3, 4, 5])
     assert decide_commit_index(joint, {1: 9, 2: 9, 3: 1, 4: 3}) == 1
     assert decide_commit_index(joint, {1: 9, 2: 9, 4: 3, 5: 4}) == 3
@@ -60,21 +56,19 @@ def test_a_joint_membership_needs_both_halves() -> None:
     assert decide_vote(joint, {1: True, 2: True, 4: False, 5: False}) is VoteResult.LOST
 
 
-def test_votes_decide_as_soon_as_they_can() -> None:
-    """For every way that three voters can have voted so far."""
+def test_vote_result_for_every_partial_tally() -> None:
     membership = Membership.of([1, 2, 3])
     for votes in itertools.product([True, False, None], repeat=3):
-        said = {member: vote for member, vote in enumerate(votes, start=1) if vote is not None}
-        granted, refused = votes.count(True), votes.count(False)
+        tally = {member: vote for member, vote in enumerate(votes, start=1) if vote is not None}
+        granted, rejected = votes.count(True), votes.count(False)
         expected = VoteResult.PENDING
         if granted >= 2:
             expected = VoteResult.WON
-        elif refused >= 2:
+        elif rejected >= 2:
             expected = VoteResult.LOST
-        assert decide_vote(membership, said) is expected
+        assert decide_vote(membership, tally) is expected
 
 
-def test_nobody_decides_for_an_empty_ensemble() -> None:
-    """A member without a membership can never take itself for a majority of nobody."""
+def test_empty_membership_has_no_quorum() -> None:
     assert not has_quorum(Membership.of([]), [1])
     assert decide_vote(Membership.of([]), {1: True}) is not VoteResult.WON

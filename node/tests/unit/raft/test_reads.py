@@ -24,26 +24,24 @@ def test_leader_bounds_the_requests_that_wait_for_a_round() -> None:
     assert core.leader.reads.waiting == [repeated]
 
 
-def test_a_read_is_asked_for_again_with_each_heartbeat() -> None:
-    """In one request for all reads of a moment."""
+def test_reads_share_one_request_that_repeats_each_heartbeat() -> None:
     scenario = ensemble(heartbeat_ticks=2)
     core = core_of(scenario, 3)
     core.read_index(7)
     core.read_index(8)
-    asked = ReadRequest(3, 1, 2, 1)
-    assert core.ready().messages == (asked,)
+    request = ReadRequest(3, 1, 2, 1)
+    assert core.ready().messages == (request,)
     core.tick()
     assert is_empty(core.ready())
     core.tick()
-    assert core.ready().messages == (asked,)
+    assert core.ready().messages == (request,)
     core.step(ReadReply(1, 3, 2, 1, 2))
     assert [grant.token for grant in core.ready().reads] == [7, 8]
     core.step(ReadReply(1, 3, 2, 1, 2))
     assert core.ready().reads == ()
 
 
-def test_an_answer_from_before_a_restart_answers_nothing() -> None:
-    """The driver's nonce keeps the questions of two lives apart."""
+def test_read_reply_from_before_restart_is_ignored() -> None:
     node = ensemble().nodes[3]
     contexts = []
     for nonce in (1000, 2000):

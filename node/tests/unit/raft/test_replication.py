@@ -1,4 +1,4 @@
-"""Feeding followers: from memory, from disk, by snapshot."""
+"""Replication to followers from the cache, from disk and by snapshot."""
 
 import pytest
 from tests.unit.raft.ensemble import core_of, ensemble
@@ -15,8 +15,7 @@ from raftkeeper.raft import (
 )
 
 
-def test_the_log_is_kept_for_the_living() -> None:
-    """A follower that is away for long does not hold the log back."""
+def test_only_active_followers_hold_back_purging() -> None:
     scenario = ensemble()
     core = core_of(scenario, 1)
     scenario.do("cut 3")
@@ -38,8 +37,7 @@ def test_the_log_is_kept_for_the_living() -> None:
     assert core.first_needed_index == 6
 
 
-def test_entries_on_disk_are_asked_again_when_they_could_not_be_read() -> None:
-    """With the next heartbeat, not at once; answers that nobody waits for are dropped."""
+def test_failed_disk_read_is_retried_after_next_heartbeat() -> None:
     scenario = ensemble(cache_bytes_max=1, append_bytes_max=1)
     node = scenario.nodes[1]
     core = node.alive
@@ -68,8 +66,7 @@ def test_entries_on_disk_are_asked_again_when_they_could_not_be_read() -> None:
     core_of(scenario, 2).entries_read(disk_read, ())
 
 
-def test_heartbeats_may_be_rarer_than_ticks() -> None:
-    """A driver with fine ticks for elections need not send as often."""
+def test_heartbeats_follow_heartbeat_ticks() -> None:
     scenario = ensemble(heartbeat_ticks=3)
     core = core_of(scenario, 1)
     sent = []
@@ -80,7 +77,7 @@ def test_heartbeats_may_be_rarer_than_ticks() -> None:
 
 
 def notices(core: RaftCore) -> list[tuple[int, int]]:
-    """Whom the next Ready tells a commit index by a message of its own, and which."""
+    """Return the (receiver, commit index) of each commit notice in the next Ready."""
     messages = core.ready().messages
     return [
         (notice.to, notice.commit)
@@ -90,13 +87,12 @@ def notices(core: RaftCore) -> list[tuple[int, int]]:
 
 
 def acknowledge(core: RaftCore, index: int) -> None:
-    """Both followers have everything up to `index`."""
+    """Deliver both followers' acknowledgements of all entries up to `index`."""
     for member in (2, 3):
         core.step(AppendReply(member, 1, core.term, index - 1, True, index, 0, 1))
 
 
-def test_in_a_stream_only_those_hear_of_a_commit_who_wait_for_it() -> None:
-    """The others hear with the next append."""
+def test_only_waiting_followers_get_commit_notices_in_stream() -> None:
     core = core_of(ensemble(), 1)
     first = core.propose(b"x", [1, 2], in_stream=True)
     core.ready()
@@ -109,8 +105,7 @@ def test_in_a_stream_only_those_hear_of_a_commit_who_wait_for_it() -> None:
     assert notices(core) == []
 
 
-def test_notices_that_were_held_leave_when_the_stream_ends() -> None:
-    """Also that of an entry that is committed only then."""
+def test_release_notices_sends_deferred_notices() -> None:
     core = core_of(ensemble(), 1)
     first = core.propose(b"x", in_stream=True)
     core.ready()
@@ -125,8 +120,7 @@ def test_notices_that_were_held_leave_when_the_stream_ends() -> None:
     assert notices(core) == [(2, first + 1), (3, first + 1)]
 
 
-def test_follower_with_clients_of_two_entries_hears_of_both() -> None:
-    """The notice of the first does not make that of the second wait."""
+def test_follower_waiting_for_two_entries_gets_both_notices() -> None:
     core = core_of(ensemble(), 1)
     first = core.propose(b"x", [2], in_stream=True)
     core.ready()
@@ -138,8 +132,7 @@ def test_follower_with_clients_of_two_entries_hears_of_both() -> None:
     assert notices(core) == [(2, first + 1)]
 
 
-def test_a_full_window_does_not_hide_that_the_log_is_gone() -> None:
-    """What is under way may be lost for good; then only a snapshot helps."""
+def test_follower_with_full_window_switches_to_snapshot_after_compaction() -> None:
     scenario = ensemble(window_count=1)
     core = core_of(scenario, 1)
     scenario.do("cut 3")
@@ -152,8 +145,7 @@ def test_a_full_window_does_not_hide_that_the_log_is_gone() -> None:
     assert (view.state, view.next_index, core.first_index) == (FollowerState.SNAPSHOT, 4, 6)
 
 
-def test_entries_that_a_follower_got_another_way_are_not_sent() -> None:
-    """An old reply may arrive while they are read from disk."""
+def test_disk_read_is_dropped_if_follower_acknowledged_meanwhile() -> None:
     scenario = ensemble(cache_bytes_max=1)
     node = scenario.nodes[1]
     scenario.do("cut 3")

@@ -1,4 +1,4 @@
-"""Whose message counts: older and newer terms, strangers, former leaders."""
+"""Messages with stale or future terms, and messages from or to the wrong member."""
 
 import pytest
 from tests.scenarios.scenario_runner import is_empty
@@ -21,8 +21,7 @@ from raftkeeper.raft.elections import TERMS_AHEAD_MAX
 
 
 @pytest.mark.parametrize("kind", [Heartbeat, VoteRequest, PreVoteReply])
-def test_terms_cannot_be_pushed_to_their_end(kind: type) -> None:
-    """Behind the last one nobody could be elected any more, for ever. Whatever the message is."""
+def test_term_too_far_ahead_is_rejected(kind: type) -> None:
     core = core_of(ensemble(), 2)
     more = {Heartbeat: (0, 1), VoteRequest: (9, 9, True), PreVoteReply: (False,)}[kind]
     with pytest.raises(
@@ -35,16 +34,14 @@ def test_terms_cannot_be_pushed_to_their_end(kind: type) -> None:
     assert core.term == 2 + TERMS_AHEAD_MAX
 
 
-def test_what_is_meant_for_another_is_not_heard() -> None:
-    """An address may have changed hands."""
+def test_message_for_another_member_is_ignored() -> None:
     core = core_of(ensemble(), 2)
     core.step(Heartbeat(1, 3, 9, 0, 1))
     assert core.term == 2
     assert is_empty(core.ready())
 
 
-def test_answers_to_a_leader_of_the_past_are_dropped() -> None:
-    """And so are its votes, its requests and the answers to reads it never asked for."""
+def test_follower_ignores_leader_and_candidate_messages() -> None:
     core = core_of(ensemble(), 2)
     core.step(AppendReply(3, 2, 2, 1, True, 2, 0, 1))
     core.step(HeartbeatReply(3, 2, 2, 1))
@@ -55,16 +52,14 @@ def test_answers_to_a_leader_of_the_past_are_dropped() -> None:
     assert is_empty(core.ready())
 
 
-def test_strangers_are_not_counted() -> None:
-    """A reply of somebody who is no member (any more) changes nothing."""
+def test_replies_from_non_members_are_ignored() -> None:
     core = core_of(ensemble(), 1)
     core.step(AppendReply(9, 1, 2, 1, True, 2, 0, 1))
     core.step(HeartbeatReply(9, 1, 2, 1))
     assert {view.member for view in core.followers()} == {2, 3}
 
 
-def test_a_leader_of_the_past_is_told_so() -> None:
-    """It would send for ever otherwise."""
+def test_stale_leader_is_sent_current_term() -> None:
     core = core_of(ensemble(), 2)
     for message in (
         Append(3, 2, 1, 1, 1, (), 0, 1),

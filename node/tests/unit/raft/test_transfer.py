@@ -1,4 +1,4 @@
-"""Handing leadership over: to whom, and what stops meanwhile."""
+"""Leadership transfer."""
 
 import pytest
 from tests.scenarios.cluster_runner import ClusterScenario
@@ -17,13 +17,12 @@ from raftkeeper.raft import (
 
 
 def let_catch_up(scenario: ClusterScenario) -> None:
-    """The followers of member 1 answer quickly, as often as it takes to be sure of them."""
+    """Run enough rounds for member 1 to consider its followers caught up."""
     scenario.do("tick 1 2")
     scenario.do("settle")
 
 
-def test_only_the_leader_hands_over_and_only_to_a_voter() -> None:
-    """A learner told to stand does not; nor does anybody told by another than its leader."""
+def test_transfer_must_go_from_leader_to_voter() -> None:
     scenario = ensemble("nodes 3 learners=4")
     core_of(scenario, 4).step(TimeoutNow(1, 4, 2))
     core_of(scenario, 2).step(TimeoutNow(3, 2, 2))
@@ -34,8 +33,7 @@ def test_only_the_leader_hands_over_and_only_to_a_voter() -> None:
         core_of(scenario, 2).transfer()
 
 
-def test_while_leadership_goes_over_nothing_is_proposed() -> None:
-    """The refusal says to whom, and that asking again will do."""
+def test_proposals_are_rejected_during_transfer() -> None:
     core = core_of(ensemble(), 1)
     assert (core.may_propose, core.transferee) == (True, NO_MEMBER)
     core.transfer(3)
@@ -47,8 +45,7 @@ def test_while_leadership_goes_over_nothing_is_proposed() -> None:
         core.propose(b"")
 
 
-def test_a_transfer_to_the_best_goes_to_the_preferred_one() -> None:
-    """By zone first, then by priority; nobody in contact means nobody."""
+def test_preferred_leader_is_chosen_by_zone_then_priority() -> None:
     scenario = ensemble()
     core = core_of(scenario, 1)
     let_catch_up(scenario)
@@ -69,8 +66,8 @@ def test_a_transfer_to_the_best_goes_to_the_preferred_one() -> None:
     assert (core.preferred_leader, core.followers(), core.first_needed_index) == (NO_MEMBER, (), 6)
 
 
-def test_leader_that_is_new_hands_over_to_the_longest_log() -> None:
-    """It knows of nobody that has caught up; then who lacks least is better than who is preferred."""
+def test_new_leader_transfers_to_longest_log() -> None:
+    """No follower is known to have caught up yet, so log length outranks preference."""
     scenario = ensemble()
     core = core_of(scenario, 1)
     scenario.do("change 1 priority 3 2")
@@ -83,16 +80,14 @@ def test_leader_that_is_new_hands_over_to_the_longest_log() -> None:
     assert core.transferee == 2
 
 
-def test_without_contact_there_is_nobody_to_hand_over_to() -> None:
-    """A sole voter, or one whose followers are silent."""
+def test_transfer_without_other_voters_is_rejected() -> None:
     core = core_of(ensemble("nodes 1"), 1)
     with pytest.raises(TransferRejected, match="no other voter"):
         core.transfer()
     assert core.preferred_leader == NO_MEMBER
 
 
-def test_an_outsider_prefers_nobody() -> None:
-    """A leader on its way out has no preference of its own to compare."""
+def test_leader_being_removed_has_no_preferred_leader() -> None:
     scenario = ensemble()
     core = core_of(scenario, 1)
     scenario.do("change 1 remove 1")

@@ -38,6 +38,10 @@ class ElectionSafety(Checker):
             self.fail(
                 f"members {leader[0]} (run {leader[1]}) and {me[0]} (run {me[1]}) both lead term {core.term}"
             )
-        # See `Elections.may_campaign` for the one case in which a learner has to lead.
-        if me[0] in core.membership.learners - self._counted_as_voters:
+        # See `Elections.may_campaign`: a learner may lead if it blocks an election, or its demotion is not committed.
+        was_voter = any(
+            core.membership_at(index).may_vote(me[0])
+            for index in range(core.commit_index, core.config_index)
+        )
+        if me[0] in core.membership.learners - self._counted_as_voters and not was_voter:
             self.fail(f"member {me[0]}, a learner, leads term {core.term}")
