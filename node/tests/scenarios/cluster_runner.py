@@ -38,8 +38,8 @@ kind=Name.
 from collections.abc import Callable
 from copy import deepcopy
 
-from tests.scenarios.transcript import show_effects, show_followers, show_message, show_state
 from tests.scenarios.fake_disk import Disk
+from tests.scenarios.transcript import show_effects, show_followers, show_message, show_state
 
 from raftkeeper.raft import (
     AddLearner,

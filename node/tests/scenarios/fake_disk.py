@@ -1,6 +1,14 @@
 """An in-memory disk for the members in a scenario."""
 
-from raftkeeper.raft import Entry, EntryKind, HardState, InitialState, Membership, Ready, SnapshotMeta
+from raftkeeper.raft import (
+    Entry,
+    EntryKind,
+    HardState,
+    InitialState,
+    Membership,
+    Ready,
+    SnapshotMeta,
+)
 
 
 class Disk:
