@@ -3,7 +3,7 @@
 import pytest
 
 from raftkeeper_operator.act.executor import Report, Result
-from raftkeeper_operator.app import reconciler as reconciler
+from raftkeeper_operator.app import reconciler
 from raftkeeper_operator.app.reconciler import _pause_s
 from raftkeeper_operator.decide.plan import Plan, SetDisruptionBudget, wait
 
