@@ -14,7 +14,7 @@ from pathlib import Path
 from harness.cluster import SERVERS, Ensemble
 
 from .measure import Gaps, Transfers, measure_freezes, measure_kills, measure_transfers
-from .partition import CutOffsFailedError, measure_cut_offs
+from .partition import PartitionError, measure_partitions
 from .report import render
 
 KINDS = ("raftkeeper", "zookeeper")
@@ -36,11 +36,11 @@ async def measure(
                 continue
             with Ensemble(server=SERVERS[kind]) as ensemble:
                 count = min(BLOCK, arguments.kills - begin)
-                _add(kills[kind], await measure_kills(ensemble, count, _say))
+                _add(kills[kind], await measure_kills(ensemble, count, _log))
                 if begin == 0:
-                    _add(freezes[kind], await measure_freezes(ensemble, arguments.freezes, _say))
+                    _add(freezes[kind], await measure_freezes(ensemble, arguments.freezes, _log))
                 if begin == 0 and kind == "raftkeeper":
-                    transfers = await measure_transfers(ensemble, arguments.transfers, _say)
+                    transfers = await measure_transfers(ensemble, arguments.transfers, _log)
     return kills, freezes, transfers
 
 
@@ -64,21 +64,21 @@ def main() -> int:
     parser.add_argument("--docs", type=Path, help="write failover.md to this directory")
     arguments = parser.parse_args()
     kills, freezes, transfers = asyncio.run(measure(arguments))
-    cut_offs, failed = Gaps(), False
+    partitions, failed = Gaps(), False
     if arguments.only != "zookeeper":
         try:
-            cut_offs = measure_cut_offs(arguments.cut_offs)
-        except CutOffsFailedError as error:
+            partitions = measure_partitions(arguments.partitions)
+        except PartitionError as error:
             failed = True
             print(f"partition measurement failed: {error}", file=sys.stderr)
-    page = render(kills, freezes, cut_offs, transfers, "make failover")
+    page = render(kills, freezes, partitions, transfers, "make failover")
     print(page)
     if arguments.docs:
         (arguments.docs / "failover.md").write_text(page)
     return 1 if failed else 0
 
 
-def _say(line: str) -> None:
+def _log(line: str) -> None:
     print(line, flush=True)
 
 

@@ -29,7 +29,7 @@ TIMEOUT_MS = 30_000
 """The session timeout, which is longer than any measured failover."""
 RETRY_S = 0.005
 """The raw client's reconnect delay, which is negligible compared with a failover."""
-ANSWER_DEADLINE_S = 60.0
+RESPONSE_TIMEOUT_S = 60.0
 POLL_S = 0.01
 WARM_WRITES = 50
 """The number of acknowledged writes before a fault is injected."""
@@ -72,7 +72,7 @@ class Writes:
         return sum(moment >= moment_us for moment in self.failed_us)
 
 
-class RawClient:
+class SerialWriter:
     """A client that keeps one write in flight and reconnects immediately."""
 
     def __init__(self, name: str, host: str, port: int) -> None:
@@ -86,7 +86,7 @@ class RawClient:
         await self._connect()
         create = Create(self._path, b"")
         self._session.send(lambda xid: model_wire.write(xid, create), self._check_created)
-        await self._session.drain(ANSWER_DEADLINE_S)
+        await self._session.drain(RESPONSE_TIMEOUT_S)
         self._task = asyncio.create_task(self._run())
 
     async def stop(self) -> None:
@@ -103,17 +103,17 @@ class RawClient:
                 await self._connect()
             sent_us = now_us()
 
-            def told(reply: wire.Response | None, sent_us: int = sent_us) -> None:
-                if reply is not None and reply.error == 0:
+            def on_response(response: wire.Response | None, sent_us: int = sent_us) -> None:
+                if response is not None and response.error == 0:
                     self.writes.acknowledged.append(Write(sent_us, now_us()))
                 else:
                     self.writes.failed_us.append(now_us())
 
-            self._session.send(lambda xid: model_wire.write(xid, op), told)
-            await self._session.drain(ANSWER_DEADLINE_S)
+            self._session.send(lambda xid: model_wire.write(xid, op), on_response)
+            await self._session.drain(RESPONSE_TIMEOUT_S)
 
     async def _connect(self) -> None:
-        async with asyncio.timeout(ANSWER_DEADLINE_S):
+        async with asyncio.timeout(RESPONSE_TIMEOUT_S):
             while not self._session.connected:
                 try:
                     await self._session.connect(0, *self._address)
@@ -123,8 +123,8 @@ class RawClient:
                     self._session = ResumableSession(0, TIMEOUT_MS)
 
     @staticmethod
-    def _check_created(reply: wire.Response | None) -> None:
-        if reply is None or reply.error not in {0, wire.NODE_EXISTS}:
+    def _check_created(response: wire.Response | None) -> None:
+        if response is None or response.error not in {0, wire.NODE_EXISTS}:
             raise ConnectionLostError("cannot create the benchmark znode")
 
 
@@ -140,13 +140,13 @@ class KazooWriter:
         self._thread = threading.Thread(target=self._run, name=name, daemon=True)
 
     def start(self) -> None:
-        self._client.start(timeout=ANSWER_DEADLINE_S)
+        self._client.start(timeout=RESPONSE_TIMEOUT_S)
         self._client.ensure_path(self._path)
         self._thread.start()
 
     def stop(self) -> None:
         self._stopping.set()
-        self._thread.join(ANSWER_DEADLINE_S)
+        self._thread.join(RESPONSE_TIMEOUT_S)
         self._client.stop()
         self._client.close()
 
@@ -154,8 +154,8 @@ class KazooWriter:
         while not self._stopping.is_set():
             sent_us = now_us()
             try:
-                answer: Any = self._client.set_async(self._path, b"x" * 100)
-                answer.get(timeout=ANSWER_DEADLINE_S)
+                result: Any = self._client.set_async(self._path, b"x" * 100)
+                result.get(timeout=RESPONSE_TIMEOUT_S)
             except (KazooException, KazooTimeoutError):
                 self.writes.failed_us.append(now_us())
                 self._stopping.wait(RETRY_S)
@@ -166,7 +166,7 @@ class KazooWriter:
 @contextlib.asynccontextmanager
 async def writing_at(host: str, port: int) -> AsyncIterator[tuple[Writes, Writes]]:
     """Start and warm up both clients, and yield the timings of the raw client and of kazoo."""
-    raw = RawClient("raw", host, port)
+    raw = SerialWriter("raw", host, port)
     kazoo = KazooWriter("kazoo", host, port)
     await raw.start()
     await asyncio.to_thread(kazoo.start)
@@ -183,9 +183,9 @@ async def writing_at(host: str, port: int) -> AsyncIterator[tuple[Writes, Writes
         await asyncio.to_thread(kazoo.stop)
 
 
-async def gap_ms(writes: Writes, gone_us: int) -> float:
+async def gap_ms(writes: Writes, fault_us: int) -> float:
     """Return the time from the fault until the first write sent after it is acknowledged."""
     write: Write = await async_wait_until(
-        lambda: writes.first_sent_after(gone_us), "a write is acknowledged", interval_s=POLL_S
+        lambda: writes.first_sent_after(fault_us), "a write is acknowledged", interval_s=POLL_S
     )
-    return (write.acknowledged_us - gone_us) / 1000
+    return (write.acknowledged_us - fault_us) / 1000

@@ -17,7 +17,7 @@ from harness.cluster import Ensemble, ProcessError, Server
 from harness.polling import async_wait_until
 from harness.session import now_us
 
-from .clients import POLL_S, RawClient, gap_ms, writing_at
+from .clients import POLL_S, SerialWriter, gap_ms, writing_at
 
 HOST = "127.0.0.1"
 TRANSFER_CLIENTS_EACH = 3
@@ -44,43 +44,43 @@ class Transfers:
     acknowledged: int = 0
 
 
-async def measure_kills(ensemble: Ensemble, times: int, say: Callable[[str], None]) -> Gaps:
+async def measure_kills(ensemble: Ensemble, times: int, log: Callable[[str], None]) -> Gaps:
     """Kill and restart the leader `times` times."""
 
-    async def bring_back(leader: Server) -> None:
+    async def restore(leader: Server) -> None:
         await asyncio.to_thread(leader.kill)
         await asyncio.to_thread(leader.start)
 
-    return await _measure(ensemble, times, signal.SIGKILL, bring_back, say)
+    return await _measure(ensemble, times, signal.SIGKILL, restore, log)
 
 
-async def measure_freezes(ensemble: Ensemble, times: int, say: Callable[[str], None]) -> Gaps:
+async def measure_freezes(ensemble: Ensemble, times: int, log: Callable[[str], None]) -> Gaps:
     """Freeze the leader `times` times, resuming it after a new leader is elected."""
 
-    async def bring_back(leader: Server) -> None:
+    async def restore(leader: Server) -> None:
         os.kill(leader.pid, signal.SIGCONT)
 
-    return await _measure(ensemble, times, signal.SIGSTOP, bring_back, say)
+    return await _measure(ensemble, times, signal.SIGSTOP, restore, log)
 
 
 async def _measure(
     ensemble: Ensemble,
     times: int,
     how: signal.Signals,
-    bring_back: Callable[[Server], Awaitable[None]],
-    say: Callable[[str], None],
+    restore: Callable[[Server], Awaitable[None]],
+    log: Callable[[str], None],
 ) -> Gaps:
     gaps = Gaps()
     for turn in range(times):
-        leader = await wait_until_whole(ensemble)
+        leader = await wait_until_synced(ensemble)
         survivors = [member for member in ensemble.members if member is not leader]
         async with writing_at(HOST, survivors[turn % 2].port) as (raw, kazoo):
-            gone_us = now_us()
+            fault_us = now_us()
             os.kill(leader.pid, how)
-            gaps.raw.append(await gap_ms(raw, gone_us))
-            gaps.kazoo.append(await gap_ms(kazoo, gone_us))
-            await bring_back(leader)
-        say(
+            gaps.raw.append(await gap_ms(raw, fault_us))
+            gaps.kazoo.append(await gap_ms(kazoo, fault_us))
+            await restore(leader)
+        log(
             f"{ensemble.kind} {how.name} {turn + 1}/{times}: raw {gaps.raw[-1]:.0f} ms,"
             f" kazoo {gaps.kazoo[-1]:.0f} ms"
         )
@@ -88,12 +88,12 @@ async def _measure(
 
 
 async def measure_transfers(
-    ensemble: Ensemble, times: int, say: Callable[[str], None]
+    ensemble: Ensemble, times: int, log: Callable[[str], None]
 ) -> Transfers:
     """Transfer leadership with the `ydld` command while all members are under load."""
-    await wait_until_whole(ensemble)
+    await wait_until_synced(ensemble)
     clients = [
-        RawClient(f"load-{number}-{at}", HOST, member.port)
+        SerialWriter(f"load-{number}-{at}", HOST, member.port)
         for number, member in enumerate(ensemble.members)
         for at in range(TRANSFER_CLIENTS_EACH)
     ]
@@ -102,7 +102,7 @@ async def measure_transfers(
     result = Transfers()
     try:
         for turn in range(times):
-            leader = await wait_until_whole(ensemble)
+            leader = await wait_until_synced(ensemble)
             began_us = now_us()
             await asyncio.to_thread(leader.four_letter, "ydld")
             await async_wait_until(
@@ -110,12 +110,12 @@ async def measure_transfers(
                 "the old leader is a follower",
                 interval_s=POLL_S,
             )  # type: ignore[misc]
-            await wait_until_whole(ensemble)
+            await wait_until_synced(ensemble)
             await asyncio.sleep(BETWEEN_TRANSFERS_S)
             gap_us = max(client.writes.longest_gap_us(began_us) for client in clients)
             result.gaps_ms.append(gap_us / 1000)
             result.failed += sum(client.writes.failed_since(began_us) for client in clients)
-            say(f"{ensemble.kind} transfer {turn + 1}/{times}: {gap_us / 1000:.0f} ms")
+            log(f"{ensemble.kind} transfer {turn + 1}/{times}: {gap_us / 1000:.0f} ms")
     finally:
         for client in clients:
             await client.stop()
@@ -123,11 +123,11 @@ async def measure_transfers(
     return result
 
 
-async def wait_until_whole(ensemble: Ensemble) -> Server:
+async def wait_until_synced(ensemble: Ensemble) -> Server:
     """Wait until one member is the leader and both followers are in sync, and return the leader."""
     found: list[Server] = []
 
-    def whole() -> bool:
+    def synced() -> bool:
         modes = {member: _mode(member) for member in ensemble.members}
         found[:] = [member for member, mode in modes.items() if mode == "leader"]
         if len(found) != 1 or sum(mode == "follower" for mode in modes.values()) != 2:
@@ -135,7 +135,7 @@ async def wait_until_whole(ensemble: Ensemble) -> Server:
         return _synced_followers(found[0]) == 2
 
     await async_wait_until(
-        whole, f"all three {ensemble.kind} members are in sync", interval_s=POLL_S
+        synced, f"all three {ensemble.kind} members are in sync", interval_s=POLL_S
     )
     return found[0]
 
@@ -150,8 +150,8 @@ def _synced_followers(leader: Server) -> int:
 
 def _find(member: Server, word: str, pattern: str) -> str:
     try:
-        answer = member.four_letter(word, timeout_s=1.0)
+        output = member.four_letter(word, timeout_s=1.0)
     except (OSError, ProcessError):
         return ""
-    found = re.search(pattern, answer, re.MULTILINE)
+    found = re.search(pattern, output, re.MULTILINE)
     return found[1] if found else ""

@@ -2,7 +2,7 @@
 
 Packets are dropped silently, so the followers must detect the failure by timeout. This needs root
 for the fault
-testbed. A process cannot leave the testbed's namespaces, so `measure_cut_offs` runs this module as
+testbed. A process cannot leave the testbed's namespaces, so `measure_partitions` runs this module as
 a subprocess.
 """
 
@@ -19,10 +19,10 @@ from pathlib import Path
 
 import aiohttp
 
-from harness.faults.ensemble import testbed as lab
+from harness.faults.ensemble import testbed
 from harness.faults.ensemble.controller import Ensemble
 from harness.faults.ensemble.node import CLIENT_PORT
-from harness.faults.ensemble.recorder import Board
+from harness.faults.ensemble.recorder import Recorder
 from harness.session import now_us
 
 from .clients import gap_ms, writing_at
@@ -34,16 +34,16 @@ TURN_DEADLINE_S = 180.0
 """An upper bound for one partition, including recovery."""
 
 
-class CutOffsFailedError(Exception):
+class PartitionError(Exception):
     """The machine supports the measurement, but it failed."""
 
 
-def measure_cut_offs(times: int) -> Gaps:
+def measure_partitions(times: int) -> Gaps:
     """Run the measurement in a subprocess. Returns no gaps if this machine does not support it."""
     if not times:
         return Gaps()
-    with tempfile.TemporaryDirectory(prefix="raftkeeper-partitions-") as folder:
-        figures = Path(folder) / "figures.json"
+    with tempfile.TemporaryDirectory(prefix="raftkeeper-partitions-") as temporary:
+        figures = Path(temporary) / "figures.json"
         command = [sys.executable, "-m", __name__, "--times", str(times), "--figures", str(figures)]
         try:
             done = subprocess.run(
@@ -53,36 +53,36 @@ def measure_cut_offs(times: int) -> Gaps:
                 timeout=START_DEADLINE_S + times * TURN_DEADLINE_S,
             )
         except subprocess.TimeoutExpired as late:
-            raise CutOffsFailedError(f"timed out after {late.timeout:.0f} s") from late
-        if done.returncode == lab.EXIT_UNSUPPORTED:
+            raise PartitionError(f"timed out after {late.timeout:.0f} s") from late
+        if done.returncode == testbed.EXIT_UNSUPPORTED:
             return Gaps()
         if done.returncode != 0:
-            raise CutOffsFailedError(f"exited with code {done.returncode}")
+            raise PartitionError(f"exited with code {done.returncode}")
         return Gaps(**json.loads(figures.read_text()))
 
 
 async def _measure(directory: Path, times: int) -> Gaps:
-    place = lab.Lab(directory, FOUNDERS)
-    place.build()
+    bed = testbed.Testbed(directory, FOUNDERS)
+    bed.build()
     result = Gaps()
     async with aiohttp.ClientSession() as http:
-        ensemble = Ensemble(place, Board(), http)
+        ensemble = Ensemble(bed, Recorder(), http)
         try:
-            await ensemble.found(FOUNDERS)
+            await ensemble.bootstrap(FOUNDERS)
             for turn in range(times):
-                await _cut_off(ensemble, turn, result)
-                _say(
+                await _partition(ensemble, turn, result)
+                _log(
                     f"raftkeeper partition {turn + 1}/{times}: raw {result.raw[-1]:.0f} ms,"
                     f" kazoo {result.kazoo[-1]:.0f} ms"
                 )
         finally:
             for node in ensemble.nodes.values():
                 node.kill()
-    place.close()
+    bed.close()
     return result
 
 
-async def _cut_off(ensemble: Ensemble, turn: int, result: Gaps) -> None:
+async def _partition(ensemble: Ensemble, turn: int, result: Gaps) -> None:
     """Partition the leader once and record the gaps.
 
     The exact moment at which iptables takes effect is unknown, and on a busy machine the command
@@ -90,17 +90,17 @@ async def _cut_off(ensemble: Ensemble, turn: int, result: Gaps) -> None:
     The gap is therefore the longest interval between acknowledgements around the command.
     """
     leader = await ensemble.leader()
-    survivors = sorted(ensemble.placed - {leader})
+    survivors = sorted(ensemble.members - {leader})
     host = ensemble.nodes[survivors[turn % 2]].host
     async with writing_at(host, CLIENT_PORT) as (raw, kazoo):
         began_us = now_us()
-        await asyncio.to_thread(ensemble.lab.cut_off, leader, survivors)
+        await asyncio.to_thread(ensemble.testbed.partition_atomically, leader, survivors)
         cut_us = now_us()
         for writes, gaps in ((raw, result.raw), (kazoo, result.kazoo)):
             await gap_ms(writes, cut_us)
             gaps.append(writes.longest_gap_us(began_us) / 1000)
-        await asyncio.to_thread(ensemble.lab.heal)
-    await ensemble.well(progress=False)
+        await asyncio.to_thread(ensemble.testbed.heal)
+    await ensemble.wait_healthy(progress=False)
 
 
 def main() -> int:
@@ -111,19 +111,19 @@ def main() -> int:
     )
     arguments = parser.parse_args()
     try:
-        lab.enter()
+        testbed.enter()
         directory = Path(tempfile.mkdtemp(prefix="raftkeeper-partitions-"))
-        _say(f"partitioning leaders, logs in {directory}")
+        _log(f"partitioning leaders, logs in {directory}")
         result = asyncio.run(_measure(directory, arguments.times))
-    except lab.UnsupportedError as error:
+    except testbed.UnsupportedError as error:
         print(f"skipping partitions, which this machine does not support: {error}", file=sys.stderr)
-        return lab.EXIT_UNSUPPORTED
+        return testbed.EXIT_UNSUPPORTED
     arguments.figures.write_text(json.dumps({"raw": result.raw, "kazoo": result.kazoo}))
     shutil.rmtree(directory)
     return 0
 
 
-def _say(line: str) -> None:
+def _log(line: str) -> None:
     print(line, flush=True)
 
 

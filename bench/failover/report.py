@@ -16,7 +16,7 @@ from .measure import Gaps, Transfers
 def render(
     kills: dict[str, Gaps],
     freezes: dict[str, Gaps],
-    cut_offs: Gaps,
+    partitions: Gaps,
     transfers: Transfers,
     command: str,
 ) -> str:
@@ -40,11 +40,11 @@ def render(
         "|---|---|---|---|---|",
         *_rows("killed (SIGKILL)", kills),
         *_rows("frozen (SIGSTOP)", freezes),
-        *_rows("partitioned (all packets dropped)", {"raftkeeper": cut_offs}),
+        *_rows("partitioned (all packets dropped)", {"raftkeeper": partitions}),
         "",
-        *_tell_cut_offs(cut_offs),
+        *_describe_partitions(partitions),
         "",
-        _tell_timeout([*_of_ours(freezes), *cut_offs.raw]),
+        _describe_timeout([*_raftkeeper_gaps(freezes), *partitions.raw]),
     ]
     if transfers.gaps_ms:
         lines += [
@@ -59,8 +59,8 @@ def render(
     return "\n".join(lines) + "\n"
 
 
-def _tell_cut_offs(cut_offs: Gaps) -> Iterator[str]:
-    if not cut_offs.raw:
+def _describe_partitions(partitions: Gaps) -> Iterator[str]:
+    if not partitions.raw:
         yield "Partitions were not measured in this run."
         return
     yield (
@@ -73,7 +73,7 @@ def _tell_cut_offs(cut_offs: Gaps) -> Iterator[str]:
     )
 
 
-def _tell_timeout(silent_ms: list[float]) -> str:
+def _describe_timeout(silent_ms: list[float]) -> str:
     settings = build_settings(Config())
     tick_ms = settings.tick_s * 1000
     shortest_ms = settings.election_ticks * tick_ms
@@ -90,7 +90,7 @@ def _tell_timeout(silent_ms: list[float]) -> str:
     return text
 
 
-def _of_ours(gaps: dict[str, Gaps]) -> list[float]:
+def _raftkeeper_gaps(gaps: dict[str, Gaps]) -> list[float]:
     return gaps["raftkeeper"].raw if "raftkeeper" in gaps else []
 
 

@@ -11,7 +11,7 @@ from raftkeeper.server.settings.config import Config
 
 from .clients import Write, Writes
 from .measure import Gaps, Transfers
-from .partition import measure_cut_offs
+from .partition import measure_partitions
 from .report import render
 
 ROW = "| partitioned (all packets dropped) |"
@@ -56,7 +56,7 @@ def test_partitions_are_skipped_when_tools_are_missing(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path, capfd: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setenv("PATH", str(tmp_path))
-    assert measure_cut_offs(1) == Gaps()
-    said = capfd.readouterr().err
-    assert said.startswith("skipping partitions, which this machine does not support:")
-    assert said.count("\n") == 1
+    assert measure_partitions(1) == Gaps()
+    stderr = capfd.readouterr().err
+    assert stderr.startswith("skipping partitions, which this machine does not support:")
+    assert stderr.count("\n") == 1

@@ -6,9 +6,9 @@ from dataclasses import dataclass, field
 
 from harness.faults.ensemble.history import (
     FOREVER_US,
+    NO_RESPONSE,
     NONE,
     OK,
-    UNANSWERED,
     History,
     Kind,
     Record,
@@ -22,7 +22,7 @@ BLANK = Record(
 
 
 @dataclass(slots=True)
-class Story:
+class HistoryBuilder:
     """A correct service with one register, one latch and a queue, which records each operation.
 
     By default, each operation starts after all previous ones have completed. Keyword arguments
@@ -61,8 +61,8 @@ class Story:
         value = self.new_value()
         _, czxid, _, version = self.register
         self.register = (value, czxid, self.zxid, version + 1)
-        told = {"zxid": self.zxid, "czxid": czxid, "mzxid": self.zxid, "version": version + 1}
-        return self.add(kind=Kind.SET, **{"value": value, **told, **fields})
+        observed = {"zxid": self.zxid, "czxid": czxid, "mzxid": self.zxid, "version": version + 1}
+        return self.add(kind=Kind.SET, **{"value": value, **observed, **fields})
 
     def lose(self, *, done: bool, **fields: int) -> Record:
         """Record a set that gets no response. `done` determines whether it is applied."""
@@ -76,34 +76,34 @@ class Story:
                 "kind": Kind.SET,
                 "value": value,
                 "returned_us": FOREVER_US,
-                "error": UNANSWERED,
+                "error": NO_RESPONSE,
                 **fields,
             }
         )
 
     def get(self, **fields: int) -> Record:
         value, czxid, mzxid, version = self.register
-        told = {"czxid": czxid, "mzxid": mzxid, "version": version, "zxid": self.zxid}
-        return self.add(kind=Kind.GET, **{"value": value, **told, **fields})
+        observed = {"czxid": czxid, "mzxid": mzxid, "version": version, "zxid": self.zxid}
+        return self.add(kind=Kind.GET, **{"value": value, **observed, **fields})
 
     def latch(self, kind: Kind, error: int = OK, **fields: int) -> Record:
         self.zxid += kind != Kind.GET
         value = self.new_value() if kind == Kind.CREATE else NONE
         made = self.zxid if kind == Kind.CREATE else 0
-        told = {"zxid": self.zxid, "czxid": made, "mzxid": made, "value": value, "error": error}
-        return self.add(**{"kind": kind, "space": Space.LATCH, **told, **fields})
+        observed = {"zxid": self.zxid, "czxid": made, "mzxid": made, "value": value, "error": error}
+        return self.add(**{"kind": kind, "space": Space.LATCH, **observed, **fields})
 
     def append(self, number: int, **fields: int) -> Record:
         self.zxid += 1
-        told = {"zxid": self.zxid, "number": number, "value": self.new_value()}
-        return self.add(**{"kind": Kind.APPEND, "space": Space.QUEUE, **told, **fields})
+        observed = {"zxid": self.zxid, "number": number, "value": self.new_value()}
+        return self.add(**{"kind": Kind.APPEND, "space": Space.QUEUE, **observed, **fields})
 
     def ephemeral(self, kind: Kind, **fields: int) -> Record:
         self.zxid += kind in {Kind.CREATE, Kind.CLOSE}
         value = self.new_value() if kind == Kind.CREATE else NONE
         made = {"czxid": self.zxid, "mzxid": self.zxid} if kind == Kind.CREATE else {}
-        told = {"zxid": self.zxid, "value": value, **made}
-        return self.add(**{"kind": kind, "space": Space.EPHEMERAL, **told, **fields})
+        observed = {"zxid": self.zxid, "value": value, **made}
+        return self.add(**{"kind": kind, "space": Space.EPHEMERAL, **observed, **fields})
 
     def history(self) -> History:
         history = History()

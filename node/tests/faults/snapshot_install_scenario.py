@@ -16,7 +16,7 @@ from tests.faults.storage_scenario import (
     OPTIONS,
     ROOT,
     Ledger,
-    Life,
+    MemberRun,
     pieces_of,
     state_in,
 )
@@ -36,7 +36,7 @@ from raftkeeper.storage import SnapshotMeta, SnapshotStore
 
 MEMBERS = Membership.of([1, 2, 3])
 """The follower is member 1."""
-CUT_OFF = (11, 14)
+UNCOMMITTED = (11, 14)
 """The index range of the first leader's uncommitted entries, which its successor overwrites."""
 INSTALLED = (30, 60)
 """The indexes of the two snapshots."""
@@ -45,7 +45,7 @@ LAST = 75
 
 def term_of(index: int) -> int:
     """Return an entry's term. Each new leader starts a few entries before its snapshot."""
-    return 3 + (index > CUT_OFF[0]) + (index > INSTALLED[1] - 5)
+    return 3 + (index > UNCOMMITTED[0]) + (index > INSTALLED[1] - 5)
 
 
 @cache
@@ -78,16 +78,16 @@ def snapshot_file(index: int) -> tuple[SnapshotMeta, bytes]:
     return meta, newest.read(0, newest.size)
 
 
-class InstallingLife(Life):
+class InstallingRun(MemberRun):
     """A follower that recovers its directory and then catches up with the fixed history."""
 
     def begin(self) -> None:
         self.process_ready()
 
     def run(self, proposals: int = 0) -> None:
-        self.follow(CUT_OFF[0] - 1)
-        if self.core.last_index == CUT_OFF[0] - 1:
-            self.take_entries_that_nobody_else_has()
+        self.follow(UNCOMMITTED[0] - 1)
+        if self.core.last_index == UNCOMMITTED[0] - 1:
+            self.append_uncommitted_entries()
         for index in INSTALLED:
             if self.core.commit_index < index:
                 self.install(index)
@@ -103,14 +103,14 @@ class InstallingLife(Life):
             first = self.core.commit_index + 1
             until = min(last, first + self.random.randrange(3))
             entries = tuple(entry_at(index) for index in range(first, until + 1))
-            self.hear(entries, commit=until)
+            self.receive_append(entries, commit=until)
 
-    def take_entries_that_nobody_else_has(self) -> None:
-        term, (first, last) = self.core.term, CUT_OFF
+    def append_uncommitted_entries(self) -> None:
+        term, (first, last) = self.core.term, UNCOMMITTED
         own = tuple(Entry(i, term, EntryKind.BATCH, b"never committed") for i in range(first, last))
-        self.hear(own, commit=first - 1)
+        self.receive_append(own, commit=first - 1)
 
-    def hear(self, entries: tuple[Entry, ...], *, commit: int) -> None:
+    def receive_append(self, entries: tuple[Entry, ...], *, commit: int) -> None:
         prev = entries[0].index - 1
         term = max(self.core.term, entries[-1].term)
         prev_term = self.core.term_at(prev) or 0
@@ -132,10 +132,10 @@ class InstallingLife(Life):
         self.state = state_in(self.data.snapshots.read(taken))
         self.process_ready()
 
-    def promise(self, ready: Ready) -> None:
+    def record_durable(self, ready: Ready) -> None:
         """Record the committed entries, term and vote as durable."""
         for index in range(1, self.core.commit_index + 1):
-            self.ledger.promised[index] = tuple(entry_at(index)[1:])
+            self.ledger.durable[index] = tuple(entry_at(index)[1:])
         self.ledger.hard_state = max(self.ledger.hard_state, ready.hard_state or (0, 0))
 
     def snapshot(self) -> None:
@@ -144,7 +144,7 @@ class InstallingLife(Life):
             super().snapshot()
 
 
-def live(files: FaultyFiles, ledger: Ledger, *, seed: int = 0) -> InstallingLife:
-    life = InstallingLife(files, ledger, seed=seed)
-    life.run()
-    return life
+def run_to_end(files: FaultyFiles, ledger: Ledger, *, seed: int = 0) -> InstallingRun:
+    member = InstallingRun(files, ledger, seed=seed)
+    member.run()
+    return member

@@ -1,6 +1,6 @@
 """A crash scenario for one member: the real Raft core and storage, a toy state machine, and a faulty disk.
 
-A `Life` runs until it finishes or the disk crashes. The `Ledger` survives crashes and records what
+A `MemberRun` runs until it finishes or the disk crashes. The `Ledger` survives crashes and records what
 was reported as
 durable. `check_recovered` compares the recovered state with the ledger.
 """
@@ -51,14 +51,14 @@ class Ledger:
 
     issued: dict[int, set[tuple[int, int, bytes]]] = field(default_factory=dict)
     """Every (term, kind, payload) that was ever written at each index."""
-    promised: dict[int, tuple[int, int, bytes]] = field(default_factory=dict)
+    durable: dict[int, tuple[int, int, bytes]] = field(default_factory=dict)
     hard_state: HardState = NO_HARD_STATE
     issued_hard_states: set[HardState] = field(default_factory=lambda: {NO_HARD_STATE})
     states: dict[int, int] = field(default_factory=lambda: {0: 0})
     """The state machine's state at each applied index."""
 
 
-class Life:
+class MemberRun:
     """One run of the member, from recovery until shutdown or a crash."""
 
     def __init__(self, files: FaultyFiles, ledger: Ledger, *, seed: int = 0) -> None:
@@ -98,7 +98,7 @@ class Life:
                 durable = self.writer.poll()
             if durable is not None:
                 assert durable == ready.number
-                self.promise(ready)
+                self.record_durable(ready)
                 self.core.persisted(durable)
         check_core(self.core)
 
@@ -111,10 +111,10 @@ class Life:
         if ready.hard_state or ready.entries or restart:
             self.writer.write(ready.number, ready.hard_state, ready.entries, restart=restart)
 
-    def promise(self, ready: Ready) -> None:
+    def record_durable(self, ready: Ready) -> None:
         """Record the entries and hard state of `ready` as durable."""
         for entry in ready.entries:
-            self.ledger.promised[entry.index] = tuple(entry[1:])
+            self.ledger.durable[entry.index] = tuple(entry[1:])
         self.ledger.hard_state = max(self.ledger.hard_state, ready.hard_state or (0, 0))
 
     def apply(self, index: int, payload: bytes) -> None:
@@ -191,7 +191,7 @@ def check_recovered(data: DataDirectory, recovered: Recovered, ledger: Ledger) -
         state = state_in(data.snapshots.read(recovered.snapshot))
         assert state == ledger.states[snapshot_index]
     assert recovered.first_index <= snapshot_index + 1
-    assert recovered.last_index >= max(ledger.promised, default=0)
+    assert recovered.last_index >= max(ledger.durable, default=0)
     if recovered.first_index <= recovered.last_index:
         first, last = recovered.first_index, recovered.last_index
         records = read_entries(data._files, recovered.log.index, first, last)
@@ -199,5 +199,5 @@ def check_recovered(data: DataDirectory, recovered: Recovered, ledger: Ledger) -
         assert list(entries) == list(range(recovered.first_index, recovered.last_index + 1))
         for index, entry in entries.items():
             assert entry in ledger.issued[index]
-            assert entry == ledger.promised.get(index, entry)
+            assert entry == ledger.durable.get(index, entry)
     return state

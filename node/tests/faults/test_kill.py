@@ -30,13 +30,13 @@ def test_kill_loses_no_acknowledged_write(tmp_path: Path, seed: int) -> None:
         node.stop()
         run = asyncio.run(checker.check(node, ROUNDS, seed))
     assert run.kills >= ROUNDS
-    assert run.tally.acknowledged > 100 * ROUNDS
+    assert run.counters.acknowledged > 100 * ROUNDS
 
 
-class Forgetful(RaftKeeper):
+class RollingBackNode(RaftKeeper):
     """A node that reverts to the data of its previous start."""
 
-    def start(self) -> Forgetful:
+    def start(self) -> RollingBackNode:
         aside = self.directory / "aside"
         if aside.exists():
             shutil.rmtree(self.data_directory)
@@ -49,7 +49,7 @@ class Forgetful(RaftKeeper):
 
 def test_checker_detects_lost_writes(tmp_path: Path, seed: int) -> None:
     """The loss may appear as an expired session, a rejected connection or stale znodes."""
-    node = Forgetful(checker.PROFILE, directory=tmp_path)
+    node = RollingBackNode(checker.PROFILE, directory=tmp_path)
     try:
         with pytest.raises((ViolationError, SessionExpiredError, ConnectionLostError)):
             asyncio.run(checker.check(node, ROUNDS, seed))

@@ -7,10 +7,10 @@ from harness.faults.kill.model import (
     Delete,
     Multi,
     Observed,
+    Reconciled,
     SetData,
-    Settled,
     Znodes,
-    settle,
+    reconcile,
 )
 from raftkeeper.client.wire import Stat
 
@@ -41,25 +41,25 @@ def observed(**changes: tuple[bytes, Stat] | None) -> Observed:
 
 
 def test_matching_state_is_accepted() -> None:
-    assert settle(acknowledged(), [], observed()) == Settled(acknowledged(), 0)
+    assert reconcile(acknowledged(), [], observed()) == Reconciled(acknowledged(), 0)
 
 
 def test_detects_lost_write() -> None:
-    assert isinstance(settle(acknowledged(), [], observed(a=None)), str)
-    assert isinstance(settle(acknowledged(), [Create(B, b"2")], observed(a=None)), str)
+    assert isinstance(reconcile(acknowledged(), [], observed(a=None)), str)
+    assert isinstance(reconcile(acknowledged(), [Create(B, b"2")], observed(a=None)), str)
 
 
 def test_detects_lost_ephemeral() -> None:
-    assert isinstance(settle(acknowledged(), [], observed(x=None)), str)
+    assert isinstance(reconcile(acknowledged(), [], observed(x=None)), str)
 
 
 def test_detects_write_that_was_never_sent() -> None:
-    assert isinstance(settle(acknowledged(), [], observed(b=(b"2", stat(3)))), str)
-    assert isinstance(settle(acknowledged(), [], observed(a=(b"9", stat(1)))), str)
+    assert isinstance(reconcile(acknowledged(), [], observed(b=(b"2", stat(3)))), str)
+    assert isinstance(reconcile(acknowledged(), [], observed(a=(b"9", stat(1)))), str)
 
 
 def test_any_prefix_of_in_flight_writes_is_accepted() -> None:
-    unanswered = [SetData(A, b"2", 0), Delete(A, 1)]
+    indeterminate = [SetData(A, b"2", 0), Delete(A, 1)]
     for applied, shown in enumerate(
         (
             observed(),
@@ -67,36 +67,36 @@ def test_any_prefix_of_in_flight_writes_is_accepted() -> None:
             observed(a=None),
         )
     ):
-        settled = settle(acknowledged(), unanswered, shown)
-        assert isinstance(settled, Settled)
-        assert settled.unanswered_applied == applied
+        reconciled = reconcile(acknowledged(), indeterminate, shown)
+        assert isinstance(reconciled, Reconciled)
+        assert reconciled.in_flight_applied == applied
 
 
 def test_detects_gap_in_applied_writes() -> None:
-    unanswered = [Create(B, b"2"), SetData(A, b"3", 0)]
-    assert isinstance(settle(acknowledged(), unanswered, observed(a=(b"3", stat(3, 1)))), str)
+    indeterminate = [Create(B, b"2"), SetData(A, b"3", 0)]
+    assert isinstance(reconcile(acknowledged(), indeterminate, observed(a=(b"3", stat(3, 1)))), str)
 
 
 def test_detects_partially_applied_multi() -> None:
     multi = Multi((Create(B, b"2"), SetData(A, b"3", 0)))
-    assert isinstance(settle(acknowledged(), [multi], observed(b=(b"2", stat(3)))), str)
+    assert isinstance(reconcile(acknowledged(), [multi], observed(b=(b"2", stat(3)))), str)
     both = observed(a=(b"3", stat(3, version=1)), b=(b"2", stat(3)))
-    assert isinstance(settle(acknowledged(), [multi], both), Settled)
+    assert isinstance(reconcile(acknowledged(), [multi], both), Reconciled)
 
 
 def test_detects_stat_that_differs_from_the_acknowledged_one() -> None:
-    first = settle(acknowledged(), [], observed())
-    assert isinstance(first, Settled)
+    first = reconcile(acknowledged(), [], observed())
+    assert isinstance(first, Reconciled)
     known = Znodes(SESSION)
     known.apply(Create(A, b"1"), [])
     known.by_path[A] = type(known.by_path[A])(b"1", 0, 0, stat(1))
-    wrong = Observed({A: (b"1", stat(2))}, 0)
-    assert isinstance(settle(known, [], wrong), str)
+    errors = Observed({A: (b"1", stat(2))}, 0)
+    assert isinstance(reconcile(known, [], errors), str)
 
 
 def test_deleted_sequential_znode_still_uses_its_number() -> None:
     made = Create("/k/seq/s-0000000000", b"1", sequential=True)
     gone = Delete(made.path, 0)
-    settled = settle(Znodes(SESSION), [made, gone], Observed({}, 1))
-    assert isinstance(settled, Settled)
-    assert settled.unanswered_applied == 2
+    reconciled = reconcile(Znodes(SESSION), [made, gone], Observed({}, 1))
+    assert isinstance(reconciled, Reconciled)
+    assert reconciled.in_flight_applied == 2

@@ -10,7 +10,7 @@ from tests.faults import snapshot_install_scenario
 from tests.faults.storage_scenario import (
     OPTIONS,
     Ledger,
-    Life,
+    MemberRun,
     check_recovered,
     open_directory,
 )
@@ -29,7 +29,7 @@ def _quiet(caplog: pytest.LogCaptureFixture) -> None:
 
 def count_io_steps() -> int:
     files = FaultyFiles()
-    Life(files, Ledger(), seed=1).run(PROPOSALS)
+    MemberRun(files, Ledger(), seed=1).run(PROPOSALS)
     return files.steps
 
 
@@ -37,7 +37,7 @@ def test_scenario_covers_log_purge_and_snapshot_deletion() -> None:
     files = FaultyFiles()
     seen: list[str] = []
     files.on_step = seen.append
-    Life(files, Ledger()).run(PROPOSALS)
+    MemberRun(files, Ledger()).run(PROPOSALS)
     names = [path.name for path in files.paths()]
     assert "00000000000000000001.log" not in names
     assert any(step.startswith("remove 0") and step.endswith(".snap") for step in seen)
@@ -53,45 +53,45 @@ def test_crash_at_any_step_loses_no_durable_data(survival: Survival) -> None:
         files = FaultyFiles()
         files.crash_at = step
         with pytest.raises(Crashed):
-            Life(files, ledger, seed=1).run(PROPOSALS)
+            MemberRun(files, ledger, seed=1).run(PROPOSALS)
         files = files.after_crash(survival, rng)
         files.crash_at = rng.randrange(1, 25)
         with pytest.raises(Crashed):
-            Life(files, ledger, seed=step).run(PROPOSALS)
+            MemberRun(files, ledger, seed=step).run(PROPOSALS)
         files = files.after_crash(rng.choice(list(Survival)), rng)
-        Life(files, ledger, seed=3).run(3)
+        MemberRun(files, ledger, seed=3).run(3)
 
 
 def test_install_scenario_covers_two_snapshot_installs() -> None:
     files, ledger = FaultyFiles(), Ledger()
     seen: list[str] = []
     files.on_step = seen.append
-    life = snapshot_install_scenario.live(files, ledger)
+    member = snapshot_install_scenario.run_to_end(files, ledger)
     assert sum(step.endswith(".installed.snap.tmp") for step in seen if "rename" in step) == 2
-    assert life.core.commit_index == snapshot_install_scenario.LAST
-    assert life.state == snapshot_install_scenario.state_at(snapshot_install_scenario.LAST)
-    assert len(ledger.issued[snapshot_install_scenario.CUT_OFF[0]]) == 1
-    assert not life.recovered.last_index
+    assert member.core.commit_index == snapshot_install_scenario.LAST
+    assert member.state == snapshot_install_scenario.state_at(snapshot_install_scenario.LAST)
+    assert len(ledger.issued[snapshot_install_scenario.UNCOMMITTED[0]]) == 1
+    assert not member.recovered.last_index
 
 
 @pytest.mark.parametrize("survival", Survival)
 def test_crash_at_any_step_of_a_snapshot_install_loses_no_durable_data(survival: Survival) -> None:
     files = FaultyFiles()
-    snapshot_install_scenario.live(files, Ledger())
+    snapshot_install_scenario.run_to_end(files, Ledger())
     for step in range(1, files.steps + 1):
         rng = random.Random(step)
         ledger = Ledger()
         files = FaultyFiles()
         files.crash_at = step
         with pytest.raises(Crashed):
-            snapshot_install_scenario.live(files, ledger, seed=1)
+            snapshot_install_scenario.run_to_end(files, ledger, seed=1)
         files = files.after_crash(survival, rng)
         files.crash_at = rng.randrange(1, 25)
         with suppress(Crashed):
-            snapshot_install_scenario.live(files, ledger, seed=step)
+            snapshot_install_scenario.run_to_end(files, ledger, seed=step)
         files = files.after_crash(rng.choice(list(Survival)), rng)
-        life = snapshot_install_scenario.live(files, ledger, seed=3)
-        assert life.state == snapshot_install_scenario.state_at(snapshot_install_scenario.LAST)
+        member = snapshot_install_scenario.run_to_end(files, ledger, seed=3)
+        assert member.state == snapshot_install_scenario.state_at(snapshot_install_scenario.LAST)
 
 
 def test_recovery_fsyncs_data_left_in_the_page_cache() -> None:
@@ -100,20 +100,20 @@ def test_recovery_fsyncs_data_left_in_the_page_cache() -> None:
         files = FaultyFiles()
         files.crash_at = step
         with pytest.raises(Crashed):
-            Life(files, ledger).run(PROPOSALS)
+            MemberRun(files, ledger).run(PROPOSALS)
         files = files.after_crash(Survival.KILLED, random.Random(0))
-        life = Life(files, ledger)
-        last_index = life.core.last_index
+        member = MemberRun(files, ledger)
+        last_index = member.core.last_index
         files = files.after_crash(Survival.LOST, random.Random(0))
-        assert Life(files, ledger).recovered.last_index >= last_index
+        assert MemberRun(files, ledger).recovered.last_index >= last_index
 
 
 def test_recovery_fsyncs_both_copies_of_the_hard_state() -> None:
     files = FaultyFiles()
     ledger = Ledger()
-    life = Life(files, ledger)
-    offsets = life.writer._hard_state.writes(9, 1)
-    fd = life.writer._hard_state.fd
+    member = MemberRun(files, ledger)
+    offsets = member.writer._hard_state.writes(9, 1)
+    fd = member.writer._hard_state.fd
     files.write(fd, offsets[0][1], offsets[0][0])
     files.sync(fd)
     files.write(fd, offsets[1][1], offsets[1][0])
@@ -132,11 +132,11 @@ def test_io_error_at_any_step_loses_no_durable_data() -> None:
         files = FaultyFiles()
         files.fail_at = {step: errno.EIO}
         try:
-            Life(files, ledger).run(PROPOSALS)
+            MemberRun(files, ledger).run(PROPOSALS)
         except StorageError as error:
             stopped.append(error)
         files = files.after_crash(Survival.LOST, random.Random(step))
-        Life(files, ledger).run(3)
+        MemberRun(files, ledger).run(3)
     assert len(stopped) > 100
     assert not any(isinstance(error, StorageFull) for error in stopped)
 
@@ -145,45 +145,45 @@ def test_writer_stays_failed_after_an_io_error() -> None:
     """Retrying a failed fsync can report success although the data was lost."""
     ledger = Ledger()
     files = FaultyFiles()
-    life = Life(files, ledger)
+    member = MemberRun(files, ledger)
     files.fail_at = {files.steps + 2: errno.EIO}
     with pytest.raises(StorageFailed, match="Input/output error"):
-        life.propose()
+        member.propose()
     steps = files.steps
-    life.writer.write(999, None, [(life.core.last_index + 1, life.core.term, 2, b"x")])
+    member.writer.write(999, None, [(member.core.last_index + 1, member.core.term, 2, b"x")])
     with pytest.raises(StorageFailed):
-        life.writer.poll()
+        member.writer.poll()
     with pytest.raises(StorageFailed):
-        life.writer.tick()
+        member.writer.tick()
     assert files.steps == steps
 
 
 def test_full_disk_is_reported_early_and_recovers_when_space_is_freed() -> None:
     ledger = Ledger()
     files = FaultyFiles()
-    life = Life(files, ledger)
+    member = MemberRun(files, ledger)
     files.capacity_bytes = files.used_bytes
     accepted = 0
-    while life.propose():
+    while member.propose():
         accepted += 1
     assert accepted > 3
-    assert "no space" in life.writer.full
+    assert "no space" in member.writer.full
     with pytest.raises(StorageFull):
-        life.snapshot()
-    life.writer.tick()
-    assert life.writer.full
+        member.snapshot()
+    member.writer.tick()
+    assert member.writer.full
     files.capacity_bytes += 10 * OPTIONS.segment_bytes
-    life.writer.tick()
-    life.writer.poll()
-    assert not life.writer.full
-    assert life.propose()
+    member.writer.tick()
+    member.writer.poll()
+    assert not member.writer.full
+    assert member.propose()
     files = files.after_crash(Survival.LOST, random.Random(0))
-    Life(files, ledger)
+    MemberRun(files, ledger)
 
 
 def populated_directory() -> tuple[FaultyFiles, Ledger]:
     files, ledger = FaultyFiles(), Ledger()
-    Life(files, ledger).run(PROPOSALS)
+    MemberRun(files, ledger).run(PROPOSALS)
     return files, ledger
 
 

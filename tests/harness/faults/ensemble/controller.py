@@ -15,12 +15,12 @@ import aiohttp
 from harness.polling import WaitTimeoutError, async_wait_until
 
 from .node import SlotNode
-from .recorder import Board
-from .testbed import Lab
+from .recorder import Recorder
+from .testbed import Testbed
 
-WELL_DEADLINE_S = 60.0
+RECOVERY_TIMEOUT_S = 60.0
 """The time allowed for recovery, which may include an election, a snapshot transfer and a restart."""
-LOOK_S = 0.05
+POLL_S = 0.05
 CAUGHT_UP_ENTRIES = 200
 """The lag, in entries, up to which a member under load counts as caught up."""
 ADMIN_DEADLINE_S = 40.0
@@ -28,35 +28,37 @@ ADMIN_DEADLINE_S = 40.0
 Status = dict[str, Any]
 
 
-class NotWellError(Exception):
+class UnhealthyError(Exception):
     """The ensemble did not reach an expected state in time, or an admin command failed."""
 
 
 class Ensemble:
-    """The nodes in all slots. `placed` holds the slots of current and joining members."""
+    """The nodes in all slots. `members` holds the slots of current and joining members."""
 
-    def __init__(self, lab: Lab, board: Board, http: aiohttp.ClientSession) -> None:
-        self.lab = lab
-        self.board = board
-        token_file = lab.directory / "token"
+    def __init__(self, testbed: Testbed, recorder: Recorder, http: aiohttp.ClientSession) -> None:
+        self.testbed = testbed
+        self.recorder = recorder
+        token_file = testbed.directory / "token"
         self._token = secrets.token_hex(16)
         token_file.write_text(f"{self._token}\n")
         self._http = http
         http.headers["Authorization"] = f"Bearer {self._token}"
-        secret_file = lab.directory / "secret"
+        secret_file = testbed.directory / "secret"
         secret_file.write_text(f"{secrets.token_hex(32)}\n")
-        self.nodes = {slot: SlotNode(lab, slot, token_file, secret_file) for slot in lab.slots}
-        self.placed: set[int] = set()
+        self.nodes = {
+            slot: SlotNode(testbed, slot, token_file, secret_file) for slot in testbed.slots
+        }
+        self.members: set[int] = set()
         self.serving: set[int] = set()
         """The slots that clients connect to."""
 
-    async def found(self, slots: Collection[int]) -> None:
+    async def bootstrap(self, slots: Collection[int]) -> None:
         """Start the initial members and wait until they are healthy."""
         for slot in slots:
             self.nodes[slot].boot(founders=tuple(slots))
-            self.placed.add(slot)
-        self.serving = set(self.placed)
-        await self.well(progress=False)
+            self.members.add(slot)
+        self.serving = set(self.members)
+        await self.wait_healthy(progress=False)
 
     def addresses(self) -> list[tuple[int, str]]:
         """Return the slot and host of each node that clients may try, whether or not it is up."""
@@ -81,35 +83,35 @@ class Ensemble:
 
     async def followers(self) -> list[int]:
         leader = await self.leader()
-        return sorted(self.placed - {leader})
+        return sorted(self.members - {leader})
 
     async def member_id(self, slot: int) -> int:
         status = await self.status(slot)
         if status is None:
-            raise NotWellError(f"cannot get the member ID of node {slot}: no status response")
+            raise UnhealthyError(f"cannot get the member ID of node {slot}: no status response")
         return int(status["identity"]["member_id"])
 
-    async def well(self, *, progress: bool = True) -> None:
+    async def wait_healthy(self, *, progress: bool = True) -> None:
         """Wait until all members are ready, caught up and follow one leader, and optionally until writes succeed."""
         why = ["no status received"]
 
-        async def all_well() -> bool:
+        async def is_healthy() -> bool:
             why[0] = await self._health_problem()
             return not why[0]
 
         try:
-            await self.until(all_well, "the ensemble is healthy")
-        except NotWellError as error:
-            raise NotWellError(f"{error}: {why[0]}") from error
+            await self.until(is_healthy, "the ensemble is healthy")
+        except UnhealthyError as error:
+            raise UnhealthyError(f"{error}: {why[0]}") from error
         if progress:
             await self.progress()
 
     async def progress(self) -> None:
         """Wait for 50 more acknowledged writes."""
-        target = self.board.acknowledged_writes + 50
+        target = self.recorder.acknowledged_writes + 50
 
         async def written() -> bool:
-            return self.board.acknowledged_writes >= target
+            return self.recorder.acknowledged_writes >= target
 
         await self.until(written, "writes are acknowledged")
 
@@ -117,9 +119,9 @@ class Ensemble:
         self,
         condition: Callable[[], Awaitable[bool]],
         what: str,
-        deadline_s: float = WELL_DEADLINE_S,
+        deadline_s: float = RECOVERY_TIMEOUT_S,
     ) -> None:
-        """Poll `condition`. Raises NotWellError on timeout, and ProcessError if a node crashes meanwhile."""
+        """Poll `condition`. Raises UnhealthyError on timeout, and ProcessError if a node crashes meanwhile."""
 
         async def check() -> bool:
             if await condition():
@@ -129,19 +131,19 @@ class Ensemble:
             return False
 
         try:
-            await async_wait_until(check, what, timeout_s=deadline_s, interval_s=LOOK_S)
+            await async_wait_until(check, what, timeout_s=deadline_s, interval_s=POLL_S)
         except WaitTimeoutError as error:
-            raise NotWellError(str(error)) from error
+            raise UnhealthyError(str(error)) from error
 
     async def _statuses(self) -> dict[int, Status]:
-        slots = sorted(self.placed)
-        answers = await asyncio.gather(*(self.status(slot) for slot in slots))
-        return {s: answer for s, answer in zip(slots, answers, strict=True) if answer is not None}
+        slots = sorted(self.members)
+        statuses = await asyncio.gather(*(self.status(slot) for slot in slots))
+        return {s: result for s, result in zip(slots, statuses, strict=True) if result is not None}
 
     async def _health_problem(self) -> str:
         """Return why the ensemble is unhealthy, or "" if it is healthy."""
         statuses = await self._statuses()
-        for slot in sorted(self.placed):
+        for slot in sorted(self.members):
             status = statuses.get(slot)
             if status is None:
                 return f"node {slot} does not respond"
@@ -156,7 +158,7 @@ class Ensemble:
         for slot, status in statuses.items():
             if status["applied_index"] < commit - CAUGHT_UP_ENTRIES:
                 return f"node {slot} has applied {status['applied_index']} of {commit} entries"
-            if len(status["config"]) != len(self.placed):
+            if len(status["config"]) != len(self.members):
                 return f"node {slot} knows {len(status['config'])} members"
         return ""
 
@@ -165,7 +167,7 @@ class Ensemble:
         endpoints = ",".join(
             node.admin_address
             for slot, node in sorted(self.nodes.items())
-            if slot in self.placed and node.running and not node.frozen
+            if slot in self.members and node.running and not node.frozen
         )
         process = await asyncio.create_subprocess_exec(
             *(sys.executable, "-m", "raftkeeper", *words),
@@ -179,11 +181,11 @@ class Ensemble:
         except TimeoutError:
             process.kill()
             await process.wait()
-            raise NotWellError(f"raftkeeper {' '.join(words)} timed out") from None
+            raise UnhealthyError(f"raftkeeper {' '.join(words)} timed out") from None
         if process.returncode != 0:
-            raise NotWellError(f"raftkeeper {' '.join(words)}: {err.decode().strip()}")
-        answer: dict[str, Any] = json.loads(out)
-        return answer
+            raise UnhealthyError(f"raftkeeper {' '.join(words)}: {err.decode().strip()}")
+        result: dict[str, Any] = json.loads(out)
+        return result
 
     async def join(self, slot: int) -> int:
         """Start an empty node, add it as a learner, wait until it has caught up, and return its member ID."""
@@ -196,7 +198,7 @@ class Ensemble:
 
         await self.until(waits, f"node {slot} is waiting to be added")
         added = await self.admin("member", "add", node.peer_address)
-        self.placed.add(slot)
+        self.members.add(slot)
         member = int(added["member_id"])
 
         async def caught_up() -> bool:
@@ -208,7 +210,7 @@ class Ensemble:
 
     def leave(self, slot: int) -> None:
         """Stop a removed node and wipe its disk."""
-        self.placed.discard(slot)
+        self.members.discard(slot)
         self.serving.discard(slot)
         self.nodes[slot].kill()
         self.nodes[slot].wipe()

@@ -7,31 +7,31 @@ from __future__ import annotations
 
 import shutil
 
-from .faults import Fault, Stage
+from .faults import Fault, FaultContext
 
 
-async def roll_back_majority(stage: Stage) -> None:
+async def roll_back_majority(context: FaultContext) -> None:
     """Restart two nodes from older copies of their disks, and accept writes without the third.
 
     Clients open new sessions, because nodes reject a client that has seen a later zxid.
     """
-    ensemble = stage.ensemble
-    slots = sorted(ensemble.placed)
+    ensemble = context.ensemble
+    slots = sorted(ensemble.members)
     rolled_back = slots[:2]
     for slot in rolled_back:
         node = ensemble.nodes[slot]
         await node.shut_down()
         shutil.copytree(node.data_directory, node.data_directory.with_name("before"))
         node.boot()
-        await ensemble.well()
+        await ensemble.wait_healthy()
     for slot in slots:
         ensemble.nodes[slot].kill()
     for slot in rolled_back:
         data = ensemble.nodes[slot].data_directory
         shutil.rmtree(data)
         data.with_name("before").rename(data)
-    stage.renew_clients()
-    ensemble.placed = ensemble.serving = set(rolled_back)
+    context.renew_clients()
+    ensemble.members = ensemble.serving = set(rolled_back)
     for slot in rolled_back:
         ensemble.nodes[slot].boot()
     await ensemble.progress()

@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 FOREVER_US = (1 << 62) - 1
 """The return time of an operation without a response, which may take effect at any later time."""
-UNANSWERED = 1
+NO_RESPONSE = 1
 """The error code of an operation without a response. Real error codes are negative."""
 NONE = -1
 OK, NO_NODE, BAD_VERSION, NODE_EXISTS = 0, -101, -103, -110
@@ -77,8 +77,8 @@ class Record(NamedTuple):
     """The time at which the preceding sync was sent, or NONE."""
 
     @property
-    def answered(self) -> bool:
-        return self.error != UNANSWERED
+    def has_response(self) -> bool:
+        return self.error != NO_RESPONSE
 
     @property
     def done(self) -> bool:

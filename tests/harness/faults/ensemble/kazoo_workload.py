@@ -29,19 +29,19 @@ from harness.session import now_us
 from .history import (
     BAD_VERSION,
     FOREVER_US,
+    NO_RESPONSE,
     NONE,
     OK,
     SYSTEM_ERROR,
-    UNANSWERED,
     Kind,
     Record,
     Space,
 )
-from .recorder import REGISTERS, Board, register_path
+from .recorder import REGISTERS, Recorder, register_path
 from .requests import PAD
 
 PAUSE_S = 0.02
-ANSWER_DEADLINE_S = 5.0
+RESPONSE_TIMEOUT_S = 5.0
 START_DEADLINE_S = 30.0
 LOST = (
     ConnectionLoss,
@@ -52,14 +52,14 @@ LOST = (
 )
 
 
-class KazooLoad:
+class KazooWorkload:
     """A kazoo client in its own thread. It passes records to the event loop through `deliver`."""
 
     def __init__(
-        self, board: Board, hosts: str, seed: float, deliver: Callable[..., object]
+        self, recorder: Recorder, hosts: str, seed: float, deliver: Callable[..., object]
     ) -> None:
         logging.getLogger("kazoo").setLevel(logging.CRITICAL)
-        self._board = board
+        self._recorder = recorder
         self._rng = random.Random(seed)
         self._deliver = deliver
         self._client = KazooClient(hosts, timeout=10.0)
@@ -73,7 +73,7 @@ class KazooLoad:
 
     def stop(self) -> None:
         self._stop.set()
-        self._thread.join(ANSWER_DEADLINE_S * 3)
+        self._thread.join(RESPONSE_TIMEOUT_S * 3)
         self._client.stop()
         self._client.close()
 
@@ -91,13 +91,13 @@ class KazooLoad:
                 self._set(number, expected, versions)
 
     def _set(self, number: int, expected: int, versions: dict[int, int]) -> None:
-        value = self._board.next_value()
+        value = self._recorder.next_value()
         session, invoked_us = self._session(), now_us()
         error, returned_us, stat = OK, FOREVER_US, None
         try:
             data = b"%d" % value + PAD
             result: Any = self._client.set_async(register_path(number), data, expected)
-            stat = result.get(timeout=ANSWER_DEADLINE_S)
+            stat = result.get(timeout=RESPONSE_TIMEOUT_S)
             versions[number] = stat.version
         except BadVersionError:
             error = BAD_VERSION
@@ -105,8 +105,8 @@ class KazooLoad:
         except SystemErrorException:
             error = SYSTEM_ERROR
         except LOST:
-            error = UNANSWERED
-        if error != UNANSWERED:
+            error = NO_RESPONSE
+        if error != NO_RESPONSE:
             returned_us = now_us()
         outcome = (
             (0, 0, 0, 0) if stat is None else (stat.mzxid, stat.czxid, stat.mzxid, stat.version)
@@ -121,7 +121,7 @@ class KazooLoad:
         session, invoked_us = self._session(), now_us()
         try:
             result: Any = self._client.get_async(register_path(number))
-            data, stat = result.get(timeout=ANSWER_DEADLINE_S)
+            data, stat = result.get(timeout=RESPONSE_TIMEOUT_S)
         except LOST:
             return
         versions[number] = stat.version
@@ -133,13 +133,13 @@ class KazooLoad:
         self._deliver(self._take_read, record)
 
     def _take_write(self, record: Record) -> None:
-        self._board.take(record, write=record.error != SYSTEM_ERROR)
+        self._recorder.take(record, write=record.error != SYSTEM_ERROR)
 
     def _take_read(self, record: Record) -> None:
-        self._board.take(record, write=False)
+        self._recorder.take(record, write=False)
 
     def _session(self) -> int:
         (identity, _) = self._client.client_id or (0, b"")
         if identity not in self._sessions:
-            self._sessions[identity] = self._board.next_session()
+            self._sessions[identity] = self._recorder.next_session()
         return self._sessions[identity]

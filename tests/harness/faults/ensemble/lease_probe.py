@@ -28,7 +28,7 @@ class LeaseChecker:
 
     def __init__(self) -> None:
         self.violations: dict[str, str] = {}
-        self.gone_us: dict[str, int] = {}
+        self.fault_us: dict[str, int] = {}
         """When each znode was first seen to be gone."""
         self._created_zxid: dict[str, int] = {}
 
@@ -41,9 +41,9 @@ class LeaseChecker:
         """Record a listing that the session with the znode `owner` received."""
         for name, created_zxid in tuple(self._created_zxid.items()):
             if created_zxid <= zxid and name not in names:
-                self.gone_us[name] = received_us
+                self.fault_us[name] = received_us
                 del self._created_zxid[name]
-        late_us = sent_us - self.gone_us.get(owner, sent_us)
+        late_us = sent_us - self.fault_us.get(owner, sent_us)
         if late_us > 0:
             self.violations[owner] = (
                 f"the owner of {owner} got a response to a request sent {late_us // 1000} ms after its session expired"
@@ -70,14 +70,16 @@ async def _hold(checker: LeaseChecker, session: ResumableSession) -> None:
     checker.created(name, (await _call(session, wire.CREATE, body)).zxid)
     while True:
         sent_us = now_us()
-        reply = await _call(session, wire.GET_CHILDREN, wire.read_body(ROOT))
-        names = wire.parse_names(reply.body)
-        checker.listed(name, names, zxid=reply.zxid, sent_us=sent_us, received_us=now_us())
+        response = await _call(session, wire.GET_CHILDREN, wire.read_body(ROOT))
+        names = wire.parse_names(response.body)
+        checker.listed(name, names, zxid=response.zxid, sent_us=sent_us, received_us=now_us())
         await asyncio.sleep(PAUSE_S)
 
 
 async def _call(session: ResumableSession, op: int, body: bytes) -> wire.Response:
-    reply = await session.call(lambda xid: wire.request_frame(xid, op, body), RESPONSE_DEADLINE_S)
-    if reply.error:
+    response = await session.call(
+        lambda xid: wire.request_frame(xid, op, body), RESPONSE_DEADLINE_S
+    )
+    if response.error:
         raise ConnectionLostError("the request failed")
-    return reply
+    return response

@@ -11,7 +11,7 @@ import aiohttp
 
 from harness.cluster import Node
 
-from .testbed import Lab, address_of
+from .testbed import Testbed, address_of
 
 CLIENT_PORT, PEER_PORT, HTTP_PORT, ADMIN_PORT = 2181, 2888, 8080, 8081
 ADMIN_TIMEOUT_S = 1.5
@@ -28,16 +28,16 @@ BATCH_BYTES_MAX = 128 << 10
 class SlotNode(Node):
     """The node in one slot. It becomes a different member when its disk is wiped."""
 
-    def __init__(self, lab: Lab, slot: int, token_file: Path, secret_file: Path) -> None:
-        super().__init__(lab.directory / f"node{slot}", port=CLIENT_PORT)
+    def __init__(self, testbed: Testbed, slot: int, token_file: Path, secret_file: Path) -> None:
+        super().__init__(testbed.directory / f"node{slot}", port=CLIENT_PORT)
         self.slot = slot
         self.host = address_of(slot)
         self.http_port = HTTP_PORT
         self.peer_address = f"{self.host}:{PEER_PORT}"
         self.admin_address = f"{self.host}:{ADMIN_PORT}"
-        self.data_directory = lab.disk(slot) / "data"
-        self.command_prefix = lab.inside(slot)
-        self.environment = lab.environment(slot)
+        self.data_directory = testbed.disk(slot) / "data"
+        self.command_prefix = testbed.inside(slot)
+        self.environment = testbed.environment(slot)
         self._expected_to_run = False
         self._common_settings = self.settings | {
             "client_listen": self.host,

@@ -66,7 +66,7 @@ class Second:
 
 
 @dataclass(slots=True)
-class Board:
+class Recorder:
     history: History = field(default_factory=History)
     started_us: int = field(default_factory=now_us)
     seconds: list[Second] = field(default_factory=list)
@@ -99,7 +99,7 @@ class Board:
     def take(self, record: Record, *, write: bool) -> None:
         self.history.add(record)
         second = self._second()
-        if not record.answered:
+        if not record.has_response:
             second.lost += 1
         elif write:
             self.acknowledged_writes += 1

@@ -8,23 +8,23 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from .chart import Mark, draw, save
-from .recorder import Board
-from .run import Happened, Outcome
+from .recorder import Recorder
+from .run import FaultRecord, Outcome
 
 BEGIN, END = "<!-- run -->", "<!-- /run -->"
 """The markers around the generated section of docs/internals/faults.md."""
 
 
 def summary(outcome: Outcome) -> str:
-    board, verdict = outcome.board, outcome.verdict
+    recorder, verdict = outcome.recorder, outcome.verdict
     done = (
-        f"{len(outcome.happened)} faults in {board.elapsed_s() / 60:.1f} minutes:"
+        f"{len(outcome.injected)} faults in {recorder.elapsed_s() / 60:.1f} minutes:"
         f" {verdict.operations:,} operations, {verdict.acknowledged_writes:,} acknowledged writes,"
-        f" {verdict.unanswered:,} writes without a response ({verdict.unanswered_seen:,} observed"
+        f" {verdict.indeterminate:,} writes without a response ({verdict.indeterminate_observed:,} observed"
         f" as applied), {verdict.synced_reads:,} synced reads"
     )
     sessions = (
-        f"{board.reconnects:,} connections, {_lost(board)},"
+        f"{recorder.reconnects:,} connections, {_lost(recorder)},"
         f" digests agree at {outcome.digests or '(not compared)'}"
     )
     return f"{done}\n{sessions}"
@@ -33,24 +33,24 @@ def summary(outcome: Outcome) -> str:
 def failures(outcome: Outcome) -> list[str]:
     """Return the failures seen during the run, followed by the violations found in its history."""
     verdict = outcome.verdict
-    lines = [*outcome.wrong, *verdict.complaints]
-    if verdict.found > len(verdict.complaints):
-        lines.append(f"{verdict.found - len(verdict.complaints):,} more violations")
+    lines = [*outcome.errors, *verdict.violations]
+    if verdict.found > len(verdict.violations):
+        lines.append(f"{verdict.found - len(verdict.violations):,} more violations")
     return lines
 
 
-def _lost(board: Board) -> str:
+def _lost(recorder: Recorder) -> str:
     details = ", ".join(
         f"{lost.silence_s:.1f} s idle at {lost.moment_s:.0f} s{', closing' * lost.closing}"
-        for lost in board.lost_sessions
+        for lost in recorder.lost_sessions
     )
-    return f"{len(board.lost_sessions)} sessions had expired on reconnect ({details or 'none'})"
+    return f"{len(recorder.lost_sessions)} sessions had expired on reconnect ({details or 'none'})"
 
 
 def write_docs(outcome: Outcome, docs: Path, date: str) -> None:
     """Update the chart and the generated section of faults.md."""
-    marks = [Mark(one.name, one.began_s, one.recovered_s) for one in outcome.happened]
-    seconds = outcome.board.seconds[: outcome.board.load_ended_s]
+    marks = [Mark(one.name, one.began_s, one.recovered_s) for one in outcome.injected]
+    seconds = outcome.recorder.seconds[: outcome.recorder.load_ended_s]
     title = f"Three nodes, {outcome.minutes:g} minutes of faults, seed {outcome.seed}"
     chart = draw(title, [s.writes for s in seconds], [s.reads for s in seconds], marks)
     save(chart, docs / "availability.svg")
@@ -65,26 +65,26 @@ def write_docs(outcome: Outcome, docs: Path, date: str) -> None:
 def _section(outcome: Outcome, date: str) -> Iterator[str]:
     verdict = outcome.verdict
     yield (
-        f"Run on {date} with seed {outcome.seed}: {len(outcome.happened)} faults in"
+        f"Run on {date} with seed {outcome.seed}: {len(outcome.injected)} faults in"
         f" {outcome.minutes:g} minutes and {verdict.operations:,} operations, including"
         f" {verdict.acknowledged_writes:,} acknowledged writes and {verdict.synced_reads:,} synced"
-        f" reads. {verdict.unanswered:,} writes got no response, and {verdict.unanswered_seen:,} of"
+        f" reads. {verdict.indeterminate:,} writes got no response, and {verdict.indeterminate_observed:,} of"
         " those were observed as applied. "
-        + ("No violations were found." if outcome.good else "**Violations are listed below.**")
+        + ("No violations were found." if outcome.passed else "**Violations are listed below.**")
     )
     yield ""
     headings = ("fault", "times", "longest gap between acknowledged writes, median / worst")
     yield f"| {' | '.join(headings)} | recovery time, median / worst |"
     yield "|---|---|---|---|"
-    groups: defaultdict[str, list[Happened]] = defaultdict(list)
-    for one in outcome.happened:
+    groups: defaultdict[str, list[FaultRecord]] = defaultdict(list)
+    for one in outcome.injected:
         groups[one.name].append(one)
     for name, group in sorted(groups.items()):
         gaps = [one.gap_s for one in group]
         waits = [one.recovered_s - one.ended_s for one in group]
         yield f"| {name} | {len(group)} | {_spread(gaps)} | {_spread(waits)} |"
-    for wrong in (*outcome.wrong, *verdict.complaints):
-        yield f"- {wrong}"
+    for errors in (*outcome.errors, *verdict.violations):
+        yield f"- {errors}"
 
 
 def _spread(values: list[float]) -> str:

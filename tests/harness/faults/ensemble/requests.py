@@ -9,10 +9,10 @@ from harness.faults.kill.model import Create, Delete, Multi, SetData
 from harness.session import ResumableSession, now_us
 from raftkeeper.client import wire
 
-from .history import FOREVER_US, NONE, OK, SYSTEM_ERROR, UNANSWERED, Kind, Record, Space
-from .recorder import PARENT, QUEUE, Board, ephemeral_path, latch_path, register_path
+from .history import FOREVER_US, NO_RESPONSE, NONE, OK, SYSTEM_ERROR, Kind, Record, Space
+from .recorder import PARENT, QUEUE, Recorder, ephemeral_path, latch_path, register_path
 
-FOLDER = NONE
+PARENT_NUMBER = NONE
 PAD = b" " + b"." * 90
 """Padding to about 100 bytes, a typical size for coordination data."""
 _NO_STAT = (0, 0, 0)
@@ -24,8 +24,8 @@ TimedHandler = Callable[["wire.Response | None", int], None]
 class Requests:
     """The operations of one session."""
 
-    def __init__(self, board: Board, session: ResumableSession) -> None:
-        self._board = board
+    def __init__(self, recorder: Recorder, session: ResumableSession) -> None:
+        self._recorder = recorder
         self._session = session
         self.versions: dict[int, int] = {}
         """The last version that this session saw of each register."""
@@ -34,20 +34,20 @@ class Requests:
         self.closed = False
 
     def set_register(self, number: int, expected: int = NONE) -> None:
-        value = self._board.next_value()
+        value = self._recorder.next_value()
         op = SetData(register_path(number), _data(value), expected)
 
-        def told(reply: wire.Response | None, invoked_us: int) -> None:
-            stat = _stat_of(op, reply)
+        def on_response(response: wire.Response | None, invoked_us: int) -> None:
+            stat = _stat_of(op, response)
             if stat is not None:
                 self.versions[number] = stat.version
             what = (Kind.SET, Space.REGISTER, number, value)
-            self._write(what, reply, invoked_us, stat, expected=expected)
+            self._write(what, response, invoked_us, stat, expected=expected)
 
-        self._send(lambda xid: model_wire.write(xid, op), told)
+        self._send(lambda xid: model_wire.write(xid, op), on_response)
 
     def set_two(self, first: int, second: int) -> None:
-        values = (self._board.next_value(), self._board.next_value())
+        values = (self._recorder.next_value(), self._recorder.next_value())
         numbers = (first, second)
         op = Multi(
             tuple(
@@ -56,16 +56,16 @@ class Requests:
             )
         )
 
-        def told(reply: wire.Response | None, invoked_us: int) -> None:
+        def on_response(response: wire.Response | None, invoked_us: int) -> None:
             results = None
-            if reply is not None and reply.error == OK:
-                results = model_wire.parse_write(op, reply.body)
+            if response is not None and response.error == OK:
+                results = model_wire.parse_write(op, response.body)
             for at in (0, 1):
                 stat = results[at].stat if results is not None else None
                 what = (Kind.SET, Space.REGISTER, numbers[at], values[at])
-                self._write(what, reply, invoked_us, stat, partner=values[1 - at])
+                self._write(what, response, invoked_us, stat, partner=values[1 - at])
 
-        self._send(lambda xid: model_wire.write(xid, op), told)
+        self._send(lambda xid: model_wire.write(xid, op), on_response)
 
     def create_latch(self, number: int) -> None:
         self._create(Kind.CREATE, Space.LATCH, number, Create(latch_path(number), b""))
@@ -73,13 +73,13 @@ class Requests:
     def delete_latch(self, number: int) -> None:
         op = Delete(latch_path(number), -1)
 
-        def told(reply: wire.Response | None, invoked_us: int) -> None:
-            self._write((Kind.DELETE, Space.LATCH, number, NONE), reply, invoked_us, None)
+        def on_response(response: wire.Response | None, invoked_us: int) -> None:
+            self._write((Kind.DELETE, Space.LATCH, number, NONE), response, invoked_us, None)
 
-        self._send(lambda xid: model_wire.write(xid, op), told)
+        self._send(lambda xid: model_wire.write(xid, op), on_response)
 
     def create_ephemeral(self) -> None:
-        number = self._board.next_ephemeral()
+        number = self._recorder.next_ephemeral()
         self.ephemerals += 1
         op = Create(ephemeral_path(number), b"", ephemeral=True)
         self._create(Kind.CREATE, Space.EPHEMERAL, number, op)
@@ -98,52 +98,60 @@ class Requests:
         self._get(Space.EPHEMERAL, number, ephemeral_path(number), synced=synced)
 
     def get_parent(self) -> None:
-        self._get(Space.LATCH, FOLDER, PARENT, synced=False)
+        self._get(Space.LATCH, PARENT_NUMBER, PARENT, synced=False)
 
     def close(self) -> None:
         self.closing = True
 
-        def told(reply: wire.Response | None, invoked_us: int) -> None:
-            self.closed = reply is not None and reply.error == OK
-            self._write((Kind.CLOSE, Space.EPHEMERAL, FOLDER, NONE), reply, invoked_us, None)
+        def on_response(response: wire.Response | None, invoked_us: int) -> None:
+            self.closed = response is not None and response.error == OK
+            self._write(
+                (Kind.CLOSE, Space.EPHEMERAL, PARENT_NUMBER, NONE), response, invoked_us, None
+            )
 
-        self._send(lambda xid: wire.request_frame(xid, wire.CLOSE_SESSION), told)
+        self._send(lambda xid: wire.request_frame(xid, wire.CLOSE_SESSION), on_response)
 
     def expired(self) -> None:
         moment = now_us()
         record = Record(
-            *(Kind.EXPIRED, Space.EPHEMERAL, self._session.number, self._session.node, FOLDER),
+            *(
+                Kind.EXPIRED,
+                Space.EPHEMERAL,
+                self._session.number,
+                self._session.node,
+                PARENT_NUMBER,
+            ),
             *(NONE, NONE, NONE, moment, moment, OK, 0, *_NO_STAT, NONE),
         )
-        self._board.history.add(record)
+        self._recorder.history.add(record)
 
     def _create(self, kind: Kind, space: Space, number: int, op: Create) -> None:
-        value = self._board.next_value()
+        value = self._recorder.next_value()
         op = Create(op.path, _data(value), op.ephemeral, op.sequential)
 
-        def told(reply: wire.Response | None, invoked_us: int) -> None:
+        def on_response(response: wire.Response | None, invoked_us: int) -> None:
             which, stat = number, None
-            if reply is not None and reply.error == OK:
-                results = model_wire.parse_write(op, reply.body)[0]
+            if response is not None and response.error == OK:
+                results = model_wire.parse_write(op, response.body)[0]
                 stat = results.stat
                 if op.sequential:
                     which = int(results.path[-10:])
                 elif op.ephemeral:
-                    self._board.recent_ephemerals.append(number)
-            self._write((kind, space, which, value), reply, invoked_us, stat)
+                    self._recorder.recent_ephemerals.append(number)
+            self._write((kind, space, which, value), response, invoked_us, stat)
 
-        self._send(lambda xid: model_wire.write(xid, op), told)
+        self._send(lambda xid: model_wire.write(xid, op), on_response)
 
     def _get(self, space: Space, number: int, path: str, *, synced: bool) -> None:
         synced_us = self._sync(path) if synced else [NONE]
 
-        def told(reply: wire.Response | None, invoked_us: int) -> None:
-            if reply is None:
+        def on_response(response: wire.Response | None, invoked_us: int) -> None:
+            if response is None:
                 return
             kind, value, stat = Kind.GET, NONE, None
-            if reply.error == OK:
-                data, stat = wire.parse_data_and_stat(reply.body)
-                if number == FOLDER:
+            if response.error == OK:
+                data, stat = wire.parse_data_and_stat(response.body)
+                if number == PARENT_NUMBER:
                     kind = Kind.PARENT
                 else:
                     value = int(data.split(b" ", 1)[0])
@@ -157,28 +165,30 @@ class Requests:
                     self.versions[number] = stat.version
             record = Record(
                 *(kind, space, self._session.number, self._session.node, number),
-                *(value, NONE, NONE, invoked_us, now_us(), reply.error, reply.zxid),
+                *(value, NONE, NONE, invoked_us, now_us(), response.error, response.zxid),
                 *(*stat_fields, synced_us[0]),
             )
-            self._board.take(record, write=False)
+            self._recorder.take(record, write=False)
 
-        self._send(lambda xid: wire.read_request_frame(xid, wire.GET_DATA, path), told)
+        self._send(lambda xid: wire.read_request_frame(xid, wire.GET_DATA, path), on_response)
 
     def _sync(self, path: str) -> list[int]:
         """Send a sync. Returns a one-element list with the send time, which becomes NONE if the sync fails."""
         sent_us = [now_us()]
 
-        def told(reply: wire.Response | None) -> None:
-            if reply is None or reply.error != OK:
+        def on_response(response: wire.Response | None) -> None:
+            if response is None or response.error != OK:
                 sent_us[0] = NONE
 
-        self._session.send(lambda xid: wire.request_frame(xid, wire.SYNC, wire.string(path)), told)
+        self._session.send(
+            lambda xid: wire.request_frame(xid, wire.SYNC, wire.string(path)), on_response
+        )
         return sent_us
 
     def _write(
         self,
         what: tuple[Kind, Space, int, int],
-        reply: wire.Response | None,
+        response: wire.Response | None,
         invoked_us: int,
         stat: wire.Stat | None,
         *,
@@ -186,27 +196,27 @@ class Requests:
         expected: int = NONE,
     ) -> None:
         kind, space, number, value = what
-        if reply is None:
-            returned_us, error, zxid = FOREVER_US, UNANSWERED, 0
+        if response is None:
+            returned_us, error, zxid = FOREVER_US, NO_RESPONSE, 0
         else:
-            returned_us, error, zxid = now_us(), reply.error, reply.zxid
+            returned_us, error, zxid = now_us(), response.error, response.zxid
         stat_fields = _NO_STAT if stat is None else (stat.czxid, stat.mzxid, stat.version)
         record = Record(
             *(kind, space, self._session.number, self._session.node, number, value, partner),
             *(expected, invoked_us, returned_us, error, zxid, *stat_fields, NONE),
         )
-        self._board.take(record, write=error != SYSTEM_ERROR)
+        self._recorder.take(record, write=error != SYSTEM_ERROR)
 
-    def _send(self, build: Callable[[int], bytes], told: TimedHandler) -> None:
+    def _send(self, build: Callable[[int], bytes], on_response: TimedHandler) -> None:
         invoked_us = now_us()
-        self._session.send(build, lambda reply: told(reply, invoked_us))
+        self._session.send(build, lambda response: on_response(response, invoked_us))
 
 
 def _data(value: int) -> bytes:
     return b"%d" % value + PAD
 
 
-def _stat_of(op: SetData, reply: wire.Response | None) -> wire.Stat | None:
-    if reply is None or reply.error != OK:
+def _stat_of(op: SetData, response: wire.Response | None) -> wire.Stat | None:
+    if response is None or response.error != OK:
         return None
-    return model_wire.parse_write(op, reply.body)[0].stat
+    return model_wire.parse_write(op, response.body)[0].stat

@@ -16,16 +16,16 @@ from harness.cluster import ProcessError
 from harness.session import ConnectionLostError, ResumableSession, SessionExpiredError, now_us
 from raftkeeper.client import wire
 
-from .checkers import DataFault, judge
-from .checkers.observations import Final
-from .controller import Ensemble, NotWellError
-from .faults import FAULTS, Fault, Stage
-from .kazoo_workload import KazooLoad
+from .checkers import Verdict, check_history
+from .checkers.observations import FinalState
+from .controller import Ensemble, UnhealthyError
+from .faults import FAULTS, Fault, FaultContext
+from .kazoo_workload import KazooWorkload
 from .lease_probe import LeaseChecker, probe
-from .recorder import EPHEMERALS, LATCHES, QUEUE, REGISTERS, Board
+from .recorder import EPHEMERALS, LATCHES, QUEUE, REGISTERS, Recorder
 from .requests import Requests
-from .testbed import Lab
-from .workload import CLIENT_PORT, STALL_S, TIMEOUT_MS, Client, lay_out
+from .testbed import Testbed
+from .workload import CLIENT_PORT, STALL_S, TIMEOUT_MS, Client, create_initial_znodes
 
 FOUNDERS = (1, 2, 3)
 SLOTS = (1, 2, 3, 4, 5)
@@ -41,7 +41,7 @@ LISTING_DEADLINE_S = 30.0
 
 
 @dataclass(slots=True)
-class Happened:
+class FaultRecord:
     """The timing of one injected fault, in seconds since the start of the run."""
 
     name: str
@@ -57,15 +57,15 @@ class Happened:
 class Outcome:
     seed: int
     minutes: float
-    happened: list[Happened]
-    board: Board
-    verdict: DataFault
-    wrong: list[str]
+    injected: list[FaultRecord]
+    recorder: Recorder
+    verdict: Verdict
+    errors: list[str]
     digests: str
 
     @property
-    def good(self) -> bool:
-        return not self.wrong and self.verdict.good
+    def passed(self) -> bool:
+        return not self.errors and self.verdict.passed
 
 
 class Run:
@@ -77,52 +77,60 @@ class Run:
         seed: int,
         minutes: float,
         rate: float,
-        say: Callable[[str], None],
+        log: Callable[[str], None],
         *,
         faults: Sequence[Fault] = FAULTS,
     ) -> None:
-        self.board = Board()
-        self.happened: list[Happened] = []
-        self._lab = Lab(directory, SLOTS)
+        self.recorder = Recorder()
+        self.injected: list[FaultRecord] = []
+        self._testbed = Testbed(directory, SLOTS)
         self._seed = seed
         self._rng = random.Random(seed)
         self._minutes = minutes
         self._rate = rate
         self._faults = faults
-        self._say = say
+        self._log = log
         self._clients: list[Client] = []
-        self._wrong: list[str] = []
+        self._errors: list[str] = []
 
     async def execute(self) -> Outcome:
         """Run all faults and check the history. The disks are kept if a fault caused a failure."""
         # The history's millions of objects live until the end, and scanning them would stall the
         # workload.
         gc.disable()
-        self._lab.build()
+        self._testbed.build()
         async with aiohttp.ClientSession() as http:
-            ensemble = Ensemble(self._lab, self.board, http)
-            await ensemble.found(FOUNDERS)
-            await lay_out(self.board, ensemble.addresses()[0])
-            self.board.started_us = now_us()
+            ensemble = Ensemble(self._testbed, self.recorder, http)
+            await ensemble.bootstrap(FOUNDERS)
+            await create_initial_znodes(self.recorder, ensemble.addresses()[0])
+            self.recorder.started_us = now_us()
             try:
                 finals, digests = await self._run_under_load(ensemble)
             finally:
                 for node in ensemble.nodes.values():
                     node.kill()
-        if not self._wrong:
-            self._lab.close()
-        self._say("checking the history")
-        verdict = judge(self.board.history, finals)
+        if not self._errors:
+            self._testbed.close()
+        self._log("checking the history")
+        verdict = check_history(self.recorder.history, finals)
         return Outcome(
-            *(self._seed, self._minutes, self.happened, self.board, verdict, self._wrong, digests)
+            *(
+                self._seed,
+                self._minutes,
+                self.injected,
+                self.recorder,
+                verdict,
+                self._errors,
+                digests,
+            )
         )
 
-    async def _run_under_load(self, ensemble: Ensemble) -> tuple[list[Final], str]:
+    async def _run_under_load(self, ensemble: Ensemble) -> tuple[list[FinalState], str]:
         kazoos = self._make_kazoos(ensemble)
         await asyncio.gather(*(asyncio.to_thread(kazoo.start) for kazoo in kazoos))
         self._clients = [
             Client(
-                *(self.board, ensemble.addresses),
+                *(self.recorder, ensemble.addresses),
                 *(random.Random(self._rng.random()), self._rate / CLIENTS),
             )
             for _ in range(CLIENTS)
@@ -132,26 +140,26 @@ class Run:
         probes = [asyncio.create_task(probe(leases, slot, ensemble.addresses)) for slot in SLOTS]
         try:
             await self._inject_faults(ensemble, loads + probes)
-        except (NotWellError, ProcessError) as error:
-            self._wrong.append(str(error))
-            self._say(f"FAILED: {error}")
+        except (UnhealthyError, ProcessError) as error:
+            self._errors.append(str(error))
+            self._log(f"FAILED: {error}")
         for task in probes:
             task.cancel()
-        self._say(f"lease probes: {len(leases.gone_us)} session expiries checked")
-        self._wrong += leases.violations.values()
-        self.board.load_ended_s = int(self.board.elapsed_s())
+        self._log(f"lease probes: {len(leases.fault_us)} session expiries checked")
+        self._errors += leases.violations.values()
+        self.recorder.load_ended_s = int(self.recorder.elapsed_s())
         for client in self._clients:
             client.stop()
         await asyncio.gather(*(asyncio.to_thread(kazoo.stop) for kazoo in kazoos))
         async with asyncio.timeout(LOAD_STOP_DEADLINE_S):
             await asyncio.gather(*loads)
         self._check_lost_sessions()
-        if self._wrong:
+        if self._errors:
             return [], ""
         try:
             return await self._finish(ensemble)
-        except (NotWellError, ProcessError) as error:
-            self._wrong.append(f"final checks: {error}")
+        except (UnhealthyError, ProcessError) as error:
+            self._errors.append(f"final checks: {error}")
             return [], ""
 
     def _check_lost_sessions(self) -> None:
@@ -159,18 +167,19 @@ class Run:
 
         The margin allows for the delay with which a member reports session activity to the leader.
         """
-        for lost in self.board.lost_sessions:
+        for lost in self.recorder.lost_sessions:
             if not lost.closing and lost.silence_s < TIMEOUT_MS / 2000:
-                self._wrong.append(
+                self._errors.append(
                     f"session {lost.id:#x} had expired at {lost.moment_s:.1f} s, only "
                     f"{lost.silence_s:.1f} s after its last response"
                 )
 
-    def _make_kazoos(self, ensemble: Ensemble) -> list[KazooLoad]:
+    def _make_kazoos(self, ensemble: Ensemble) -> list[KazooWorkload]:
         deliver = asyncio.get_running_loop().call_soon_threadsafe
         hosts = ",".join(f"{host}:{CLIENT_PORT}" for _, host in ensemble.addresses())
         return [
-            KazooLoad(self.board, hosts, self._rng.random(), deliver) for _ in range(KAZOO_CLIENTS)
+            KazooWorkload(self.recorder, hosts, self._rng.random(), deliver)
+            for _ in range(KAZOO_CLIENTS)
         ]
 
     async def _inject_faults(self, ensemble: Ensemble, loads: list[asyncio.Task[None]]) -> None:
@@ -192,30 +201,32 @@ class Run:
             client.abandoned.clear()
 
     async def _inject(self, ensemble: Ensemble, fault: Fault) -> None:
-        board = self.board
+        recorder = self.recorder
         notes: list[str] = []
-        stage = Stage(ensemble, self._rng, notes.append, self._renew_clients)
-        board.mark_gap()
-        began_s = board.elapsed_s()
+        context = FaultContext(ensemble, self._rng, notes.append, self._renew_clients)
+        recorder.mark_gap()
+        began_s = recorder.elapsed_s()
         try:
-            await fault.body(stage)
-            ended_s = board.elapsed_s()
-            await ensemble.well()
-        except NotWellError as error:
-            raise NotWellError(f"{fault.name} ({'; '.join(notes)}): {error}") from error
-        one = Happened(fault.name, began_s, ended_s, board.elapsed_s(), board.gap_s(), notes)
-        self.happened.append(one)
-        self._say(
+            await fault.body(context)
+            ended_s = recorder.elapsed_s()
+            await ensemble.wait_healthy()
+        except UnhealthyError as error:
+            raise UnhealthyError(f"{fault.name} ({'; '.join(notes)}): {error}") from error
+        one = FaultRecord(
+            fault.name, began_s, ended_s, recorder.elapsed_s(), recorder.gap_s(), notes
+        )
+        self.injected.append(one)
+        self._log(
             f"{began_s:7.1f} s  {': '.join((fault.name, *notes))}. {ended_s - began_s:.1f} s, recovered"
             f" {one.recovered_s - ended_s:.1f} s later; longest gap {one.gap_s:.2f} s;"
-            f" {board.acknowledged_writes:,} writes"
+            f" {recorder.acknowledged_writes:,} writes"
         )
         if fault.majority and one.gap_s > OUTAGE_MAX_S:
-            raise NotWellError(f"{fault.name}: no write was acknowledged for {one.gap_s:.1f} s")
+            raise UnhealthyError(f"{fault.name}: no write was acknowledged for {one.gap_s:.1f} s")
 
-    async def _finish(self, ensemble: Ensemble) -> tuple[list[Final], str]:
+    async def _finish(self, ensemble: Ensemble) -> tuple[list[FinalState], str]:
         """Determine the fate of every session, then read each node's final state after a sync."""
-        await ensemble.well(progress=False)
+        await ensemble.wait_healthy(progress=False)
         for client in self._clients:
             await ensemble.until(client.connect_somewhere, "every client is connected")
         await self._wait_for_expiries(ensemble)
@@ -254,7 +265,7 @@ class Run:
         try:
             await session.connect(slot, host, CLIENT_PORT)
         except SessionExpiredError:
-            Requests(self.board, session).expired()
+            Requests(self.recorder, session).expired()
             return True
         except ConnectionLostError:
             return False
@@ -266,11 +277,11 @@ class Run:
             await asyncio.sleep(PAUSE_S[0])
         return False
 
-    async def _read_all(self, slot: int, host: str) -> Final:
+    async def _read_all(self, slot: int, host: str) -> FinalState:
         await self._keep_alive()
-        session = ResumableSession(self.board.next_session(), TIMEOUT_MS)
+        session = ResumableSession(self.recorder.next_session(), TIMEOUT_MS)
         await session.connect(slot, host, CLIENT_PORT)
-        requests = Requests(self.board, session)
+        requests = Requests(self.recorder, session)
         for number in range(REGISTERS):
             requests.get_register(number, synced=True)
         for number in range(LATCHES):
@@ -279,21 +290,23 @@ class Run:
         found: dict[str, frozenset[int]] = {}
 
         def list_names(path: str) -> None:
-            def told(reply: wire.Response | None) -> None:
-                if reply is not None and reply.error == 0:
-                    names = wire.parse_names(reply.body)
+            def on_response(response: wire.Response | None) -> None:
+                if response is not None and response.error == 0:
+                    names = wire.parse_names(response.body)
                     found[path] = frozenset(int(name.lstrip("ei-")) for name in names)
 
-            session.send(lambda xid: wire.read_request_frame(xid, wire.GET_CHILDREN, path), told)
+            session.send(
+                lambda xid: wire.read_request_frame(xid, wire.GET_CHILDREN, path), on_response
+            )
 
         list_names(QUEUE)
         list_names(EPHEMERALS)
         if not await session.drain(LISTING_DEADLINE_S) or len(found) != 2:
-            raise NotWellError(f"cannot read the final state of node {slot}")
+            raise UnhealthyError(f"cannot read the final state of node {slot}")
         # Do not close the session, because that write would change the state before the next node
         # is read.
         session.disconnect()
-        return Final(slot, found[QUEUE], found[EPHEMERALS])
+        return FinalState(slot, found[QUEUE], found[EPHEMERALS])
 
     async def _compare_digests(self, ensemble: Ensemble) -> str:
         """Wait until all nodes are at the same index, check that their digests match, and describe the result."""
@@ -301,16 +314,16 @@ class Run:
 
         async def agree() -> bool:
             await self._keep_alive()
-            answers = [await ensemble.status(slot) for slot in sorted(ensemble.placed)]
+            statuses = [await ensemble.status(slot) for slot in sorted(ensemble.members)]
             digests = {
                 (status["digest"]["index"], status["digest"]["value"])
-                for status in answers
+                for status in statuses
                 if status is not None
             }
             same[:] = [f"index {index}: {digest}" for index, digest in sorted(digests)]
             if len({index for index, _ in digests}) == 1 and len(digests) > 1:
-                raise NotWellError(f"states differ at the same index: {same}")
-            return None not in answers and len(digests) == 1
+                raise UnhealthyError(f"states differ at the same index: {same}")
+            return None not in statuses and len(digests) == 1
 
         await ensemble.until(agree, "all nodes are at the same index")
         return same[0]

@@ -57,9 +57,9 @@ def run(arguments: argparse.Namespace, directory: Path, seed: int) -> list[str]:
     failures = report.failures(outcome)
     history = directory / "history.bin"
     if failures or arguments.porcupine:
-        outcome.board.history.save(history)
+        outcome.recorder.history.save(history)
     if arguments.history:
-        outcome.board.history.save(arguments.history)
+        outcome.recorder.history.save(arguments.history)
     if arguments.porcupine:
         failures += _check_with_porcupine(directory, history)
     return failures

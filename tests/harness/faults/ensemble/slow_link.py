@@ -25,7 +25,7 @@ _QUEUE_BYTES_MAX = 256 << 10
 
 
 @dataclass(frozen=True, slots=True)
-class Badness:
+class Impairment:
     """The impairment of a link, applied to each direction."""
 
     delay_s: float
@@ -46,9 +46,9 @@ class Badness:
 class SlowLink:
     """An async context manager that impairs the link between two slots."""
 
-    def __init__(self, one: int, other: int, badness: Badness, rng: random.Random) -> None:
+    def __init__(self, one: int, other: int, impairment: Impairment, rng: random.Random) -> None:
         self._slots = (one, other)
-        self._badness = badness
+        self._impairment = impairment
         self._rng = rng
         self._devices: list[tuple[int, str, int]] = []
         self._free_at = {one: 0.0, other: 0.0}
@@ -92,20 +92,22 @@ class SlowLink:
 
     def _carry(self, slot: int, source: int, sink: int) -> None:
         loop = asyncio.get_running_loop()
-        bad = self._badness
+        impairment = self._impairment
         while True:
             try:
                 packet = os.read(source, _PACKET_BYTES_MAX)
             except OSError:
                 return
             size = len(packet)
-            if self._rng.random() < bad.loss or self._queued[slot] + size > _QUEUE_BYTES_MAX:
+            if self._rng.random() < impairment.loss or self._queued[slot] + size > _QUEUE_BYTES_MAX:
                 self.lost += 1
                 continue
             start = max(loop.time(), self._free_at[slot])
-            self._free_at[slot] = start + (size / bad.bytes_per_s if bad.bytes_per_s else 0.0)
+            self._free_at[slot] = start + (
+                size / impairment.bytes_per_s if impairment.bytes_per_s else 0.0
+            )
             self._queued[slot] += size
-            late = bad.delay_s + self._rng.uniform(-bad.jitter_s, bad.jitter_s)
+            late = impairment.delay_s + self._rng.uniform(-impairment.jitter_s, impairment.jitter_s)
             loop.call_at(self._free_at[slot] + max(late, 0.0), self._put, slot, sink, packet)
 
     def _put(self, slot: int, sink: int, packet: bytes) -> None:

@@ -92,7 +92,7 @@ def namespace_of(slot: int) -> str:
     return f"faults-{slot}"
 
 
-class Lab:
+class Testbed:
     """A set of slots, each with a network namespace, an address and a disk for one node."""
 
     def __init__(self, directory: Path, slots: Sequence[int]) -> None:
@@ -156,14 +156,14 @@ class Lab:
     def drop_clients(self, slot: int) -> None:
         self._iptables(slot, "-A", "INPUT", "-s", RUNNER_ADDRESS, "-j", "DROP")
 
-    def cut(self, side: Collection[int], other: Collection[int]) -> None:
+    def partition(self, side: Collection[int], other: Collection[int]) -> None:
         """Drop packets in both directions between two groups of slots."""
         for slot in side:
             self.drop(slot, other)
         for slot in other:
             self.drop(slot, side)
 
-    def cut_off(self, slot: int, others: Collection[int]) -> None:
+    def partition_atomically(self, slot: int, others: Collection[int]) -> None:
         """Partition one slot in a single iptables transaction, for timing measurements."""
         rules = [
             rule
@@ -186,7 +186,7 @@ class Lab:
                     while True:
                         os.posix_fallocate(file.fileno(), file.seek(0, os.SEEK_END), piece)
 
-    def relieve(self, slot: int) -> None:
+    def free_space(self, slot: int) -> None:
         (self.disk(slot) / "ballast").unlink(missing_ok=True)
 
     def _iptables(self, slot: int, *rule: str) -> None:

@@ -24,8 +24,8 @@ from .recorder import (
     REGISTERS,
     ROOT,
     Abandoned,
-    Board,
     LostSession,
+    Recorder,
     register_path,
 )
 from .requests import PAD, Requests
@@ -55,8 +55,8 @@ class LoadError(Exception):
 class Client:
     """A client that holds one session at a time."""
 
-    def __init__(self, board: Board, nodes: Nodes, rng: random.Random, rate: float) -> None:
-        self._board = board
+    def __init__(self, recorder: Recorder, nodes: Nodes, rng: random.Random, rate: float) -> None:
+        self._recorder = recorder
         self._nodes = nodes
         self._rng = rng
         self._rate = rate
@@ -108,22 +108,22 @@ class Client:
             self.requests.expired()
             self.renew()
             return False
-        self._board.reconnects += 1
+        self._recorder.reconnects += 1
         return True
 
     def _note_lost(self) -> None:
         silence_s = (now_us() - self.session.contact_us) / 1e6
         lost = LostSession(
-            self.session.id, self._board.elapsed_s(), silence_s, self.requests.closing
+            self.session.id, self._recorder.elapsed_s(), silence_s, self.requests.closing
         )
-        self._board.lost_sessions.append(lost)
+        self._recorder.lost_sessions.append(lost)
 
     def renew(self) -> None:
         """Switch to a new session without closing the old one."""
         if hasattr(self, "session"):
             self.session.disconnect()
-        self.session = ResumableSession(self._board.next_session(), TIMEOUT_MS)
-        self.requests = Requests(self._board, self.session)
+        self.session = ResumableSession(self._recorder.next_session(), TIMEOUT_MS)
+        self.requests = Requests(self._recorder, self.session)
 
     def _abandon(self) -> None:
         session = self.session
@@ -157,52 +157,52 @@ class Client:
             requests.get_latch(latch, synced=draw() < 0.15)
         elif what < 0.92:
             requests.get_parent()
-        elif self._board.recent_ephemerals:
-            ephemeral = self._rng.choice(self._board.recent_ephemerals)
+        elif self._recorder.recent_ephemerals:
+            ephemeral = self._rng.choice(self._recorder.recent_ephemerals)
             requests.get_ephemeral(ephemeral, synced=draw() < 0.15)
 
 
-async def lay_out(board: Board, address: Address) -> None:
+async def create_initial_znodes(recorder: Recorder, address: Address) -> None:
     """Create the parent znodes and the registers in an empty ensemble."""
     slot, host = address
-    session = ResumableSession(board.next_session(), TIMEOUT_MS)
+    session = ResumableSession(recorder.next_session(), TIMEOUT_MS)
     await session.connect(slot, host, CLIENT_PORT)
     errors: list[int] = []
 
-    def told(reply: wire.Response | None) -> None:
-        if reply is None or reply.error != 0:
-            errors.append(NONE if reply is None else reply.error)
+    def on_response(response: wire.Response | None) -> None:
+        if response is None or response.error != 0:
+            errors.append(NONE if response is None else response.error)
 
     for path in (ROOT, f"{ROOT}/registers", PARENT, QUEUE, EPHEMERALS):
         op = Create(path, b"")
-        session.send(lambda xid, op=op: model_wire.write(xid, op), told)  # type: ignore[misc]
+        session.send(lambda xid, op=op: model_wire.write(xid, op), on_response)  # type: ignore[misc]
     for number in range(REGISTERS):
-        _create_register(board, session, number, told)
+        _create_register(recorder, session, number, on_response)
     if not await session.drain(STALL_S) or errors:
         raise LoadError(f"cannot create the initial znodes, error codes: {errors}")
     session.disconnect()
 
 
 def _create_register(
-    board: Board,
+    recorder: Recorder,
     session: ResumableSession,
     number: int,
-    told: Callable[[wire.Response | None], None],
+    on_response: Callable[[wire.Response | None], None],
 ) -> None:
-    value = board.next_value()
+    value = recorder.next_value()
     op = Create(register_path(number), b"%d" % value + PAD)
     invoked_us = now_us()
 
-    def on_created(reply: wire.Response | None) -> None:
-        told(reply)
-        if reply is None or reply.error != 0:
+    def on_created(response: wire.Response | None) -> None:
+        on_response(response)
+        if response is None or response.error != 0:
             return
-        stat = model_wire.parse_write(op, reply.body)[0].stat
+        stat = model_wire.parse_write(op, response.body)[0].stat
         assert stat is not None
-        board.history.add(
+        recorder.history.add(
             Record(
                 *(Kind.CREATE, Space.REGISTER, session.number, session.node, number, value),
-                *(NONE, NONE, invoked_us, now_us(), 0, reply.zxid),
+                *(NONE, NONE, invoked_us, now_us(), 0, response.zxid),
                 *(stat.czxid, stat.mzxid, stat.version, NONE),
             )
         )

@@ -16,7 +16,7 @@ CLOCK_MARGIN_S = 0.5
 
 
 @dataclass(slots=True)
-class Departure:
+class EndedSession:
     """A session that was closed or abandoned."""
 
     session: int
@@ -28,47 +28,45 @@ class Departure:
 
 
 @dataclass(slots=True)
-class Departures:
+class EndedSessions:
     """All closed and abandoned sessions of a run."""
 
-    all: list[Departure] = field(default_factory=list)
+    all: list[EndedSession] = field(default_factory=list)
 
     def closed(self, session: ResumableSession, directory: str) -> None:
         """Record a session whose close was acknowledged."""
-        self.all.append(Departure(session.id, directory, frozenset(), 0.0, gone=True))
+        self.all.append(EndedSession(session.id, directory, frozenset(), 0.0, gone=True))
 
     def abandoned(self, session: ResumableSession, directory: str, paths: set[str]) -> None:
         """Record a session that was disconnected and left to expire."""
         earliest_s = session.contact_us / 1e6 + session.timeout_ms / 1000 - CLOCK_MARGIN_S
-        self.all.append(Departure(session.id, directory, frozenset(paths), earliest_s))
+        self.all.append(EndedSession(session.id, directory, frozenset(paths), earliest_s))
 
     @property
     def waiting(self) -> int:
         """The number of sessions that have not expired yet."""
-        return sum(not departure.gone for departure in self.all)
+        return sum(not ended.gone for ended in self.all)
 
     async def check(self, auditor: ResumableSession, now_s: float) -> None:
         """Check the ephemeral znodes of all recorded sessions. `now_s` is the time before the reads are sent."""
-        replies = await auditor.call_all(
+        responses = await auditor.call_all(
             [
-                partial(
-                    wire.read_request_frame, operation=wire.GET_CHILDREN, path=departure.directory
-                )
-                for departure in self.all
+                partial(wire.read_request_frame, operation=wire.GET_CHILDREN, path=ended.directory)
+                for ended in self.all
             ]
         )
-        for departure, reply in zip(self.all, replies, strict=True):
-            if reply.error != 0:
-                raise ViolationError(f"reading {departure.directory}: error {reply.error}")
-            names = wire.parse_names(reply.body)
-            self._check_one(departure, {f"{departure.directory}/{name}" for name in names}, now_s)
+        for ended, response in zip(self.all, responses, strict=True):
+            if response.error != 0:
+                raise ViolationError(f"reading {ended.directory}: error {response.error}")
+            names = wire.parse_names(response.body)
+            self._check_one(ended, {f"{ended.directory}/{name}" for name in names}, now_s)
 
-    def _check_one(self, departure: Departure, found: set[str], now_s: float) -> None:
-        session = f"session {departure.session:#x}"
-        if found and departure.gone:
+    def _check_one(self, ended: EndedSession, found: set[str], now_s: float) -> None:
+        session = f"session {ended.session:#x}"
+        if found and ended.gone:
             raise ViolationError(f"{session} has ended, but {sorted(found)} still exist")
-        if found and found != departure.paths:
+        if found and found != ended.paths:
             raise ViolationError(f"{session} lost some of its ephemerals: {sorted(found)} are left")
-        if not found and departure.paths and not departure.gone and now_s < departure.earliest_s:
+        if not found and ended.paths and not ended.gone and now_s < ended.earliest_s:
             raise ViolationError(f"{session} has lost its ephemerals before its timeout")
-        departure.gone = not found
+        ended.gone = not found

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from raftkeeper.client.wire import Stat
 
-    from .model_wire import Made
+    from .model_wire import WriteResult
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,7 +29,7 @@ class Create:
     sequential: bool = False
 
     @property
-    def asked(self) -> str:
+    def request_path(self) -> str:
         """The path to send, which omits the ten digits of a sequence number."""
         return self.path[:-10] if self.sequential else self.path
 
@@ -89,7 +89,7 @@ class Znodes:
     def copy(self) -> Znodes:
         return Znodes(self.session, dict(self.by_path), self.sequential_created)
 
-    def apply(self, op: Op, made: Iterable[Made] = ()) -> None:
+    def apply(self, op: Op, made: Iterable[WriteResult] = ()) -> None:
         """Apply a request. `made` holds the results from its response, if there was one."""
         stats = {one.path: one.stat for one in made}
         for part in op.parts if isinstance(op, Multi) else (op,):
@@ -142,24 +142,26 @@ def _znode_difference(znode: Znode, data: bytes, stat: Stat) -> str | None:
 
 
 @dataclass(frozen=True, slots=True)
-class Settled:
+class Reconciled:
     """A writer's state after a crash, and how many of its in-flight requests were applied."""
 
     znodes: Znodes
-    unanswered_applied: int
+    in_flight_applied: int
 
 
-def settle(acknowledged: Znodes, unanswered: Iterable[Op], observed: Observed) -> Settled | str:
+def reconcile(
+    acknowledged: Znodes, indeterminate: Iterable[Op], observed: Observed
+) -> Reconciled | str:
     """Find the prefix of in-flight requests that explains `observed`, or describe the mismatch if none does."""
     candidate = acknowledged.copy()
     first = candidate.difference(observed)
     if first is None:
-        return Settled(candidate, 0)
+        return Reconciled(candidate, 0)
     last = first
-    for applied, op in enumerate(unanswered, 1):
+    for applied, op in enumerate(indeterminate, 1):
         candidate.apply(op)
         difference = candidate.difference(observed)
         if difference is None:
-            return Settled(candidate, applied)
+            return Reconciled(candidate, applied)
         last = difference
     return f"with no in-flight requests applied: {first}; with all applied: {last}"

@@ -11,7 +11,7 @@ from raftkeeper.client.wire import Stat
 from .model import Create, Delete, Multi, Op, SetData
 
 
-class Made(NamedTuple):
+class WriteResult(NamedTuple):
     """The result of one write: its path, and its Stat if the response has one."""
 
     path: str
@@ -22,7 +22,7 @@ def write(xid: int, op: Op) -> bytes:
     return wire.request_frame(xid, *_write_body(op))
 
 
-def parse_write(op: Op, body: bytes) -> list[Made]:
+def parse_write(op: Op, body: bytes) -> list[WriteResult]:
     """Return the result of a write, or of each part of a multi. Raises ValueError if a part failed."""
     if not isinstance(op, Multi):
         return [_parse_part(op, body, 0)[0]]
@@ -43,7 +43,7 @@ def _write_body(op: Op) -> tuple[int, bytes]:
             flags = wire.EPHEMERAL if op.ephemeral else wire.PERSISTENT
             if op.sequential:
                 flags = wire.SEQUENTIAL
-            return wire.CREATE2, wire.create_body(op.asked, op.data, flags)
+            return wire.CREATE2, wire.create_body(op.request_path, op.data, flags)
         case SetData():
             return wire.SET_DATA, wire.set_body(op.path, op.data, op.version)
         case Delete():
@@ -56,16 +56,16 @@ def _write_body(op: Op) -> tuple[int, bytes]:
             return wire.MULTI, framed + wire.MULTI_END
 
 
-def _parse_part(op: Op, body: bytes, at: int) -> tuple[Made, int]:
+def _parse_part(op: Op, body: bytes, at: int) -> tuple[WriteResult, int]:
     match op:
         case Create():
             path, at = wire.take_buffer(body, at)
             stat, at = wire.take_stat(body, at)
-            return Made(path.decode(), stat), at
+            return WriteResult(path.decode(), stat), at
         case SetData():
             stat, at = wire.take_stat(body, at)
-            return Made(op.path, stat), at
+            return WriteResult(op.path, stat), at
         case Delete():
-            return Made(op.path, None), at
+            return WriteResult(op.path, None), at
         case Multi():
             raise ValueError("a multi cannot be nested")

@@ -17,10 +17,10 @@ from harness.cluster import ProcessError, RaftKeeper, Server, ServerProfile
 from harness.polling import WaitTimeoutError, async_wait_until
 from harness.session import RESPONSE_TIMEOUT_S, ResumableSession, ViolationError
 
-from .ended_sessions import Departures
+from .ended_sessions import EndedSessions
 from .torn_write import tear_tail
 from .watcher import Watcher
-from .writer import ROOT, Tally, Writer
+from .writer import ROOT, Counters, Writer
 
 PROFILE = ServerProfile(
     min_session_timeout_ms=1_000,
@@ -62,10 +62,10 @@ class Run:
 
     server: Server
     rng: random.Random
-    tally: Tally = field(default_factory=Tally)
+    counters: Counters = field(default_factory=Counters)
     writers: list[Writer] = field(default_factory=list)
     sessions: list[ResumableSession] = field(default_factory=list)
-    departures: Departures = field(default_factory=Departures)
+    ended_sessions: EndedSessions = field(default_factory=EndedSessions)
     watcher: Watcher = field(default_factory=Watcher)
     kills: int = 0
     torn: int = 0
@@ -75,7 +75,7 @@ class Run:
         """Start the server and open all sessions."""
         await self._start()
         for number in range(WRITERS):
-            writer = Writer(f"w{number}", random.Random(self.rng.random()), self.tally)
+            writer = Writer(f"w{number}", random.Random(self.rng.random()), self.counters)
             self.writers.append(writer)
             await self._open(writer)
 
@@ -92,17 +92,17 @@ class Run:
             self.torn += tear_tail(self.server.data_directory, self.rng)
         await self._start()
         await asyncio.gather(
-            *(writer.attach_and_settle(self._session(), self._connect) for writer in self.writers)
+            *(writer.resume_and_verify(self._session(), self._connect) for writer in self.writers)
         )
-        await self._check_departures()
+        await self._check_ended_sessions()
 
     async def wait_for_expiries(self) -> None:
         """Wait until every abandoned session has expired, keeping the other sessions alive."""
 
         async def all_expired() -> bool:
             await asyncio.gather(*(writer.keep_alive() for writer in self.writers))
-            await self._check_departures()
-            return not self.departures.waiting
+            await self._check_ended_sessions()
+            return not self.ended_sessions.waiting
 
         try:
             await async_wait_until(
@@ -110,7 +110,7 @@ class Run:
             )
         except WaitTimeoutError as error:
             raise ViolationError(
-                f"{self.departures.waiting} abandoned sessions did not expire"
+                f"{self.ended_sessions.waiting} abandoned sessions did not expire"
             ) from error
 
     async def end(self) -> None:
@@ -149,14 +149,14 @@ class Run:
                 continue
             if self.rng.random() < 0.5:
                 await writer.session.close()
-                self.departures.closed(writer.session, writer.ephemerals)
+                self.ended_sessions.closed(writer.session, writer.ephemerals)
             else:
                 paths = writer.ephemeral_paths()
                 writer.session.disconnect()
-                self.departures.abandoned(writer.session, writer.ephemerals, paths)
+                self.ended_sessions.abandoned(writer.session, writer.ephemerals, paths)
             writer.forget_session()
             await self._open(writer)
-        await self.departures.check(auditor, _now_s())
+        await self.ended_sessions.check(auditor, _now_s())
 
     async def _open(self, writer: Writer) -> None:
         session = self._session()
@@ -172,9 +172,9 @@ class Run:
         self.sessions.append(session)
         return session
 
-    async def _check_departures(self) -> None:
+    async def _check_ended_sessions(self) -> None:
         now_s = _now_s()
-        await self.departures.check(self.writers[0].session, now_s)
+        await self.ended_sessions.check(self.writers[0].session, now_s)
 
 
 def _now_s() -> float:
@@ -197,10 +197,10 @@ async def check(server: Server, rounds: int, seed: int) -> Run:
 
 
 def summary(run: Run) -> str:
-    tally = run.tally
+    counters = run.counters
     return (
-        f"{run.kills} kills, {run.torn} torn writes, {tally.acknowledged:,} acknowledged writes verified;"
-        f" in flight: {tally.unanswered_applied:,} applied, {tally.unanswered_lost:,} discarded;"
-        f" {len(run.departures.all)} sessions ended, {run.watcher.events:,} events,"
+        f"{run.kills} kills, {run.torn} torn writes, {counters.acknowledged:,} acknowledged writes verified;"
+        f" in flight: {counters.in_flight_applied:,} applied, {counters.in_flight_lost:,} discarded;"
+        f" {len(run.ended_sessions.all)} sessions ended, {run.watcher.events:,} events,"
         f" slowest start {run.slowest_start_s:.1f} s"
     )

@@ -26,16 +26,16 @@ class Watcher:
         self._exists.clear()
         self._zxid = 0
         session.on_event = self._on_event
-        reply = await session.call(lambda xid: wire.add_watch_frame(xid, path))
-        if reply.error != 0:
-            raise ViolationError(f"addWatch on {path} failed with error {reply.error}")
+        response = await session.call(lambda xid: wire.add_watch_frame(xid, path))
+        if response.error != 0:
+            raise ViolationError(f"addWatch on {path} failed with error {response.error}")
 
-    def _on_event(self, reply: wire.Response) -> None:
-        kind, path = wire.parse_event(reply.body)
+    def _on_event(self, response: wire.Response) -> None:
+        kind, path = wire.parse_event(response.body)
         self.events += 1
-        if reply.zxid < self._zxid:
-            raise ViolationError(f"event of {path} at {reply.zxid:#x} after {self._zxid:#x}")
-        self._zxid = reply.zxid
+        if response.zxid < self._zxid:
+            raise ViolationError(f"event of {path} at {response.zxid:#x} after {self._zxid:#x}")
+        self._zxid = response.zxid
         exists = self._exists.get(path)
         if exists is not None and (kind == CREATED) is exists:
             raise ViolationError(

@@ -22,7 +22,7 @@ from harness.session import (
 from raftkeeper.client import wire
 
 from . import model_wire
-from .model import Create, Delete, Multi, Observed, Op, SetData, Settled, Znodes, settle
+from .model import Create, Delete, Multi, Observed, Op, Reconciled, SetData, Znodes, reconcile
 
 ROOT = "/kill"
 ZNODES_MAX = 60
@@ -33,10 +33,10 @@ LARGE_VALUE_SHARE = 0.01
 
 
 @dataclass(slots=True)
-class Tally:
+class Counters:
     acknowledged: int = 0
-    unanswered_applied: int = 0
-    unanswered_lost: int = 0
+    in_flight_applied: int = 0
+    in_flight_lost: int = 0
     zxids: set[int] = field(default_factory=set)
     """The zxids of all acknowledged writes, which must be unique."""
 
@@ -44,16 +44,16 @@ class Tally:
 class Writer:
     """A writer that owns `/kill/<name>`. Each of its sessions has a separate parent for ephemeral znodes."""
 
-    def __init__(self, name: str, rng: random.Random, tally: Tally) -> None:
+    def __init__(self, name: str, rng: random.Random, counters: Counters) -> None:
         self.name = name
         self.session: ResumableSession
         self.home = f"{ROOT}/{name}"
         self.ephemerals = ""
         self.acknowledged = Znodes(session=0)
         self._expected = Znodes(session=0)
-        self._unanswered: deque[Op] = deque()
+        self._in_flight: deque[Op] = deque()
         self._rng = rng
-        self._tally = tally
+        self._counters = counters
         self._incarnation = 0
         self._closing = False
         self._close_acknowledged = False
@@ -70,12 +70,12 @@ class Writer:
             znodes.session = session.id
         directories = (ROOT, self.home, f"{self.home}/data", f"{self.home}/seq", self.ephemerals)
         creates = [Create(path, b"") for path in directories]
-        replies = await session.call_all(
+        responses = await session.call_all(
             [partial(model_wire.write, op=create) for create in creates]
         )
-        for create, reply in zip(creates, replies, strict=True):
-            if reply.error not in {0, wire.NODE_EXISTS}:
-                raise ViolationError(f"{create.path}: error {reply.error}")
+        for create, response in zip(creates, responses, strict=True):
+            if response.error not in {0, wire.NODE_EXISTS}:
+                raise ViolationError(f"{create.path}: error {response.error}")
 
     async def write_until_lost(self, close_after: int | None = None) -> None:
         """Write with a varying pipeline depth until the connection breaks.
@@ -110,25 +110,25 @@ class Writer:
         )
         paths = [
             f"{parent}/{name}"
-            for parent, reply in zip(parents, listed, strict=True)
-            for name in wire.parse_names(_body(reply, parent))
+            for parent, response in zip(parents, listed, strict=True)
+            for name in wire.parse_names(_body(response, parent))
         ]
-        replies = await call_all(
+        responses = await call_all(
             [
                 partial(wire.read_request_frame, operation=wire.GET_DATA, path=path)
                 for path in (*paths, f"{self.home}/seq")
             ]
         )
         found = [
-            wire.parse_data_and_stat(_body(reply, path))
-            for path, reply in zip((*paths, "seq"), replies, strict=True)
+            wire.parse_data_and_stat(_body(response, path))
+            for path, response in zip((*paths, "seq"), responses, strict=True)
         ]
         sequential = found.pop()[1]
         # cversion is creates plus deletes, and the child count is creates minus deletes.
         created = (sequential.cversion + sequential.children) // 2
         return Observed(dict(zip(paths, found, strict=True)), created)
 
-    async def attach_and_settle(
+    async def resume_and_verify(
         self, fresh: ResumableSession, connect: Callable[[ResumableSession], Awaitable[None]]
     ) -> None:
         """Resume the session after a crash, and compare the server's znodes with the model.
@@ -141,34 +141,34 @@ class Writer:
             if not self._closing:
                 raise
             await connect(fresh)
-            self._settle_closed(await self._observe_by(fresh))
+            self._verify_closed(await self._observe_by(fresh))
             await self.open(fresh)
             return
         if self._close_acknowledged:
             raise ViolationError(f"{self.name}: the session survived an acknowledged close")
         self._closing = False
         observed = await self.observe()
-        self._adopt(settle(self.acknowledged, self._unanswered, observed), observed)
+        self._adopt(reconcile(self.acknowledged, self._in_flight, observed), observed)
 
-    def _settle_closed(self, observed: Observed) -> None:
-        for op in self._unanswered:
+    def _verify_closed(self, observed: Observed) -> None:
+        for op in self._in_flight:
             self.acknowledged.apply(op)
         self.acknowledged.drop_ephemerals()
         difference = self.acknowledged.difference(observed)
         if difference is not None:
             raise ViolationError(f"{self.name} after its session was closed: {difference}")
-        self._adopt(Settled(self.acknowledged, len(self._unanswered)), observed)
+        self._adopt(Reconciled(self.acknowledged, len(self._in_flight)), observed)
 
-    def _adopt(self, settled: Settled | str, observed: Observed) -> None:
-        if not isinstance(settled, Settled):
+    def _adopt(self, reconciled: Reconciled | str, observed: Observed) -> None:
+        if not isinstance(reconciled, Reconciled):
             raise ViolationError(
-                f"{self.name} with {len(self._unanswered)} requests in flight: {settled}"
+                f"{self.name} with {len(self._in_flight)} requests in flight: {reconciled}"
             )
         self._check_zxids(observed)
-        self._tally.unanswered_applied += settled.unanswered_applied
-        self._tally.unanswered_lost += len(self._unanswered) - settled.unanswered_applied
-        self._unanswered.clear()
-        self.acknowledged = settled.znodes
+        self._counters.in_flight_applied += reconciled.in_flight_applied
+        self._counters.in_flight_lost += len(self._in_flight) - reconciled.in_flight_applied
+        self._in_flight.clear()
+        self.acknowledged = reconciled.znodes
         for path, (_, stat) in observed.by_path.items():
             self.acknowledged.by_path[path] = replace(self.acknowledged.by_path[path], stat=stat)
         self._expected = self.acknowledged.copy()
@@ -177,16 +177,16 @@ class Writer:
         self.session = session
         return await self.observe()
 
-    def _on_close(self, reply: wire.Response | None) -> None:
-        if reply is None:
+    def _on_close(self, response: wire.Response | None) -> None:
+        if response is None:
             return
-        if reply.error != 0:
-            raise ViolationError(f"{self.name}: closeSession failed with error {reply.error}")
+        if response.error != 0:
+            raise ViolationError(f"{self.name}: closeSession failed with error {response.error}")
         self._close_acknowledged = True
 
     def forget_session(self) -> None:
-        """Drop the state of a closed or abandoned session. `Departures` now tracks its ephemeral znodes."""
-        self._unanswered.clear()
+        """Drop the state of a closed or abandoned session. `EndedSessions` now tracks its ephemeral znodes."""
+        self._in_flight.clear()
         self.acknowledged.drop_ephemerals()
         self._expected = self.acknowledged.copy()
 
@@ -203,26 +203,26 @@ class Writer:
 
     def _send(self, op: Op) -> None:
         self._expected.apply(op)
-        self._unanswered.append(op)
-        self.session.send(lambda xid: model_wire.write(xid, op), self._on_reply)
+        self._in_flight.append(op)
+        self.session.send(lambda xid: model_wire.write(xid, op), self._on_response)
 
-    def _on_reply(self, reply: wire.Response | None) -> None:
-        if reply is None:
+    def _on_response(self, response: wire.Response | None) -> None:
+        if response is None:
             return
-        op = self._unanswered[0]
-        if reply.error != 0:
-            raise ViolationError(f"{self.name}: {op} failed with error {reply.error}")
-        if reply.zxid <= self._highest_zxid or reply.zxid in self._tally.zxids:
-            raise ViolationError(f"{self.name}: zxid {reply.zxid:#x} of {op} is not new")
-        made = model_wire.parse_write(op, reply.body)
-        self._check_results(op, made, reply.zxid)
-        self._unanswered.popleft()
+        op = self._in_flight[0]
+        if response.error != 0:
+            raise ViolationError(f"{self.name}: {op} failed with error {response.error}")
+        if response.zxid <= self._highest_zxid or response.zxid in self._counters.zxids:
+            raise ViolationError(f"{self.name}: zxid {response.zxid:#x} of {op} is not new")
+        made = model_wire.parse_write(op, response.body)
+        self._check_results(op, made, response.zxid)
+        self._in_flight.popleft()
         self.acknowledged.apply(op, made)
-        self._highest_zxid = reply.zxid
-        self._tally.zxids.add(reply.zxid)
-        self._tally.acknowledged += 1
+        self._highest_zxid = response.zxid
+        self._counters.zxids.add(response.zxid)
+        self._counters.acknowledged += 1
 
-    def _check_results(self, op: Op, made: list[model_wire.Made], zxid: int) -> None:
+    def _check_results(self, op: Op, made: list[model_wire.WriteResult], zxid: int) -> None:
         parts = op.parts if isinstance(op, Multi) else (op,)
         for part, one in zip(parts, made, strict=True):
             if one.path != part.path:
@@ -271,7 +271,7 @@ class Writer:
         return f"{self.name}:{self._written}:".encode() + bytes(size)
 
 
-def _body(reply: wire.Response, path: str) -> bytes:
-    if reply.error != 0:
-        raise ViolationError(f"reading {path}: error {reply.error}")
-    return reply.body
+def _body(response: wire.Response, path: str) -> bytes:
+    if response.error != 0:
+        raise ViolationError(f"reading {path}: error {response.error}")
+    return response.body

@@ -13,54 +13,54 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 
 from ..history import History, Space
-from .latches import judge_latches
-from .observations import Final, Sightings, sight
-from .order import judge_order
-from .registers import judge_registers
-from .sessions import judge_ephemerals, judge_queue
+from .latches import check_latches
+from .observations import FinalState, Observations, observe_writes
+from .order import check_order
+from .registers import check_registers
+from .sessions import check_ephemerals, check_queue
 
 SHOWN_MAX = 20
 """The number of violations whose messages are kept."""
 
 
 @dataclass(slots=True)
-class DataFault:
+class Verdict:
     """The violations found in a history, and statistics about it."""
 
-    complaints: list[str] = field(default_factory=list)
+    violations: list[str] = field(default_factory=list)
     found: int = 0
     operations: int = 0
     acknowledged_writes: int = 0
-    unanswered: int = 0
-    unanswered_seen: int = 0
+    indeterminate: int = 0
+    indeterminate_observed: int = 0
     """The number of indeterminate writes that a read observed."""
     synced_reads: int = 0
 
     @property
-    def good(self) -> bool:
+    def passed(self) -> bool:
         return self.found == 0
 
-    def take(self, complaints: Iterable[str]) -> None:
-        for complaint in complaints:
+    def take(self, violations: Iterable[str]) -> None:
+        for violation in violations:
             self.found += 1
-            if len(self.complaints) < SHOWN_MAX:
-                self.complaints.append(complaint)
+            if len(self.violations) < SHOWN_MAX:
+                self.violations.append(violation)
 
 
-def judge(history: History, finals: Sequence[Final] = ()) -> DataFault:
+def check_history(history: History, finals: Sequence[FinalState] = ()) -> Verdict:
     """Run all checkers on `history` and on the final state of each node."""
-    seen: Sightings = sight(history)
-    verdict = DataFault(
+    seen: Observations = observe_writes(history)
+    verdict = Verdict(
         operations=len(history),
         acknowledged_writes=seen.acknowledged_writes,
-        unanswered=seen.unanswered,
-        unanswered_seen=len(seen.revealed),
+        indeterminate=seen.indeterminate,
+        indeterminate_observed=len(seen.revealed),
         synced_reads=seen.synced_reads,
     )
-    verdict.take(seen.complaints)
-    verdict.take(judge_order(history, seen))
-    verdict.take(judge_registers(seen.of(Space.REGISTER), seen))
-    verdict.take(judge_latches(seen.of(Space.LATCH), seen))
-    verdict.take(judge_queue(seen.of(Space.QUEUE), finals))
-    verdict.take(judge_ephemerals(seen, finals))
+    verdict.take(seen.violations)
+    verdict.take(check_order(history, seen))
+    verdict.take(check_registers(seen.of(Space.REGISTER), seen))
+    verdict.take(check_latches(seen.of(Space.LATCH), seen))
+    verdict.take(check_queue(seen.of(Space.QUEUE), finals))
+    verdict.take(check_ephemerals(seen, finals))
     return verdict

@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from ..history import NO_NODE, NODE_EXISTS, NONE, OK, Kind, Record
-from .observations import Sightings
+from .observations import Observations
 
 
 class _Step(NamedTuple):
@@ -37,7 +37,7 @@ class _Latch:
     hidden_deletes_us: list[int] = field(default_factory=list)
 
 
-def judge_latches(records: Iterable[Record], seen: Sightings) -> Iterator[str]:
+def check_latches(records: Iterable[Record], seen: Observations) -> Iterator[str]:
     """Yield the violations of all latches and their parent."""
     latches: defaultdict[int, _Latch] = defaultdict(_Latch)
     parents: list[Record] = []
@@ -49,11 +49,11 @@ def judge_latches(records: Iterable[Record], seen: Sightings) -> Iterator[str]:
             yield from _take(latches[record.number], record, seen)
     for number, latch in latches.items():
         latch.steps.sort()
-        yield from _judge_latch(f"latch {number}", latch)
-    yield from _judge_parent(parents, latches.values())
+        yield from _check_latch(f"latch {number}", latch)
+    yield from _check_parent(parents, latches.values())
 
 
-def _take(latch: _Latch, record: Record, seen: Sightings) -> Iterator[str]:
+def _take(latch: _Latch, record: Record, seen: Observations) -> Iterator[str]:
     def step(*, observed: bool, exists: bool, czxid: int = NONE) -> None:
         latch.steps.append(_Step(record.zxid, observed, exists, czxid, record.returned_us, record))
 
@@ -68,20 +68,20 @@ def _take(latch: _Latch, record: Record, seen: Sightings) -> Iterator[str]:
             step(observed=True, exists=True)
         case ((Kind.DELETE | Kind.GET), error) if error == NO_NODE:
             step(observed=True, exists=False)
-        case Kind.CREATE, _ if not record.answered:
+        case Kind.CREATE, _ if not record.has_response:
             revealed = seen.revealed.get(record.value)
             if revealed is None:
                 latch.hidden_creates_us.append(record.invoked_us)
             else:
                 at = revealed.zxid
                 latch.steps.append(_Step(at, False, True, at, revealed.seen_us, record))
-        case Kind.DELETE, _ if not record.answered:
+        case Kind.DELETE, _ if not record.has_response:
             latch.hidden_deletes_us.append(record.invoked_us)
-        case _, error if error != OK and record.answered:
+        case _, error if error != OK and record.has_response:
             yield f"unexpected error: {record}"
 
 
-def _judge_latch(name: str, latch: _Latch) -> Iterator[str]:
+def _check_latch(name: str, latch: _Latch) -> Iterator[str]:
     """Replay the steps in order. Each inconsistency must be explained by a hidden create or delete."""
     creates_us, deletes_us = sorted(latch.hidden_creates_us), sorted(latch.hidden_deletes_us)
     creates = deletes = 0
@@ -113,7 +113,7 @@ def _judge_latch(name: str, latch: _Latch) -> Iterator[str]:
             czxid = step.czxid
 
 
-def _judge_parent(parents: list[Record], latches: Iterable[_Latch]) -> Iterator[str]:
+def _check_parent(parents: list[Record], latches: Iterable[_Latch]) -> Iterator[str]:
     changes: list[int] = []
     hidden = 0
     for latch in latches:

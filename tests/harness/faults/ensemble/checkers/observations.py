@@ -12,7 +12,7 @@ from typing import NamedTuple
 from ..history import NONE, SYSTEM_ERROR, WRITES, History, Kind, Record, Space
 
 
-class Final(NamedTuple):
+class FinalState(NamedTuple):
     """One node's state at the end of the run, read after a sync."""
 
     node: int
@@ -20,7 +20,7 @@ class Final(NamedTuple):
     ephemerals: frozenset[int]
 
 
-class Revealed(NamedTuple):
+class ObservedWrite(NamedTuple):
     """An indeterminate write that a read observed."""
 
     record: Record
@@ -32,15 +32,15 @@ class Revealed(NamedTuple):
 
 
 @dataclass(slots=True)
-class Sightings:
+class Observations:
     """The result of one pass over the history."""
 
     history: History
-    revealed: dict[int, Revealed] = field(default_factory=dict)
+    revealed: dict[int, ObservedWrite] = field(default_factory=dict)
     """The observed indeterminate writes, by value."""
-    complaints: list[str] = field(default_factory=list)
+    violations: list[str] = field(default_factory=list)
     acknowledged_writes: int = 0
-    unanswered: int = 0
+    indeterminate: int = 0
     synced_reads: int = 0
 
     def of(self, space: Space) -> Iterator[Record]:
@@ -52,14 +52,14 @@ class Sightings:
         )
 
 
-def sight(history: History) -> Sightings:
+def observe_writes(history: History) -> Observations:
     """Find the write that produced each value that was read."""
-    seen = Sightings(history)
+    seen = Observations(history)
     writers: dict[int, int] = {}
     for position, record in enumerate(history):
         if record.kind in WRITES:
             seen.acknowledged_writes += record.done
-            seen.unanswered += not record.answered
+            seen.indeterminate += not record.has_response
             if record.value != NONE:
                 writers[record.value] = position
         elif record.kind == Kind.GET:
@@ -71,40 +71,42 @@ def sight(history: History) -> Sightings:
         partner = one.record.partner
         if partner != NONE and partner not in seen.revealed:
             other = history[writers[partner]]
-            seen.revealed[partner] = Revealed(other, one.zxid, NONE, one.seen_us)
+            seen.revealed[partner] = ObservedWrite(other, one.zxid, NONE, one.seen_us)
     return seen
 
 
-def _match_read(seen: Sightings, writers: dict[int, int], read: Record) -> None:
+def _match_read(seen: Observations, writers: dict[int, int], read: Record) -> None:
     where = f"{Space(read.space).name.lower()} {read.number}"
     position = writers.get(read.value)
     if position is None:
-        seen.complaints.append(f"{where} returned value {read.value}, which was never written")
+        seen.violations.append(f"{where} returned value {read.value}, which was never written")
         return
     writer = seen.history[position]
     if (writer.space, writer.number) != (read.space, read.number):
-        seen.complaints.append(f"{where} returned value {read.value}, written to another znode")
+        seen.violations.append(f"{where} returned value {read.value}, written to another znode")
     elif writer.done:
         if writer.zxid not in {0, read.mzxid}:
-            seen.complaints.append(
+            seen.violations.append(
                 f"{where}: value {read.value} was written by {writer.zxid:#x}"
                 f" but read with mzxid {read.mzxid:#x}"
             )
-    elif writer.answered:
-        seen.complaints.append(
+    elif writer.has_response:
+        seen.violations.append(
             f"{where} returned value {read.value}, whose write was rejected ({writer.error})"
         )
     else:
         _reveal(seen, writer, read, where)
 
 
-def _reveal(seen: Sightings, writer: Record, read: Record, where: str) -> None:
+def _reveal(seen: Observations, writer: Record, read: Record, where: str) -> None:
     known = seen.revealed.get(writer.value)
     if known is None:
-        seen.revealed[writer.value] = Revealed(writer, read.mzxid, read.version, read.returned_us)
+        seen.revealed[writer.value] = ObservedWrite(
+            writer, read.mzxid, read.version, read.returned_us
+        )
         return
     if known.zxid != read.mzxid:
-        seen.complaints.append(
+        seen.violations.append(
             f"{where}: value {writer.value} was applied twice, by {known.zxid:#x} and {read.mzxid:#x}"
         )
     if read.returned_us < known.seen_us:

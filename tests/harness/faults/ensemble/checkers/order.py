@@ -11,18 +11,20 @@ from bisect import bisect_left
 from collections.abc import Iterator
 
 from ..history import NONE, SYSTEM_ERROR, WRITES, History, Kind, Record
-from .observations import Sightings
+from .observations import Observations
 
 
 class ZxidTimeline:
     """The highest zxid that any client had received, as a function of time."""
 
     def __init__(self, history: History) -> None:
-        replies = sorted((r.returned_us, r.zxid) for r in history if r.answered and r.zxid > 0)
+        responses = sorted(
+            (r.returned_us, r.zxid) for r in history if r.has_response and r.zxid > 0
+        )
         self._times_us: list[int] = []
         self._zxids: list[int] = []
         highest = 0
-        for returned_us, zxid in replies:
+        for returned_us, zxid in responses:
             if zxid > highest:
                 highest = zxid
                 self._times_us.append(returned_us)
@@ -34,7 +36,7 @@ class ZxidTimeline:
         return self._zxids[at - 1] if at else 0
 
 
-def judge_order(history: History, seen: Sightings) -> Iterator[str]:
+def check_order(history: History, seen: Observations) -> Iterator[str]:
     """Yield the violations of real-time order, sync and session order."""
     timeline = ZxidTimeline(history)
     last_of_session: dict[int, int] = {}
@@ -71,7 +73,7 @@ def _check_unique_zxid(record: Record, first: Record, zxid: int) -> Iterator[str
         yield f"{zxid:#x} was assigned twice: to {first} and to {record}"
 
 
-def _is_done(record: Record, seen: Sightings) -> bool:
+def _is_done(record: Record, seen: Observations) -> bool:
     return record.done or record.value in seen.revealed
 
 
@@ -80,9 +82,9 @@ def _is_second_half(record: Record) -> bool:
     return record.partner != NONE and record.partner < record.value
 
 
-def _zxid(record: Record, seen: Sightings) -> int:
+def _zxid(record: Record, seen: Observations) -> int:
     """Return the operation's zxid, or 0 if it is unknown."""
-    if record.answered:
+    if record.has_response:
         # An expiry notice carries no zxid.
         return 0 if record.kind == Kind.EXPIRED else record.zxid
     revealed = seen.revealed.get(record.value)

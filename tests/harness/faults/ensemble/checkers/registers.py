@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from ..history import BAD_VERSION, NONE, OK, Kind, Record
-from .observations import Sightings
+from .observations import Observations
 
 
 class Write(NamedTuple):
@@ -33,7 +33,7 @@ class _Register:
     observations: list[Record] = field(default_factory=list)
 
 
-def judge_registers(records: Iterable[Record], seen: Sightings) -> Iterator[str]:
+def check_registers(records: Iterable[Record], seen: Observations) -> Iterator[str]:
     """Yield the violations of all registers."""
     registers: defaultdict[int, _Register] = defaultdict(_Register)
     for record in records:
@@ -41,22 +41,22 @@ def judge_registers(records: Iterable[Record], seen: Sightings) -> Iterator[str]
     for number, register in registers.items():
         register.writes.sort()
         name = f"register {number}"
-        yield from _judge_chain(name, register)
-        yield from _judge_observations(name, register)
+        yield from _check_versions(name, register)
+        yield from _check_observations(name, register)
 
 
-def _take(register: _Register, record: Record, seen: Sightings) -> Iterator[str]:
+def _take(register: _Register, record: Record, seen: Observations) -> Iterator[str]:
     if record.kind == Kind.GET:
         if record.error == OK:
             register.observations.append(record)
-        elif record.answered:
+        elif record.has_response:
             yield f"register {record.number} does not exist: {record}"
     elif record.error == OK:
         if record.expected != NONE and record.version != record.expected + 1:
             yield f"a set on version {record.expected} produced version {record.version}: {record}"
         write = Write(record.mzxid, record.version, record.value, record.returned_us)
         register.writes.append(write)
-    elif record.answered:
+    elif record.has_response:
         if record.error != BAD_VERSION or record.expected == NONE:
             yield f"unexpected error: {record}"
         elif record.zxid:
@@ -68,7 +68,7 @@ def _take(register: _Register, record: Record, seen: Sightings) -> Iterator[str]
         register.hidden_us.append(record.invoked_us)
 
 
-def _judge_chain(name: str, register: _Register) -> Iterator[str]:
+def _check_versions(name: str, register: _Register) -> Iterator[str]:
     """Check that each write increments the version, and that hidden writes explain any gap."""
     hidden_us = sorted(register.hidden_us)
     used = 0
@@ -97,7 +97,7 @@ def _judge_chain(name: str, register: _Register) -> Iterator[str]:
         before, unseen = write, 0
 
 
-def _judge_observations(name: str, register: _Register) -> Iterator[str]:
+def _check_observations(name: str, register: _Register) -> Iterator[str]:
     writes = register.writes
     zxids = [write.zxid for write in writes]
     for record in register.observations:

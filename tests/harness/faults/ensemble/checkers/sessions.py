@@ -6,24 +6,24 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import pairwise
 
 from ..history import NO_NODE, NONE, OK, Kind, Record, Space
-from .observations import Final, Sightings
+from .observations import FinalState, Observations
 
 
-def judge_queue(records: Iterable[Record], finals: Sequence[Final]) -> Iterator[str]:
+def check_queue(records: Iterable[Record], finals: Sequence[FinalState]) -> Iterator[str]:
     """Check that sequence numbers increase with zxids, and that every node has all acknowledged entries."""
     numbers: set[int] = set()
     acknowledged: list[tuple[int, int]] = []
-    unanswered = 0
+    indeterminate = 0
     for record in records:
         if record.done:
             if record.number in numbers:
                 yield f"sequence number {record.number} was assigned twice: {record}"
             numbers.add(record.number)
             acknowledged.append((record.zxid, record.number))
-        elif record.answered:
+        elif record.has_response:
             yield f"unexpected error: {record}"
         else:
-            unanswered += 1
+            indeterminate += 1
     acknowledged.sort()
     for (low, first), (high, second) in pairwise(acknowledged):
         if second <= first:
@@ -33,8 +33,8 @@ def judge_queue(records: Iterable[Record], finals: Sequence[Final]) -> Iterator[
         if missing:
             yield f"node {final.node} has lost {len(missing)} acknowledged entries: {missing[:5]}…"
         extra = len(final.queue - numbers)
-        if extra > unanswered:
-            yield f"node {final.node} has {extra} extra entries, but only {unanswered} appends were indeterminate"
+        if extra > indeterminate:
+            yield f"node {final.node} has {extra} extra entries, but only {indeterminate} appends were indeterminate"
         if final.queue != finals[0].queue:
             yield f"nodes {finals[0].node} and {final.node} have different queues"
 
@@ -42,7 +42,7 @@ def judge_queue(records: Iterable[Record], finals: Sequence[Final]) -> Iterator[
 class _SessionLifetimes:
     """The known lifetime of each session, in zxids and in time."""
 
-    def __init__(self, seen: Sightings) -> None:
+    def __init__(self, seen: Observations) -> None:
         self.closed_zxid: dict[int, int] = {}
         self.expired_us: dict[int, int] = {}
         self.alive_zxid: dict[int, int] = {}
@@ -52,16 +52,16 @@ class _SessionLifetimes:
                     self.closed_zxid[record.session] = record.zxid
             elif record.kind == Kind.EXPIRED:
                 self.expired_us[record.session] = record.returned_us
-            elif record.answered:
+            elif record.has_response:
                 known = self.alive_zxid.get(record.session, 0)
                 self.alive_zxid[record.session] = max(known, record.zxid)
 
 
-def judge_ephemerals(seen: Sightings, finals: Sequence[Final]) -> Iterator[str]:
+def check_ephemerals(seen: Observations, finals: Sequence[FinalState]) -> Iterator[str]:
     """Check that each ephemeral znode exists exactly from its creation until its session ends."""
     lifetimes = _SessionLifetimes(seen)
     created: dict[int, Record] = {}
-    unanswered: set[int] = set()
+    indeterminate: set[int] = set()
     reads: list[Record] = []
     for record in seen.of(Space.EPHEMERAL):
         if record.kind == Kind.GET:
@@ -69,21 +69,21 @@ def judge_ephemerals(seen: Sightings, finals: Sequence[Final]) -> Iterator[str]:
         elif record.kind == Kind.CREATE:
             if record.done:
                 created[record.number] = record
-            elif record.answered:
+            elif record.has_response:
                 yield f"unexpected error: {record}"
             else:
-                unanswered.add(record.number)
+                indeterminate.add(record.number)
     for read in reads:
         creation = created.get(read.number)
         if creation is not None and read.zxid:
-            yield from _judge_read(read, creation, lifetimes)
+            yield from _check_read(read, creation, lifetimes)
     for final in finals:
-        yield from _judge_final(final, created, unanswered, lifetimes)
+        yield from _check_final(final, created, indeterminate, lifetimes)
         if final.ephemerals != finals[0].ephemerals:
             yield f"nodes {finals[0].node} and {final.node} have different ephemerals"
 
 
-def _judge_read(read: Record, creation: Record, lifetimes: _SessionLifetimes) -> Iterator[str]:
+def _check_read(read: Record, creation: Record, lifetimes: _SessionLifetimes) -> Iterator[str]:
     owner = creation.session
     if read.error == OK:
         closed = lifetimes.closed_zxid.get(owner)
@@ -98,8 +98,11 @@ def _judge_read(read: Record, creation: Record, lifetimes: _SessionLifetimes) ->
         yield f"ephemeral {read.number} was missing while its session was alive: {read}"
 
 
-def _judge_final(
-    final: Final, created: dict[int, Record], unanswered: set[int], lifetimes: _SessionLifetimes
+def _check_final(
+    final: FinalState,
+    created: dict[int, Record],
+    indeterminate: set[int],
+    lifetimes: _SessionLifetimes,
 ) -> Iterator[str]:
     for number, creation in created.items():
         ended = (
@@ -108,5 +111,5 @@ def _judge_final(
         if ended == (number in final.ephemerals):
             problem = "outlived its session" if ended else "is missing but its session is alive"
             yield f"node {final.node}: ephemeral {number} {problem}: {creation}"
-    for number in final.ephemerals - created.keys() - unanswered:
+    for number in final.ephemerals - created.keys() - indeterminate:
         yield f"node {final.node}: ephemeral {number} was never created"

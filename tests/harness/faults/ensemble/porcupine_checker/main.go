@@ -44,7 +44,7 @@ const (
 	kindCreate, kindSet, kindGet = 0, 1, 4
 	spaceRegister                = 0
 	none                         = -1
-	ok, unanswered, badVersion   = 0, 1, -103
+	ok, indeterminate, badVersion   = 0, 1, -103
 	forever                      = 1<<62 - 1
 )
 
@@ -89,7 +89,7 @@ func operation(op record) (porcupine.Operation, bool) {
 			return porcupine.Operation{}, false
 		}
 		begin = op[syncedUs]
-	case op[errorCode] != ok && op[errorCode] != unanswered && op[errorCode] != badVersion:
+	case op[errorCode] != ok && op[errorCode] != indeterminate && op[errorCode] != badVersion:
 		return porcupine.Operation{}, false // rejected by a node that is not accepting writes
 	}
 	return porcupine.Operation{Input: op, Call: begin, Return: end}, true
@@ -125,7 +125,7 @@ func prefix(all []porcupine.Operation) []porcupine.Operation {
 			if op[kind] == kindGet {
 				continue
 			}
-			op[errorCode], one.Return = unanswered, forever
+			op[errorCode], one.Return = indeterminate, forever
 			one.Input = op
 		}
 		kept = append(kept, one)
